@@ -3,35 +3,92 @@
 //! Reading changes and writing events can keep a processor busy. The threads of the node have to answer other nodes in time,
 //! or the node loses its jobs. So only connections, timers and the tasks that the capture starts use these threads.
 
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
 use std::thread;
 
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use crate::problem::Problem;
 
+/// Stops the work when it is dropped, and waits for its current step. A timer that is used after the end of the runtime
+/// panics, and the runtime drops its tasks before that.
+struct StopOnDrop(Arc<Mutex<bool>>);
+
+impl Drop for StopOnDrop {
+    fn drop(&mut self) {
+        *self.0.lock() = true;
+    }
+}
+
 /// The caller has to make sure that the work ends.
 pub(crate) async fn on_own_thread<T: Send + 'static>(
     work: impl Future<Output = Result<T, Problem>> + Send + 'static,
 ) -> Result<T, Problem> {
-    let (sender, result) = oneshot::channel();
+    let (mut sender, result) = oneshot::channel();
     let node = Handle::current();
+    let is_stopped = Arc::new(Mutex::new(false));
+    let stop = StopOnDrop(Arc::clone(&is_stopped));
+    // This task ends with the work, or with the runtime.
+    let result = tokio::spawn(async move {
+        let _stop = stop;
+        result.await
+    });
     let started = thread::Builder::new()
         .name("capture".to_owned())
         .spawn(move || {
-            // Without a receiver, nobody needs the result.
-            let _ = sender.send(node.block_on(work));
+            let mut work = pin!(work);
+            let ended = node.block_on(poll_fn(|context| {
+                let is_stopped = is_stopped.lock();
+                if *is_stopped || sender.poll_closed(context).is_ready() {
+                    return Poll::Ready(None);
+                }
+                work.as_mut().poll(context).map(Some)
+            }));
+            if let Some(ended) = ended {
+                // Without a receiver, nobody needs the result.
+                let _ = sender.send(ended);
+            }
         });
     started.map_err(|error| Problem::Transient(format!("cannot start a thread: {error}")))?;
     let failed = "the capture has failed: the log of the node contains the reason";
-    result
-        .await
-        .unwrap_or_else(|_| Err(Problem::Transient(failed.to_owned())))
+    match result.await {
+        Ok(Ok(ended)) => ended,
+        _ => Err(Problem::Transient(failed.to_owned())),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_work_ends_with_the_runtime_without_a_panic() {
+        struct Report(std::sync::mpsc::SyncSender<bool>);
+        impl Drop for Report {
+            fn drop(&mut self) {
+                self.0.send(thread::panicking()).unwrap();
+            }
+        }
+        let (sender, has_panicked) = std::sync::mpsc::sync_channel(1);
+        let (begin, begun) = oneshot::channel();
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        runtime.spawn(on_own_thread::<()>(async move {
+            let _report = Report(sender);
+            begin.send(()).unwrap();
+            let mut ticks = tokio::time::interval(std::time::Duration::from_millis(1));
+            loop {
+                ticks.tick().await;
+            }
+        }));
+        begun.blocking_recv().unwrap();
+        drop(runtime);
+        assert!(!has_panicked.recv().unwrap());
+    }
 
     #[tokio::test]
     async fn a_panic_is_a_problem_that_can_go_away() {
