@@ -339,9 +339,12 @@ impl Node {
 
     /// Asks the node to stop (SIGTERM), and waits until it has stopped.
     pub async fn stop(&mut self) -> Result<ExitStatus, NodeError> {
+        let limit = Instant::now() + STOP_LIMIT;
+        while self.running()?.is_starting() && Instant::now() < limit {
+            sleep(PAUSE).await;
+        }
         let asked = self.running()?.ask_to_stop();
         asked.map_err(self.system("ask its process to stop"))?;
-        let limit = Instant::now() + STOP_LIMIT;
         loop {
             let ended = self.running()?.end();
             if let Some(status) = ended.map_err(self.system("look after its process"))? {

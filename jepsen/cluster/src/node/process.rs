@@ -66,6 +66,15 @@ impl Process {
         Ok(())
     }
 
+    /// Whether the process has no handler for SIGTERM yet, as in its first milliseconds.
+    pub(super) fn is_starting(&self) -> bool {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.id())).unwrap_or_default();
+        let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
+        let caught = caught.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+        !self.stands_still()
+            && caught.is_some_and(|mask| mask & (1 << (Signal::TERM.as_raw() - 1)) == 0)
+    }
+
     /// Asks the process to stop (SIGTERM).
     pub(super) fn ask_to_stop(&self) -> io::Result<()> {
         self.signal(Signal::TERM)
