@@ -27,6 +27,8 @@ const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
 /// How long the agreed time must have run evenly before clocks of partitions are set back to it. After a power failure
 /// the clocks of all nodes can be in the past until they are synchronized.
 const STEADY_MIN: Duration = Duration::from_secs(600);
+/// How long it can take after a jump of a clock until the comparison has corrected it.
+const CORRECTION_LIMIT: Duration = Duration::from_secs(2);
 
 /// The result of the last comparison, shared by all parts of the node.
 #[derive(Default)]
@@ -35,6 +37,8 @@ pub(crate) struct AgreedTime {
     is_agreed: AtomicBool,
     /// Since when the agreed time runs evenly, and what it was then.
     steady_since: Mutex<Option<(Instant, Timestamp)>>,
+    /// When the agreed time has last jumped.
+    jumped_at: Mutex<Option<Instant>>,
 }
 
 impl AgreedTime {
@@ -55,14 +59,21 @@ impl AgreedTime {
         since.is_some_and(|(since, _)| since.elapsed() >= STEADY_MIN)
     }
 
+    /// Whether the time has jumped so recently that `now` may be the uncorrected value of a wrong clock.
+    pub(crate) fn has_just_jumped(&self, now: Timestamp) -> bool {
+        let since = *self.steady_since.lock();
+        let jumped_at = *self.jumped_at.lock();
+        since.is_some_and(|since| !runs_evenly(since, now))
+            || jumped_at.is_some_and(|at| at.elapsed() < CORRECTION_LIMIT)
+    }
+
     /// Takes note of the agreed time.
     fn observe(&self, now: Timestamp) {
         let mut steady_since = self.steady_since.lock();
-        let is_even = steady_since.is_some_and(|(since, then)| {
-            let elapsed_ms = since.elapsed().as_millis() as i64;
-            let expected_ms = then.as_millis().saturating_add(elapsed_ms);
-            now.as_millis().abs_diff(expected_ms) <= TOLERANCE_MS.unsigned_abs()
-        });
+        let is_even = steady_since.is_some_and(|since| runs_evenly(since, now));
+        if steady_since.is_some() && !is_even {
+            *self.jumped_at.lock() = Some(Instant::now());
+        }
         if !self.is_agreed() {
             *steady_since = None;
         } else if !is_even {
@@ -77,6 +88,13 @@ impl AgreedTime {
         self.is_agreed
             .store(correction_ms.is_some(), Ordering::Relaxed);
     }
+}
+
+/// Whether the time has advanced as much as the monotonic clock.
+fn runs_evenly((since, then): (Instant, Timestamp), now: Timestamp) -> bool {
+    let elapsed_ms = since.elapsed().as_millis() as i64;
+    let expected_ms = then.as_millis().saturating_add(elapsed_ms);
+    now.as_millis().abs_diff(expected_ms) <= TOLERANCE_MS.unsigned_abs()
 }
 
 /// Runs until the node stops.
@@ -147,6 +165,19 @@ fn agree(node_count: usize, others: &[i64]) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_jump_is_noticed_before_the_next_comparison() {
+        let [before, after] = [0, 3_600_000].map(Timestamp::from_millis);
+        let time = AgreedTime::default();
+        time.set(Some(0));
+        time.observe(before);
+        assert!(!time.has_just_jumped(before) && time.has_just_jumped(after));
+        time.observe(after);
+        assert!(time.has_just_jumped(after));
+        tokio::time::advance(CORRECTION_LIMIT).await;
+        assert!(!time.has_just_jumped(after));
+    }
 
     const DAYS: i64 = 2 * 24 * 60 * 60 * 1_000;
 

@@ -59,7 +59,12 @@ impl ScheduledService {
         let mut record = record.ok_or_else(|| errors::invalid("the request has no record"))?;
         let partition = PartitionIndex::new(request.partition.unwrap_or(0));
         let located = node.locate(&topic, partition).await?;
-        let due = read_due(request.due, node.now(), &located)?;
+        let now = node.now();
+        if node.agreed_time.has_just_jumped(now) {
+            let message = "the clock of this node has just jumped: try again in a moment";
+            return Err(ApiError::new(ErrorCode::Overloaded, message).into());
+        }
+        let due = read_due(request.due, now, &located)?;
         refuse_large(&record)?;
         let message_id = record.message_id.take();
         add_message_id(&mut record, message_id.as_deref());
