@@ -7,6 +7,8 @@
 # environment variable PORT_PREFIX. With PORT_PREFIX=75, the ports are 7500, 7510 and 7520, and 7583 for Kafka Connect's
 # REST interface.
 #
+# Kafka's clients connect to 127.0.0.1:29092 (7592 with PORT_PREFIX=75), or from other containers to node1:9092.
+#
 # The volume `keys` has the key that encrypts the secrets of connectors. Keep it as long as the volumes of the nodes.
 # docker-compose.cdc.yml adds a database whose changes are captured.
 version: "3.7"
@@ -24,6 +26,8 @@ x-environment: &environment
   FLOTILLA_NODE_DATA_DIR: /var/lib/flotilla/data
   FLOTILLA_LISTEN_HOST: 0.0.0.0
   FLOTILLA_LISTEN_CONNECT: 8083
+  FLOTILLA_LISTEN_KAFKA: 9092
+  FLOTILLA_LISTEN_KAFKA_EXTERNAL: 29092
   FLOTILLA_SECRETS_KEY_FILE: /etc/flotilla/secrets.key
   CREATE_SECRETS_KEY: "true"
 
@@ -35,7 +39,9 @@ services:
       <<: *environment
       FLOTILLA_NODE_ID: 1
       FLOTILLA_ADVERTISE_CLIENT: 127.0.0.1:${PORT_PREFIX:-74}00
-    ports: ["127.0.0.1:${PORT_PREFIX:-74}00:7400", "127.0.0.1:${PORT_PREFIX:-74}02:7402", "127.0.0.1:${PORT_PREFIX:-74}03:7403", "127.0.0.1:${PORT_PREFIX:-80}83:8083"]
+      FLOTILLA_ADVERTISE_KAFKA: node1:9092
+      FLOTILLA_ADVERTISE_KAFKA_EXTERNAL: 127.0.0.1:${PORT_PREFIX:-290}92
+    ports: ["127.0.0.1:${PORT_PREFIX:-74}00:7400", "127.0.0.1:${PORT_PREFIX:-74}02:7402", "127.0.0.1:${PORT_PREFIX:-74}03:7403", "127.0.0.1:${PORT_PREFIX:-290}92:29092", "127.0.0.1:${PORT_PREFIX:-80}83:8083"]
     volumes: ["node1:/var/lib/flotilla", "keys:/etc/flotilla"]
   node2:
     <<: *node
@@ -44,7 +50,9 @@ services:
       <<: *environment
       FLOTILLA_NODE_ID: 2
       FLOTILLA_ADVERTISE_CLIENT: 127.0.0.1:${PORT_PREFIX:-74}10
-    ports: ["127.0.0.1:${PORT_PREFIX:-74}10:7400", "127.0.0.1:${PORT_PREFIX:-74}12:7402", "127.0.0.1:${PORT_PREFIX:-74}13:7403"]
+      FLOTILLA_ADVERTISE_KAFKA: node2:9092
+      FLOTILLA_ADVERTISE_KAFKA_EXTERNAL: 127.0.0.1:${PORT_PREFIX:-290}93
+    ports: ["127.0.0.1:${PORT_PREFIX:-74}10:7400", "127.0.0.1:${PORT_PREFIX:-74}12:7402", "127.0.0.1:${PORT_PREFIX:-74}13:7403", "127.0.0.1:${PORT_PREFIX:-290}93:29092"]
     volumes: ["node2:/var/lib/flotilla", "keys:/etc/flotilla"]
   node3:
     <<: *node
@@ -53,7 +61,9 @@ services:
       <<: *environment
       FLOTILLA_NODE_ID: 3
       FLOTILLA_ADVERTISE_CLIENT: 127.0.0.1:${PORT_PREFIX:-74}20
-    ports: ["127.0.0.1:${PORT_PREFIX:-74}20:7400", "127.0.0.1:${PORT_PREFIX:-74}22:7402", "127.0.0.1:${PORT_PREFIX:-74}23:7403"]
+      FLOTILLA_ADVERTISE_KAFKA: node3:9092
+      FLOTILLA_ADVERTISE_KAFKA_EXTERNAL: 127.0.0.1:${PORT_PREFIX:-290}94
+    ports: ["127.0.0.1:${PORT_PREFIX:-74}20:7400", "127.0.0.1:${PORT_PREFIX:-74}22:7402", "127.0.0.1:${PORT_PREFIX:-74}23:7403", "127.0.0.1:${PORT_PREFIX:-290}94:29092"]
     volumes: ["node3:/var/lib/flotilla", "keys:/etc/flotilla"]
 
 networks:

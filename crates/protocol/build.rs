@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 const PROTO_ROOT: &str = "../../proto";
-const FILES: [&str; 17] = [
+const FILES: [&str; 18] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
     "flotilla/v1/records.proto",
@@ -19,6 +19,7 @@ const FILES: [&str; 17] = [
     "flotilla/v1/scheduled.proto",
     "flotilla/v1/connectors.proto",
     "flotilla/internal/v1/caller.proto",
+    "flotilla/internal/v1/kafka_groups.proto",
     "flotilla/internal/v1/metadata_link.proto",
     "flotilla/internal/v1/peer.proto",
     "flotilla/internal/v1/schedule.proto",

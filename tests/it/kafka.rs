@@ -33,20 +33,20 @@ const UNSUPPORTED_VERSION: i16 = 35;
 const TOPIC_ALREADY_EXISTS: i16 = 36;
 const INVALID_CONFIG: i16 = 40;
 
-struct Connection {
+pub(crate) struct Connection {
     stream: TcpStream,
     last_id: i32,
 }
 
 impl Connection {
-    async fn open(address: &str) -> Self {
+    pub(crate) async fn open(address: &str) -> Self {
         Self {
             stream: TcpStream::connect(address).await.unwrap(),
             last_id: 0,
         }
     }
 
-    async fn ask<Q: Request>(&mut self, version: i16, request: &Q) -> Q::Response {
+    pub(crate) async fn ask<Q: Request>(&mut self, version: i16, request: &Q) -> Q::Response {
         self.last_id += 1;
         let header = RequestHeader::default()
             .with_request_api_key(Q::KEY)
@@ -77,7 +77,7 @@ impl Connection {
     }
 }
 
-async fn start(node_count: u64) -> Cluster {
+pub(crate) async fn start(node_count: u64) -> Cluster {
     Cluster::start_with(ClusterOptions {
         node_count,
         settings: vec![("listen.kafka", String::new())],
@@ -85,11 +85,11 @@ async fn start(node_count: u64) -> Cluster {
     .await
 }
 
-fn text(text: &str) -> StrBytes {
+pub(crate) fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-fn topic_name(name: &str) -> TopicName {
+pub(crate) fn topic_name(name: &str) -> TopicName {
     TopicName(text(name))
 }
 
@@ -103,7 +103,7 @@ fn batch(value: &str) -> Bytes {
     builder.build(None).unwrap().as_bytes().clone()
 }
 
-async fn describe(connection: &mut Connection, version: i16) -> MetadataResponseTopic {
+pub(crate) async fn describe(connection: &mut Connection, version: i16) -> MetadataResponseTopic {
     let wanted = MetadataRequestTopic::default().with_name(Some(topic_name("orders")));
     let request = MetadataRequest::default()
         .with_topics(Some(vec![wanted]))

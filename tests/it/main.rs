@@ -44,6 +44,7 @@ mod http_subscriptions;
 mod interfaces;
 mod jobs;
 mod kafka;
+mod kafka_groups;
 mod leader_killed;
 mod majority_lost;
 mod manifests;

@@ -24,6 +24,8 @@ pub struct BrokerConfig {
     pub addresses: NodeAddresses,
     /// The address that this node advertises to Kafka's clients, if it serves them.
     pub kafka_address: Option<String>,
+    /// The same for clients in another network.
+    pub kafka_external_address: Option<String>,
     /// Maximum total size of the produce requests in progress. Further requests fail with `OVERLOADED`. Bytes,
     /// at least one message (16,777,216); default 268,435,456.
     pub produce_bytes_in_flight_max: usize,
@@ -58,6 +60,7 @@ impl BrokerConfig {
             cluster,
             addresses,
             kafka_address: None,
+            kafka_external_address: None,
             produce_bytes_in_flight_max: NODE_PRODUCE_BYTES_IN_FLIGHT_MAX,
             retention_check_ms: 10_000,
             compaction_memory_bytes: 128 << 20,

@@ -213,6 +213,9 @@ pub(crate) fn from_group_rejection(rejection: &GroupRejection) -> ApiError {
     let advice = match rejection {
         GroupRejection::CoordinatorFull { .. } => "delete unused groups",
         GroupRejection::GroupFull { .. } => "use several groups",
+        GroupRejection::KafkaMembers { .. } => {
+            "stop them, and the group continues at their offsets"
+        }
         GroupRejection::GroupNotEmpty { .. } => "stop its members first",
         GroupRejection::UnknownGroup { .. } => {
             "a group is created by its first member or offset commit"

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::internal::v1::kafka_groups_server::KafkaGroupsServer;
 use flotilla_protocol::internal::v1::metadata_link_server::MetadataLinkServer;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::access_server::AccessServer;
@@ -33,7 +34,7 @@ use tonic_health::server::{HealthReporter, HealthService};
 use crate::access::{self, AccessService};
 use crate::cluster::ClusterService;
 use crate::connectors::ConnectorService;
-use crate::groups::GroupService;
+use crate::groups::{GroupService, KafkaGroupService};
 use crate::jobs::JobService;
 use crate::manifests::ManifestService;
 use crate::metadata::{MetadataLinkService, MetadataService};
@@ -92,16 +93,24 @@ pub(crate) fn public_routes(node: &Arc<Node>, health: &Health) -> Routes {
 }
 
 pub(crate) fn local_routes(node: &Arc<Node>) -> Routes {
-    status_layer::through(client_services(node), Callers::Gateway).prepare()
+    status_layer::through(interface_services(node), Callers::Gateway).prepare()
 }
 
 pub(crate) fn peer_routes(node: &Arc<Node>) -> Routes {
-    let services = access::accept_forwarded_callers(client_services(node));
+    let services = access::accept_forwarded_callers(interface_services(node));
     let services = services.add_service(
         MetadataLinkServer::new(MetadataLinkService::new(node.clone()))
             .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX),
     );
     status_layer::through(services, Callers::Nodes).prepare()
+}
+
+/// The services for the interfaces of this node, and for the calls that other nodes forward.
+fn interface_services(node: &Arc<Node>) -> Routes {
+    client_services(node).add_service(
+        KafkaGroupsServer::new(KafkaGroupService::new(node.clone()))
+            .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX),
+    )
 }
 
 fn client_services(node: &Arc<Node>) -> Routes {

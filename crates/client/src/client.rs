@@ -13,6 +13,7 @@ use crate::backoff::Backoff;
 use crate::channels::{self, ChannelFactory, Channels, is_closed_early, read_status};
 use crate::deadline;
 use crate::fetch;
+use crate::kafka_groups::KafkaGroups;
 use crate::metadata::Metadata;
 use crate::node_channel::Caller;
 use crate::scheduled::{self, When};
@@ -117,6 +118,14 @@ impl Client {
     #[doc(hidden)]
     pub fn batch_writer(&self) -> BatchWriter {
         BatchWriter::new(Arc::clone(&self.core))
+    }
+
+    /// Returns the handle for groups of Kafka's clients. Only for interfaces of a node.
+    #[doc(hidden)]
+    pub fn kafka_groups(&self) -> KafkaGroups {
+        KafkaGroups {
+            core: Arc::clone(&self.core),
+        }
     }
 
     /// Reads batches as they are stored. Only for interfaces of a node.

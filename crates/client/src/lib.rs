@@ -67,6 +67,8 @@ mod fetch;
 mod groups;
 mod identity;
 mod jobs;
+#[doc(hidden)]
+pub mod kafka_groups;
 mod metadata;
 mod node_channel;
 mod partition_name;

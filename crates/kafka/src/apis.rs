@@ -1,28 +1,5 @@
 //! The requests that this node knows, with their versions.
 
-/// A kind of request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Api {
-    Produce,
-    Fetch,
-    ListOffsets,
-    Metadata,
-    SaslHandshake,
-    Versions,
-    CreateTopics,
-    DeleteTopics,
-    DeleteRecords,
-    InitProducerId,
-    OffsetForLeaderEpoch,
-    DescribeConfigs,
-    DescribeLogDirs,
-    SaslAuthenticate,
-    CreatePartitions,
-    IncrementalAlterConfigs,
-    ListPartitionReassignments,
-    DescribeCluster,
-}
-
 /// What clients are told about a kind of request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ApiFacts {
@@ -30,82 +7,81 @@ pub(crate) struct ApiFacts {
     pub(crate) name: &'static str,
     pub(crate) key: i16,
     pub(crate) versions: (i16, i16),
-    /// The first version that is served, if it is not the first one that is announced.
-    served_from: i16,
     /// The first version with compact lengths and tagged fields.
     flexible_from: i16,
 }
 
-const fn api(
-    api: Api,
-    name: &'static str,
-    key: i16,
-    versions: (i16, i16),
-    flexible_from: i16,
-) -> ApiFacts {
-    ApiFacts {
-        api,
-        name,
-        key,
-        versions,
-        served_from: versions.0,
-        flexible_from,
-    }
+/// As a first version: no version.
+pub(crate) const NEVER: i16 = i16::MAX;
+/// librdkafka compresses only if version 0 of Produce is announced. Kafka itself announces and refuses it.
+const PRODUCE_SERVED_FROM: i16 = 3;
+
+macro_rules! apis {
+    ($($key:literal $api:ident $first:literal to $last:literal, flexible from $flexible:expr;)*) => {
+        /// A kind of request.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[allow(clippy::enum_variant_names, reason = "they are Kafka's names")]
+        pub(crate) enum Api {
+            $($api,)*
+        }
+
+        pub(crate) const APIS: &[ApiFacts] = &[$(ApiFacts {
+            api: Api::$api,
+            name: stringify!($api),
+            key: $key,
+            versions: ($first, $last),
+            flexible_from: $flexible,
+        },)*];
+    };
 }
 
-const NEVER: i16 = i16::MAX;
-
-/// librdkafka decides by the lowest version which features it uses. It compresses only if version 0 of Produce is announced,
-/// which Kafka itself announces and refuses.
-pub(crate) const APIS: [ApiFacts; 18] = [
-    ApiFacts {
-        served_from: 3,
-        ..api(Api::Produce, "Produce", 0, (0, 13), 9)
-    },
-    api(Api::Fetch, "Fetch", 1, (4, 18), 12),
-    api(Api::ListOffsets, "ListOffsets", 2, (1, 10), 6),
-    api(Api::Metadata, "Metadata", 3, (0, 13), 9),
-    api(Api::SaslHandshake, "SaslHandshake", 17, (0, 1), NEVER),
-    api(Api::Versions, "ApiVersions", 18, (0, 4), 3),
-    api(Api::CreateTopics, "CreateTopics", 19, (2, 7), 5),
-    api(Api::DeleteTopics, "DeleteTopics", 20, (1, 6), 4),
-    api(Api::DeleteRecords, "DeleteRecords", 21, (0, 2), 2),
-    api(Api::InitProducerId, "InitProducerId", 22, (0, 5), 2),
-    api(
-        Api::OffsetForLeaderEpoch,
-        "OffsetForLeaderEpoch",
-        23,
-        (2, 4),
-        4,
-    ),
-    api(Api::DescribeConfigs, "DescribeConfigs", 32, (1, 4), 4),
-    api(Api::DescribeLogDirs, "DescribeLogDirs", 35, (1, 4), 2),
-    api(Api::SaslAuthenticate, "SaslAuthenticate", 36, (0, 2), 2),
-    api(Api::CreatePartitions, "CreatePartitions", 37, (0, 3), 2),
-    api(
-        Api::IncrementalAlterConfigs,
-        "IncrementalAlterConfigs",
-        44,
-        (0, 1),
-        1,
-    ),
-    api(
-        Api::ListPartitionReassignments,
-        "ListPartitionReassignments",
-        46,
-        (0, 0),
-        0,
-    ),
-    api(Api::DescribeCluster, "DescribeCluster", 60, (0, 2), 0),
-];
+apis! {
+    0 Produce 0 to 13, flexible from 9;
+    1 Fetch 4 to 18, flexible from 12;
+    2 ListOffsets 1 to 11, flexible from 6;
+    3 Metadata 0 to 13, flexible from 9;
+    8 OffsetCommit 2 to 10, flexible from 8;
+    9 OffsetFetch 1 to 10, flexible from 6;
+    10 FindCoordinator 0 to 6, flexible from 3;
+    11 JoinGroup 0 to 9, flexible from 6;
+    12 Heartbeat 0 to 4, flexible from 4;
+    13 LeaveGroup 0 to 5, flexible from 4;
+    14 SyncGroup 0 to 5, flexible from 4;
+    15 DescribeGroups 0 to 6, flexible from 5;
+    16 ListGroups 0 to 5, flexible from 3;
+    17 SaslHandshake 0 to 1, flexible from NEVER;
+    18 ApiVersions 0 to 5, flexible from 3;
+    19 CreateTopics 2 to 7, flexible from 5;
+    20 DeleteTopics 1 to 6, flexible from 4;
+    21 DeleteRecords 0 to 2, flexible from 2;
+    22 InitProducerId 0 to 5, flexible from 2;
+    23 OffsetForLeaderEpoch 2 to 4, flexible from 4;
+    32 DescribeConfigs 1 to 4, flexible from 4;
+    35 DescribeLogDirs 1 to 5, flexible from 2;
+    36 SaslAuthenticate 0 to 2, flexible from 2;
+    37 CreatePartitions 0 to 3, flexible from 2;
+    42 DeleteGroups 0 to 3, flexible from 2;
+    44 IncrementalAlterConfigs 0 to 1, flexible from 1;
+    46 ListPartitionReassignments 0 to 0, flexible from 0;
+    47 OffsetDelete 0 to 0, flexible from NEVER;
+    60 DescribeCluster 0 to 2, flexible from 0;
+    66 ListTransactions 0 to 2, flexible from 0;
+    68 ConsumerGroupHeartbeat 0 to 1, flexible from 0;
+    69 ConsumerGroupDescribe 0 to 1, flexible from 0;
+    75 DescribeTopicPartitions 0 to 0, flexible from 0;
+}
 
 impl ApiFacts {
     pub(crate) fn find(key: i16) -> Option<&'static Self> {
         APIS.iter().find(|known| known.key == key)
     }
 
-    pub(crate) const fn serves(&self, version: i16) -> bool {
-        self.served_from <= version && version <= self.versions.1
+    /// The first and the last version that is answered.
+    pub(crate) const fn served(&self) -> (i16, i16) {
+        match self.api {
+            Api::Produce => (PRODUCE_SERVED_FROM, self.versions.1),
+            _ => self.versions,
+        }
     }
 
     pub(crate) const fn is_flexible(&self, version: i16) -> bool {

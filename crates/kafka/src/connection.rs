@@ -1,20 +1,22 @@
-//! One connection. Requests are answered in their order, but a batch does not wait until the one before it is stored.
+//! One connection. Requests are carried out one after the other, so that an offset commit never overtakes an earlier one.
+//! Only a record batch does not wait until the one before it is stored.
 
 use std::sync::Arc;
 
-use futures::StreamExt;
-use futures::stream::FuturesOrdered;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::frame::{FrameError, Frames};
+use crate::frame::{FrameError, Frames, REQUEST_BYTES_MAX};
 use crate::requests::{self, Begun, Outcome};
 use crate::session::Session;
 
 /// Maximum number of requests without a response. Further ones are read later. Kafka's producers have 5.
 const IN_FLIGHT_MAX: usize = 32;
+
+/// A request without a response, and its share of the memory of the connection.
+type Queued = (Begun, OwnedSemaphorePermit);
 
 /// Serves until the client closes the connection or breaks the protocol, or until `stop` is cancelled.
 pub(crate) async fn serve<S>(stream: S, session: Arc<Session>, stop: &CancellationToken)
@@ -22,7 +24,7 @@ where
     S: AsyncRead + AsyncWrite,
 {
     let (input, output) = tokio::io::split(Box::pin(stream));
-    let (queue, begun) = mpsc::channel(1);
+    let (queue, begun) = mpsc::channel(IN_FLIGHT_MAX);
     let reading = read(input, &session, queue, stop);
     let writing = write(output, &session, begun);
     tokio::pin!(reading, writing);
@@ -36,28 +38,35 @@ where
 async fn read(
     input: impl AsyncRead + Unpin,
     session: &Arc<Session>,
-    queue: mpsc::Sender<Begun>,
+    queue: mpsc::Sender<Queued>,
     stop: &CancellationToken,
 ) {
     let mut frames = Frames::new(input, session.config.unfinished_limit);
+    let memory = Arc::new(Semaphore::new(REQUEST_BYTES_MAX));
     loop {
         let next = timeout(session.config.idle_limit, frames.next());
         let request = match stop.run_until_cancelled(next).await {
             Some(Ok(Ok(Some(request)))) => request,
             Some(Ok(Err(error))) if !matches!(error, FrameError::Io(_)) => {
-                tracing::warn!(%error, "closed the connection of a client at the port for Kafka's clients");
+                tracing::warn!(client = %session.address, %error, "closed the connection of a client at the port for Kafka's clients");
                 return;
             }
             _ => return,
         };
+        let Ok(share) = Arc::clone(&memory)
+            .acquire_many_owned(request.len() as u32)
+            .await
+        else {
+            return;
+        };
         match requests::begin(session, request).await {
             Ok(begun) => {
-                if queue.send(begun).await.is_err() {
+                if queue.send((begun, share)).await.is_err() {
                     return;
                 }
             }
             Err(error) => {
-                tracing::warn!(%error, "closed the connection of a Kafka client");
+                tracing::warn!(client = %session.address, %error, "closed the connection of a Kafka client");
                 return;
             }
         }
@@ -67,22 +76,10 @@ async fn read(
 async fn write(
     mut output: impl AsyncWrite + Unpin,
     session: &Session,
-    mut queue: mpsc::Receiver<Begun>,
+    mut queue: mpsc::Receiver<Queued>,
 ) {
-    let mut begun = FuturesOrdered::new();
-    let mut has_more = true;
-    while has_more || !begun.is_empty() {
-        let outcome = tokio::select! {
-            next = queue.recv(), if has_more && begun.len() < IN_FLIGHT_MAX => {
-                match next {
-                    Some(next) => begun.push_back(next),
-                    None => has_more = false,
-                }
-                continue;
-            }
-            Some(outcome) = begun.next() => outcome,
-        };
-        let mut frame = match outcome {
+    while let Some((begun, _share)) = queue.recv().await {
+        let mut frame = match begun.await {
             Outcome::Answer(frame) => frame,
             Outcome::Nothing => continue,
             Outcome::Close => return,
@@ -91,11 +88,13 @@ async fn write(
             output.write_all_buf(&mut frame).await?;
             output.flush().await
         };
-        if !matches!(
-            timeout(session.config.write_stall_limit, written).await,
-            Ok(Ok(()))
-        ) {
-            return;
+        match timeout(session.config.write_stall_limit, written).await {
+            Ok(Ok(())) => {}
+            Ok(Err(_)) => return,
+            Err(_) => {
+                tracing::warn!(client = %session.address, "closed the connection of a Kafka client that does not read its responses");
+                return;
+            }
         }
     }
     let _ = output.shutdown().await;

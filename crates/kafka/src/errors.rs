@@ -16,9 +16,16 @@ impl KafkaError {
     pub(crate) const NOT_LEADER_OR_FOLLOWER: Self = Self(6);
     pub(crate) const REQUEST_TIMED_OUT: Self = Self(7);
     pub(crate) const MESSAGE_TOO_LARGE: Self = Self(10);
+    pub(crate) const OFFSET_METADATA_TOO_LARGE: Self = Self(12);
+    pub(crate) const COORDINATOR_NOT_AVAILABLE: Self = Self(15);
+    pub(crate) const NOT_COORDINATOR: Self = Self(16);
     pub(crate) const INVALID_TOPIC: Self = Self(17);
     pub(crate) const INVALID_REQUIRED_ACKS: Self = Self(21);
+    pub(crate) const INCONSISTENT_GROUP_PROTOCOL: Self = Self(23);
+    pub(crate) const INVALID_GROUP_ID: Self = Self(24);
+    pub(crate) const INVALID_SESSION_TIMEOUT: Self = Self(26);
     pub(crate) const TOPIC_AUTHORIZATION_FAILED: Self = Self(29);
+    pub(crate) const GROUP_AUTHORIZATION_FAILED: Self = Self(30);
     pub(crate) const UNSUPPORTED_SASL_MECHANISM: Self = Self(33);
     pub(crate) const UNSUPPORTED_VERSION: Self = Self(35);
     pub(crate) const TOPIC_ALREADY_EXISTS: Self = Self(36);
@@ -31,15 +38,38 @@ impl KafkaError {
     pub(crate) const POLICY_VIOLATION: Self = Self(44);
     pub(crate) const OUT_OF_ORDER_SEQUENCE_NUMBER: Self = Self(45);
     pub(crate) const INVALID_PRODUCER_EPOCH: Self = Self(47);
+    pub(crate) const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: Self = Self(53);
     pub(crate) const KAFKA_STORAGE_ERROR: Self = Self(56);
     pub(crate) const SASL_AUTHENTICATION_FAILED: Self = Self(58);
     pub(crate) const UNKNOWN_PRODUCER_ID: Self = Self(59);
+    pub(crate) const NON_EMPTY_GROUP: Self = Self(68);
+    pub(crate) const GROUP_ID_NOT_FOUND: Self = Self(69);
     pub(crate) const UNSUPPORTED_COMPRESSION_TYPE: Self = Self(76);
+    pub(crate) const MEMBER_ID_REQUIRED: Self = Self(79);
+    pub(crate) const GROUP_MAX_SIZE_REACHED: Self = Self(81);
+    pub(crate) const GROUP_SUBSCRIBED_TO_TOPIC: Self = Self(86);
     pub(crate) const INVALID_RECORD: Self = Self(87);
     pub(crate) const UNKNOWN_TOPIC_ID: Self = Self(100);
+    pub(crate) const UNRELEASED_INSTANCE_ID: Self = Self(111);
+    pub(crate) const UNSUPPORTED_ASSIGNOR: Self = Self(112);
 
     pub(crate) fn of(error: &ClientError) -> Self {
         Self::from(error.code())
+    }
+
+    /// For a request about a group.
+    pub(crate) fn of_group(error: &ClientError) -> Self {
+        match error.code() {
+            ErrorCode::PermissionDenied | ErrorCode::Unauthenticated => {
+                Self::GROUP_AUTHORIZATION_FAILED
+            }
+            ErrorCode::InvalidGroupId => Self::INVALID_GROUP_ID,
+            ErrorCode::UnknownGroup => Self::GROUP_ID_NOT_FOUND,
+            ErrorCode::GroupNotEmpty => Self::NON_EMPTY_GROUP,
+            // Every client then looks for the coordinator, and repeats its request.
+            code if code.is_retryable() => Self::NOT_COORDINATOR,
+            code => Self::from(code),
+        }
     }
 
     /// For a partition that is read. Java's consumer ends at codes that Kafka does not use there.

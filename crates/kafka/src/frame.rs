@@ -8,7 +8,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::{error::Elapsed, timeout};
 
 /// A request can contain batches for many partitions.
-const REQUEST_BYTES_MAX: usize = 32 << 20;
+pub(crate) const REQUEST_BYTES_MAX: usize = 32 << 20;
 const PREFIX_BYTES: usize = 4;
 /// Space is added in steps, as the bytes arrive.
 const STEP_BYTES: usize = 256 << 10;

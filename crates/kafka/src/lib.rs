@@ -15,6 +15,8 @@ mod apis;
 mod connection;
 mod errors;
 mod frame;
+mod group_names;
+mod member_ids;
 mod meters;
 mod reader;
 mod requests;
@@ -24,4 +26,4 @@ mod topic_ids;
 mod topic_settings;
 mod writer;
 
-pub use server::{KafkaConfig, KafkaServer};
+pub use server::{KafkaConfig, KafkaListener, KafkaServer};

@@ -9,11 +9,15 @@ pub(crate) struct Malformed;
 
 pub(crate) type Read<T> = Result<T, Malformed>;
 
+/// Maximum number of items in all lists of a request. An item of one byte can take a hundred bytes of memory.
+const ITEMS_MAX: usize = 250_000;
+
 /// The rest of a request. Flexible versions have other lengths, and tagged fields at the end of each structure.
 #[derive(Clone, Debug)]
 pub(crate) struct Reader {
     bytes: Bytes,
     is_flexible: bool,
+    items_left: usize,
 }
 
 impl Reader {
@@ -21,6 +25,7 @@ impl Reader {
         Self {
             bytes,
             is_flexible: false,
+            items_left: ITEMS_MAX,
         }
     }
 
@@ -49,6 +54,11 @@ impl Reader {
 
     pub(crate) fn i32(&mut self) -> Read<i32> {
         Ok(self.take(4)?.get_i32())
+    }
+
+    /// An `i32` that should not be negative. A negative one is greater than every valid value.
+    pub(crate) fn u32(&mut self) -> Read<u32> {
+        Ok(self.take(4)?.get_u32())
     }
 
     pub(crate) fn i64(&mut self) -> Read<i64> {
@@ -99,6 +109,10 @@ impl Reader {
         length.map(|length| self.take(length)).transpose()
     }
 
+    pub(crate) fn bytes(&mut self) -> Read<Bytes> {
+        Ok(self.nullable_bytes()?.unwrap_or_default())
+    }
+
     pub(crate) fn nullable_array<T>(
         &mut self,
         mut item: impl FnMut(&mut Self) -> Read<T>,
@@ -110,6 +124,7 @@ impl Reader {
         if length > self.bytes.len() {
             return Err(Malformed);
         }
+        self.items_left = self.items_left.checked_sub(length).ok_or(Malformed)?;
         (0..length)
             .map(|_| item(self))
             .collect::<Read<_>>()
@@ -118,6 +133,18 @@ impl Reader {
 
     pub(crate) fn array<T>(&mut self, item: impl FnMut(&mut Self) -> Read<T>) -> Read<Vec<T>> {
         Ok(self.nullable_array(item)?.unwrap_or_default())
+    }
+
+    /// A list of structures, each of which is ended after `fields`.
+    pub(crate) fn structures<T>(
+        &mut self,
+        mut fields: impl FnMut(&mut Self) -> Read<T>,
+    ) -> Read<Vec<T>> {
+        self.array(|reader| {
+            let structure = fields(reader)?;
+            reader.end()?;
+            Ok(structure)
+        })
     }
 
     /// Ends a structure: skips its tagged fields, all of which are optional.

@@ -11,6 +11,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::connection;
+use crate::member_ids::MemberIds;
 use crate::meters::Meters;
 use crate::session::Session;
 
@@ -18,6 +19,7 @@ use crate::session::Session;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KafkaConfig {
     pub node: NodeId,
+    pub listener: KafkaListener,
     /// Whether a topic is created when a client asks for it or writes to it.
     pub creates_topics: bool,
     pub connections_max: usize,
@@ -31,10 +33,19 @@ pub struct KafkaConfig {
     pub drain_limit: Duration,
 }
 
+/// One of the ports of a node. A client gets the addresses that the other nodes have for the same listener.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KafkaListener {
+    Main,
+    /// For clients in another network, for example outside of the containers.
+    External,
+}
+
 impl KafkaConfig {
     pub fn new(node: NodeId) -> Self {
         Self {
             node,
+            listener: KafkaListener::Main,
             creates_topics: true,
             connections_max: 10_000,
             idle_limit: Duration::from_secs(10 * 60),
@@ -88,9 +99,14 @@ impl KafkaServer {
             };
             let listener = Listener::new(listener, security, limits);
             let end = (stop.clone(), config.drain_limit);
+            let member_ids = Arc::new(MemberIds::new());
             let serve = move |connection: Connection| {
-                let certificate = connection.remote().clone();
-                let session = Session::new(Arc::clone(&config), callers.clone(), certificate);
+                let session = Session::new(
+                    Arc::clone(&config),
+                    callers.clone(),
+                    Arc::clone(&member_ids),
+                    &connection,
+                );
                 let stop = stop.clone();
                 async move { connection::serve(connection, Arc::new(session), &stop).await }
             };

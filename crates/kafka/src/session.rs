@@ -1,15 +1,18 @@
 //! The state of one connection: who the client is, and its access to the node.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::{ApiError, BatchWriter, Client, ClientError, ErrorCode};
 use flotilla_frontend::{CallerClient, Callers, OwnedCredentials, Refusal};
-use flotilla_net::RemoteCertificate;
+use flotilla_net::{Connection, RemoteCertificate};
 use parking_lot::Mutex;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use crate::KafkaConfig;
+use crate::member_ids::MemberIds;
 use crate::topic_ids::TopicNames;
 
 /// After this time, the credentials are checked again: a token may have expired.
@@ -18,6 +21,9 @@ const CHECKED_FOR: Duration = Duration::from_secs(1);
 pub(crate) struct Session {
     pub(crate) config: Arc<KafkaConfig>,
     pub(crate) topic_names: TopicNames,
+    pub(crate) member_ids: Arc<MemberIds>,
+    /// The address of the client.
+    pub(crate) address: SocketAddr,
     callers: Callers,
     known: Mutex<Known>,
 }
@@ -32,15 +38,18 @@ impl Session {
     pub(crate) fn new(
         config: Arc<KafkaConfig>,
         callers: Callers,
-        certificate: RemoteCertificate,
+        member_ids: Arc<MemberIds>,
+        connection: &Connection,
     ) -> Self {
         let credentials = OwnedCredentials {
             token: None,
-            certificate,
+            certificate: connection.remote().clone(),
         };
         Self {
             config,
             topic_names: TopicNames::default(),
+            member_ids,
+            address: connection.address(),
             callers,
             known: Mutex::new(Known {
                 credentials,
@@ -48,6 +57,11 @@ impl Session {
                 writer: None,
             }),
         }
+    }
+
+    /// Cancelled when requests must no longer wait, because the node stops.
+    pub(crate) fn closing(&self) -> &CancellationToken {
+        self.callers.closing()
     }
 
     /// The client that acts on behalf of the caller.

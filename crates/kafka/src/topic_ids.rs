@@ -19,7 +19,7 @@ pub(crate) const fn to_uuid(id: TopicId) -> u128 {
     PREFIX | id.get() as u128
 }
 
-const fn from_uuid(uuid: u128) -> Option<TopicId> {
+pub(crate) const fn from_uuid(uuid: u128) -> Option<TopicId> {
     if uuid & !(u64::MAX as u128) == PREFIX {
         Some(TopicId::new(uuid as u64))
     } else {

@@ -109,6 +109,33 @@ impl Writer {
         }
     }
 
+    pub(crate) fn empty_array(&mut self) {
+        self.length(Some(0));
+    }
+
+    /// A list of the indexes of partitions.
+    pub(crate) fn indexes(&mut self, indexes: &[u32]) {
+        self.array(indexes, |writer, index| writer.last.put_u32(*index));
+    }
+
+    pub(crate) fn nullable_structure<T>(
+        &mut self,
+        value: Option<T>,
+        fields: impl FnOnce(&mut Self, T),
+    ) {
+        let Some(value) = value else {
+            return self.i8(-1);
+        };
+        self.i8(1);
+        fields(self, value);
+        self.end();
+    }
+
+    /// The fields without a length, for a byte string within a response.
+    pub(crate) fn into_bytes(self) -> Bytes {
+        self.pieces.into_iter().flatten().chain(self.last).collect()
+    }
+
     /// Ends a structure without tagged fields.
     pub(crate) fn end(&mut self) {
         if self.is_flexible {

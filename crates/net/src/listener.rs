@@ -2,6 +2,7 @@
 //! waiting, because the open ones may stay open indefinitely.
 
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -65,6 +66,7 @@ pub struct Listener {
 /// An accepted connection. It counts towards the limit until it is dropped.
 pub struct Connection {
     stream: ServerStream,
+    address: SocketAddr,
     _place: Place,
 }
 
@@ -98,8 +100,8 @@ impl Listener {
         loop {
             while self.refusing.try_join_next().is_some() {}
             match self.tcp.accept().await {
-                Ok((tcp, _)) => match Arc::clone(&self.slots).try_acquire_owned() {
-                    Ok(slot) => return self.connection(tcp, slot),
+                Ok((tcp, address)) => match Arc::clone(&self.slots).try_acquire_owned() {
+                    Ok(slot) => return self.connection(tcp, address, slot),
                     Err(_) => self.refuse(tcp),
                 },
                 Err(error) => {
@@ -110,10 +112,16 @@ impl Listener {
         }
     }
 
-    fn connection(&self, tcp: TcpStream, slot: OwnedSemaphorePermit) -> Connection {
+    fn connection(
+        &self,
+        tcp: TcpStream,
+        address: SocketAddr,
+        slot: OwnedSemaphorePermit,
+    ) -> Connection {
         self.limits.open.increment(1.0);
         Connection {
             stream: self.stream(tcp),
+            address,
             _place: Place {
                 _slot: slot,
                 open: self.limits.open.clone(),
@@ -157,6 +165,11 @@ impl Connection {
     /// write.
     pub async fn handshake(&mut self) -> io::Result<()> {
         self.stream.handshake().await
+    }
+
+    /// The address of the other end.
+    pub const fn address(&self) -> SocketAddr {
+        self.address
     }
 
     /// The certificate of the other end. It is available after the first read.

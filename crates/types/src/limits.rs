@@ -156,6 +156,10 @@ pub const FETCH_WAIT_MS_MAX: u32 = 60_000;
 pub const COORDINATORS: u32 = 16;
 /// Maximum number of members of one consumer group.
 pub const GROUP_MEMBERS_MAX: usize = 1_000;
+/// Maximum size of the metadata of all members of a group with Kafka's classic protocol, in bytes.
+pub const GROUP_METADATA_BYTES_MAX: usize = 6 << 20;
+/// Maximum number of assignment strategies of a member of a group with Kafka's classic protocol.
+pub const GROUP_PROTOCOLS_MAX: usize = 16;
 /// Maximum number of consumer groups per coordinator.
 pub const COORDINATOR_GROUPS_MAX: usize = 10_000;
 /// Maximum number of committed offsets of one consumer group.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_raft::Coordinator;
+use flotilla_state::groups::kafka::KafkaCommand;
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorState, Group, JobCommand};
 use flotilla_state::metadata::{FormatLevel, MetadataState};
 use flotilla_types::limits::JOB_EXPIRY_MS;
@@ -222,10 +223,37 @@ fn sessions(state: &CoordinatorState) -> Vec<Known> {
         };
         Some((session, owner.session_timeout_ms))
     });
-    let known = members.chain(owners);
+    let rebalances = state
+        .groups()
+        .flat_map(|(id, group)| rebalance_limits(id, group));
+    let known = members.chain(owners).chain(rebalances);
     known
         .map(|(session, timeout_ms)| (session, Duration::from_millis(timeout_ms.into())))
         .collect()
+}
+
+/// The time limits of a rebalance of Kafka's clients, in milliseconds.
+fn rebalance_limits(id: &GroupId, group: &Group) -> impl Iterator<Item = (Session, u32)> {
+    let phase = group.phase_limit().map(|(step, limit_ms)| {
+        (
+            Session::Phase {
+                group: id.clone(),
+                step,
+            },
+            limit_ms,
+        )
+    });
+    let revocations = group.members().iter().filter_map(|(member, known)| {
+        let consumer = known.consumer().filter(|it| !it.revoking.is_empty())?;
+        let session = Session::Revocation {
+            group: id.clone(),
+            member: member.clone(),
+            joined: known.joined,
+            epoch: consumer.epoch,
+        };
+        Some((session, known.kafka.as_ref()?.rebalance_timeout_ms))
+    });
+    revocations.chain(phase)
 }
 
 /// The command that ends a session that has timed out.
@@ -241,6 +269,29 @@ fn expiry(silent: Session, now: Timestamp) -> CoordinatorCommand {
                 group,
                 member,
                 joined,
+                now,
+            }
+        }
+        Session::Revocation {
+            group,
+            member,
+            joined,
+            ..
+        } => {
+            tracing::info!(%group, %member, "a consumer group member has not released its partitions within max.poll.interval.ms");
+            CoordinatorCommand::Expire {
+                group,
+                member,
+                joined,
+                now,
+            }
+        }
+        Session::Phase { group, step } => {
+            tracing::info!(%group, "a rebalance no longer waits for members that have not answered");
+            let command = KafkaCommand::EndPhase { step };
+            CoordinatorCommand::Kafka {
+                group,
+                command,
                 now,
             }
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_raft::Coordinator;
-use flotilla_types::{GroupId, JobName, LeaderEpoch, MemberId, RaftGroupId};
+use flotilla_types::{Generation, GroupId, JobName, LeaderEpoch, MemberId, RaftGroupId};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -25,13 +25,25 @@ pub(crate) enum Session {
         job: JobName,
         acquired: u64,
     },
+    /// A phase of the rebalance of a classic group. Heartbeats do not extend it.
+    Phase {
+        group: GroupId,
+        step: u64,
+    },
+    /// The time in which a member of the consumer protocol must release partitions. Heartbeats do not extend it.
+    Revocation {
+        group: GroupId,
+        member: MemberId,
+        joined: u64,
+        epoch: Generation,
+    },
 }
 
 impl Session {
     fn job(&self) -> Option<&JobName> {
         match self {
             Self::Owner { job, .. } => Some(job),
-            Self::Member { .. } => None,
+            Self::Member { .. } | Self::Phase { .. } | Self::Revocation { .. } => None,
         }
     }
 }

@@ -12,6 +12,7 @@ use flotilla_types::GroupId;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
+use super::kafka::summary;
 use super::membership::propose;
 use super::messages::{knows_committed_topics, member_messages, offset_messages};
 use crate::coordinators::{Coordinated, CoordinatorCall, Listed, Listing};
@@ -123,7 +124,7 @@ impl CoordinatorCall for v1::DeleteGroupRequest {
     }
 }
 
-fn look<T>(
+pub(super) fn look<T>(
     coordinator: &Coordinator,
     id: &GroupId,
     at: impl FnOnce(&Group) -> T,
@@ -139,11 +140,7 @@ impl Listing for v1::GroupSummary {
 
     fn led(_node: &Node, coordinator: &Coordinator) -> Option<Vec<Self>> {
         Some(coordinator.look(|state| {
-            let groups = state.groups().map(|(id, group)| Self {
-                group_id: id.to_string(),
-                members: group.members().len() as u32,
-                generation: group.generation().get(),
-            });
+            let groups = state.groups().map(|(id, group)| summary(id, group));
             groups.collect()
         }))
     }

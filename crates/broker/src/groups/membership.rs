@@ -14,6 +14,7 @@ use flotilla_types::limits::{
     SESSION_TIMEOUT_MS_MAX, SUBSCRIPTION_PATTERN_BYTES_MAX, SUBSCRIPTION_TOPICS_MAX,
 };
 use flotilla_types::{GroupId, MemberId, TopicName};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
@@ -135,14 +136,7 @@ impl CoordinatorCall for v1::HeartbeatRequest {
                     assignment: Some(assignment),
                 });
             }
-            tokio::select! {
-                // At the deadline, the current assignment is returned.
-                _ = timeout_at(deadline, changes.changed()) => {}
-                () = node.stop.cancelled() => return Err(crate::node::shutting_down()),
-                _ = coordinator.wait_leadership(|now| now.leader != Some(node.id)) => {
-                    return Err(not_leader(node, coordinator.leadership()));
-                }
-            }
+            wait_for_change(node, coordinator, &mut changes, deadline).await?;
         }
     }
 
@@ -171,14 +165,7 @@ impl CoordinatorCall for v1::LeaveGroupRequest {
         group: GroupId,
     ) -> Result<Self::Answer, ApiError> {
         let member = MemberId::parse(&self.member_id)?;
-        let command = CoordinatorCommand::Leave {
-            group: group.clone(),
-            member: member.clone(),
-            now: node.now(),
-        };
-        propose(coordinator, &command).await.map(drop)?;
-        tracing::info!(%group, %member, "member left its consumer group");
-        rebalance(node, coordinator, &group, None).await;
+        leave(node, coordinator, &group, &member).await?;
         Ok(v1::LeaveGroupResponse {})
     }
 
@@ -187,6 +174,40 @@ impl CoordinatorCall for v1::LeaveGroupRequest {
         mut client: ConsumerGroupsClient<Channel>,
     ) -> Result<Response<Self::Answer>, Status> {
         client.leave_group(request).await
+    }
+}
+
+/// Removes a member, and assigns its partitions to the others.
+pub(super) async fn leave(
+    node: &Node,
+    coordinator: &Coordinator,
+    group: &GroupId,
+    member: &MemberId,
+) -> Result<(), ApiError> {
+    let command = CoordinatorCommand::Leave {
+        group: group.clone(),
+        member: member.clone(),
+        now: node.now(),
+    };
+    propose(coordinator, &command).await.map(drop)?;
+    tracing::info!(%group, %member, "member left its consumer group");
+    rebalance(node, coordinator, group, None).await;
+    Ok(())
+}
+
+/// Returns when the coordinator has applied a command, or at the deadline. Fails if this node no longer leads it.
+pub(super) async fn wait_for_change(
+    node: &Node,
+    coordinator: &Coordinator,
+    changes: &mut watch::Receiver<u64>,
+    deadline: Instant,
+) -> Result<(), ApiError> {
+    tokio::select! {
+        _ = timeout_at(deadline, changes.changed()) => Ok(()),
+        () = node.stop.cancelled() => Err(crate::node::shutting_down()),
+        _ = coordinator.wait_leadership(|now| now.leader != Some(node.id)) => {
+            Err(not_leader(node, coordinator.leadership()))
+        }
     }
 }
 
@@ -222,7 +243,7 @@ fn member_of<'a>(
 }
 
 /// The member's session, and how long it may be silent.
-fn require_member(
+pub(super) fn require_member(
     coordinator: &Coordinator,
     id: &GroupId,
     member: &MemberId,
@@ -266,7 +287,7 @@ fn assignment_of(
     })
 }
 
-fn read_subscription(subscription: v1::Subscription) -> Result<Subscription, ApiError> {
+pub(super) fn read_subscription(subscription: v1::Subscription) -> Result<Subscription, ApiError> {
     let v1::Subscription { topics, pattern } = subscription;
     match (topics.is_empty(), pattern.is_empty()) {
         (true, true) => Err(errors::invalid(

@@ -76,7 +76,7 @@ pub(super) fn member_messages(metadata: &MetadataState, group: &Group) -> Vec<v1
     members.collect()
 }
 
-fn subscription_message(subscription: &Subscription) -> v1::Subscription {
+pub(super) fn subscription_message(subscription: &Subscription) -> v1::Subscription {
     match subscription {
         Subscription::Topics(topics) => v1::Subscription {
             topics: topics.iter().map(ToString::to_string).collect(),

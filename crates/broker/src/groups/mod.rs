@@ -5,11 +5,13 @@
 
 mod commit;
 mod describe;
+mod kafka;
 mod membership;
 mod messages;
 mod rebalance;
 mod service;
 mod settle;
 
+pub(crate) use kafka::KafkaGroupService;
 pub(crate) use rebalance::rebalance;
 pub(crate) use service::GroupService;

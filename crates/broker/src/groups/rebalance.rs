@@ -4,7 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_raft::Coordinator;
-use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, Subscription, assignment};
+use flotilla_state::groups::kafka::Assignor;
+use flotilla_state::groups::{
+    CoordinatorCommand, CoordinatorOutcome, Group, Subscription, assignment,
+};
 use flotilla_state::metadata::{MetadataState, Topic};
 use flotilla_types::{GroupId, MemberId, PartitionId, PartitionIndex};
 use regex::{Regex, RegexBuilder};
@@ -30,19 +33,28 @@ pub(crate) async fn rebalance(
     let metadata = node.state();
     settle(node, &metadata, coordinator, id, newcomer).await;
     let read = coordinator.look(|state| {
-        let group = state.group(id)?;
+        // The members of a classic group assign the partitions themselves.
+        let group = state.group(id).filter(|group| group.classic().is_none())?;
         let members = group.members().iter();
         let subscriptions: Subscriptions = members
             .map(|(member, known)| (member.clone(), known.subscription.clone()))
             .collect();
         let current = group.current_of_members();
-        Some((group.membership_version(), subscriptions, current))
+        Some((
+            group.membership_version(),
+            subscriptions,
+            current,
+            range_order(group),
+        ))
     });
-    let Some((based_on, subscriptions, current)) = read else {
+    let Some((based_on, subscriptions, current, range_order)) = read else {
         return true;
     };
     let wanted = wanted(&metadata, &subscriptions);
-    let shares = assignment::assign(&wanted, &current);
+    let shares = match range_order {
+        Some(order) => assignment::assign_ranges(&wanted, &Vec::from_iter(&order)),
+        None => assignment::assign(&wanted, &current),
+    };
     if shares == current {
         return true;
     }
@@ -65,6 +77,15 @@ pub(crate) async fn rebalance(
             false
         }
     }
+}
+
+/// The order in which the members get ranges of partitions, if they want ranges. A static member keeps its place.
+fn range_order(group: &Group) -> Option<Vec<MemberId>> {
+    (group.assignor() == Assignor::Range).then(|| {
+        let mut members = Vec::from_iter(group.members());
+        members.sort_by_key(|(_, member)| member.instance());
+        members.into_iter().map(|(id, _)| id.clone()).collect()
+    })
 }
 
 /// The topics that each member subscribes to, according to the current metadata.

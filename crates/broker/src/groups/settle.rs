@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use flotilla_protocol::OffsetSpec;
 use flotilla_raft::Coordinator;
+use flotilla_state::groups::kafka::GroupProtocol;
 use flotilla_state::groups::{CoordinatorCommand, Group, Interest, Settlement};
 use flotilla_state::metadata::{FormatLevel, MetadataState, Topic};
 use flotilla_types::{GroupId, MemberId, Offset, PartitionId};
@@ -50,7 +51,9 @@ pub(super) async fn settle(
     if metadata.format_level() < LEVEL {
         return;
     }
-    let interests = coordinator.look(|state| Some(interests(state.group(id)?)));
+    // Kafka's clients choose their start offsets themselves.
+    let is_ours = |group: &&Group| *group.protocol() == GroupProtocol::Flotilla;
+    let interests = coordinator.look(|state| state.group(id).filter(is_ours).map(interests));
     let matched: BTreeMap<_, _> = interests
         .into_iter()
         .flatten()

@@ -19,9 +19,13 @@ const STEP_LIMIT: Duration = Duration::from_secs(5);
 pub(crate) async fn run(node: Arc<Node>) {
     let id = node.id;
     let address = node.config.kafka_address.clone();
+    let external = node.config.kafka_external_address.clone();
     let is_wrong = |state: &Arc<MetadataState>| {
         let known = state.node(id);
-        state.format_level() >= LEVEL && known.is_some_and(|known| known.kafka_address != address)
+        state.format_level() >= LEVEL
+            && known.is_some_and(|known| {
+                known.kafka_address != address || known.kafka_external_address != external
+            })
     };
     let registered = async {
         let mut state = node.watch_state();
@@ -29,6 +33,7 @@ pub(crate) async fn run(node: Arc<Node>) {
             let command = MetadataCommand::SetKafkaAddress {
                 id,
                 address: address.clone(),
+                external: external.clone(),
             };
             if let Err(error) = node.propose(&command, Instant::now() + STEP_LIMIT).await {
                 tracing::debug!(%error, "cannot register the address for Kafka's clients yet");

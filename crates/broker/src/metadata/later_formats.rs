@@ -25,22 +25,14 @@ impl Node {
         self.state().format_level()
     }
 
-    /// Refuses a batch with a source position while some nodes do not support it.
-    pub(crate) async fn refuse_early_position(&self) -> Result<(), ApiError> {
+    /// Refuses a feature, such as "scheduled messages", while some nodes do not support it.
+    pub(crate) async fn refuse_early(&self, feature: &str) -> Result<(), ApiError> {
         if self.settled_format_level().await >= LEVEL {
             return Ok(());
         }
-        let message =
-            "not all nodes support source positions yet: upgrade the nodes of the earlier release";
-        Err(ApiError::new(ErrorCode::Overloaded, message))
-    }
-
-    /// Refuses scheduled messages while some nodes do not support them.
-    pub(crate) async fn refuse_early_schedule(&self) -> Result<(), ApiError> {
-        if self.settled_format_level().await >= LEVEL {
-            return Ok(());
-        }
-        let message = "not all nodes support scheduled messages yet: upgrade the nodes of the earlier release";
+        let message = format!(
+            "not all nodes support {feature} yet: upgrade the nodes of the earlier release"
+        );
         Err(ApiError::new(ErrorCode::Overloaded, message))
     }
 

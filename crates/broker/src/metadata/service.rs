@@ -234,6 +234,7 @@ pub(crate) fn node_messages(node: &Node) -> Vec<v1::Node> {
         peer_address: known.addresses.peer.clone(),
         alive: known.id == node.id || connected.contains(&known.id),
         kafka_address: known.kafka_address.clone().unwrap_or_default(),
+        kafka_external_address: known.kafka_external_address.clone().unwrap_or_default(),
     });
     nodes.collect()
 }

@@ -72,7 +72,7 @@ impl Submission {
         now: Timestamp,
     ) -> Result<Self, ApiError> {
         if let Payload::Positioned(_) = payload {
-            node.refuse_early_position().await?;
+            node.refuse_early("source positions").await?;
         }
         let schema = node.schema_in_force(located).await?;
         let submission = Self::unpack(payload, &located.config, now).await?;

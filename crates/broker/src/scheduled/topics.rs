@@ -16,7 +16,7 @@ const ROOM_BYTES: usize = 4 << 10;
 
 impl Node {
     pub(super) async fn require_schedule(&self) -> Result<(), ApiError> {
-        self.refuse_early_schedule().await?;
+        self.refuse_early("scheduled messages").await?;
         let deadline = Instant::now() + CREATE_LIMIT;
         loop {
             let state = self.state();

@@ -113,6 +113,8 @@ pub struct KafkaNode {
     pub id: NodeId,
     /// `None` if the node does not serve Kafka's clients.
     pub address: Option<String>,
+    /// The same for clients in another network.
+    pub external_address: Option<String>,
     pub alive: bool,
 }
 
@@ -131,6 +133,8 @@ impl Admin {
         let answer = self.core.call(Repeat::Always, send).await?;
         let nodes = answer.nodes.into_iter().map(|node| KafkaNode {
             id: NodeId::new(node.id),
+            external_address: Some(node.kafka_external_address)
+                .filter(|address| !address.is_empty()),
             address: Some(node.kafka_address).filter(|address| !address.is_empty()),
             alive: node.alive,
         });

@@ -288,6 +288,7 @@ impl ConsumerGroups for FakeNode {
                     group_id: GROUP.to_owned(),
                     members: group.members.len() as u32,
                     generation: 3,
+                    ..Default::default()
                 }],
                 coordinators: 1,
             })

@@ -3,9 +3,10 @@
 use flotilla_client::admin::KafkaNode;
 use flotilla_client::{Client, ClientError, NodeId};
 
-use super::Call;
+use super::{Call, Exchange};
+use crate::KafkaListener;
 use crate::errors::KafkaError;
-use crate::reader::{Malformed, Reader};
+use crate::reader::Malformed;
 use crate::writer::Writer;
 
 /// No node, for example as the leader of a partition.
@@ -16,6 +17,7 @@ pub(super) const NOT_ASKED: i32 = i32::MIN;
 pub(super) const NO_RACK: Option<&str> = None;
 
 /// The nodes that serve Kafka's clients.
+#[derive(Default)]
 pub(super) struct Brokers {
     pub(super) cluster_id: String,
     pub(super) brokers: Vec<Broker>,
@@ -32,11 +34,14 @@ pub(super) fn number(node: NodeId) -> i32 {
 }
 
 impl Brokers {
-    pub(super) async fn read(client: &Client) -> Result<Self, ClientError> {
+    pub(super) async fn read(call: &Call, client: &Client) -> Result<Self, ClientError> {
         let (cluster_id, nodes) = client.admin().list_kafka_nodes().await?;
         Ok(Self {
             cluster_id,
-            brokers: nodes.into_iter().filter_map(read_broker).collect(),
+            brokers: nodes
+                .into_iter()
+                .filter_map(|node| read_broker(node, call.session.config.listener))
+                .collect(),
         })
     }
 
@@ -45,8 +50,12 @@ impl Brokers {
     }
 }
 
-fn read_broker(node: KafkaNode) -> Option<Broker> {
-    let address = node.address.filter(|_| node.alive)?;
+fn read_broker(node: KafkaNode, listener: KafkaListener) -> Option<Broker> {
+    let address = match listener {
+        KafkaListener::Main => node.address,
+        KafkaListener::External => node.external_address,
+    };
+    let address = address.filter(|_| node.alive)?;
     let (host, port) = address.rsplit_once(':')?;
     Some(Broker {
         id: number(node.id),
@@ -58,10 +67,10 @@ fn read_broker(node: KafkaNode) -> Option<Broker> {
 pub(super) async fn describe(
     call: &Call,
     client: &Client,
-    (request, answer): (&mut Reader, &mut Writer),
+    (request, answer): Exchange<'_>,
 ) -> Result<(), Malformed> {
     let _include_operations = request.bool()?;
-    let found = Brokers::read(client).await;
+    let found = Brokers::read(call, client).await;
     let error = found.as_ref().err().map(KafkaError::of);
     let message = found.as_ref().err().map(ToString::to_string);
     answer.i32(0);
@@ -92,15 +101,12 @@ pub(super) async fn describe(
 }
 
 /// Tools ask for replicas that an administrator moves. Here, the nodes move them by themselves.
-pub(super) fn list_reassignments(
-    (request, answer): (&mut Reader, &mut Writer),
-) -> Result<(), Malformed> {
+pub(super) fn list_reassignments((request, answer): Exchange<'_>) -> Result<(), Malformed> {
     let _limit = request.i32()?;
     answer.i32(0);
     answer.i16(KafkaError::NONE.0);
     answer.nullable_string(None);
-    let moves: [(); 0] = [];
-    answer.array(moves, |_, ()| {});
+    answer.empty_array(); // moves
     answer.end();
     Ok(())
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use flotilla_client::Client;
 
-use super::Call;
 use super::fault::{Fault, parse_name, write_fault};
+use super::{Call, Exchange};
 use crate::errors::KafkaError;
 use crate::reader::{Malformed, Reader};
 use crate::topic_settings::{self, Setting, translate};
@@ -24,7 +24,7 @@ const DELETE: i8 = 1;
 pub(super) async fn describe(
     call: &Call,
     client: &Client,
-    (request, answer): (&mut Reader, &mut Writer),
+    (request, answer): Exchange<'_>,
 ) -> Result<(), Malformed> {
     let resources = request.array(|request| {
         let (kind, name) = (request.i8()?, request.string()?);
@@ -48,8 +48,7 @@ pub(super) async fn describe(
         answer.string(&name);
         answer.array(settings.unwrap_or_default(), |answer, setting| {
             write_setting(answer, &setting);
-            let synonyms: [(); 0] = [];
-            answer.array(synonyms, |_, ()| {});
+            answer.empty_array(); // synonyms
             if call.version >= 3 {
                 answer.i8(UNKNOWN_TYPE);
                 answer.nullable_string(None);
@@ -116,7 +115,7 @@ fn unknown_kind() -> Fault {
 
 pub(super) async fn alter(
     client: &Client,
-    (request, answer): (&mut Reader, &mut Writer),
+    (request, answer): Exchange<'_>,
 ) -> Result<(), Malformed> {
     let resources = request.array(|request| {
         let (kind, name) = (request.i8()?, request.string()?);

@@ -6,6 +6,7 @@ use crate::errors::KafkaError;
 use crate::writer::Writer;
 
 /// Kafka's error, and what a person should know.
+#[derive(Clone, Debug)]
 pub(super) struct Fault {
     pub(super) error: KafkaError,
     pub(super) message: String,
@@ -41,4 +42,13 @@ pub(super) fn write_fault(answer: &mut Writer, fault: Option<&Fault>) {
 pub(super) fn parse_name(name: &str) -> Result<TopicName, Fault> {
     let name = TopicName::parse(name);
     name.map_err(|error| Fault::new(KafkaError::INVALID_TOPIC, error.to_string()))
+}
+
+/// The error code of an outcome, for responses without a message.
+pub(super) fn code_of<T>(outcome: &Result<T, Fault>) -> i16 {
+    outcome
+        .as_ref()
+        .err()
+        .map_or(KafkaError::NONE, |fault| fault.error)
+        .0
 }

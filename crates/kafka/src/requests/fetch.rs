@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use flotilla_client::{BatchQuery, Client, Offset, PartitionIndex, StoredBatches, TopicName};
+use flotilla_client::{BatchQuery, Client, Offset, PartitionIndex, StoredBatches};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
-use super::Call;
+use super::topic_key::TopicKey;
+use super::{Call, Exchange};
 use crate::errors::KafkaError;
 use crate::reader::{Malformed, Read, Reader};
 use crate::writer::Writer;
@@ -20,11 +21,7 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 /// How often partitions are read again if they have fewer bytes than the client wants.
 const PAUSE: Duration = Duration::from_millis(20);
 
-struct Topic {
-    name: String,
-    id: u128,
-    partitions: Vec<Partition>,
-}
+type Topic = (TopicKey, Vec<Partition>);
 
 struct Partition {
     index: i32,
@@ -41,7 +38,7 @@ struct Limits {
 pub(super) async fn answer(
     call: &Call,
     client: &Client,
-    (request, answer): (&mut Reader, &mut Writer),
+    (request, answer): Exchange<'_>,
 ) -> Result<(), Malformed> {
     let version = call.version;
     if version <= 14 {
@@ -56,38 +53,38 @@ pub(super) async fn answer(
     if version >= 7 {
         let (_session, _epoch) = (request.i32()?, request.i32()?);
     }
-    let mut topics = request.array(|request| read_topic(request, version))?;
-    for topic in &mut topics {
-        let name = topic_name(call, client, topic).await;
-        for partition in &mut topic.partitions {
-            match (&name, &mut partition.query) {
-                (Ok(name), Ok(query)) => query.topic = name.clone(),
-                (Err(error), query) => *query = Err(*error),
-                (Ok(_), Err(_)) => {}
-            }
-        }
+    let wanted = TopicKey::read_all(request, (version, 13), |request| {
+        read_partition(request, version)
+    })?;
+    let mut topics = Vec::new();
+    for (key, wanted) in wanted.unwrap_or_default() {
+        let name = key.name(call, client, KafkaError::of_read).await;
+        let partitions = wanted.into_iter().map(|(index, start, bytes_max)| {
+            let query = name.clone().and_then(|topic| {
+                Ok(BatchQuery {
+                    topic,
+                    partition: PartitionIndex::new(index as u32),
+                    start: Offset::new(
+                        u64::try_from(start).map_err(|_| KafkaError::OFFSET_OUT_OF_RANGE)?,
+                    ),
+                    bytes_max,
+                    wait: Duration::ZERO,
+                })
+            });
+            // This remains if the node stops before the partition is read.
+            let read = Err(KafkaError::NOT_LEADER_OR_FOLLOWER);
+            Partition { index, query, read }
+        });
+        topics.push((key, partitions.collect()));
     }
-    read_all(client, &mut topics, &limits).await;
+    call.unless_closing(read_all(client, &mut topics, &limits))
+        .await;
     write(answer, topics, version);
     Ok(())
 }
 
-fn read_topic(request: &mut Reader, version: i16) -> Read<Topic> {
-    let (name, id) = if version >= 13 {
-        (String::new(), request.uuid()?)
-    } else {
-        (request.string()?, 0)
-    };
-    let partitions = request.array(|request| read_partition(request, version))?;
-    request.end()?;
-    Ok(Topic {
-        name,
-        id,
-        partitions,
-    })
-}
-
-fn read_partition(request: &mut Reader, version: i16) -> Read<Partition> {
+/// The index, the first offset, and the maximum size of the batches.
+fn read_partition(request: &mut Reader, version: i16) -> Read<(i32, i64, usize)> {
     let index = request.i32()?;
     if version >= 9 {
         let _leader_epoch = request.i32()?;
@@ -101,33 +98,7 @@ fn read_partition(request: &mut Reader, version: i16) -> Read<Partition> {
     }
     let bytes_max = request.i32()?.max(1) as usize;
     request.end()?;
-    let place = u32::try_from(index).ok().zip(u64::try_from(start).ok());
-    let query = place.map(|(index, start)| BatchQuery {
-        // Replaced when the name is known.
-        topic: placeholder(),
-        partition: PartitionIndex::new(index),
-        start: Offset::new(start),
-        bytes_max: bytes_max.min(PARTITION_BYTES_MAX),
-        wait: Duration::ZERO,
-    });
-    Ok(Partition {
-        index,
-        query: query.ok_or(KafkaError::OFFSET_OUT_OF_RANGE),
-        read: Ok(StoredBatches::NONE),
-    })
-}
-
-fn placeholder() -> TopicName {
-    TopicName::parse("_").expect("invariant: it is a valid name")
-}
-
-async fn topic_name(call: &Call, client: &Client, topic: &Topic) -> Result<TopicName, KafkaError> {
-    if call.version < 13 {
-        return TopicName::parse(&topic.name).map_err(|_| KafkaError::UNKNOWN_TOPIC_OR_PARTITION);
-    }
-    let name = call.session.topic_names.name_of(client, topic.id).await;
-    let name = name.map_err(|error| KafkaError::of_read(&error))?;
-    name.ok_or(KafkaError::UNKNOWN_TOPIC_ID)
+    Ok((index, start, bytes_max.min(PARTITION_BYTES_MAX)))
 }
 
 async fn read_all(client: &Client, topics: &mut [Topic], limits: &Limits) {
@@ -149,7 +120,7 @@ async fn read_all(client: &Client, topics: &mut [Topic], limits: &Limits) {
 /// Reads what there is. Returns its size, or `None` if a partition has an error, which the client should know at once.
 async fn read_now(client: &Client, topics: &mut [Topic], bytes_max: usize) -> Option<usize> {
     let (mut bytes, mut has_error) = (0, false);
-    for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+    for partition in topics.iter_mut().flat_map(|(_, partitions)| partitions) {
         partition.read = match &partition.query {
             Err(error) => Err(*error),
             // The first batch of a response may be larger.
@@ -159,10 +130,14 @@ async fn read_now(client: &Client, topics: &mut [Topic], bytes_max: usize) -> Op
                     bytes_max: query.bytes_max.min(left).max(1),
                     ..query.clone()
                 };
-                if bytes > 0 && left == 0 {
-                    continue;
+                let mut read = read(client, &query).await;
+                // A full response still has the high watermark of every partition.
+                if let Ok(read) = &mut read
+                    && left == 0
+                {
+                    read.pieces.clear();
                 }
-                read(client, &query).await
+                read
             }
         };
         match &partition.read {
@@ -184,9 +159,9 @@ async fn read(client: &Client, query: &BatchQuery) -> Result<StoredBatches, Kafk
     })
 }
 
-/// Waits until one of the partitions has a record.
+/// Waits until one of the partitions has a record or an error.
 async fn wait_for_any(client: &Client, topics: &[Topic], left: Duration) {
-    let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+    let partitions = topics.iter().flat_map(|(_, partitions)| partitions);
     let queries = partitions.filter_map(|partition| partition.query.as_ref().ok());
     let mut waiting: FuturesUnordered<_> = queries
         .map(|query| async move {
@@ -198,11 +173,16 @@ async fn wait_for_any(client: &Client, topics: &[Topic], left: Duration) {
             read(client, &query).await
         })
         .collect();
+    let deadline = Instant::now() + left;
     while let Some(read) = waiting.next().await {
-        if read.is_ok_and(|read| read.bytes() > 0) {
-            return;
+        match read {
+            Ok(read) if read.bytes() == 0 => {}
+            Ok(_) => return,
+            Err(_) => return sleep(PAUSE).await,
         }
     }
+    // There are no partitions, or only gaps that compaction has left.
+    sleep_until(deadline).await;
 }
 
 fn write(answer: &mut Writer, topics: Vec<Topic>, version: i16) {
@@ -212,16 +192,8 @@ fn write(answer: &mut Writer, topics: Vec<Topic>, version: i16) {
         let no_session = 0;
         answer.i32(no_session);
     }
-    answer.array(topics, |answer, topic| {
-        if version >= 13 {
-            answer.uuid(topic.id);
-        } else {
-            answer.string(&topic.name);
-        }
-        answer.array(topic.partitions, |answer, partition| {
-            write_partition(answer, partition, version);
-        });
-        answer.end();
+    TopicKey::write_all(answer, topics, |answer, partition| {
+        write_partition(answer, partition, version)
     });
     answer.end();
 }
@@ -241,8 +213,7 @@ fn write_partition(answer: &mut Writer, partition: Partition, version: i16) {
     if version >= 5 {
         answer.i64(read.log_start.get() as i64);
     }
-    let aborted_transactions: [(); 0] = [];
-    answer.array(aborted_transactions, |_, ()| {});
+    answer.empty_array(); // aborted transactions
     if version >= 11 {
         let preferred_replica = -1;
         answer.i32(preferred_replica);

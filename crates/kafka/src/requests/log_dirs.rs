@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use flotilla_client::Client;
 
-use super::Call;
+use super::{Call, Exchange};
 use crate::errors::KafkaError;
 use crate::reader::{Malformed, Reader};
-use crate::writer::Writer;
 
 /// The size is known for the partitions that this node leads.
 type Sizes = BTreeMap<String, Vec<(i32, i64)>>;
@@ -15,7 +14,7 @@ type Sizes = BTreeMap<String, Vec<(i32, i64)>>;
 pub(super) async fn describe(
     call: &Call,
     client: &Client,
-    (request, answer): (&mut Reader, &mut Writer),
+    (request, answer): Exchange<'_>,
 ) -> Result<(), Malformed> {
     let wanted = request.nullable_array(|request| {
         let wanted = (request.string()?, request.array(Reader::i32)?);
@@ -58,6 +57,10 @@ pub(super) async fn describe(
             const UNKNOWN: i64 = -1;
             answer.i64(UNKNOWN);
             answer.i64(UNKNOWN);
+        }
+        if call.version >= 5 {
+            let is_cordoned = false;
+            answer.bool(is_cordoned);
         }
         answer.end();
     });

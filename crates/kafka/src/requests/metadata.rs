@@ -1,14 +1,17 @@
-//! Metadata: the nodes, and the leaders of the partitions.
+//! Metadata and DescribeTopicPartitions: the nodes, and the leaders of the partitions.
 
 use flotilla_client::admin::{TopicDescription, TopicPartition};
 use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, TopicName};
 
-use super::Call;
 use super::cluster::{Brokers, NO_RACK, NOBODY, NOT_ASKED, number, write_broker};
+use super::{Call, Exchange};
 use crate::errors::KafkaError;
 use crate::reader::{Malformed, Read, Reader};
 use crate::topic_ids::to_uuid;
 use crate::writer::Writer;
+
+/// The first version of Metadata with leader epochs.
+const EPOCHS_FROM: i16 = 7;
 
 /// A topic that the client asks for.
 struct Wanted {
@@ -24,22 +27,16 @@ struct Found {
 pub(super) async fn answer(
     call: &Call,
     client: &Client,
-    (request, answer): (&mut Reader, &mut Writer),
-) -> Result<(), Malformed> {
+    (request, answer): Exchange<'_>,
+) -> Result<Result<(), ClientError>, Malformed> {
     let version = call.version;
     let wanted = request.nullable_array(|request| read_wanted(request, version))?;
     // In version 0, an empty list means all topics.
     let wanted = wanted.filter(|wanted| version > 0 || !wanted.is_empty());
     let may_create = version < 4 || request.bool()?;
-    let (brokers, topics) = match Brokers::read(client).await {
-        Ok(brokers) => {
-            let topics = find(call, client, wanted, may_create).await;
-            (brokers, topics)
-        }
-        Err(error) => {
-            tracing::warn!(%error, "a Kafka client gets no metadata");
-            return Err(Malformed);
-        }
+    let (brokers, topics) = match find(call, client, wanted, may_create).await {
+        Ok(found) => found,
+        Err(error) => return Ok(Err(error)),
     };
     if version >= 3 {
         answer.i32(0);
@@ -68,6 +65,78 @@ pub(super) async fn answer(
         answer.i16(KafkaError::NONE.0);
     }
     answer.end();
+    Ok(Ok(()))
+}
+
+/// The response has whole topics, and at least one, even if that exceeds the limit of the client.
+pub(super) async fn describe_partitions(
+    call: &Call,
+    client: &Client,
+    (request, answer): Exchange<'_>,
+) -> Result<(), Malformed> {
+    let names = request.structures(Reader::string)?;
+    let partitions_max = request.u32()? as usize;
+    let (first_topic, first_index) = match request.i8()? {
+        ..0 => (String::new(), 0),
+        _ => (request.string()?, request.u32()? as usize),
+    };
+    let named = || {
+        names.iter().map(|name| Wanted {
+            id: 0,
+            name: Some(name.clone()),
+        })
+    };
+    let wanted = (!names.is_empty()).then(|| named().collect());
+    let (brokers, mut topics) = find(call, client, wanted, false)
+        .await
+        .unwrap_or_else(|error| {
+            let failed = named().map(|wanted| Found {
+                wanted,
+                topic: Err(KafkaError::of(&error)),
+            });
+            (Brokers::default(), failed.collect())
+        });
+    topics.retain(|found| found.wanted.name.as_ref() >= Some(&first_topic));
+    topics.sort_by(|one, other| one.wanted.name.cmp(&other.wanted.name));
+    let mut count = 0;
+    let fitting = topics.iter().take_while(|found| {
+        let is_first = count == 0;
+        count += found
+            .topic
+            .as_ref()
+            .map_or(0, |topic| topic.partitions.len());
+        is_first || count <= partitions_max
+    });
+    let (page, rest) = topics.split_at(fitting.count());
+    answer.i32(0);
+    answer.array(page, |answer, found| {
+        let topic = found.topic.as_ref();
+        answer.i16(topic.err().unwrap_or(&KafkaError::NONE).0);
+        answer.nullable_string(found.wanted.name.as_deref());
+        answer.uuid(topic.map_or(0, |topic| to_uuid(topic.id)));
+        let is_internal = false;
+        answer.bool(is_internal);
+        let skipped = if found.wanted.name.as_ref() == Some(&first_topic) {
+            first_index
+        } else {
+            0
+        };
+        let partitions = topic.map_or(&[][..], |topic| &topic.partitions);
+        answer.array(partitions.iter().skip(skipped), |answer, partition| {
+            let offline = write_partition(answer, partition, &brokers, EPOCHS_FROM);
+            answer.empty_array(); // eligible leader replicas
+            answer.empty_array(); // the last known ones
+            answer.array(offline, Writer::i32);
+            answer.end();
+        });
+        answer.i32(NOT_ASKED);
+        answer.end();
+    });
+    answer.nullable_structure(rest.first(), |answer, next| {
+        answer.nullable_string(next.wanted.name.as_deref());
+        answer.i32(0);
+    });
+    answer.end();
     Ok(())
 }
 
@@ -83,13 +152,10 @@ async fn find(
     client: &Client,
     wanted: Option<Vec<Wanted>>,
     may_create: bool,
-) -> Vec<Found> {
+) -> Result<(Brokers, Vec<Found>), ClientError> {
+    let brokers = Brokers::read(call, client).await?;
     let Some(wanted) = wanted else {
-        let all = client
-            .admin()
-            .describe_topics(&[])
-            .await
-            .unwrap_or_default();
+        let all = client.admin().describe_topics(&[]).await?;
         let found = all.into_iter().filter_map(|(name, topic)| {
             let wanted = Wanted {
                 id: 0,
@@ -98,7 +164,7 @@ async fn find(
             let topic = Ok(topic.ok()?);
             Some(Found { wanted, topic })
         });
-        return found.collect();
+        return Ok((brokers, found.collect()));
     };
     let creates = may_create && call.session.config.creates_topics;
     let mut found = Vec::with_capacity(wanted.len());
@@ -106,7 +172,7 @@ async fn find(
         let topic = find_one(call, client, &wanted, creates).await;
         found.push(Found { wanted, topic });
     }
-    found
+    Ok((brokers, found))
 }
 
 async fn find_one(
@@ -162,7 +228,11 @@ fn write_topic(answer: &mut Writer, found: &Found, brokers: &Brokers, version: i
     }
     let partitions = topic.map_or(&[][..], |topic| &topic.partitions);
     answer.array(partitions, |answer, partition| {
-        write_partition(answer, partition, brokers, version);
+        let offline = write_partition(answer, partition, brokers, version);
+        if version >= 5 {
+            answer.array(offline, Writer::i32);
+        }
+        answer.end();
     });
     if version >= 8 {
         answer.i32(NOT_ASKED);
@@ -170,12 +240,13 @@ fn write_topic(answer: &mut Writer, found: &Found, brokers: &Brokers, version: i
     answer.end();
 }
 
+/// Writes the fields that both responses begin with, and returns the replicas that are offline.
 fn write_partition(
     answer: &mut Writer,
     partition: &TopicPartition,
     brokers: &Brokers,
     version: i16,
-) {
+) -> Vec<i32> {
     let leader = partition
         .leader
         .filter(|leader| brokers.has(number(leader.node)));
@@ -186,7 +257,7 @@ fn write_partition(
     answer.i16(error.0);
     answer.i32(partition.index.get() as i32);
     answer.i32(leader.map_or(NOBODY, |leader| number(leader.node)));
-    if version >= 7 {
+    if version >= EPOCHS_FROM {
         answer.i32(leader.map_or(-1, |leader| leader.epoch.get() as i32));
     }
     let replicas: Vec<_> = partition.replicas.iter().copied().map(number).collect();
@@ -194,8 +265,5 @@ fn write_partition(
         replicas.iter().partition(|replica| brokers.has(**replica));
     answer.array(replicas, Writer::i32);
     answer.array(alive, Writer::i32);
-    if version >= 5 {
-        answer.array(offline, Writer::i32);
-    }
-    answer.end();
+    offline
 }

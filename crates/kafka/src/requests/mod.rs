@@ -6,6 +6,7 @@ mod cluster;
 mod configs;
 mod fault;
 mod fetch;
+mod groups;
 mod log_dirs;
 mod metadata;
 mod offsets;
@@ -14,7 +15,9 @@ mod produce;
 mod producer_id;
 mod records;
 mod sasl;
+mod topic_key;
 mod topics;
+mod transactions;
 
 use std::sync::Arc;
 
@@ -56,12 +59,16 @@ pub(crate) enum Unanswerable {
     },
 }
 
+/// The rest of a request, and its response.
+type Exchange<'a> = (&'a mut Reader, &'a mut Writer);
+
 /// Header of a request, and the state for its response.
 struct Call {
     session: Arc<Session>,
     facts: &'static ApiFacts,
     version: i16,
     correlation_id: i32,
+    client_id: String,
 }
 
 /// Starts to carry out a request. Batches are sent in the order of these calls.
@@ -69,7 +76,7 @@ pub(crate) async fn begin(session: &Arc<Session>, request: Bytes) -> Result<Begu
     let mut request = Reader::new(request);
     let (key, version, correlation_id) = (request.i16()?, request.i16()?, request.i32()?);
     // The name of the client is never in the flexible form.
-    let _client_id = request.nullable_string()?;
+    let client_id = request.nullable_string()?.unwrap_or_default();
     let facts = ApiFacts::find(key).ok_or(Unanswerable::UnknownApi(key))?;
     meters::count(facts.name);
     let call = Call {
@@ -77,21 +84,23 @@ pub(crate) async fn begin(session: &Arc<Session>, request: Bytes) -> Result<Begu
         facts,
         version,
         correlation_id,
+        client_id,
     };
-    if !facts.serves(version) {
-        if facts.api == Api::Versions {
+    let versions = facts.served();
+    if !(versions.0..=versions.1).contains(&version) {
+        if facts.api == Api::ApiVersions {
             return Ok(futures::future::ready(api_versions::refuse(correlation_id)).boxed());
         }
         return Err(Unanswerable::UnknownVersion {
             api: facts.name,
             version,
-            versions: facts.versions,
+            versions,
         });
     }
     request.set_flexible(facts.is_flexible(version));
     request.end()?;
     if facts.api == Api::Produce {
-        let sent = produce::send(&call, &mut request).await?;
+        let sent = produce::send(&call, &mut request).boxed().await?;
         return Ok(async move { sent.outcome(&call).await }.boxed());
     }
     Ok(async move { call.carry_out(request).await }.boxed())
@@ -104,7 +113,7 @@ impl Call {
         answer.i32(self.correlation_id);
         answer.set_flexible(self.facts.is_flexible(self.version));
         // A client reads this response before it knows the versions of the node.
-        if self.facts.api != Api::Versions {
+        if self.facts.api != Api::ApiVersions {
             answer.end();
         }
         answer
@@ -114,14 +123,29 @@ impl Call {
         self.session.client().await
     }
 
+    /// `None` if the node stops before the wait is over.
+    async fn unless_closing<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
+        self.session.closing().run_until_cancelled(wait).await
+    }
+
     async fn carry_out(self, mut request: Reader) -> Outcome {
         let mut answer = self.answer();
         let parts = (&mut request, &mut answer);
         let done = match self.facts.api {
-            Api::Versions => api_versions::answer(&self, &mut answer),
+            Api::ApiVersions => api_versions::answer(&self, &mut answer),
             Api::SaslHandshake => sasl::handshake(&self, parts),
             Api::SaslAuthenticate => sasl::authenticate(&self, parts).await,
             _ => match self.client().await {
+                Ok(client) if self.facts.api == Api::Metadata => {
+                    match metadata::answer(&self, &client, parts).boxed().await {
+                        // The response has no error that clients understand. They ask another node.
+                        Ok(Err(error)) => {
+                            tracing::warn!(%error, "a Kafka client gets no metadata");
+                            return Outcome::Close;
+                        }
+                        done => done.map(drop),
+                    }
+                }
                 Ok(client) => self.carry_out_for(&client, parts).await,
                 Err(error) => {
                     tracing::warn!(%error, request = self.facts.name, "refused a Kafka client");
@@ -138,13 +162,25 @@ impl Call {
         }
     }
 
-    async fn carry_out_for(
-        &self,
-        client: &Client,
-        parts: (&mut Reader, &mut Writer),
-    ) -> Result<(), Malformed> {
+    async fn carry_out_for(&self, client: &Client, parts: Exchange<'_>) -> Result<(), Malformed> {
         match self.facts.api {
-            Api::Metadata => metadata::answer(self, client, parts).await,
+            Api::FindCoordinator => groups::coordinator::find(self, client, parts).await,
+            Api::ListGroups => groups::coordinator::list(self, client, parts).await,
+            Api::JoinGroup => groups::classic::join(self, client, parts).await,
+            Api::SyncGroup => groups::classic::sync(self, client, parts).await,
+            Api::Heartbeat => groups::classic::heartbeat(self, client, parts).await,
+            Api::LeaveGroup => groups::classic::leave(self, client, parts).await,
+            Api::ConsumerGroupHeartbeat => groups::consumer::heartbeat(self, client, parts).await,
+            Api::DescribeGroups => groups::describe::as_classic(self, client, parts).await,
+            Api::ConsumerGroupDescribe => groups::describe::as_consumer(self, client, parts).await,
+            Api::DeleteGroups => groups::describe::delete(self, client, parts).await,
+            Api::OffsetCommit => groups::offsets::commit(self, client, parts).await,
+            Api::OffsetFetch => groups::offsets::fetch(self, client, parts).await,
+            Api::OffsetDelete => groups::offsets::delete(self, client, parts).await,
+            Api::DescribeTopicPartitions => {
+                metadata::describe_partitions(self, client, parts).await
+            }
+            Api::ListTransactions => transactions::list(parts.1),
             Api::Fetch => fetch::answer(self, client, parts).await,
             Api::ListOffsets => offsets::list(self, client, parts).await,
             Api::OffsetForLeaderEpoch => offsets::of_epochs(self, client, parts).await,
@@ -158,9 +194,11 @@ impl Call {
             Api::DescribeLogDirs => log_dirs::describe(self, client, parts).await,
             Api::ListPartitionReassignments => cluster::list_reassignments(parts),
             Api::DescribeCluster => cluster::describe(self, client, parts).await,
-            Api::Produce | Api::Versions | Api::SaslHandshake | Api::SaslAuthenticate => {
-                Err(Malformed)
-            }
+            Api::Produce
+            | Api::Metadata
+            | Api::ApiVersions
+            | Api::SaslHandshake
+            | Api::SaslAuthenticate => Err(Malformed),
         }
     }
 }

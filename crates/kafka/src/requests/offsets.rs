@@ -4,10 +4,9 @@ use flotilla_client::{
     Client, ClientError, FetchOptions, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicName,
 };
 
-use super::Call;
+use super::{Call, Exchange};
 use crate::errors::KafkaError;
 use crate::reader::{Malformed, Read, Reader};
-use crate::writer::Writer;
 
 /// Special timestamps.
 const LATEST: i64 = -1;
@@ -22,7 +21,7 @@ type Found = Result<(i64, i64), KafkaError>;
 pub(super) async fn list(
     call: &Call,
     client: &Client,
-    (request, answer): (&mut Reader, &mut Writer),
+    (request, answer): Exchange<'_>,
 ) -> Result<(), Malformed> {
     let version = call.version;
     let _replica = request.i32()?;
@@ -128,7 +127,7 @@ async fn offset_of(
 pub(super) async fn of_epochs(
     call: &Call,
     client: &Client,
-    (request, answer): (&mut Reader, &mut Writer),
+    (request, answer): Exchange<'_>,
 ) -> Result<(), Malformed> {
     if call.version >= 3 {
         let _replica = request.i32()?;

@@ -2,14 +2,14 @@
 
 use flotilla_client::Client;
 
+use super::Exchange;
 use super::fault::{Fault, parse_name, write_fault};
 use crate::errors::KafkaError;
 use crate::reader::{Malformed, Reader};
-use crate::writer::Writer;
 
 pub(super) async fn create(
     client: &Client,
-    (request, answer): (&mut Reader, &mut Writer),
+    (request, answer): Exchange<'_>,
 ) -> Result<(), Malformed> {
     let wanted = request.array(|request| {
         let (name, count) = (request.string()?, request.i32()?);

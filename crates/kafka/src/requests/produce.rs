@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_client::{ClientError, Offset, PartitionIndex, SentBatch, TopicName};
+use flotilla_client::{ClientError, ErrorCode, Offset, PartitionIndex, SentBatch, TopicName};
 use flotilla_frontend::told_errors;
 
 use super::fault::Fault;
+use super::topic_key::{Partitions, TopicKey};
 use super::{Call, Outcome};
 use crate::errors::KafkaError;
-use crate::reader::{Malformed, Read, Reader};
+use crate::reader::{Malformed, Reader};
 
 /// The part of a batch that is looked at (KIP-98).
 const MAGIC_AT: usize = 16;
@@ -21,23 +22,14 @@ const NO_OFFSET: i64 = -1;
 /// A request whose batches are on their way.
 pub(super) struct Sent {
     acks: i16,
-    topics: Vec<SentTopic>,
-}
-
-struct SentTopic {
-    name: String,
-    id: u128,
-    partitions: Vec<(i32, Result<SentBatch, Fault>)>,
-}
-
-struct Topic {
-    name: String,
-    id: u128,
-    partitions: Vec<(i32, Option<Bytes>)>,
+    topics: Partitions<(i32, Result<SentBatch, Fault>)>,
 }
 
 fn refused(error: ClientError) -> Fault {
     told_errors::count(error.code());
+    if !error.code().is_retryable() || error.code() == ErrorCode::ChecksumMismatch {
+        tracing::warn!(%error, "refused a record batch of a Kafka client");
+    }
     let mut fault = Fault::from(error);
     if fault.error == KafkaError::LEADER_NOT_AVAILABLE {
         // Kafka's producers try again after this error.
@@ -50,7 +42,12 @@ pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, Malf
     let transactional_id = request.nullable_string()?;
     let acks = request.i16()?;
     let limit_ms = request.i32()?;
-    let topics = request.array(|request| read_topic(request, call.version))?;
+    let topics = TopicKey::read_all(request, (call.version, 13), |request| {
+        let partition = (request.i32()?, request.nullable_bytes()?);
+        request.end()?;
+        Ok(partition)
+    })?
+    .unwrap_or_default();
     let limit = Duration::from_millis(limit_ms.max(1) as u64);
     let whole = match acks {
         _ if transactional_id.is_some() => Some((
@@ -64,10 +61,10 @@ pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, Malf
         )),
     };
     let mut sent = Vec::with_capacity(topics.len());
-    for topic in topics {
+    for (topic, batches) in topics {
         let name = topic_name(call, &topic).await;
-        let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for (index, batch) in topic.partitions {
+        let mut partitions = Vec::with_capacity(batches.len());
+        for (index, batch) in batches {
             let outcome = match (&whole, &name) {
                 (Some((error, message)), _) => Err(Fault::new(*error, *message)),
                 (None, Err(error)) => Err(Fault::new(*error, "there is no such topic")),
@@ -75,43 +72,14 @@ pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, Malf
             };
             partitions.push((index, outcome));
         }
-        sent.push(SentTopic {
-            name: topic.name,
-            id: topic.id,
-            partitions,
-        });
+        sent.push((topic, partitions));
     }
     Ok(Sent { acks, topics: sent })
 }
 
-fn read_topic(request: &mut Reader, version: i16) -> Read<Topic> {
-    let (name, id) = if version >= 13 {
-        (String::new(), request.uuid()?)
-    } else {
-        (request.string()?, 0)
-    };
-    let partitions = request.array(|request| {
-        let partition = (request.i32()?, request.nullable_bytes()?);
-        request.end()?;
-        Ok(partition)
-    })?;
-    request.end()?;
-    Ok(Topic {
-        name,
-        id,
-        partitions,
-    })
-}
-
-async fn topic_name(call: &Call, topic: &Topic) -> Result<TopicName, KafkaError> {
-    if call.version < 13 {
-        return TopicName::parse(&topic.name).map_err(|_| KafkaError::INVALID_TOPIC);
-    }
-    let of = |error| KafkaError::of(&error);
-    let client = call.client().await.map_err(of)?;
-    let names = &call.session.topic_names;
-    let name = names.name_of(&client, topic.id).await.map_err(of)?;
-    name.ok_or(KafkaError::UNKNOWN_TOPIC_ID)
+async fn topic_name(call: &Call, topic: &TopicKey) -> Result<TopicName, KafkaError> {
+    let client = call.client().await.map_err(|error| refused(error).error)?;
+    topic.name(call, &client, KafkaError::of).await
 }
 
 async fn send_batch(
@@ -147,45 +115,42 @@ impl Sent {
     pub(super) async fn outcome(self, call: &Call) -> Outcome {
         let mut answer = call.answer();
         let mut topics = Vec::with_capacity(self.topics.len());
-        for topic in self.topics {
-            let mut partitions = Vec::with_capacity(topic.partitions.len());
-            for (index, sent) in topic.partitions {
+        for (topic, batches) in self.topics {
+            let mut partitions = Vec::with_capacity(batches.len());
+            for (index, sent) in batches {
                 let stored: Result<Offset, Fault> = match sent {
                     Ok(sent) => sent.stored().await.map_err(refused),
                     Err(refused) => Err(refused),
                 };
                 partitions.push((index, stored));
             }
-            topics.push((topic.name, topic.id, partitions));
+            topics.push((topic, partitions));
         }
         if self.acks == 0 {
-            return Outcome::Nothing;
-        }
-        answer.array(topics, |answer, (name, id, partitions)| {
-            if call.version >= 13 {
-                answer.uuid(id);
+            // As with Kafka, a closed connection is the only sign of an error. The client then asks for the leaders again.
+            let mut outcomes = topics.iter().flat_map(|(_, partitions)| partitions);
+            return if outcomes.all(|(_, stored)| stored.is_ok()) {
+                Outcome::Nothing
             } else {
-                answer.string(&name);
+                Outcome::Close
+            };
+        }
+        TopicKey::write_all(&mut answer, topics, |answer, (index, stored)| {
+            answer.i32(index);
+            let refused = stored.as_ref().err();
+            answer.i16(refused.map_or(KafkaError::NONE, |refused| refused.error).0);
+            let offset = stored.as_ref().map(|offset| offset.get() as i64);
+            answer.i64(offset.unwrap_or(NO_OFFSET));
+            let append_time = -1;
+            answer.i64(append_time);
+            if call.version >= 5 {
+                let log_start = -1;
+                answer.i64(log_start);
             }
-            answer.array(partitions, |answer, (index, stored)| {
-                answer.i32(index);
-                let refused = stored.as_ref().err();
-                answer.i16(refused.map_or(KafkaError::NONE, |refused| refused.error).0);
-                let offset = stored.as_ref().map(|offset| offset.get() as i64);
-                answer.i64(offset.unwrap_or(NO_OFFSET));
-                let append_time = -1;
-                answer.i64(append_time);
-                if call.version >= 5 {
-                    let log_start = -1;
-                    answer.i64(log_start);
-                }
-                if call.version >= 8 {
-                    let refused_records: [(); 0] = [];
-                    answer.array(refused_records, |_, ()| {});
-                    answer.nullable_string(refused.map(|refused| refused.message.as_str()));
-                }
-                answer.end();
-            });
+            if call.version >= 8 {
+                answer.empty_array(); // refused records
+                answer.nullable_string(refused.map(|refused| refused.message.as_str()));
+            }
             answer.end();
         });
         answer.i32(0);

@@ -2,17 +2,16 @@
 
 use flotilla_client::Client;
 
-use super::Call;
+use super::{Call, Exchange, transactions};
 use crate::errors::KafkaError;
-use crate::reader::{Malformed, Reader};
-use crate::writer::Writer;
+use crate::reader::Malformed;
 
 const NONE: i64 = -1;
 
 pub(super) async fn answer(
     call: &Call,
     client: &Client,
-    (request, answer): (&mut Reader, &mut Writer),
+    (request, answer): Exchange<'_>,
 ) -> Result<(), Malformed> {
     let transactional_id = request.nullable_string()?;
     let _timeout = request.i32()?;
@@ -21,7 +20,7 @@ pub(super) async fn answer(
         let (_id, _epoch) = (request.i64()?, request.i16()?);
     }
     let allocated = match transactional_id {
-        Some(_) => Err(KafkaError::UNSUPPORTED_VERSION),
+        Some(_) => Err(transactions::refusal(call).error),
         None => {
             let allocated = client.allocate_producer_id().await;
             allocated.map_err(|error| match KafkaError::of(&error) {

@@ -2,16 +2,16 @@
 
 use flotilla_client::{Client, Offset};
 
+use super::Exchange;
 use super::offsets::place;
 use crate::errors::KafkaError;
-use crate::reader::{Malformed, Reader};
-use crate::writer::Writer;
+use crate::reader::Malformed;
 
 const NONE: i64 = -1;
 
 pub(super) async fn delete(
     client: &Client,
-    (request, answer): (&mut Reader, &mut Writer),
+    (request, answer): Exchange<'_>,
 ) -> Result<(), Malformed> {
     let topics = request.array(|request| {
         let name = request.string()?;

@@ -2,18 +2,15 @@
 
 use flotilla_client::ErrorCode;
 
-use super::Call;
+use super::{Call, Exchange};
 use crate::errors::KafkaError;
-use crate::reader::{Malformed, Reader};
+use crate::reader::Malformed;
 use crate::writer::Writer;
 
 const PLAIN: &str = "PLAIN";
 const OAUTHBEARER: &str = "OAUTHBEARER";
 
-pub(super) fn handshake(
-    call: &Call,
-    (request, answer): (&mut Reader, &mut Writer),
-) -> Result<(), Malformed> {
+pub(super) fn handshake(call: &Call, (request, answer): Exchange<'_>) -> Result<(), Malformed> {
     let mechanism = request.string()?;
     let error = match mechanism.as_str() {
         // After version 0, the client would send bytes without a header.
@@ -28,7 +25,7 @@ pub(super) fn handshake(
 
 pub(super) async fn authenticate(
     call: &Call,
-    (request, answer): (&mut Reader, &mut Writer),
+    (request, answer): Exchange<'_>,
 ) -> Result<(), Malformed> {
     let shown = request.nullable_bytes()?.unwrap_or_default();
     let authenticated = match read_token(&shown) {

@@ -4,14 +4,13 @@ use flotilla_client::admin::TopicDescription;
 use flotilla_client::{Client, ErrorCode, NewTopic, TopicName};
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 
-use super::Call;
 use super::configs::write_setting;
 use super::fault::{Fault, parse_name, write_fault};
+use super::{Call, Exchange};
 use crate::errors::KafkaError;
 use crate::reader::{Malformed, Read, Reader};
 use crate::topic_ids::to_uuid;
 use crate::topic_settings::{self, translate};
-use crate::writer::Writer;
 
 /// The default of the cluster.
 const DEFAULT: i32 = -1;
@@ -27,7 +26,7 @@ struct Wanted {
 pub(super) async fn create(
     call: &Call,
     client: &Client,
-    (request, answer): (&mut Reader, &mut Writer),
+    (request, answer): Exchange<'_>,
 ) -> Result<(), Malformed> {
     let wanted = request.array(read_wanted)?;
     let _limit = request.i32()?;
@@ -139,7 +138,7 @@ async fn create_one(
 pub(super) async fn delete(
     call: &Call,
     client: &Client,
-    (request, answer): (&mut Reader, &mut Writer),
+    (request, answer): Exchange<'_>,
 ) -> Result<(), Malformed> {
     let wanted = if call.version >= 6 {
         request.array(|request| {

@@ -6,7 +6,7 @@ use flotilla_kafka::KafkaConfig;
 use super::address::HostPort;
 use super::checked::Checked;
 use super::error::ConfigError;
-use super::listen::{KAFKA_PORT, ListenConfig};
+use super::listen::{KAFKA_EXTERNAL_PORT, KAFKA_PORT, ListenConfig};
 use super::resolved::duration;
 use super::settings;
 
@@ -16,6 +16,8 @@ pub(crate) struct KafkaPort {
     pub(crate) config: KafkaConfig,
     /// The address that clients receive from the cluster.
     pub(crate) advertised: HostPort,
+    /// The same for the clients of `listen.kafka_external`.
+    pub(crate) advertised_external: HostPort,
 }
 
 impl KafkaPort {
@@ -25,22 +27,39 @@ impl KafkaPort {
         node: NodeId,
         (listen, client): (&ListenConfig, &HostPort),
     ) -> Result<Self, ConfigError> {
-        let written = checked.optional(&settings::ADVERTISE_KAFKA);
-        let port = listen
-            .kafka
-            .as_ref()
-            .map_or(KAFKA_PORT, |listen| listen.port);
-        let advertised = written.unwrap_or_default().or(&client.host, port);
-        if let Some(listen) = &listen.kafka
-            && advertised.is_unspecified()
-        {
-            return Err(ConfigError::NoAddressForOthers {
-                listen: settings::LISTEN_KAFKA.key,
-                address: listen.to_string(),
-                advertise: settings::ADVERTISE_KAFKA.key,
-                flag: "set advertise.kafka=HOST",
+        let main = (
+            &listen.kafka,
+            KAFKA_PORT,
+            settings::LISTEN_KAFKA.key,
+            &settings::ADVERTISE_KAFKA,
+            "set advertise.kafka=HOST",
+        );
+        let external = (
+            &listen.kafka_external,
+            KAFKA_EXTERNAL_PORT,
+            settings::LISTEN_KAFKA_EXTERNAL.key,
+            &settings::ADVERTISE_KAFKA_EXTERNAL,
+            "set advertise.kafka_external=HOST",
+        );
+        let [main, external] =
+            [main, external].map(|(address, usual_port, listen, advertise, flag)| {
+                let port = address.as_ref().map_or(usual_port, |address| address.port);
+                let advertised = checked
+                    .optional(advertise)
+                    .unwrap_or_default()
+                    .or(&client.host, port);
+                match address {
+                    Some(address) if advertised.is_unspecified() => {
+                        Err(ConfigError::NoAddressForOthers {
+                            listen,
+                            address: address.to_string(),
+                            advertise: advertise.key,
+                            flag,
+                        })
+                    }
+                    _ => Ok(advertised),
+                }
             });
-        }
         Ok(Self {
             config: KafkaConfig {
                 creates_topics: checked.get(&settings::KAFKA_CREATE_TOPICS),
@@ -48,7 +67,8 @@ impl KafkaPort {
                 drain_limit: duration(checked, &settings::NODE_DRAIN_LIMIT_MS),
                 ..KafkaConfig::new(node)
             },
-            advertised,
+            advertised: main?,
+            advertised_external: external?,
         })
     }
 }

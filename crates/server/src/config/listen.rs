@@ -14,6 +14,7 @@ const TEXT_PORT: u16 = 7403;
 const CONNECT_PORT: u16 = 8083;
 /// As in Kafka.
 pub(super) const KAFKA_PORT: u16 = 9092;
+pub(super) const KAFKA_EXTERNAL_PORT: u16 = 29092;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ListenConfig {
@@ -26,13 +27,18 @@ pub(crate) struct ListenConfig {
     pub(crate) connect: Option<HostPort>,
     /// Kafka's protocol.
     pub(crate) kafka: Option<HostPort>,
+    pub(crate) kafka_external: Option<HostPort>,
 }
 
 impl ListenConfig {
     /// Whether only this machine can connect.
     pub(crate) fn is_loopback(&self) -> bool {
         let ports = [&self.client, &self.peer, &self.http, &self.text];
-        let mut ports = ports.into_iter().chain(&self.connect).chain(&self.kafka);
+        let mut ports = ports
+            .into_iter()
+            .chain(&self.connect)
+            .chain(&self.kafka)
+            .chain(&self.kafka_external);
         ports.all(HostPort::is_loopback)
     }
 
@@ -50,6 +56,9 @@ impl ListenConfig {
             kafka: checked
                 .get(&settings::LISTEN_KAFKA)
                 .map(|address| address.or(&host, KAFKA_PORT)),
+            kafka_external: checked
+                .get(&settings::LISTEN_KAFKA_EXTERNAL)
+                .map(|address| address.or(&host, KAFKA_EXTERNAL_PORT)),
             host,
         };
         listen.refuse_same_port()?;
@@ -67,6 +76,8 @@ impl ListenConfig {
         ports.extend(connect.map(|address| (settings::LISTEN_CONNECT.key, address)));
         let kafka = self.kafka.iter();
         ports.extend(kafka.map(|address| (settings::LISTEN_KAFKA.key, address)));
+        let external = self.kafka_external.iter();
+        ports.extend(external.map(|address| (settings::LISTEN_KAFKA_EXTERNAL.key, address)));
         for (later, (second, address)) in ports.iter().enumerate() {
             if let Some((first, _)) = ports[..later].iter().find(|(_, other)| other == address) {
                 let address = address.to_string();

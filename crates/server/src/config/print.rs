@@ -95,14 +95,10 @@ fn value(config: &ServerConfig, key: &str) -> toml::Value {
         "listen.peer" => listen.peer.to_string().into(),
         "listen.http" => listen.http.to_string().into(),
         "listen.text" => listen.text.to_string().into(),
-        "listen.connect" => match &listen.connect {
-            None => "off".into(),
-            Some(address) => address.to_string().into(),
-        },
-        "listen.kafka" => match &listen.kafka {
-            None => "off".into(),
-            Some(address) => address.to_string().into(),
-        },
+        "listen.connect" => or_off(listen.connect.as_ref()).into(),
+        "listen.kafka" => or_off(listen.kafka.as_ref()).into(),
+        "listen.kafka_external" => or_off(listen.kafka_external.as_ref()).into(),
+        "advertise.kafka_external" => config.kafka.advertised_external.to_string().into(),
         "advertise.client" => config.addresses.client.clone().into(),
         "advertise.peer" => config.addresses.peer.clone().into(),
         "advertise.kafka" => config.kafka.advertised.to_string().into(),
@@ -208,4 +204,8 @@ fn number(value: u64) -> toml::Value {
 
 fn millis(duration: std::time::Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+fn or_off(address: Option<&impl ToString>) -> String {
+    address.map_or_else(|| "off".to_owned(), ToString::to_string)
 }

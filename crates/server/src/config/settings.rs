@@ -125,6 +125,9 @@ settings! {
 
     LISTEN_KAFKA: AddressOrOff = AddressOrOff, "listen.kafka", default Some("off"),
         "Listen address of the port for Kafka's clients. The port is 9092 if only a host is set.";
+    LISTEN_KAFKA_EXTERNAL: AddressOrOff = AddressOrOff, "listen.kafka_external", default Some("off"),
+        "Listen address of a second port for Kafka's clients that reach the nodes by other addresses, for example from \
+         outside of their containers. The port is 29092 if only a host is set.";
 
     ADVERTISE_CLIENT: Address = Address, "advertise.client", default None,
         "Address of this node that clients receive from the cluster. By default the address in cluster.nodes, or \
@@ -136,6 +139,9 @@ settings! {
     ADVERTISE_KAFKA: Address = Address, "advertise.kafka", default None,
         "Address of this node that Kafka's clients receive from the cluster. By default the host of advertise.client \
          with the port of listen.kafka.";
+    ADVERTISE_KAFKA_EXTERNAL: Address = Address, "advertise.kafka_external", default None,
+        "Address of this node that the clients of listen.kafka_external receive from the cluster. By default the host \
+         of advertise.client with the port of listen.kafka_external.";
 
     STORAGE_JOURNAL_FILE_BYTES: Number = Number::bytes(64 << 10, GIB), "storage.journal_file_bytes",
         default None,

@@ -33,7 +33,7 @@ use flotilla_cdc::CaptureConfig;
 use flotilla_frontend::Callers;
 use flotilla_gateway::HttpServer;
 use flotilla_gateway::text::{ClientBackend, TextServer};
-use flotilla_kafka::KafkaServer;
+use flotilla_kafka::{KafkaConfig, KafkaListener, KafkaServer};
 use flotilla_net::{Keyring, OutboundClient, PortKind};
 use flotilla_push::PushConfig;
 use flotilla_schedule::ScheduleConfig;
@@ -100,7 +100,7 @@ pub(crate) async fn run(
     let text_security = security(keyring.as_ref(), PortKind::Text);
     tasks.spawn(text.serve(ports.text.listen()?, text_security, serving.clone()));
     let kafka = (config, ports.kafka, &callers);
-    open_kafka_port(kafka, keyring.as_ref(), (&tasks, &serving))?;
+    open_kafka_ports(kafka, keyring.as_ref(), (&tasks, &serving))?;
     // All ports must accept connections before the node is reported as ready.
     status.running(node.parts());
     let (joined, audience) = (node.joined(), stop_signals.audience());
@@ -146,14 +146,18 @@ fn open_http_ports(
     Ok(())
 }
 
-/// Opens the port for Kafka's clients, if it is configured.
-fn open_kafka_port(
-    (config, port, callers): (&ServerConfig, Option<ReservedPort>, &Callers),
+/// Opens the configured ports for Kafka's clients.
+fn open_kafka_ports(
+    (config, ports, callers): (&ServerConfig, Vec<(KafkaListener, ReservedPort)>, &Callers),
     keyring: Option<&Arc<Keyring>>,
     (tasks, stop): (&TaskTracker, &CancellationToken),
 ) -> Result<(), NodeError> {
-    if let Some(port) = port {
-        let server = KafkaServer::new(config.kafka.config.clone(), callers.clone());
+    for (listener, port) in ports {
+        let config = KafkaConfig {
+            listener,
+            ..config.kafka.config.clone()
+        };
+        let server = KafkaServer::new(config, callers.clone());
         let security = security(keyring, PortKind::Text);
         tasks.spawn(server.serve(port.listen()?, security, stop.clone()));
     }

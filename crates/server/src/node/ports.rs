@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
+use flotilla_kafka::KafkaListener;
 use tokio::net::{TcpListener, TcpSocket, lookup_host};
 
 use super::error::NodeError;
@@ -17,7 +18,7 @@ pub(super) struct Ports {
     pub(super) http: ReservedPort,
     pub(super) text: ReservedPort,
     pub(super) connect: Option<ReservedPort>,
-    pub(super) kafka: Option<ReservedPort>,
+    pub(super) kafka: Vec<(KafkaListener, ReservedPort)>,
 }
 
 /// A port that is bound but does not accept connections yet.
@@ -43,7 +44,7 @@ impl Ports {
                 flag,
             })
         };
-        Ok(Self {
+        let mut ports = Self {
             client: reserve(&listen.client, "listen.client", "listen-client").await?,
             peer: reserve(&listen.peer, "listen.peer", "listen-peer").await?,
             http: reserve(&listen.http, "listen.http", "listen-http").await?,
@@ -55,13 +56,18 @@ impl Ports {
                 }
                 None => None,
             },
-            kafka: match &listen.kafka {
-                Some(address) => {
-                    Some(reserve(address, "listen.kafka", "set listen.kafka=PORT").await?)
-                }
-                None => None,
-            },
-        })
+            kafka: Vec::new(),
+        };
+        if let Some(address) = &listen.kafka {
+            let port = reserve(address, "listen.kafka", "set listen.kafka=PORT").await?;
+            ports.kafka.push((KafkaListener::Main, port));
+        }
+        if let Some(address) = &listen.kafka_external {
+            let flag = "set listen.kafka_external=PORT";
+            let port = reserve(address, "listen.kafka_external", flag).await?;
+            ports.kafka.push((KafkaListener::External, port));
+        }
+        Ok(ports)
     }
 }
 

@@ -189,6 +189,11 @@ fn broker_config(config: &ServerConfig) -> BrokerConfig {
             .kafka
             .as_ref()
             .map(|_| config.kafka.advertised.to_string()),
+        kafka_external_address: config
+            .listen
+            .kafka_external
+            .as_ref()
+            .map(|_| config.kafka.advertised_external.to_string()),
         ..BrokerConfig::new(config.cluster.id, config.addresses.clone())
     }
 }

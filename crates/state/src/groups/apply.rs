@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flotilla_types::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 use flotilla_types::{Defect, Generation, GroupId, MemberId, PartitionId, Timestamp, TopicId};
 
+use super::kafka::GroupProtocol;
 use super::{
     CommitFault, CommittedOffset, CoordinatorCommand, CoordinatorOutcome, CoordinatorState, Group,
     GroupRejection, Member, OffsetCommit, Subscription,
@@ -18,15 +19,16 @@ type Effect = Result<CoordinatorOutcome, GroupRejection>;
 const SWEEP_INTERVAL_MAX_MS: i64 = 10 * 60 * 1_000;
 
 /// The information that a member sends when it joins.
-struct Introduction<'a> {
-    client_name: &'a str,
-    session_timeout_ms: u32,
-    subscription: &'a Subscription,
+pub(super) struct Introduction<'a> {
+    pub(super) client_name: &'a str,
+    pub(super) session_timeout_ms: u32,
+    pub(super) subscription: &'a Subscription,
 }
 
 impl CoordinatorState {
     /// Applies a command. A command that is not valid in the current state changes nothing and is rejected in the
     /// outcome.
+    #[expect(clippy::too_many_lines, reason = "each command is one arm")]
     pub fn apply(&mut self, command: &CoordinatorCommand) -> CoordinatorOutcome {
         let effect = match command {
             CoordinatorCommand::Join {
@@ -93,6 +95,14 @@ impl CoordinatorState {
             CoordinatorCommand::ExpireGroups { now, idle_ms, kept } => {
                 Ok(self.expire_groups(*now, *idle_ms, kept))
             }
+            CoordinatorCommand::Kafka {
+                group,
+                command,
+                now,
+            } => {
+                let applied = self.apply_kafka(group, command, self.not_before_sweep(*now));
+                Ok(CoordinatorOutcome::Kafka(applied))
+            }
         };
         effect.unwrap_or_else(CoordinatorOutcome::Rejected)
     }
@@ -109,10 +119,16 @@ impl CoordinatorState {
         if known.is_some_and(|group| group.is_full_for(member)) {
             return Err(GroupRejection::GroupFull { group: id.clone() });
         }
+        if known.is_some_and(|group| {
+            group.protocol != GroupProtocol::Flotilla && !group.members.is_empty()
+        }) {
+            return Err(GroupRejection::KafkaMembers { group: id.clone() });
+        }
         self.joins += 1;
         let joined = self.joins;
         let group = self.groups.entry(id.clone());
         let group = group.or_insert_with(|| Group::new(now));
+        group.protocol = GroupProtocol::Flotilla;
         group.join(member, introduction, joined);
         group.active_at = now;
         Ok(CoordinatorOutcome::Joined)
@@ -256,7 +272,7 @@ impl CoordinatorState {
         self.swept_at.map_or(now, |swept_at| swept_at.max(now))
     }
 
-    fn refuse_one_too_many(&self, id: &GroupId) -> Result<(), GroupRejection> {
+    pub(super) fn refuse_one_too_many(&self, id: &GroupId) -> Result<(), GroupRejection> {
         if self.groups.len() >= COORDINATOR_GROUPS_MAX && !self.groups.contains_key(id) {
             return Err(GroupRejection::CoordinatorFull { group: id.clone() });
         }
@@ -287,12 +303,17 @@ impl CoordinatorState {
 }
 
 impl Group {
-    fn is_full_for(&self, member: &MemberId) -> bool {
+    pub(super) fn is_full_for(&self, member: &MemberId) -> bool {
         self.members.len() >= GROUP_MEMBERS_MAX && !self.members.contains_key(member)
     }
 
     /// An existing member keeps its partitions.
-    fn join(&mut self, member: &MemberId, introduction: &Introduction<'_>, joined: u64) {
+    pub(super) fn join(
+        &mut self,
+        member: &MemberId,
+        introduction: &Introduction<'_>,
+        joined: u64,
+    ) -> &mut Member {
         let subscription = introduction.subscription.clone().normalized();
         match self.members.entry(member.clone()) {
             Entry::Occupied(known) => {
@@ -304,6 +325,7 @@ impl Group {
                 known.client_name = introduction.client_name.to_owned();
                 known.session_timeout_ms = introduction.session_timeout_ms;
                 known.subscription = subscription;
+                known
             }
             Entry::Vacant(place) => {
                 self.membership_version += 1;
@@ -317,7 +339,8 @@ impl Group {
                     held: BTreeMap::new(),
                     revoked: BTreeMap::new(),
                     awaited: BTreeSet::new(),
-                });
+                    kafka: None,
+                })
             }
         }
     }

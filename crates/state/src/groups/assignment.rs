@@ -30,6 +30,25 @@ pub fn assign(
     wanted.keys().cloned().zip(shares).collect()
 }
 
+/// Assigns consecutive partitions of each topic to the members that want it, in the given order. Members with equal
+/// subscriptions get the same indexes of topics with equally many partitions, so that they can join their records.
+pub fn assign_ranges(
+    wanted: &BTreeMap<MemberId, BTreeSet<PartitionId>>,
+    order: &[&MemberId],
+) -> BTreeMap<MemberId, BTreeSet<PartitionId>> {
+    let mut shares = vec![BTreeSet::new(); order.len()];
+    for topic in union(wanted.values()).chunk_by(|one, next| one.topic == next.topic) {
+        let wants = |member: &MemberId| wanted.get(member).is_some_and(|of| of.contains(&topic[0]));
+        let readers: Vec<_> = (0..order.len()).filter(|at| wants(order[*at])).collect();
+        for (nth, partition) in topic.iter().enumerate() {
+            if let Some(reader) = readers.get(nth * readers.len() / topic.len()) {
+                shares[*reader].insert(*partition);
+            }
+        }
+    }
+    order.iter().copied().cloned().zip(shares).collect()
+}
+
 /// Members and partitions are numbered in their order.
 struct Distribution {
     wants: Vec<PartitionFlags>,

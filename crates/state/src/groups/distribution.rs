@@ -93,6 +93,7 @@ impl Group {
         };
         self.membership_version += 1;
         self.hand_over(&member.holdings().collect());
+        self.rebalance_classic();
         true
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_types::{Generation, MemberId, Offset, PartitionId, Timestamp, TopicName};
 
+use super::kafka::{GroupProtocol, KafkaMember};
 use super::settling::Settled;
 
 /// A consumer group. It exists from its first member or offset until it is deleted or expires.
@@ -17,6 +18,7 @@ pub struct Group {
     /// The greatest assignment version that a member of this group has ever had.
     pub(super) last_assignment_version: u64,
     pub(super) settled: Settled,
+    pub(super) protocol: GroupProtocol,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +37,8 @@ pub struct Member {
     pub revoked: BTreeMap<PartitionId, Generation>,
     /// The partitions that this member receives when another one has released them.
     pub awaited: BTreeSet<PartitionId>,
+    /// `None` for our own clients.
+    pub kafka: Option<KafkaMember>,
 }
 
 /// The subscription of a member.
@@ -65,7 +69,17 @@ impl Group {
             active_at: now,
             last_assignment_version: 0,
             settled: Settled::default(),
+            protocol: GroupProtocol::Flotilla,
         }
+    }
+
+    pub(super) fn next_generation(&mut self) -> Generation {
+        self.generation = Generation::new(self.generation.get() + 1);
+        self.generation
+    }
+
+    pub fn protocol(&self) -> &GroupProtocol {
+        &self.protocol
     }
 
     /// Increases when the set of members or a subscription changes. An assignment is computed for one version.

@@ -16,6 +16,7 @@ use super::bodies::{
     HoldingBody, InterestBody, PartitionBody, SubscriptionBody, group_id, member_id, partition_id,
 };
 use super::jobs::{Jobs, JobsImage};
+use super::kafka::{GroupProtocol, KafkaMember};
 use super::settling::Settled;
 use super::{CommittedOffset, CoordinatorState, Group, Member};
 use crate::{DecodeError, wire};
@@ -58,6 +59,9 @@ struct GroupImage {
     /// `None` means empty, as before format level 1.
     #[n(7)]
     settled: Option<SettledImage>,
+    /// `None` means our own protocol, as before format level 1.
+    #[n(8)]
+    protocol: Option<GroupProtocol>,
 }
 
 #[derive(Encode, Decode)]
@@ -88,6 +92,8 @@ struct MemberImage {
     revoked: Vec<HoldingBody>,
     #[n(8)]
     awaited: Vec<PartitionBody>,
+    #[n(9)]
+    kafka: Option<KafkaMember>,
 }
 
 #[derive(Encode, Decode)]
@@ -155,6 +161,7 @@ fn group_image((id, group): (&GroupId, &Group)) -> GroupImage {
         members: group.members.iter().map(member_image).collect(),
         offsets: group.offsets.iter().map(offset_image).collect(),
         settled: settled_image(&group.settled),
+        protocol: (group.protocol != GroupProtocol::Flotilla).then(|| group.protocol.clone()),
     }
 }
 
@@ -221,7 +228,9 @@ fn read_group(image: GroupImage) -> Result<(GroupId, Group), DecodeError> {
             .map(read_settled)
             .transpose()?
             .unwrap_or_default(),
+        protocol: image.protocol.unwrap_or_default(),
     };
+    ensure(group.has_one_protocol(), "members use different protocols")?;
     check_versions(&group)?;
     check_holdings(&group)?;
     Ok((group_id(WHAT, &image.id)?, group))
@@ -279,6 +288,7 @@ fn member_image((id, member): (&MemberId, &Member)) -> MemberImage {
         held: holdings(&member.held),
         revoked: holdings(&member.revoked),
         awaited: awaited.collect(),
+        kafka: member.kafka.clone(),
     }
 }
 
@@ -303,6 +313,7 @@ fn read_member(image: MemberImage) -> Result<(MemberId, Member), DecodeError> {
         held: holdings(&image.held)?,
         revoked: holdings(&image.revoked)?,
         awaited: awaited.into_keys().collect(),
+        kafka: image.kafka,
     };
     Ok((member_id(WHAT, &image.id)?, member))
 }

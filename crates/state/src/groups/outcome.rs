@@ -4,6 +4,7 @@ use flotilla_types::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OF
 use flotilla_types::{ErrorCode, Generation, GroupId, MemberId};
 
 use super::jobs::JobOutcome;
+use super::kafka::KafkaRefusal;
 
 /// The outcome of one command. Only `Rejected`, `Stale` and `Unchanged` mean that nothing has changed. The other
 /// outcomes are also returned if the command had nothing left to do.
@@ -35,6 +36,8 @@ pub enum CoordinatorOutcome {
     Settled,
     /// The outcome of a command for a job.
     Job(JobOutcome),
+    /// The outcome of a command for Kafka's clients. A refused command has changed nothing.
+    Kafka(Result<(), KafkaRefusal>),
     Rejected(GroupRejection),
 }
 
@@ -50,6 +53,8 @@ pub enum GroupRejection {
     GroupFull { group: GroupId },
     #[error("consumer group {group} has {members} members")]
     GroupNotEmpty { group: GroupId, members: usize },
+    #[error("consumer group {group} has members that are Kafka clients")]
+    KafkaMembers { group: GroupId },
     #[error("there is no consumer group {group}")]
     UnknownGroup { group: GroupId },
     #[error("consumer group {group} has no member {member}")]
@@ -60,7 +65,7 @@ impl GroupRejection {
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::CoordinatorFull { .. } | Self::GroupFull { .. } => ErrorCode::GroupFull,
-            Self::GroupNotEmpty { .. } => ErrorCode::GroupNotEmpty,
+            Self::GroupNotEmpty { .. } | Self::KafkaMembers { .. } => ErrorCode::GroupNotEmpty,
             Self::UnknownGroup { .. } => ErrorCode::UnknownGroup,
             Self::UnknownMember { .. } => ErrorCode::UnknownMember,
         }

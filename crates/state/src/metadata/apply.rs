@@ -26,6 +26,7 @@ const PRODUCER_ID_MAX: u64 = ProducerId::OWNED - 1;
 pub(super) type Effect = Result<(MetadataOutcome, Option<MetadataChange>), MetadataRejection>;
 
 impl MetadataState {
+    #[expect(clippy::too_many_lines, reason = "each command is one arm")]
     pub fn apply(&mut self, command: &MetadataCommand) -> Applied {
         let effect = match command {
             MetadataCommand::RegisterNode {
@@ -79,9 +80,11 @@ impl MetadataState {
             MetadataCommand::RaiseFormatLevel { level, founding } => {
                 Ok(self.raise_format_level(*level, *founding))
             }
-            MetadataCommand::SetKafkaAddress { id, address } => {
-                Ok(self.set_kafka_address(*id, address.as_ref()))
-            }
+            MetadataCommand::SetKafkaAddress {
+                id,
+                address,
+                external,
+            } => Ok(self.set_kafka_address(*id, address.as_ref(), external.as_ref())),
             MetadataCommand::Work(command) => Arc::make_mut(&mut self.work).apply(command),
         };
         let (outcome, change) =
@@ -149,6 +152,7 @@ impl MetadataState {
             addresses: addresses.clone(),
             duty: known.map_or(duty_if_new, |known| known.duty),
             kafka_address: known.and_then(|known| known.kafka_address.clone()),
+            kafka_external_address: known.and_then(|known| known.kafka_external_address.clone()),
         };
         let change = match known {
             None => Some(MetadataChange::NodeJoined { id }),
@@ -163,11 +167,16 @@ impl MetadataState {
         &mut self,
         id: NodeId,
         address: Option<&String>,
+        external: Option<&String>,
     ) -> (MetadataOutcome, Option<MetadataChange>) {
         let known = self.nodes.get_mut(&id);
-        let changed = known.filter(|known| known.kafka_address.as_ref() != address);
+        let changed = known.filter(|known| {
+            known.kafka_address.as_ref() != address
+                || known.kafka_external_address.as_ref() != external
+        });
         let change = changed.map(|node| {
             node.kafka_address = address.cloned();
+            node.kafka_external_address = external.cloned();
             MetadataChange::Node { id }
         });
         (MetadataOutcome::NodeRegistered, change)

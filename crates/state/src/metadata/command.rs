@@ -105,6 +105,7 @@ pub enum MetadataCommand {
     SetKafkaAddress {
         id: NodeId,
         address: Option<String>,
+        external: Option<String>,
     },
     /// Raises the format level of the cluster, because every node supports it. This also sets the founding ID of
     /// the cluster if it has none.

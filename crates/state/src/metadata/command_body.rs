@@ -145,6 +145,8 @@ pub(super) enum CommandBody {
         id: u64,
         #[n(1)]
         address: Option<String>,
+        #[n(2)]
+        external: Option<String>,
     },
 }
 
@@ -243,9 +245,14 @@ impl CommandBody {
                 founding: founding.get(),
             },
             MetadataCommand::Work(command) => Self::Work(WorkCommandBody::from_command(command)),
-            MetadataCommand::SetKafkaAddress { id, address } => Self::SetKafkaAddress {
+            MetadataCommand::SetKafkaAddress {
+                id,
+                address,
+                external,
+            } => Self::SetKafkaAddress {
                 id: id.get(),
                 address,
+                external,
             },
         }
     }
@@ -348,9 +355,14 @@ impl CommandBody {
                 founding: FoundingId::new(founding),
             },
             Self::Work(command) => MetadataCommand::Work(command.into_command(WHAT)?),
-            Self::SetKafkaAddress { id, address } => MetadataCommand::SetKafkaAddress {
+            Self::SetKafkaAddress {
+                id,
+                address,
+                external,
+            } => MetadataCommand::SetKafkaAddress {
                 id: NodeId::new(id),
                 address,
+                external,
             },
         })
     }

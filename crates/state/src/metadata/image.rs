@@ -68,6 +68,8 @@ struct NodeImage {
     duty: Option<DutyImage>,
     #[n(5)]
     kafka_address: Option<String>,
+    #[n(6)]
+    kafka_external_address: Option<String>,
 }
 
 #[derive(Clone, Copy, Encode, Decode)]
@@ -242,6 +244,7 @@ fn node_image(node: &Node) -> NodeImage {
         peer_address: node.addresses.peer.clone(),
         duty: DutyImage::unless_active(node.duty),
         kafka_address: node.kafka_address.clone(),
+        kafka_external_address: node.kafka_external_address.clone(),
     }
 }
 
@@ -255,6 +258,7 @@ fn restore_node(image: NodeImage) -> Node {
         },
         duty: DutyImage::or_active(image.duty),
         kafka_address: image.kafka_address,
+        kafka_external_address: image.kafka_external_address,
     }
 }
 

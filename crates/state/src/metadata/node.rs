@@ -12,4 +12,6 @@ pub struct Node {
     pub duty: NodeDuty,
     /// Where the node serves Kafka's clients, if it does.
     pub kafka_address: Option<String>,
+    /// The same for clients in another network.
+    pub kafka_external_address: Option<String>,
 }

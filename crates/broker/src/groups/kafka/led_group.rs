@@ -1,0 +1,117 @@
+//! Access to one group while a call is processed.
+
+use std::time::Duration;
+
+use flotilla_protocol::ApiError;
+use flotilla_protocol::internal::v1 as internal;
+use flotilla_raft::Coordinator;
+use flotilla_state::groups::kafka::{KafkaCommand, KafkaRefusal};
+use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, Group};
+use flotilla_types::{GroupId, MemberId};
+use tokio::time::Instant;
+
+use crate::groups::membership::{leave, propose, require_member, wait_for_change};
+use crate::node::Node;
+
+/// Maximum time for which one call waits for other members. It is below the time limit of the call.
+const WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// A group whose coordinator this node leads.
+pub(super) struct LedGroup<'a> {
+    pub(super) node: &'a Node,
+    pub(super) coordinator: &'a Coordinator,
+    pub(super) id: GroupId,
+}
+
+pub(super) enum Failure {
+    /// Becomes a part of the response.
+    Refused(KafkaRefusal),
+    Error(ApiError),
+}
+
+impl From<KafkaRefusal> for Failure {
+    fn from(refusal: KafkaRefusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<ApiError> for Failure {
+    fn from(error: ApiError) -> Self {
+        Self::Error(error)
+    }
+}
+
+impl LedGroup<'_> {
+    pub(super) async fn leave(
+        &self,
+        request: internal::KafkaLeaveRequest,
+    ) -> Result<internal::KafkaOutcome, Failure> {
+        let claim = request.claim.unwrap_or_default();
+        let instance = claim.instance_id.as_deref();
+        let member = self.look(|group| {
+            // An administrator removes a static member by its instance id.
+            let named = MemberId::parse(&claim.member_id).ok();
+            let member = named.or_else(|| group.member_with_instance(instance?).cloned());
+            let member = member.ok_or(KafkaRefusal::UnknownMember)?;
+            group.kafka_member(&member, instance).map(|_| member)
+        })?;
+        if request.comes_back {
+            self.propose(KafkaCommand::Suspend { member }).await?;
+        } else {
+            leave(self.node, self.coordinator, &self.id, &member).await?;
+        }
+        Ok(internal::KafkaOutcome::default())
+    }
+
+    pub(super) async fn propose(&self, command: KafkaCommand) -> Result<(), Failure> {
+        self.node.refuse_early("groups of Kafka's clients").await?;
+        let command = CoordinatorCommand::Kafka {
+            group: self.id.clone(),
+            command,
+            now: self.node.now(),
+        };
+        match propose(self.coordinator, &command).await? {
+            CoordinatorOutcome::Kafka(applied) => Ok(applied?),
+            outcome => unreachable!(
+                "invariant: the outcome is of the kind of its command, not {outcome:?}"
+            ),
+        }
+    }
+
+    /// Reads the group on behalf of a member.
+    pub(super) fn look<T>(
+        &self,
+        at: impl FnOnce(&Group) -> Result<T, KafkaRefusal>,
+    ) -> Result<T, KafkaRefusal> {
+        self.coordinator
+            .look(|state| at(state.group(&self.id).ok_or(KafkaRefusal::UnknownMember)?))
+    }
+
+    /// Keeps the session of a member alive, and returns its timeout. `None` if it is not a member.
+    pub(super) fn note_heartbeat(&self, member: &MemberId) -> Option<Duration> {
+        let (session, timeout) = require_member(self.coordinator, &self.id, member).ok()?;
+        self.node.note_session(self.coordinator, session);
+        Some(timeout)
+    }
+
+    /// Waits until `answer` returns something. A waiting member sends no heartbeats, so this returns `None` well before its
+    /// session ends, and the repeated call counts as a heartbeat.
+    pub(super) async fn wait<T>(
+        &self,
+        member: &MemberId,
+        answer: impl Fn(&Group) -> Result<Option<T>, KafkaRefusal>,
+    ) -> Result<Option<T>, Failure> {
+        let session_timeout = self.note_heartbeat(member).unwrap_or_default();
+        let deadline = Instant::now() + WAIT_MAX.min(session_timeout / 3);
+        let mut changes = self.coordinator.watch();
+        loop {
+            changes.mark_unchanged();
+            let answer = self.look(&answer)?;
+            if answer.is_some() || Instant::now() >= deadline {
+                self.note_heartbeat(member);
+                return Ok(answer);
+            }
+            wait_for_change(self.node, self.coordinator, &mut changes, deadline).await?;
+        }
+    }
+}

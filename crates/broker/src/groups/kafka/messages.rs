@@ -1,0 +1,103 @@
+//! Converts the parts of messages that several calls have.
+
+use std::collections::BTreeSet;
+
+use flotilla_protocol::ApiError;
+use flotilla_protocol::internal::v1::{self as internal, Refusal};
+use flotilla_state::groups::Subscription;
+use flotilla_state::groups::kafka::{Applicant, KafkaRefusal, MemberClaim};
+use flotilla_state::metadata::MetadataState;
+use flotilla_types::limits::NAME_BYTES_MAX;
+use flotilla_types::{Generation, MemberId, PartitionId, PartitionIndex, TopicId, TopicName};
+
+use crate::coordinators::{read_client_name, read_session_timeout};
+use crate::errors;
+
+pub(super) fn read_claim(
+    claim: Option<internal::MemberClaim>,
+) -> Result<MemberClaim, KafkaRefusal> {
+    let claim = claim.unwrap_or_default();
+    Ok(MemberClaim {
+        member: MemberId::parse(&claim.member_id).map_err(|_| KafkaRefusal::UnknownMember)?,
+        instance: claim.instance_id,
+        generation: Generation::new(claim.generation),
+    })
+}
+
+pub(super) fn read_applicant(
+    claim: &MemberClaim,
+    settings: Option<internal::MemberSettings>,
+    subscription: Subscription,
+) -> Result<Applicant, ApiError> {
+    let settings = settings.unwrap_or_default();
+    if claim
+        .instance
+        .as_ref()
+        .is_some_and(|id| id.len() > NAME_BYTES_MAX)
+    {
+        return Err(errors::invalid(format!(
+            "group.instance.id must have at most {NAME_BYTES_MAX} bytes"
+        )));
+    }
+    Ok(Applicant {
+        member: claim.member.clone(),
+        instance: claim.instance.clone(),
+        client_name: read_client_name(settings.client_name)?,
+        client_host: settings.client_host,
+        session_timeout_ms: read_session_timeout(settings.session_timeout_ms)?,
+        rebalance_timeout_ms: settings.rebalance_timeout_ms,
+        subscription,
+    })
+}
+
+/// Topics with unknown names are left out.
+pub(super) fn read_partitions(
+    metadata: &MetadataState,
+    topics: &[internal::TopicPartitions],
+) -> BTreeSet<PartitionId> {
+    let partitions = topics.iter().filter_map(|of| {
+        let topic = match of.topic.as_str() {
+            "" => TopicId::new(of.topic_id),
+            name => metadata.topic_named(&TopicName::parse(name).ok()?)?.id,
+        };
+        let indexes = of.partitions.iter().copied().map(PartitionIndex::new);
+        Some(indexes.map(move |index| PartitionId { topic, index }))
+    });
+    partitions.flatten().collect()
+}
+
+pub(super) fn partition_messages(
+    metadata: &MetadataState,
+    partitions: &BTreeSet<PartitionId>,
+) -> Vec<internal::TopicPartitions> {
+    let partitions = Vec::from_iter(partitions);
+    let topics = partitions.chunk_by(|one, next| one.topic == next.topic);
+    let topics = topics.map(|of_topic| {
+        let id = of_topic[0].topic;
+        internal::TopicPartitions {
+            topic: metadata
+                .topic(id)
+                .map(|topic| topic.name.to_string())
+                .unwrap_or_default(),
+            topic_id: id.get(),
+            partitions: of_topic.iter().map(|of| of.index.get()).collect(),
+        }
+    });
+    topics.collect()
+}
+
+pub(super) const fn refusal_message(refusal: KafkaRefusal) -> Refusal {
+    match refusal {
+        KafkaRefusal::FencedEpoch => Refusal::FencedEpoch,
+        KafkaRefusal::FencedInstance => Refusal::FencedInstance,
+        KafkaRefusal::GroupFull => Refusal::GroupFull,
+        KafkaRefusal::IllegalGeneration => Refusal::IllegalGeneration,
+        KafkaRefusal::InconsistentProtocol => Refusal::InconsistentProtocol,
+        KafkaRefusal::RebalanceInProgress => Refusal::RebalanceInProgress,
+        KafkaRefusal::StaleEpoch => Refusal::StaleEpoch,
+        KafkaRefusal::SubscribedToTopic => Refusal::SubscribedToTopic,
+        KafkaRefusal::UnknownGroup => Refusal::UnknownGroup,
+        KafkaRefusal::UnknownMember => Refusal::UnknownMember,
+        KafkaRefusal::UnreleasedInstance => Refusal::UnreleasedInstance,
+    }
+}

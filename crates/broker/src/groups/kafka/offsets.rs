@@ -1,0 +1,47 @@
+//! Commits and deletes offsets. As in Kafka, an offset may be above the high watermark.
+
+use flotilla_protocol::internal::v1 as internal;
+use flotilla_state::groups::kafka::{KafkaCommand, KafkaCommit};
+use flotilla_types::{Offset, PartitionId, PartitionIndex, TopicId};
+
+use super::led_group::{Failure, LedGroup};
+use super::messages::{read_claim, read_partitions};
+
+impl LedGroup<'_> {
+    pub(super) async fn commit(
+        &self,
+        request: internal::KafkaCommitRequest,
+    ) -> Result<internal::KafkaOutcome, Failure> {
+        let claim = request
+            .claim
+            .map(|claim| read_claim(Some(claim)))
+            .transpose()?;
+        let member = claim.as_ref().map(|claim| claim.member.clone());
+        let commits = request.offsets.into_iter().map(|commit| KafkaCommit {
+            partition: PartitionId {
+                topic: TopicId::new(commit.topic_id),
+                index: PartitionIndex::new(commit.partition),
+            },
+            offset: commit.offset.map(Offset::new),
+            metadata: commit.metadata,
+        });
+        let commits = commits.collect();
+        self.propose(KafkaCommand::Commit { claim, commits })
+            .await?;
+        // Heartbeats wait behind the offset commits of the same connection.
+        if let Some(member) = member {
+            self.note_heartbeat(&member);
+        }
+        Ok(internal::KafkaOutcome::default())
+    }
+
+    pub(super) async fn delete_offsets(
+        &self,
+        request: internal::DeleteOffsetsRequest,
+    ) -> Result<internal::KafkaOutcome, Failure> {
+        let partitions = read_partitions(&self.node.state(), &request.partitions);
+        self.propose(KafkaCommand::DeleteOffsets { partitions })
+            .await?;
+        Ok(internal::KafkaOutcome::default())
+    }
+}

@@ -1,0 +1,139 @@
+//! FindCoordinator and ListGroups. Each group is attributed to one of the running nodes, which spreads the connections.
+//! Clients ask all nodes for their groups and expect each group once.
+
+use flotilla_client::Client;
+use flotilla_client::kafka_groups::GroupSummary;
+use flotilla_types::partition_of_key;
+
+use super::describe::group_type;
+use super::{group_fault, parse_group};
+use crate::errors::KafkaError;
+use crate::group_names::unescape;
+use crate::reader::{Malformed, Reader};
+use crate::requests::cluster::{Broker, Brokers, NOBODY, number, write_broker};
+use crate::requests::fault::{Fault, code_of, write_fault};
+use crate::requests::{Call, Exchange, transactions};
+
+/// The kinds of keys.
+const GROUP: i8 = 0;
+const TRANSACTION: i8 = 1;
+
+pub(in crate::requests) async fn find(
+    call: &Call,
+    client: &Client,
+    (request, answer): Exchange<'_>,
+) -> Result<(), Malformed> {
+    let version = call.version;
+    let only_key = (version <= 3).then(|| request.string()).transpose()?;
+    let kind = if version >= 1 { request.i8()? } else { GROUP };
+    let brokers = match kind {
+        GROUP => Brokers::read(call, client).await.map_err(|_| unavailable()),
+        TRANSACTION => Err(transactions::refusal(call)),
+        _ => Err(Fault::new(
+            KafkaError::INVALID_REQUEST,
+            "share groups are not supported",
+        )),
+    };
+    let find = |key: &str| {
+        let brokers = brokers.as_ref().map_err(Fault::clone)?;
+        node_of(brokers, parse_group(key)?.as_str()).ok_or_else(unavailable)
+    };
+    let nobody = Broker {
+        id: NOBODY,
+        host: String::new(),
+        port: -1,
+    };
+    if version >= 1 {
+        answer.i32(0);
+    }
+    if let Some(key) = only_key {
+        let found = find(&key);
+        match version {
+            0 => answer.i16(code_of(&found)),
+            _ => write_fault(answer, found.as_ref().err()),
+        }
+        write_broker(answer, found.unwrap_or(&nobody));
+    } else {
+        answer.array(request.array(Reader::string)?, |answer, key| {
+            let found = find(&key);
+            answer.string(&key);
+            write_broker(answer, found.as_ref().unwrap_or(&&nobody));
+            write_fault(answer, found.as_ref().err());
+            answer.end();
+        });
+    }
+    answer.end();
+    Ok(())
+}
+
+pub(in crate::requests) async fn list(
+    call: &Call,
+    client: &Client,
+    (request, answer): Exchange<'_>,
+) -> Result<(), Malformed> {
+    let version = call.version;
+    let mut filter = |from| {
+        if version >= from {
+            request.array(Reader::string)
+        } else {
+            Ok(Vec::new())
+        }
+    };
+    let (states, types) = (filter(4)?, filter(5)?);
+    let passes = |filter: &[String], value: &str| {
+        filter.is_empty() || filter.iter().any(|one| one.eq_ignore_ascii_case(value))
+    };
+    let listed = groups_here(call, client).await;
+    if version >= 1 {
+        answer.i32(0);
+    }
+    answer.i16(code_of(&listed));
+    let mut groups = listed.unwrap_or_default();
+    groups.retain(|group| {
+        passes(&states, &group.state) && passes(&types, group_type(&group.protocol))
+    });
+    answer.array(groups, |answer, group| {
+        answer.string(&unescape(&group.group_id));
+        answer.string(&group.protocol_type);
+        if version >= 4 {
+            answer.string(&group.state);
+        }
+        if version >= 5 {
+            answer.string(group_type(&group.protocol));
+        }
+        answer.end();
+    });
+    answer.end();
+    Ok(())
+}
+
+async fn groups_here(call: &Call, client: &Client) -> Result<Vec<GroupSummary>, Fault> {
+    let brokers = Brokers::read(call, client)
+        .await
+        .map_err(|_| unavailable())?;
+    let listed = client.kafka_groups().list().await;
+    let mut groups = listed.map_err(|error| {
+        if error.code().is_retryable() {
+            unavailable()
+        } else {
+            group_fault(error)
+        }
+    })?;
+    let here = number(call.session.config.node);
+    groups.retain(|group| node_of(&brokers, &group.group_id).is_some_and(|node| node.id == here));
+    Ok(groups)
+}
+
+/// Rendezvous hashing: if a node fails, only its own groups move.
+fn node_of<'a>(brokers: &'a Brokers, group: &str) -> Option<&'a Broker> {
+    let weight =
+        |broker: &&Broker| partition_of_key(format!("{}/{group}", broker.id).as_bytes(), 1 << 30);
+    brokers.brokers.iter().max_by_key(weight)
+}
+
+fn unavailable() -> Fault {
+    Fault::new(
+        KafkaError::COORDINATOR_NOT_AVAILABLE,
+        "the cluster is not ready: try again",
+    )
+}

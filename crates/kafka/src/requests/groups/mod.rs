@@ -1,0 +1,78 @@
+//! Requests about consumer groups. Every node answers them for every group, and forwards them to the coordinator.
+
+pub(super) mod classic;
+pub(super) mod consumer;
+mod consumer_format;
+pub(super) mod coordinator;
+pub(super) mod describe;
+pub(super) mod offsets;
+
+use flotilla_client::kafka_groups::{KafkaOutcome, MemberClaim, MemberSettings};
+use flotilla_client::{ClientError, GroupId};
+use flotilla_types::limits::NAME_BYTES_MAX;
+
+use super::Call;
+use super::fault::Fault;
+use crate::errors::KafkaError;
+use crate::group_names::escape;
+use crate::reader::{Read, Reader};
+
+/// The protocol type of groups that read partitions.
+const CONSUMERS: &str = "consumer";
+
+/// Reads the generation, the member id and, from the version `instance_from` on, the instance id.
+fn read_claim(request: &mut Reader, (version, instance_from): (i16, i16)) -> Read<MemberClaim> {
+    Ok(MemberClaim {
+        // No member has generation 0.
+        generation: u64::try_from(request.i32()?).unwrap_or(0),
+        member_id: escape(&request.string()?),
+        instance_id: if version >= instance_from {
+            request.nullable_string()?
+        } else {
+            None
+        },
+    })
+}
+
+fn member_settings(
+    call: &Call,
+    session_timeout_ms: u32,
+    rebalance_timeout_ms: i32,
+) -> MemberSettings {
+    let name = &call.client_id;
+    MemberSettings {
+        client_name: name[..name.floor_char_boundary(NAME_BYTES_MAX)].to_owned(),
+        client_host: format!("/{}", call.session.address.ip()),
+        session_timeout_ms,
+        rebalance_timeout_ms: u32::try_from(rebalance_timeout_ms).unwrap_or(session_timeout_ms),
+    }
+}
+
+fn parse_group(id: &str) -> Result<GroupId, Fault> {
+    GroupId::parse(&escape(id))
+        .map_err(|error| Fault::new(KafkaError::INVALID_GROUP_ID, error.to_string()))
+}
+
+/// Most responses about groups have no place for a message, so the cause of a permanent error is logged.
+fn group_fault(error: ClientError) -> Fault {
+    let code = KafkaError::of_group(&error);
+    if code != KafkaError::GROUP_ID_NOT_FOUND && !error.code().is_retryable() {
+        tracing::warn!(%error, "refused a request of a Kafka client about a group");
+    }
+    Fault::new(code, error.to_string())
+}
+
+/// Fails if a response of the coordinator has a refusal.
+fn accepted(refusal: i32) -> Result<(), KafkaError> {
+    match KafkaError(refusal as i16) {
+        KafkaError::NONE => Ok(()),
+        error => Err(error),
+    }
+}
+
+fn error_of(outcome: Result<KafkaOutcome, ClientError>) -> KafkaError {
+    match outcome {
+        Ok(outcome) => KafkaError(outcome.refusal as i16),
+        Err(error) => group_fault(error).error,
+    }
+}

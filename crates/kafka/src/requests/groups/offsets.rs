@@ -1,0 +1,260 @@
+//! OffsetCommit, OffsetFetch and OffsetDelete. The offsets are those that our own clients use.
+
+use std::collections::{HashMap, HashSet};
+
+use flotilla_client::admin::TopicDescription;
+use flotilla_client::kafka_groups::{
+    DeleteOffsetsRequest, KafkaCommitRequest, KafkaOffset, TopicPartitions,
+};
+use flotilla_client::{Client, CommittedOffset, ErrorCode};
+use flotilla_types::limits::OFFSET_METADATA_BYTES_MAX;
+
+use super::{error_of, group_fault, parse_group, read_claim};
+use crate::apis::NEVER;
+use crate::errors::KafkaError;
+use crate::group_names::escape;
+use crate::reader::{Malformed, Reader};
+use crate::requests::fault::{Fault, code_of};
+use crate::requests::topic_key::{Partitions, TopicKey};
+use crate::requests::{Call, Exchange};
+use crate::topic_ids::to_uuid;
+use crate::writer::Writer;
+
+/// The first version of OffsetCommit and OffsetFetch with topic ids.
+const IDS_FROM: i16 = 10;
+
+type Committed = Result<Vec<CommittedOffset>, Fault>;
+
+pub(in crate::requests) async fn commit(
+    call: &Call,
+    client: &Client,
+    (request, answer): Exchange<'_>,
+) -> Result<(), Malformed> {
+    let version = call.version;
+    let group_id = escape(&request.string()?);
+    let claim = Some(read_claim(request, (version, 7))?).filter(|claim| claim.generation > 0);
+    if version <= 4 {
+        let _retention = request.i64()?;
+    }
+    let topics = TopicKey::read_all(request, (version, IDS_FROM), |request| {
+        let (index, offset) = (request.u32()?, request.i64()?);
+        if version >= 6 {
+            let _leader_epoch = request.i32()?;
+        }
+        let metadata = request.nullable_string()?.unwrap_or_default();
+        request.end()?;
+        Ok((index, offset, metadata))
+    })?;
+    let (mut offsets, mut checked) = (Vec::new(), Vec::new());
+    for (key, partitions) in topics.unwrap_or_default() {
+        let topic = describe(call, client, &key).await;
+        let partitions = partitions.into_iter().map(|(partition, offset, metadata)| {
+            let topic_id = match id_with(&topic, partition) {
+                Ok(_) if metadata.len() > OFFSET_METADATA_BYTES_MAX => {
+                    return (partition, Some(KafkaError::OFFSET_METADATA_TOO_LARGE));
+                }
+                Err(error) => return (partition, Some(error)),
+                Ok(id) => id,
+            };
+            // Some clients commit a negative offset to reset a group.
+            let offset = u64::try_from(offset).ok();
+            offsets.push(KafkaOffset {
+                topic_id,
+                partition,
+                offset,
+                metadata,
+            });
+            (partition, None)
+        });
+        checked.push((key, partitions.collect()));
+    }
+    let request = KafkaCommitRequest {
+        group_id,
+        claim,
+        offsets,
+    };
+    let whole = error_of(client.kafka_groups().commit(&request).await);
+    if version >= 3 {
+        answer.i32(0);
+    }
+    write_outcomes(answer, checked, whole);
+    Ok(())
+}
+
+pub(in crate::requests) async fn delete(
+    call: &Call,
+    client: &Client,
+    (request, answer): Exchange<'_>,
+) -> Result<(), Malformed> {
+    let group_id = escape(&request.string()?);
+    let topics = TopicKey::read_all(request, (call.version, NEVER), Reader::u32)?;
+    let (mut whole, mut outcomes) = (KafkaError::NONE, Vec::new());
+    for (key, indexes) in topics.unwrap_or_default() {
+        let topic = describe(call, client, &key).await;
+        let partitions = topic.iter().map(|topic| TopicPartitions {
+            topic: String::new(),
+            topic_id: topic.id.get(),
+            partitions: indexes.clone(),
+        });
+        let request = DeleteOffsetsRequest {
+            group_id: group_id.clone(),
+            partitions: partitions.collect(),
+        };
+        let error = error_of(client.kafka_groups().delete_offsets(&request).await);
+        if ![KafkaError::NONE, KafkaError::GROUP_SUBSCRIBED_TO_TOPIC].contains(&error) {
+            whole = error;
+            break;
+        }
+        let of_topic = indexes
+            .into_iter()
+            .map(|index| (index, id_with(&topic, index).err().or(Some(error))));
+        outcomes.push((key, of_topic.collect()));
+    }
+    answer.i16(whole.0);
+    answer.i32(0);
+    write_outcomes(answer, outcomes, whole);
+    Ok(())
+}
+
+pub(in crate::requests) async fn fetch(
+    call: &Call,
+    client: &Client,
+    (request, answer): Exchange<'_>,
+) -> Result<(), Malformed> {
+    let version = call.version;
+    let read_group = |request: &mut Reader| {
+        let id = request.string()?;
+        if version >= 9 {
+            let (_member, _epoch) = (request.nullable_string()?, request.i32()?);
+        }
+        Ok((
+            id,
+            TopicKey::read_all(request, (version, IDS_FROM), Reader::u32)?,
+        ))
+    };
+    if version >= 3 {
+        answer.i32(0);
+    }
+    if version < 8 {
+        let (id, wanted) = read_group(request)?;
+        write_committed(answer, &committed(client, &id).await, wanted, version);
+    } else {
+        let (mut groups, mut seen) = (Vec::new(), HashSet::new());
+        for (id, wanted) in request.structures(read_group)? {
+            if seen.insert(id.clone()) {
+                groups.push((committed(client, &id).await, id, wanted));
+            }
+        }
+        answer.array(groups, |answer, (committed, id, wanted)| {
+            answer.string(&id);
+            write_committed(answer, &committed, wanted, version);
+            answer.end();
+        });
+    }
+    answer.end();
+    Ok(())
+}
+
+async fn describe(
+    call: &Call,
+    client: &Client,
+    key: &TopicKey,
+) -> Result<TopicDescription, KafkaError> {
+    let name = key.name(call, client, KafkaError::of_group).await?;
+    client
+        .admin()
+        .describe_topic(&name)
+        .await
+        .map_err(|error| match error.code() {
+            ErrorCode::PermissionDenied | ErrorCode::UnknownTopic => KafkaError::of(&error),
+            _ => KafkaError::of_group(&error),
+        })
+}
+
+/// The id of a topic, if it has this partition.
+fn id_with(topic: &Result<TopicDescription, KafkaError>, index: u32) -> Result<u64, KafkaError> {
+    match topic {
+        Ok(topic) if (index as usize) < topic.partitions.len() => Ok(topic.id.get()),
+        Ok(_) => Err(KafkaError::UNKNOWN_TOPIC_OR_PARTITION),
+        Err(error) => Err(*error),
+    }
+}
+
+/// A partition without an outcome of its own has that of the whole request.
+fn write_outcomes(
+    answer: &mut Writer,
+    outcomes: Partitions<(u32, Option<KafkaError>)>,
+    whole: KafkaError,
+) {
+    TopicKey::write_all(answer, outcomes, |answer, (index, error)| {
+        answer.i32(index as i32);
+        answer.i16(error.unwrap_or(whole).0);
+        answer.end();
+    });
+    answer.end();
+}
+
+async fn committed(client: &Client, id: &str) -> Committed {
+    match client
+        .admin()
+        .committed_offsets(&parse_group(id)?, &[])
+        .await
+    {
+        Err(error) if error.code() == ErrorCode::UnknownGroup => Ok(Vec::new()),
+        committed => committed.map_err(group_fault),
+    }
+}
+
+/// Without `wanted`, all committed offsets are written.
+fn write_committed(
+    answer: &mut Writer,
+    committed: &Committed,
+    wanted: Option<Partitions<u32>>,
+    version: i16,
+) {
+    let key_of = |one: &CommittedOffset| match version {
+        IDS_FROM.. => TopicKey::Id(to_uuid(one.topic_id)),
+        _ => TopicKey::Name(one.name.topic.to_string()),
+    };
+    let offsets = committed.as_deref().unwrap_or_default();
+    let topics = offsets.chunk_by(|one, next| one.topic_id == next.topic_id);
+    let index_of = |one: &CommittedOffset| one.name.partition.get();
+    let all = topics
+        .clone()
+        .map(|topic| (key_of(&topic[0]), topic.iter().map(index_of).collect()));
+    let known: HashMap<_, _> = topics.map(|topic| (key_of(&topic[0]), topic)).collect();
+    let found = wanted
+        .unwrap_or_else(|| all.collect())
+        .into_iter()
+        .map(|(key, indexes)| {
+            let topic = known.get(&key).copied().unwrap_or_default();
+            let find = |index| {
+                (
+                    index,
+                    topic
+                        .binary_search_by_key(&index, index_of)
+                        .ok()
+                        .map(|at| &topic[at]),
+                )
+            };
+            (key, indexes.into_iter().map(find).collect())
+        });
+    TopicKey::write_all(
+        answer,
+        found.collect(),
+        |answer, (index, found): (u32, Option<&CommittedOffset>)| {
+            answer.i32(index as i32);
+            answer.i64(found.map_or(-1, |found| found.offset.get() as i64));
+            if version >= 5 {
+                let unknown_leader_epoch = -1;
+                answer.i32(unknown_leader_epoch);
+            }
+            answer.string(found.map_or("", |found| &found.metadata));
+            answer.i16(code_of(committed));
+            answer.end();
+        },
+    );
+    if version >= 2 {
+        answer.i16(code_of(committed));
+    }
+}

@@ -1,0 +1,71 @@
+//! A topic as a request refers to it: by name, or in later versions by id.
+
+use flotilla_client::{Client, ClientError, TopicName};
+
+use super::Call;
+use crate::errors::KafkaError;
+use crate::reader::{Read, Reader};
+use crate::writer::Writer;
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum TopicKey {
+    Name(String),
+    Id(u128),
+}
+
+impl TopicKey {
+    /// Reads a list of topics, each with a list of partitions. The topics have ids from the version `ids_from` on.
+    pub(super) fn read_all<T>(
+        request: &mut Reader,
+        (version, ids_from): (i16, i16),
+        mut partition: impl FnMut(&mut Reader) -> Read<T>,
+    ) -> Read<Option<Partitions<T>>> {
+        request.nullable_array(|request| {
+            let key = if version >= ids_from {
+                Self::Id(request.uuid()?)
+            } else {
+                Self::Name(request.string()?)
+            };
+            let partitions = request.array(&mut partition)?;
+            request.end()?;
+            Ok((key, partitions))
+        })
+    }
+
+    pub(super) fn write_all<T>(
+        answer: &mut Writer,
+        topics: Partitions<T>,
+        mut partition: impl FnMut(&mut Writer, T),
+    ) {
+        answer.array(topics, |answer, (key, partitions)| {
+            match key {
+                Self::Name(name) => answer.string(&name),
+                Self::Id(id) => answer.uuid(id),
+            }
+            answer.array(partitions, &mut partition);
+            answer.end();
+        });
+    }
+
+    /// `translate` gives the error for a failed look-up.
+    pub(super) async fn name(
+        &self,
+        call: &Call,
+        client: &Client,
+        translate: fn(&ClientError) -> KafkaError,
+    ) -> Result<TopicName, KafkaError> {
+        match self {
+            Self::Name(name) => {
+                TopicName::parse(name).map_err(|_| KafkaError::UNKNOWN_TOPIC_OR_PARTITION)
+            }
+            Self::Id(id) => {
+                let name = call.session.topic_names.name_of(client, *id).await;
+                name.map_err(|error| translate(&error))?
+                    .ok_or(KafkaError::UNKNOWN_TOPIC_ID)
+            }
+        }
+    }
+}
+
+/// Something for each partition of several topics.
+pub(super) type Partitions<T> = Vec<(TopicKey, Vec<T>)>;

@@ -1,0 +1,24 @@
+//! Transactions are not supported.
+
+use super::Call;
+use super::fault::Fault;
+use crate::errors::KafkaError;
+use crate::reader::Malformed;
+use crate::writer::Writer;
+
+/// This is the only error at which all clients give up at once.
+pub(super) fn refusal(call: &Call) -> Fault {
+    let message = "transactions are not supported: remove transactional.id from the producer";
+    tracing::warn!(client = call.client_id, "refused a Kafka client: {message}");
+    Fault::new(KafkaError::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message)
+}
+
+/// ListTransactions: there are none.
+pub(super) fn list(answer: &mut Writer) -> Result<(), Malformed> {
+    answer.i32(0);
+    answer.i16(KafkaError::NONE.0);
+    answer.empty_array(); // unknown filters
+    answer.empty_array();
+    answer.end();
+    Ok(())
+}
