@@ -8,7 +8,9 @@ use flotilla_tests::cluster::{Cluster, ClusterOptions};
 use flotilla_tests::condition::until;
 use flotilla_tests::phase::phase;
 use flotilla_types::{BatchBuilder, Compression};
+use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -16,9 +18,9 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    ApiVersionsRequest, CreateTopicsRequest, DescribeClusterRequest, DescribeConfigsRequest,
-    FetchRequest, InitProducerIdRequest, ListOffsetsRequest, MetadataRequest, ProduceRequest,
-    RequestHeader, ResponseHeader, TopicName,
+    ApiVersionsRequest, CreateAclsRequest, CreateTopicsRequest, DeleteAclsRequest,
+    DescribeClusterRequest, DescribeConfigsRequest, FetchRequest, InitProducerIdRequest,
+    ListOffsetsRequest, MetadataRequest, ProduceRequest, RequestHeader, ResponseHeader, TopicName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -377,4 +379,56 @@ async fn foreign_and_broken_requests_harm_nobody() {
             .error_code,
         0
     );
+}
+
+/// Goal: ACLs are the access rules of the cluster, in every version.
+#[tokio::test(flavor = "multi_thread")]
+async fn acls_are_access_rules() {
+    const ANY: i8 = 1;
+    const TOPIC: i8 = 2;
+    const PREFIXED: i8 = 4;
+    const READ: i8 = 3;
+    const ALLOW: i8 = 3;
+    let cluster = start(1).await;
+    let admin = cluster.client().await.admin();
+    let mut connection = connect_to_leader(&cluster).await.0;
+    let acl = AclCreation::default()
+        .with_resource_type(TOPIC)
+        .with_resource_name(text("ord"))
+        .with_resource_pattern_type(PREFIXED)
+        .with_principal(text("User:billing"))
+        .with_host(text("*"))
+        .with_operation(READ)
+        .with_permission_type(ALLOW);
+    let all = DeleteAclsFilter::default()
+        .with_resource_type_filter(ANY)
+        .with_resource_name_filter(None)
+        .with_pattern_type_filter(ANY)
+        .with_principal_filter(None)
+        .with_host_filter(None)
+        .with_operation(ANY)
+        .with_permission_type(ANY);
+    for version in 1..=3 {
+        connection
+            .ask(
+                version,
+                &CreateAclsRequest::default().with_creations(vec![acl.clone()]),
+            )
+            .await;
+        assert_eq!(
+            admin.list_access_rules().await.unwrap(),
+            ["key:billing consume topic:ord*"]
+        );
+        let deleted = connection
+            .ask(
+                version,
+                &DeleteAclsRequest::default().with_filters(vec![all.clone()]),
+            )
+            .await;
+        assert_eq!(
+            deleted.filter_results[0].matching_acls[0].principal,
+            acl.principal
+        );
+        assert!(admin.list_access_rules().await.unwrap().is_empty());
+    }
 }

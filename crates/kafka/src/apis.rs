@@ -56,6 +56,9 @@ apis! {
     21 DeleteRecords 0 to 2, flexible from 2;
     22 InitProducerId 0 to 5, flexible from 2;
     23 OffsetForLeaderEpoch 2 to 4, flexible from 4;
+    29 DescribeAcls 1 to 3, flexible from 2;
+    30 CreateAcls 1 to 3, flexible from 2;
+    31 DeleteAcls 1 to 3, flexible from 2;
     32 DescribeConfigs 1 to 4, flexible from 4;
     35 DescribeLogDirs 1 to 5, flexible from 2;
     36 SaslAuthenticate 0 to 2, flexible from 2;

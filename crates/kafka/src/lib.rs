@@ -11,6 +11,7 @@
 //! This crate reads and writes the protocol itself, because it has to bear any input: the library `kafka-protocol` reserves
 //! memory for lengths that it has not checked. The integration tests use that library as a client, with all versions.
 
+mod acl;
 mod apis;
 mod connection;
 mod errors;

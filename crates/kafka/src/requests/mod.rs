@@ -1,6 +1,7 @@
 //! Reads the header of a request, and carries it out. Each kind of request has a file, whose functions read the request and
 //! write the response field by field, in the order of Kafka's message definitions.
 
+mod access;
 mod api_versions;
 mod cluster;
 mod configs;
@@ -181,6 +182,9 @@ impl Call {
                 metadata::describe_partitions(self, client, parts).await
             }
             Api::ListTransactions => transactions::list(parts.1),
+            Api::DescribeAcls => access::describe(client, parts).await,
+            Api::CreateAcls => access::create(client, parts).await,
+            Api::DeleteAcls => access::delete(client, parts).await,
             Api::Fetch => fetch::answer(self, client, parts).await,
             Api::ListOffsets => offsets::list(self, client, parts).await,
             Api::OffsetForLeaderEpoch => offsets::of_epochs(self, client, parts).await,

@@ -1,0 +1,173 @@
+//! Access rules in the form of Kafka's ACLs. An ACL that no rule expresses exactly is refused.
+
+use crate::group_names::{escape, unescape};
+
+/// In a filter: any value.
+const ANY: i8 = 1;
+/// Resource types.
+const TOPIC: i8 = 2;
+const GROUP: i8 = 3;
+const CLUSTER: i8 = 4;
+const CLUSTER_NAME: &str = "kafka-cluster";
+/// Pattern types. A filter with `MATCH` finds all ACLs that apply to a name.
+const MATCH: i8 = 2;
+const LITERAL: i8 = 3;
+const PREFIXED: i8 = 4;
+const ALLOW: i8 = 3;
+const ACTIONS: [(i8, &str); 7] = [
+    (2, "all"),
+    (3, "consume"),
+    (4, "publish"),
+    (5, "create"),
+    (6, "delete"),
+    (7, "alter"),
+    (8, "describe"),
+];
+
+/// An ACL, or a filter for ACLs. Only a filter has `None`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Acl {
+    pub(crate) resource_type: i8,
+    pub(crate) name: Option<String>,
+    pub(crate) pattern_type: i8,
+    pub(crate) principal: Option<String>,
+    pub(crate) host: Option<String>,
+    pub(crate) operation: i8,
+    pub(crate) permission: i8,
+}
+
+impl Acl {
+    /// `None` for rules about resources that Kafka does not have. Other patterns than prefixes are shown as they are written.
+    pub(crate) fn from_rule(rule: &str) -> Option<Self> {
+        let mut words = rule.split(' ');
+        let (principal, action, resource) = (words.next()?, words.next()?, words.next()?);
+        let (resource_type, name) = match resource.split_once(':') {
+            Some(("topic", name)) => (TOPIC, name.to_owned()),
+            Some(("group", name)) => (GROUP, unescape(name)),
+            None if resource == "cluster" => (CLUSTER, CLUSTER_NAME.to_owned()),
+            _ => return None,
+        };
+        let prefix = name.strip_suffix('*').filter(|prefix| !prefix.is_empty());
+        Some(Self {
+            resource_type,
+            name: Some(prefix.unwrap_or(&name).to_owned()),
+            pattern_type: if prefix.is_some() { PREFIXED } else { LITERAL },
+            principal: Some(user_of(principal)),
+            host: Some("*".to_owned()),
+            operation: ACTIONS.iter().find(|(_, ours)| *ours == action)?.0,
+            permission: ALLOW,
+        })
+    }
+
+    /// The error says what to change.
+    pub(crate) fn to_rule(&self) -> Result<String, &'static str> {
+        if self.permission != ALLOW {
+            return Err("access rules only allow: everything else is denied");
+        }
+        if self.host.as_deref() != Some("*") {
+            return Err("access rules apply to all hosts: leave out the host");
+        }
+        let principal = self.principal.as_deref().and_then(principal_of);
+        let principal = principal.ok_or("the principal must begin with User:")?;
+        let action = ACTIONS.iter().find(|(theirs, _)| *theirs == self.operation);
+        let (_, action) = action.ok_or("the operation must be All, Read, Write, Create, Delete, Alter or Describe; the last two include the settings")?;
+        let name = self.name.as_deref().unwrap_or_default();
+        let is_plain = !name.is_empty() && escape(name) == name;
+        let pattern = match self.pattern_type {
+            LITERAL if is_plain || name == "*" => name.to_owned(),
+            LITERAL if self.resource_type == GROUP => escape(name),
+            PREFIXED if is_plain => format!("{name}*"),
+            _ => return Err("the resource must be *, or a name or prefix of A-Z a-z 0-9 . _ -"),
+        };
+        match self.resource_type {
+            TOPIC => Ok(format!("{principal} {action} topic:{pattern}")),
+            GROUP => Ok(format!("{principal} {action} group:{pattern}")),
+            CLUSTER => Ok(format!("{principal} {action} cluster")),
+            _ => Err("the resource must be a topic, a group or the cluster"),
+        }
+    }
+
+    /// Whether this filter finds an ACL.
+    pub(crate) fn finds(&self, acl: &Self) -> bool {
+        let is_code = |wanted: i8, code: i8| wanted == ANY || wanted == code;
+        let is_text =
+            |wanted: &Option<String>, text: &Option<String>| wanted.is_none() || wanted == text;
+        let pattern = acl.name.as_deref().unwrap_or_default();
+        let is_resource = match (self.pattern_type, &self.name) {
+            (MATCH, None) => true,
+            (MATCH, Some(name)) if acl.pattern_type == PREFIXED => name.starts_with(pattern),
+            (MATCH, Some(name)) => pattern == name || pattern == "*",
+            (wanted, name) => is_code(wanted, acl.pattern_type) && is_text(name, &acl.name),
+        };
+        let principal = |acl: &Self| acl.principal.as_deref().and_then(principal_of);
+        is_resource
+            && is_code(self.resource_type, acl.resource_type)
+            && (self.principal.is_none() || principal(self) == principal(acl))
+            && is_text(&self.host, &acl.host)
+            && is_code(self.operation, acl.operation)
+            && is_code(self.permission, acl.permission)
+    }
+}
+
+/// `User:NAME` is an API key. Other principals are written as in rules, after `User:`.
+fn principal_of(user: &str) -> Option<String> {
+    Some(match user.strip_prefix("User:")? {
+        "ANONYMOUS" => "anonymous".to_owned(),
+        name if name == "*" || name.contains(':') => name.to_owned(),
+        name => format!("key:{name}"),
+    })
+}
+
+fn user_of(principal: &str) -> String {
+    let name = match principal {
+        "anonymous" => "ANONYMOUS",
+        "key:*" | "key:ANONYMOUS" => principal,
+        _ => principal.strip_prefix("key:").unwrap_or(principal),
+    };
+    format!("User:{name}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rules_come_back_unchanged() {
+        for rule in [
+            "key:billing consume topic:orders",
+            "key:* publish topic:orders.*",
+            "token:shop all group:shop_3Abilling.escaped",
+            "* describe topic:*",
+            "anonymous describe cluster",
+        ] {
+            assert_eq!(Acl::from_rule(rule).unwrap().to_rule().unwrap(), rule);
+        }
+    }
+
+    #[test]
+    fn no_rule_allows_more_than_its_acl() {
+        let changes: [fn(&mut Acl); 5] = [
+            |acl| acl.permission = 2,
+            |acl| acl.host = Some("192.0.2.1".to_owned()),
+            |acl| acl.name = Some("ord*".to_owned()),
+            |acl| (acl.name, acl.pattern_type) = (None, PREFIXED),
+            |acl| acl.operation = 11,
+        ];
+        for change in changes {
+            let mut acl = Acl::from_rule("key:billing consume topic:orders").unwrap();
+            change(&mut acl);
+            assert!(acl.to_rule().is_err(), "{acl:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_matching_filter_finds_prefixes_of_its_name() {
+        let prefix = Acl::from_rule("key:billing consume topic:ord*").unwrap();
+        let mut filter = Acl::from_rule("key:billing consume topic:orders").unwrap();
+        assert!(!filter.finds(&prefix));
+        filter.pattern_type = MATCH;
+        assert!(filter.finds(&prefix));
+        filter.principal = Some("billing".to_owned());
+        assert!(!filter.finds(&prefix));
+    }
+}
