@@ -189,6 +189,10 @@ test-package: build ## Test installation, restart, upgrade and removal of the pa
 test-clients: build ## Build the examples in Go, Java, Node.js and Python, and run them with a node
 	@examples/test $(BINARY)
 
+.PHONY: test-kafka
+test-kafka: build ## Write and read with Kafka's clients for Java, Go, Node.js and Python while a node is killed (needs Go 1.21 or newer)
+	@tests/kafka/run $(BINARY)
+
 .PHONY: test-browser
 test-browser: build ## Test web pages that follow a topic and publish records, in Chromium
 	@.ci/test-browser $(BINARY)
