@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_client::{
-    Client, ConsumerConfig, ErrorCode, FetchOptions, NewTopic, OffsetSpec, ProducerConfig,
+    Client, ConsumerConfig, ErrorCode, FetchOptions, NewTopic, NodeId, OffsetSpec, ProducerConfig,
     ProducerRecord, TopicName, Until,
 };
 use flotilla_tests::cluster::{Cluster, ClusterOptions, flotilla};
@@ -13,6 +13,8 @@ use flotilla_tests::condition::until;
 use flotilla_tests::http::{HttpRequest, ask};
 use flotilla_tests::phase::phase;
 use flotilla_tests::replicas::wait_for_leader;
+use flotilla_tests::volume::Volume;
+use flotilla_types::limits::RECORD_BYTES_MAX;
 
 use crate::topics::{FIRST, name};
 
@@ -38,6 +40,34 @@ async fn create(client: &Client, topic: &TopicName, partitions: u32) {
         .config("cleanup_policy", "compact")
         .config("min_cleanable_ratio", "0");
     client.admin().create_topic(new).await.unwrap();
+}
+
+async fn configure(client: &Client, topic: &TopicName, key: &str, value: impl ToString) {
+    let set = [(key.to_owned(), value.to_string())].into();
+    client
+        .admin()
+        .alter_topic(topic, set, Vec::new())
+        .await
+        .unwrap();
+}
+
+async fn write(client: &Client, records: impl IntoIterator<Item = ProducerRecord>) {
+    let producer = client.producer(ProducerConfig::default()).unwrap();
+    let mut deliveries = Vec::new();
+    for record in records {
+        deliveries.push(producer.send(record).await.unwrap());
+    }
+    for delivery in deliveries {
+        delivery.await.unwrap();
+    }
+}
+
+async fn wait_for_count(client: &Client, topic: &TopicName, count: u64) -> Values {
+    until("only the newest records are left", LIMIT, async || {
+        let (record_count, values) = read(client, topic).await;
+        (record_count == count).then_some(values)
+    })
+    .await
 }
 
 async fn wait_until_compacted(client: &Client, topic: &TopicName) {
@@ -175,4 +205,94 @@ async fn a_compacted_topic_needs_keys_and_says_what_it_has_removed() {
     let everything = FetchOptions::new(topic, FIRST, OffsetSpec::Earliest);
     let fetched = client.fetch(everything).await.unwrap();
     assert_eq!(fetched.records.len(), 3);
+}
+
+/// Goal: the largest record, a million versions of one key, and a log of nothing but deletions are compacted like others.
+#[tokio::test(flavor = "multi_thread")]
+async fn extreme_logs_are_compacted() {
+    let cluster = start(3).await;
+    let client = cluster.client().await;
+    let [large, versions, deletions] = ["large", "versions", "deletions"].map(name);
+    for topic in [&large, &versions, &deletions] {
+        create(&client, topic, 1).await;
+    }
+    let only = |value: Bytes| Values::from([("k".into(), Some(value))]);
+
+    configure(&client, &large, "max_record_bytes", RECORD_BYTES_MAX).await;
+
+    phase("a million versions of one key");
+    write(
+        &client,
+        (1..=CHANGES).map(|at| ProducerRecord::new(versions.clone(), at.to_string()).key("k")),
+    )
+    .await;
+    assert_eq!(
+        wait_for_count(&client, &versions, 1).await,
+        only(CHANGES.to_string().into())
+    );
+
+    phase("only deletions: they stay for their time, and then nothing is left");
+    write(
+        &client,
+        (0..1_000).map(|at| ProducerRecord::tombstone(deletions.clone(), (at % 100).to_string())),
+    )
+    .await;
+    wait_for_count(&client, &deletions, 100).await;
+    configure(&client, &deletions, "delete_retention_ms", 0).await;
+    wait_for_count(&client, &deletions, 0).await;
+    write(
+        &client,
+        [ProducerRecord::new(deletions.clone(), "new").key("k")],
+    )
+    .await;
+    assert_eq!(
+        wait_for_count(&client, &deletions, 1).await,
+        only("new".into())
+    );
+
+    phase("records of 8 MiB");
+    let value = |byte: u8| Bytes::from(vec![byte; RECORD_BYTES_MAX - 1]);
+    write(
+        &client,
+        (1..=3).map(|byte| ProducerRecord::new(large.clone(), value(byte)).key("k")),
+    )
+    .await;
+    assert!(wait_for_count(&client, &large, 1).await == only(value(3)));
+}
+
+/// Goal: if the disk lacks the space for a run, the node says so and takes further records. It compacts when there is space.
+#[tokio::test(flavor = "multi_thread")]
+async fn compaction_waits_for_disk_space() {
+    const NODE: NodeId = NodeId::new(1);
+    let mut cluster = start(1).await;
+    cluster.node_mut(NODE).stop().await;
+    let data_dir = cluster.node(NODE).data_dir();
+    let Some(volume) = Volume::mount(&data_dir, 400) else {
+        return;
+    };
+    cluster.start_all().await;
+    let client = cluster.client().await;
+    let topic = name("images");
+    crate::topics::create(&client, &topic, 1, 1).await;
+    let record = |at: u32| {
+        ProducerRecord::new(topic.clone(), vec![7_u8; 100_000]).key((at % 10).to_string())
+    };
+
+    phase("fill half of the volume, and switch the topic to compaction");
+    write(&client, (0..2_000).map(record)).await;
+    configure(&client, &topic, "cleanup_policy", "compact").await;
+    until("the node warns", LIMIT, async || {
+        cluster
+            .node(NODE)
+            .log()
+            .contains("may need more disk space than there is")
+            .then_some(())
+    })
+    .await;
+    write(&client, [record(0)]).await;
+    assert_eq!(read(&client, &topic).await.0, 2_001);
+
+    phase("enlarge the volume");
+    volume.resize(1_000);
+    wait_for_count(&client, &topic, 10).await;
 }

@@ -24,6 +24,18 @@ impl Volume {
         eprintln!("skipped: tests of full disks need root: {reason}");
         None
     }
+
+    /// # Panics
+    ///
+    /// If the files do not fit into the new size.
+    pub fn resize(&self, mebibytes: u32) {
+        let options = format!("remount,size={mebibytes}m");
+        let resized = Command::new("mount")
+            .args(["-o", &options])
+            .arg(&self.0)
+            .status();
+        assert!(resized.is_ok_and(|status| status.success()));
+    }
 }
 
 impl Drop for Volume {

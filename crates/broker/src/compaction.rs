@@ -18,6 +18,7 @@ use crate::retention::{STEP_LIMIT, led_partitions};
 const LEVEL: FormatLevel = FormatLevel::new(1);
 
 const RUNS: &str = "flotilla_broker_compactions_total";
+const LAST_RUN: &str = "flotilla_broker_compaction_last_run_timestamp_seconds";
 const REMOVED_BYTES: &str = "flotilla_broker_compaction_removed_bytes_total";
 const COMPACTED_BYTES: &str = "flotilla_broker_compacted_topics_bytes";
 const NEW_BYTES: &str = "flotilla_broker_compacted_topics_new_bytes";
@@ -25,6 +26,7 @@ const NEW_BYTES: &str = "flotilla_broker_compacted_topics_new_bytes";
 struct Compactor {
     node: Arc<Node>,
     runs: Counter,
+    last_run: Gauge,
     removed_bytes: Counter,
     compacted_bytes: Gauge,
     new_bytes: Gauge,
@@ -46,6 +48,11 @@ pub(crate) async fn run(node: Arc<Node>) {
 impl Compactor {
     fn new(node: Arc<Node>) -> Self {
         describe_counter!(RUNS, "Compactions of partitions that have ended");
+        describe_gauge!(
+            LAST_RUN,
+            Unit::Seconds,
+            "When this node has last compacted a partition, or 0"
+        );
         describe_counter!(
             REMOVED_BYTES,
             Unit::Bytes,
@@ -64,6 +71,7 @@ impl Compactor {
         Self {
             node,
             runs: counter!(RUNS),
+            last_run: gauge!(LAST_RUN),
             removed_bytes: counter!(REMOVED_BYTES),
             compacted_bytes: gauge!(COMPACTED_BYTES),
             new_bytes: gauge!(NEW_BYTES),
@@ -119,6 +127,8 @@ impl Compactor {
                 let last = partition.compacted();
                 let removed = last.map_or(0, |last| last.removed_bytes());
                 self.runs.increment(1);
+                self.last_run
+                    .set(self.node.now().as_millis() as f64 / 1_000.0);
                 self.removed_bytes.increment(removed);
                 tracing::info!(%group, topic = %id.topic, partition = %id.index, removed_bytes = removed, "compacted a partition");
             }
