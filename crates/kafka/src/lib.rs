@@ -14,6 +14,7 @@
 mod acl;
 mod apis;
 mod connection;
+mod empty_batch;
 mod errors;
 mod frame;
 mod group_names;

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::topic_key::TopicKey;
 use super::{Call, Exchange};
+use crate::empty_batch::empty_batch;
 use crate::errors::KafkaError;
 use crate::reader::{Malformed, Read, Reader};
 use crate::writer::Writer;
@@ -149,7 +150,16 @@ async fn read_now(client: &Client, topics: &mut [Topic], bytes_max: usize) -> Op
 }
 
 async fn read(client: &Client, query: &BatchQuery) -> Result<StoredBatches, KafkaError> {
-    let read = client.read_batches(query).await;
+    let mut read = client.read_batches(query).await;
+    if let Ok(read) = &mut read
+        && read.pieces.is_empty()
+        && read.next > query.start
+    {
+        read.pieces.push(empty_batch(
+            query.start,
+            read.next.distance_from(query.start),
+        ));
+    }
     read.map_err(|error| {
         let code = KafkaError::of_read(&error);
         if code == KafkaError::UNKNOWN_SERVER_ERROR {
@@ -181,7 +191,7 @@ async fn wait_for_any(client: &Client, topics: &[Topic], left: Duration) {
             Err(_) => return sleep(PAUSE).await,
         }
     }
-    // There are no partitions, or only gaps that compaction has left.
+    // A request without partitions waits, too.
     sleep_until(deadline).await;
 }
 

@@ -1,0 +1,43 @@
+//! A record batch without records, which moves a consumer past offsets that compaction has removed.
+//!
+//! Kafka Connect and Kafka Streams read a compacted topic until their position is at its end. If the last records were
+//! tombstones that have expired, no stored batch takes them there.
+
+use bytes::{BufMut, Bytes};
+use flotilla_client::Offset;
+
+const MAGIC: u8 = 2;
+/// The leader epoch, the magic byte and the checksum.
+const UNCHECKED_BYTES: usize = 9;
+
+/// Covers `count` offsets from `start` on, at least one and at most as many as a batch can.
+pub(crate) fn empty_batch(start: Offset, count: u64) -> Bytes {
+    let mut checked = Vec::new();
+    checked.put_i16(0); // attributes
+    checked.put_i32(i32::try_from(count).unwrap_or(i32::MAX) - 1);
+    checked.put_bytes(0xff, 30); // no timestamps and no producer
+    checked.put_i32(0); // records
+    let mut batch = Vec::new();
+    batch.put_u64(start.get());
+    batch.put_u32((UNCHECKED_BYTES + checked.len()) as u32);
+    batch.put_i32(-1); // no leader epoch
+    batch.put_u8(MAGIC);
+    batch.put_u32(crc32c::crc32c(&checked));
+    batch.extend(checked);
+    batch.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_types::RecordBatch;
+
+    use super::*;
+
+    #[test]
+    fn it_is_a_header_that_ends_with_the_gap() {
+        let batch = empty_batch(Offset::new(7), 3);
+        assert_eq!(batch.len(), RecordBatch::HEADER_BYTES);
+        assert_eq!(batch[..12], [0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 49]);
+        assert_eq!(batch[23..27], 2_i32.to_be_bytes());
+    }
+}
