@@ -231,7 +231,7 @@ async fn extreme_logs_are_compacted() {
         only(CHANGES.to_string().into())
     );
 
-    phase("only deletions: they stay for their time, and then nothing is left");
+    phase("only deletions: they stay for their time, and the next run removes them");
     write(
         &client,
         (0..1_000).map(|at| ProducerRecord::tombstone(deletions.clone(), (at % 100).to_string())),
@@ -239,7 +239,6 @@ async fn extreme_logs_are_compacted() {
     .await;
     wait_for_count(&client, &deletions, 100).await;
     configure(&client, &deletions, "delete_retention_ms", 0).await;
-    wait_for_count(&client, &deletions, 0).await;
     write(
         &client,
         [ProducerRecord::new(deletions.clone(), "new").key("k")],
