@@ -163,6 +163,11 @@ compare: deps ## Compare the performance with NATS JetStream and RabbitMQ, in ab
 	@.ci/timed "build" $(BUILD) --bin flotilla --bin flotilla-benches
 	@$(CARGO_TARGET_DIR)/release/flotilla-benches compare $(COMPARE_ARGS)
 
+.PHONY: compare-kafka
+compare-kafka: build ## Compare the performance with Apache Kafka, with Kafka's clients on both sides, in about 6 minutes
+	@.ci/languages kcat
+	@benches/kafka/compare $(BINARY)
+
 .PHONY: image
 image: build ## Build the Docker image flotilla:latest (and its base image, if no registry is reachable)
 	@.ci/with-docker cluster/image $(BINARY)
