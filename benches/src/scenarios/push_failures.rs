@@ -166,6 +166,12 @@ impl Failures {
         })
         .await;
         let caught_up_after = back_at.elapsed();
+        // The end of the limit is measured, too.
+        let total = endpoint.received_count() + 2 * RATE * SPAN.as_secs() as usize;
+        until("the usual rate is back", LIMIT, async || {
+            (endpoint.received_count() >= total).then_some(())
+        })
+        .await;
         publishing.abort();
         let before = endpoint.highest_rate(..down_at, SPAN);
         let after = endpoint.highest_rate(back_at.., SPAN);

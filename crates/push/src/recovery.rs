@@ -15,6 +15,8 @@ use tokio::time::Instant;
 const FACTOR: f64 = 1.56;
 /// How long the limit applies, as a multiple of the duration of the outage.
 const LASTS: u32 = 2;
+/// How long the limit still applies when only the messages of one second wait. It takes so long to deliver them.
+const REST: Duration = Duration::from_secs(3);
 /// Attempts per second that are harmless to any endpoint.
 const RATE_MIN: f64 = 10.0;
 /// The usual rate is the average of the last periods.
@@ -177,7 +179,7 @@ impl Recovery {
         }
     }
 
-    /// Ends the limit when there are no more messages than usually arrive within a second, or when it has expired.
+    /// Ends the limit when hardly any messages wait, or when it has expired.
     /// `arrived` is the number of messages so far, from any start.
     pub(crate) fn note_lag(&mut self, messages: u64, arrived: u64, now: Instant) {
         self.latest = Some(Arrived {
@@ -198,10 +200,15 @@ impl Recovery {
         {
             (limit.arrivals, self.before) = (arrivals, None);
         }
-        let is_over = |limit| {
-            messages as f64 * self.selected_share() <= self.usual(limit) || now >= limit.until
-        };
-        if self.limit.is_some_and(is_over) {
+        let waiting = messages as f64 * self.selected_share();
+        let is_nearly_over = self.limit.is_some_and(|limit| waiting <= self.usual(limit));
+        if let Some(limit) = self.limit.as_mut().filter(|_| is_nearly_over) {
+            limit.until = limit.until.min(now + REST);
+        }
+        if self
+            .limit
+            .is_some_and(|limit| messages == 0 || now >= limit.until)
+        {
             self.limit = None;
             (self.period_since, self.answers) = (now, 0);
         }
@@ -320,7 +327,7 @@ mod tests {
             caught_up_after_s += 1;
         }
         assert!(caught_up_after_s < 1_200, "{caught_up_after_s}");
-        assert!(story.lag < 400.0, "{}", story.lag);
+        assert!(story.lag < 1.0, "{} are sent at once", story.lag);
     }
 
     #[test]
@@ -329,7 +336,7 @@ mod tests {
         (0..8).for_each(|_| story.second(1, false));
         story.return_after(3_600);
         assert!(story.recovery.rate_max() > Some(10.0));
-        story.note_lag();
+        story.second(1, true);
         assert_eq!(story.recovery.rate_max(), None);
     }
 
