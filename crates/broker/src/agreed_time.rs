@@ -27,18 +27,32 @@ const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
 /// How long the agreed time must have run evenly before clocks of partitions are set back to it. After a power failure
 /// the clocks of all nodes can be in the past until they are synchronized.
 const STEADY_MIN: Duration = Duration::from_secs(600);
-/// How long it can take after a jump of a clock until the comparison has corrected it.
-const CORRECTION_LIMIT: Duration = Duration::from_secs(2);
+/// How long it can take after a jump of a clock until the comparison has corrected it. Measurements from before the jump
+/// count for 5 seconds.
+const CORRECTION_LIMIT: Duration = Duration::from_secs(6);
 
 /// The result of the last comparison, shared by all parts of the node.
 #[derive(Default)]
 pub(crate) struct AgreedTime {
     correction_ms: AtomicI64,
     is_agreed: AtomicBool,
-    /// Since when the agreed time runs evenly, and what it was then.
-    steady_since: Mutex<Option<(Instant, Timestamp)>>,
-    /// When the agreed time has last jumped.
-    jumped_at: Mutex<Option<Instant>>,
+    course: Mutex<Course>,
+}
+
+/// The recent history of the agreed time.
+#[derive(Clone, Copy, Default)]
+struct Course {
+    /// Since when the agreed time runs evenly.
+    steady_since: Option<Reading>,
+    /// When it has last jumped, and a reading from before that.
+    jump: Option<(Instant, Reading)>,
+}
+
+/// The agreed time at a moment of the monotonic clock.
+#[derive(Clone, Copy)]
+struct Reading {
+    at: Instant,
+    time: Timestamp,
 }
 
 impl AgreedTime {
@@ -55,30 +69,43 @@ impl AgreedTime {
 
     /// Whether a majority has agreed on the time for a while, and the time has not jumped.
     pub(crate) fn is_steady(&self) -> bool {
-        let since = *self.steady_since.lock();
-        since.is_some_and(|(since, _)| since.elapsed() >= STEADY_MIN)
+        let since = self.course.lock().steady_since;
+        since.is_some_and(|since| since.at.elapsed() >= STEADY_MIN)
     }
 
     /// Whether the time has jumped so recently that `now` may be the uncorrected value of a wrong clock.
     pub(crate) fn has_just_jumped(&self, now: Timestamp) -> bool {
-        let since = *self.steady_since.lock();
-        let jumped_at = *self.jumped_at.lock();
-        since.is_some_and(|since| !runs_evenly(since, now))
-            || jumped_at.is_some_and(|at| at.elapsed() < CORRECTION_LIMIT)
+        self.before_jump(now).is_some()
+    }
+
+    /// `now`, but without a jump into the future that may still be corrected.
+    pub(crate) fn at_least(&self, now: Timestamp) -> Timestamp {
+        let before = self.before_jump(now);
+        before.map_or(now, |before| before.continued().min(now))
+    }
+
+    fn before_jump(&self, now: Timestamp) -> Option<Reading> {
+        let Course { steady_since, jump } = *self.course.lock();
+        let recent = jump.filter(|(at, _)| at.elapsed() < CORRECTION_LIMIT);
+        let unobserved = steady_since.filter(|since| !since.continues_to(now));
+        let readings = unobserved
+            .into_iter()
+            .chain(recent.map(|(_, before)| before));
+        readings.min_by_key(|reading| reading.continued())
     }
 
     /// Takes note of the agreed time.
     fn observe(&self, now: Timestamp) {
-        let mut steady_since = self.steady_since.lock();
-        let is_even = steady_since.is_some_and(|since| runs_evenly(since, now));
-        if steady_since.is_some() && !is_even {
-            *self.jumped_at.lock() = Some(Instant::now());
+        let mut course = self.course.lock();
+        let at = Instant::now();
+        if let Some(before) = course
+            .steady_since
+            .take_if(|since| !since.continues_to(now))
+        {
+            course.jump = Some((at, before));
         }
-        if !self.is_agreed() {
-            *steady_since = None;
-        } else if !is_even {
-            *steady_since = Some((Instant::now(), now));
-        }
+        let since = course.steady_since.unwrap_or(Reading { at, time: now });
+        course.steady_since = self.is_agreed().then_some(since);
     }
 
     fn set(&self, correction_ms: Option<i64>) {
@@ -90,11 +117,17 @@ impl AgreedTime {
     }
 }
 
-/// Whether the time has advanced as much as the monotonic clock.
-fn runs_evenly((since, then): (Instant, Timestamp), now: Timestamp) -> bool {
-    let elapsed_ms = since.elapsed().as_millis() as i64;
-    let expected_ms = then.as_millis().saturating_add(elapsed_ms);
-    now.as_millis().abs_diff(expected_ms) <= TOLERANCE_MS.unsigned_abs()
+impl Reading {
+    /// The present time if it has advanced as much as the monotonic clock.
+    fn continued(self) -> Timestamp {
+        let elapsed_ms = self.at.elapsed().as_millis() as i64;
+        Timestamp::from_millis(self.time.as_millis().saturating_add(elapsed_ms))
+    }
+
+    fn continues_to(self, now: Timestamp) -> bool {
+        let difference_ms = now.as_millis().abs_diff(self.continued().as_millis());
+        difference_ms <= TOLERANCE_MS.unsigned_abs()
+    }
 }
 
 /// Runs until the node stops.
@@ -177,6 +210,20 @@ mod tests {
         assert!(time.has_just_jumped(after));
         tokio::time::advance(CORRECTION_LIMIT).await;
         assert!(!time.has_just_jumped(after));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_jump_into_the_future_counts_only_if_it_is_not_corrected() {
+        let [before, after] = [0, DAYS].map(Timestamp::from_millis);
+        let time = AgreedTime::default();
+        time.set(Some(0));
+        time.observe(before);
+        assert_eq!(time.at_least(after), before);
+        time.observe(after);
+        assert_eq!(time.at_least(after), before);
+        tokio::time::advance(CORRECTION_LIMIT).await;
+        assert_eq!(time.at_least(after), after);
+        assert_eq!(time.at_least(before), before, "a jump back counts at once");
     }
 
     const DAYS: i64 = 2 * 24 * 60 * 60 * 1_000;

@@ -131,6 +131,11 @@ impl Node {
         self.agreed_time.correct(self.parts.clock.now())
     }
 
+    /// The time for decisions that must not be early, such as the deletion of old records.
+    pub(crate) fn now_at_least(&self) -> Timestamp {
+        self.agreed_time.at_least(self.now())
+    }
+
     /// The offset of the first record of the partition that can be read.
     pub(crate) async fn log_start(
         &self,
@@ -147,7 +152,7 @@ impl Node {
             return None;
         }
         let retention_ms = self.state().topic(topic)?.config.retention_ms()?;
-        Some(self.now().minus_millis(retention_ms))
+        Some(self.now_at_least().minus_millis(retention_ms))
     }
 
     pub(crate) fn room(&self) -> RecordRoom {
