@@ -30,16 +30,21 @@ pub(crate) struct Guarded {
 
 impl Guarded {
     pub(crate) async fn start(node_count: u64) -> Self {
+        Self::start_with(node_count, &[]).await
+    }
+
+    pub(crate) async fn start_with(node_count: u64, more: &[(&'static str, &str)]) -> Self {
         let generated = flotilla(&["key", "generate"], "").await;
         let administrator = generated.stdout.trim().to_owned();
         let directory = TempDir::with_prefix("flotilla-key-").unwrap();
         let file = directory.path().join("bootstrap.key");
         std::fs::write(&file, &administrator).unwrap();
         let file = toml_text(&file.display().to_string());
-        let settings = vec![
-            ("auth.enabled", "true".to_owned()),
-            ("auth.bootstrap_key_file", file),
-        ];
+        let own = [("auth.enabled", "true"), ("auth.bootstrap_key_file", &file)];
+        let settings = own.iter().chain(more);
+        let settings = settings
+            .map(|(key, value)| (*key, (*value).to_owned()))
+            .collect();
         let cluster = Cluster::start_with(ClusterOptions {
             node_count,
             settings,

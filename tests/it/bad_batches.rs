@@ -22,9 +22,9 @@ const BOMB_BYTES: usize = 64 << 20;
 const LENGTH: usize = 8;
 /// The length field counts the bytes after it.
 const LENGTH_END: usize = 12;
-const MAGIC: usize = 16;
-const CHECKSUM: usize = 17;
-const ATTRIBUTES: usize = 21;
+pub(crate) const MAGIC: usize = 16;
+pub(crate) const CHECKSUM: usize = 17;
+pub(crate) const ATTRIBUTES: usize = 21;
 const LAST_OFFSET_DELTA: usize = 23;
 const RECORD_COUNT: usize = 57;
 
@@ -42,7 +42,7 @@ fn two_records() -> Vec<u8> {
 }
 
 /// Replaces bytes in the batch and updates the checksum, unless the checksum itself is replaced.
-fn forged(mut batch: Vec<u8>, at: usize, bytes: &[u8]) -> Vec<u8> {
+pub(crate) fn forged(mut batch: Vec<u8>, at: usize, bytes: &[u8]) -> Vec<u8> {
     batch[at..at + bytes.len()].copy_from_slice(bytes);
     if at != CHECKSUM {
         seal(&mut batch);
@@ -56,7 +56,7 @@ fn seal(batch: &mut [u8]) {
 }
 
 /// A small batch that is very large after decompression.
-fn bomb() -> Vec<u8> {
+pub(crate) fn bomb() -> Vec<u8> {
     const GZIP: [u8; 2] = [0, 1];
     let mut zeros = GzEncoder::new(Vec::new(), GzipLevel::best());
     let block = vec![0; 1 << 20];

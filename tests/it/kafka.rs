@@ -1,13 +1,16 @@
 //! Kafka's protocol, used through the library `kafka-protocol` in all versions.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use flotilla_client::{Client, OffsetSpec, ProducerRecord, Publication, Timestamp};
+use flotilla_client::{Client, ClientTls, OffsetSpec, ProducerRecord, Publication, Timestamp};
 use flotilla_tests::cluster::{Cluster, ClusterOptions};
 use flotilla_tests::condition::until;
 use flotilla_tests::phase::phase;
-use flotilla_types::{BatchBuilder, Compression};
+use flotilla_tests::stream::{Stream, connect};
+use flotilla_types::{BatchBuilder, Compression, RecordBatch};
+use kafka_protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -18,65 +21,102 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    ApiVersionsRequest, CreateAclsRequest, CreateTopicsRequest, DeleteAclsRequest,
-    DescribeClusterRequest, DescribeConfigsRequest, FetchRequest, InitProducerIdRequest,
-    ListOffsetsRequest, MetadataRequest, ProduceRequest, RequestHeader, ResponseHeader, TopicName,
+    AlterConfigsRequest, ApiVersionsRequest, CreateAclsRequest, CreateTopicsRequest,
+    DeleteAclsRequest, DescribeClusterRequest, DescribeConfigsRequest, FetchRequest,
+    InitProducerIdRequest, ListOffsetsRequest, MetadataRequest, ProduceRequest, RequestHeader,
+    ResponseHeader, TopicName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 use crate::push::read;
 use crate::topics::name;
 
 const LIMIT: Duration = Duration::from_secs(30);
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
-const UNSUPPORTED_VERSION: i16 = 35;
 const TOPIC_ALREADY_EXISTS: i16 = 36;
 const INVALID_CONFIG: i16 = 40;
+/// The type of a resource.
+const TOPIC: i8 = 2;
+const CREATED_AT: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 
 pub(crate) struct Connection {
-    stream: TcpStream,
-    last_id: i32,
+    stream: Stream,
+    address: String,
 }
 
 impl Connection {
     pub(crate) async fn open(address: &str) -> Self {
+        Self::open_with(address, None).await
+    }
+
+    pub(crate) async fn open_with(address: &str, tls: Option<&ClientTls>) -> Self {
         Self {
-            stream: TcpStream::connect(address).await.unwrap(),
-            last_id: 0,
+            stream: connect(address, tls).await.unwrap(),
+            address: address.to_owned(),
         }
     }
 
     pub(crate) async fn ask<Q: Request>(&mut self, version: i16, request: &Q) -> Q::Response {
-        self.last_id += 1;
-        let header = RequestHeader::default()
-            .with_request_api_key(Q::KEY)
-            .with_request_api_version(version)
-            .with_correlation_id(self.last_id)
-            .with_client_id(Some(StrBytes::from_static_str("tests")));
-        let mut sent = BytesMut::new();
-        header
-            .encode(&mut sent, Q::header_version(version))
-            .unwrap();
-        request.encode(&mut sent, version).unwrap();
-        let length = u32::try_from(sent.len()).unwrap();
-        self.stream.write_u32(length).await.unwrap();
-        self.stream.write_all(&sent).await.unwrap();
-        let mut answer = self.frame().await;
-        let header = ResponseHeader::decode(&mut answer, Q::Response::header_version(version));
-        assert_eq!(header.unwrap().correlation_id, self.last_id);
-        let response = Q::Response::decode(&mut answer, version).unwrap();
-        assert!(!answer.has_remaining(), "version {version} of {}", Q::KEY);
-        response
+        let answered = self.try_ask(version, request).await;
+        answered.unwrap_or_else(|| panic!("closed after version {version} of request {}", Q::KEY))
     }
 
-    async fn frame(&mut self) -> Bytes {
-        let length = self.stream.read_u32().await.unwrap();
-        let mut answer = vec![0; length as usize];
-        self.stream.read_exact(&mut answer).await.unwrap();
-        answer.into()
+    /// `None` if the node closes the connection.
+    pub(crate) async fn try_ask<Q: Request>(
+        &mut self,
+        version: i16,
+        request: &Q,
+    ) -> Option<Q::Response> {
+        self.send(&framed(&encode(version, request))).await;
+        let mut answer = self.frame().await?;
+        let header = ResponseHeader::decode(&mut answer, Q::Response::header_version(version));
+        assert_eq!(header.unwrap().correlation_id, correlation_id::<Q>(version));
+        let response = Q::Response::decode(&mut answer, version).unwrap();
+        assert!(!answer.has_remaining(), "version {version} of {}", Q::KEY);
+        Some(response)
     }
+
+    /// An error shows in the next read.
+    pub(crate) async fn send(&mut self, bytes: &[u8]) {
+        let _ = self.stream.write_all(bytes).await;
+        let _ = self.stream.flush().await;
+    }
+
+    /// `None` if the node closes the connection.
+    pub(crate) async fn frame(&mut self) -> Option<Bytes> {
+        let length = self.stream.read_u32().await.ok()?;
+        let mut answer = vec![0; length as usize];
+        self.stream.read_exact(&mut answer).await.ok()?;
+        Some(answer.into())
+    }
+}
+
+fn correlation_id<Q: Request>(version: i16) -> i32 {
+    i32::from(Q::KEY) * 100 + i32::from(version)
+}
+
+/// The request with its header.
+pub(crate) fn encode<Q: Request>(version: i16, request: &Q) -> Bytes {
+    let header = RequestHeader::default()
+        .with_request_api_key(Q::KEY)
+        .with_request_api_version(version)
+        .with_correlation_id(correlation_id::<Q>(version))
+        .with_client_id(Some(StrBytes::from_static_str("tests")));
+    let mut bytes = BytesMut::new();
+    header
+        .encode(&mut bytes, Q::header_version(version))
+        .unwrap();
+    request.encode(&mut bytes, version).unwrap();
+    bytes.freeze()
+}
+
+pub(crate) fn framed(request: &[u8]) -> Vec<u8> {
+    [
+        &u32::try_from(request.len()).unwrap().to_be_bytes(),
+        request,
+    ]
+    .concat()
 }
 
 pub(crate) async fn start(node_count: u64) -> Cluster {
@@ -96,11 +136,10 @@ pub(crate) fn topic_name(name: &str) -> TopicName {
 }
 
 /// A batch with one record.
-fn batch(value: &str) -> Bytes {
+pub(crate) fn batch(value: &str) -> Bytes {
     let mut builder = BatchBuilder::new(Compression::None);
-    let time = Timestamp::from_millis(1_700_000_000_000);
     builder
-        .push(time, Some(b"key"), Some(value.as_bytes()), &[])
+        .push(CREATED_AT, Some(b"key"), Some(value.as_bytes()), &[])
         .unwrap();
     builder.build(None).unwrap().as_bytes().clone()
 }
@@ -115,7 +154,7 @@ pub(crate) async fn describe(connection: &mut Connection, version: i16) -> Metad
 }
 
 /// The connection to the leader of `orders/0`, whose port the metadata names.
-async fn connect_to_leader(cluster: &Cluster) -> (Connection, MetadataResponseTopic) {
+pub(crate) async fn connect_to_leader(cluster: &Cluster) -> (Connection, MetadataResponseTopic) {
     let mut any = Connection::open(&cluster.nodes()[0].kafka_address()).await;
     let request = MetadataRequest::default().with_topics(Some(Vec::new()));
     // A client also asks again until the new topic has a leader.
@@ -130,7 +169,11 @@ async fn connect_to_leader(cluster: &Cluster) -> (Connection, MetadataResponseTo
     (Connection::open(&address).await, topic)
 }
 
-fn produce(topic: &MetadataResponseTopic, version: i16, records: Bytes) -> ProduceRequest {
+pub(crate) fn produce(
+    topic: &MetadataResponseTopic,
+    version: i16,
+    records: Bytes,
+) -> ProduceRequest {
     let partition = PartitionProduceData::default().with_records(Some(records));
     let data = TopicProduceData::default().with_partition_data(vec![partition]);
     let data = match version {
@@ -143,7 +186,7 @@ fn produce(topic: &MetadataResponseTopic, version: i16, records: Bytes) -> Produ
         .with_topic_data(vec![data])
 }
 
-fn fetch(topic: &MetadataResponseTopic, version: i16, offset: i64) -> FetchRequest {
+pub(crate) fn fetch(topic: &MetadataResponseTopic, version: i16, offset: i64) -> FetchRequest {
     let partition = FetchPartition::default()
         .with_fetch_offset(offset)
         .with_partition_max_bytes(1 << 20);
@@ -235,7 +278,7 @@ async fn requests_find_the_leader_and_wait_for_records() {
     let records = read.responses[0].partitions[0].records.clone().unwrap();
     assert!(records.windows(4).any(|part| part == b"late"));
 
-    let leader_address = leader.stream.peer_addr().unwrap().to_string();
+    let leader_address = leader.address.clone();
     let mut refused = 0;
     for node in cluster.nodes() {
         if node.kafka_address() != leader_address {
@@ -316,7 +359,6 @@ async fn topics_are_managed_with_kafkas_names() {
         );
     }
     for version in 1..=4 {
-        const TOPIC: i8 = 2;
         let resource = DescribeConfigsResource::default()
             .with_resource_type(TOPIC)
             .with_resource_name(text("prices"))
@@ -329,63 +371,156 @@ async fn topics_are_managed_with_kafkas_names() {
     }
 }
 
-/// Goal: what is not Kafka's protocol ends its own connection, the log names the cause, and other clients notice nothing.
+async fn settings(connection: &mut Connection) -> BTreeMap<String, (String, i8)> {
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(TOPIC)
+        .with_resource_name(text("orders"))
+        .with_configuration_keys(None);
+    let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+    let mut described = connection.ask(4, &request).await;
+    let settings = described.results.pop().unwrap().configs.into_iter();
+    settings
+        .map(|one| {
+            (
+                one.name.to_string(),
+                (one.value.unwrap().to_string(), one.config_source),
+            )
+        })
+        .collect()
+}
+
+/// Sets these settings of `orders`, and resets all others.
+async fn replace(connection: &mut Connection, version: i16, settings: &[(&str, &str)]) -> i16 {
+    let settings = settings.iter().map(|(name, value)| {
+        AlterableConfig::default()
+            .with_name(text(name))
+            .with_value(Some(text(value)))
+    });
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(TOPIC)
+        .with_resource_name(text("orders"))
+        .with_configs(settings.collect());
+    let request = AlterConfigsRequest::default().with_resources(vec![resource]);
+    connection.ask(version, &request).await.responses[0].error_code
+}
+
+/// Goal: a setting belongs to the topic from when it is set until it is reset, even if its value is the default. Tools that
+/// compare a topic with its declaration rely on this.
 #[tokio::test(flavor = "multi_thread")]
-async fn foreign_and_broken_requests_harm_nobody() {
+async fn settings_keep_their_source() {
+    const OF_TOPIC: i8 = 1;
+    const DEFAULT: i8 = 5;
+    let mut cluster = start(1).await;
+    let mut connection = connect_to_leader(&cluster).await.0;
+    let policy = |source| ("delete".to_owned(), source);
+    assert_eq!(
+        settings(&mut connection).await["cleanup.policy"],
+        policy(DEFAULT)
+    );
+    let both = [
+        ("cleanup.policy", "delete"),
+        ("retention.ms", "60000"),
+        ("segment.ms", "1"),
+    ];
+    assert_eq!(replace(&mut connection, 0, &both).await, 0);
+    assert!(
+        cluster.nodes()[0].log().contains("segment.ms"),
+        "it has no effect"
+    );
+
+    phase("after a restart");
+    cluster.kill_all();
+    cluster.start_all().await;
+    let mut connection = connect_to_leader(&cluster).await.0;
+    assert_eq!(
+        settings(&mut connection).await["cleanup.policy"],
+        policy(OF_TOPIC)
+    );
+
+    phase("a wrong value changes nothing, and settings that are left out are reset");
+    assert_eq!(
+        replace(&mut connection, 1, &[("retention.ms", "soon")]).await,
+        INVALID_CONFIG
+    );
+    assert_eq!(settings(&mut connection).await["retention.ms"].0, "60000");
+    assert_eq!(replace(&mut connection, 2, &[]).await, 0);
+    let settings = settings(&mut connection).await;
+    assert!(
+        settings.values().all(|(_, source)| *source == DEFAULT),
+        "{settings:?}"
+    );
+}
+
+/// Goal: with `LogAppendTime`, the records of all clients get the time of the leader, and Kafka's producer is told so.
+#[tokio::test(flavor = "multi_thread")]
+async fn records_can_get_the_time_of_the_leader() {
     let cluster = start(1).await;
-    let node = &cluster.nodes()[0];
-    let mut other = Connection::open(&node.kafka_address()).await;
-    for (sent, cause) in [
-        (&b"GET / HTTP/1.1\r\n\r\n"[..], "it sends HTTP"),
-        (&[0x16, 3, 1, 2, 0, 1, 0, 1], "it sends TLS"),
-        (&[0x7f, 0xff, 0xff, 0xff, 0], "2147483647 bytes"),
-        // Version 2 of Produce.
-        (
-            &[0, 0, 0, 10, 0, 0, 0, 2, 0, 0, 0, 1, 0xff, 0xff],
-            "version 2 of Produce",
-        ),
-        // Metadata for 2,147,483,647 topics.
-        (
-            &[
-                0, 0, 0, 14, 0, 3, 0, 1, 0, 0, 0, 1, 0xff, 0xff, 0x7f, 0xff, 0xff, 0xff,
-            ],
-            "does not follow Kafka's protocol",
-        ),
-    ] {
-        let mut connection = Connection::open(&node.kafka_address()).await;
-        connection.stream.write_all(sent).await.unwrap();
-        let mut heard = Vec::new();
-        // The node may reset the connection, because it does not read everything.
-        let _ = connection.stream.read_to_end(&mut heard).await;
-        assert_eq!(heard, b"");
-        assert!(node.log().contains(cause), "{cause}");
+    let client = cluster.client().await;
+    let (mut leader, topic) = connect_to_leader(&cluster).await;
+    let append = async |leader: &mut Connection| {
+        let stored = leader.ask(9, &produce(&topic, 9, batch("old"))).await;
+        stored.responses[0].partition_responses[0].log_append_time_ms
+    };
+    assert_eq!(append(&mut leader).await, -1);
+    let setting = ("message.timestamp.type", "LogAppendTime");
+    assert_eq!(replace(&mut leader, 2, &[setting]).await, 0);
+    assert_eq!(settings(&mut leader).await[setting.0].0, setting.1);
+    let told_ms = append(&mut leader).await;
+    let record = ProducerRecord::new(name("orders"), "ours").timestamp(CREATED_AT);
+    client.publish_one(Publication::new(record)).await.unwrap();
+
+    let records = read(&client, &name("orders")).await;
+    assert_eq!(records[0].timestamp, CREATED_AT);
+    assert_eq!(records[1].timestamp.as_millis(), told_ms);
+    assert!(records[1].timestamp > CREATED_AT && records[2].timestamp >= records[1].timestamp);
+}
+
+/// Goal: a consumer that asks for a minimum of bytes gets the batches of several writes in one response, each once.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_waits_for_its_minimum() {
+    let cluster = start(1).await;
+    let (mut writer, topic) = connect_to_leader(&cluster).await;
+    let mut reader = connect_to_leader(&cluster).await.0;
+    let values = ["one", "two", "six"];
+    let bytes = values.len() * batch("one").len();
+    let request = fetch(&topic, 17, 0).with_min_bytes(bytes as i32);
+    let (read, ()) = tokio::join!(reader.ask(17, &request), async {
+        for value in values {
+            writer.ask(9, &produce(&topic, 9, batch(value))).await;
+        }
+    });
+    let mut batches = read.responses[0].partitions[0].records.clone().unwrap();
+    for value in values {
+        let batch = RecordBatch::parse_first(&mut batches).unwrap().unwrap();
+        assert_eq!(batch.records().unwrap()[0].value.as_ref().unwrap(), value);
     }
+    assert!(batches.is_empty());
+}
 
-    phase("a version that only later clients know");
-    let future = [0, 0, 0, 10, 0, 18, 0, 99, 0, 0, 0, 7, 0xff, 0xff];
-    let mut connection = Connection::open(&node.kafka_address()).await;
-    connection.stream.write_all(&future).await.unwrap();
-    let mut answer = connection.frame().await;
-    assert_eq!(
-        (answer.get_i32(), answer.get_i16()),
-        (7, UNSUPPORTED_VERSION)
-    );
-    assert!(answer.get_i32() > 10, "the versions of this node");
-
-    assert_eq!(
-        other
-            .ask(4, &ApiVersionsRequest::default())
-            .await
-            .error_code,
-        0
-    );
+/// Goal: a consumer of a node that has lost the others is sent to look for the leader, instead of waiting for ever.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_a_majority_sends_its_consumers_away() {
+    let mut cluster = start(3).await;
+    let (mut leader, topic) = connect_to_leader(&cluster).await;
+    let others = cluster
+        .nodes()
+        .iter()
+        .filter(|node| node.kafka_address() != leader.address);
+    for id in others.map(|node| node.id()).collect::<Vec<_>>() {
+        cluster.node_mut(id).kill();
+    }
+    let request = fetch(&topic, 12, 0).with_max_wait_ms(100);
+    until("the consumer is refused", LIMIT, async || {
+        let fetched = leader.ask(12, &request).await;
+        (fetched.responses[0].partitions[0].error_code == NOT_LEADER_OR_FOLLOWER).then_some(())
+    })
+    .await;
 }
 
 /// Goal: ACLs are the access rules of the cluster, in every version.
 #[tokio::test(flavor = "multi_thread")]
 async fn acls_are_access_rules() {
     const ANY: i8 = 1;
-    const TOPIC: i8 = 2;
     const PREFIXED: i8 = 4;
     const READ: i8 = 3;
     const ALLOW: i8 = 3;

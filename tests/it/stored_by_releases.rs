@@ -12,6 +12,8 @@ use flotilla_client::{
 };
 use flotilla_tests::cluster::{Cluster, ClusterOptions, Node};
 
+use crate::access::Guarded;
+use crate::kafka_security::scram;
 use crate::topics::name;
 
 const FORMAT_4: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/it/samples/format-4.tar.gz");
@@ -80,4 +82,20 @@ async fn data_format_4_opens_whole() {
         cluster.node_mut(NodeId::new(1)).kill();
         cluster.start_all().await;
     }
+}
+
+/// Goal: a key of an earlier release cannot be used with SCRAM, and the refusal says what works.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_without_scram_is_told_to_use_plain() {
+    let mut guarded = Guarded::start_with(1, &[("listen.kafka", "")]).await;
+    guarded.cluster.kill_all();
+    let data = guarded.cluster.nodes()[0].data_dir();
+    std::fs::remove_dir_all(&data).unwrap();
+    unpack(FORMAT_4, data.parent().unwrap());
+    guarded.cluster.start_all().await;
+    let operator = guarded.client(&guarded.administrator).await.unwrap();
+    let old = operator.admin().list_keys().await.unwrap().remove(0).name;
+    let refused = scram(&guarded.cluster, 256, &old, "its secret").await;
+    let refused = refused.err().unwrap();
+    assert!(refused.contains("use the mechanism PLAIN"), "{refused}");
 }

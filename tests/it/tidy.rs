@@ -37,12 +37,12 @@ const HOUSE: &Rows<'_> = &[
         ],
     ),
     ("client", &["kavak", "net", "protocol", "types"]),
-    ("frontend", &["client", "net", "types"]),
+    ("frontend", &["client", "identity", "net", "types"]),
     (
         "gateway",
         &["client", "connector", "frontend", "net", "types"],
     ),
-    ("kafka", &["client", "frontend", "net", "types"]),
+    ("kafka", &["client", "frontend", "identity", "net", "types"]),
     ("worker", &["client", "types"]),
     (
         "push",

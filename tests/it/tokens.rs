@@ -23,7 +23,7 @@ const SCOPE: &str = "kbroker-inbox.event-publish";
 const OWN: &str = "integrations.weather.data";
 const OTHER: &str = "integrations.traffic.data";
 
-async fn client(cluster: &Cluster, token: &str) -> Client {
+pub(crate) async fn client(cluster: &Cluster, token: &str) -> Client {
     let connecting = Client::connect(ClientConfig {
         credentials: Some(Credentials::bearer(token).unwrap()),
         ..cluster.client_config()

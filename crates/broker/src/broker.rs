@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use flotilla_identity::IssuersError;
+use flotilla_identity::{IssuersError, ScramKey};
 use flotilla_protocol::{ApiError, scheduled_topic};
 use flotilla_state::metadata::Topic;
-use flotilla_types::{CallerCredentials, Principal, Timestamp};
+use flotilla_types::{CallerCredentials, ErrorCode, Principal, Timestamp};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -80,6 +80,15 @@ impl Broker {
         }
     }
 
+    /// What SCRAM needs to check the API key with this name, and the principal of this key.
+    pub fn scram_key(&self, name: &str) -> Result<(Principal, ScramKey), ApiError> {
+        let authenticator = self.node.authenticator.as_ref().ok_or_else(|| {
+            let message = "auth.enabled is off, so this node checks no keys: connect without SASL";
+            ApiError::new(ErrorCode::Unauthenticated, message)
+        })?;
+        authenticator.scram_key(name)
+    }
+
     /// The services for other nodes: the same as for clients, for forwarded calls, and the internal calls
     /// between nodes.
     pub fn peer_routes(&self) -> Routes {
@@ -95,7 +104,7 @@ impl Broker {
     /// The cluster time.
     pub fn clock(&self) -> impl Fn() -> Timestamp + Send + Sync + use<> {
         let node = Arc::clone(&self.node);
-        move || node.now()
+        move || node.now_at_least()
     }
 
     /// The number of partitions of the topic with scheduled messages. 0 until the first message is scheduled.

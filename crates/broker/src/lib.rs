@@ -62,12 +62,12 @@ mod topics;
 mod unreadable;
 mod work;
 
-pub use access::AuthConfig;
+pub use access::{AuthConfig, BootstrapKey};
 pub use broker::Broker;
 pub use clock::{Clock, SystemClock};
 pub use config::BrokerConfig;
 pub use flotilla_identity::{
-    Algorithm as TokenAlgorithm, ApiKey, ApiKeyHash, ApiKeyId, IssuerConfig, IssuersError,
+    Algorithm as TokenAlgorithm, ApiKey, IssuerConfig, IssuersError, ScramKey,
 };
 pub use parts::{BrokerParts, RecordRoom};
 pub use serving::{peer_server, public_server};

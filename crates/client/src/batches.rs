@@ -1,18 +1,20 @@
 //! Reads record batches as they are stored, from one node.
 
+use std::fmt;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use flotilla_protocol::{OffsetSpec, v1};
+use flotilla_protocol::{FetchAnswers, OffsetSpec, v1};
 use flotilla_types::{Offset, PartitionIndex, TopicName};
-use tonic::{Response, Status};
+use tonic::Response;
 
 use crate::ClientError;
+use crate::channels::read_status;
 use crate::client::Core;
 use crate::fetch;
 
-/// Additional time for the node to answer.
-const GRACE: Duration = Duration::from_secs(10);
+/// Time limit for the node to open the partition.
+const OPEN_LIMIT: Duration = Duration::from_secs(10);
 
 /// What to read. A node without a replica of the partition refuses it with `NOT_LEADER`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,10 +22,14 @@ pub struct BatchQuery {
     pub topic: TopicName,
     pub partition: PartitionIndex,
     pub start: Offset,
-    /// Approximate size of the batches. The first one is returned even if it is larger.
+    /// Approximate size of the batches. The first one is returned even if it is larger. With 0, only the offsets of the log are
+    /// returned.
     pub bytes_max: usize,
-    /// How long to wait if there is nothing yet.
-    pub wait: Duration,
+}
+
+/// Follows the replica of a partition on one node.
+pub struct BatchReader {
+    answers: FetchAnswers,
 }
 
 /// The next batches of a partition.
@@ -51,32 +57,51 @@ impl StoredBatches {
     }
 }
 
-pub(crate) async fn read(core: &Core, query: &BatchQuery) -> Result<StoredBatches, ClientError> {
-    let send = |channel, _| async move {
-        let request = v1::FetchRequest {
-            topic: query.topic.to_string(),
-            partition: query.partition.get(),
-            start: Some(OffsetSpec::Offset(query.start).into()),
-            max_bytes: u32::try_from(query.bytes_max).unwrap_or(u32::MAX),
-            max_wait_ms: u32::try_from(query.wait.as_millis()).unwrap_or(u32::MAX),
-            no_forward: true,
-            accepts_gaps: true,
-            ..v1::FetchRequest::default()
+impl BatchReader {
+    pub(crate) async fn open(core: &Core, query: &BatchQuery) -> Result<Self, ClientError> {
+        let send = |channel, _| async move {
+            let request = v1::FetchRequest {
+                topic: query.topic.to_string(),
+                partition: query.partition.get(),
+                start: Some(OffsetSpec::Offset(query.start).into()),
+                max_bytes: u32::try_from(query.bytes_max).unwrap_or(u32::MAX),
+                max_records: (query.bytes_max == 0).then_some(0),
+                // Otherwise the node would first ask a majority for the end of the log.
+                follow: true,
+                no_forward: true,
+                accepts_gaps: true,
+                ..v1::FetchRequest::default()
+            };
+            fetch::open(channel, &request).await.map(Response::new)
         };
-        let mut answers = fetch::open(channel, &request).await?;
-        let answer = answers.message().await?;
-        let mut answer = answer.ok_or_else(|| Status::internal("the node's response is empty"))?;
+        let answers = core.attempt_nth(0, OPEN_LIMIT, &send).await?;
+        Ok(Self { answers })
+    }
+
+    /// The first call returns what there is. Later ones wait some seconds for new batches. Fails if the node knows no leader.
+    pub async fn next(&mut self) -> Result<StoredBatches, ClientError> {
+        let answer = self
+            .answers
+            .message()
+            .await
+            .map_err(|status| read_status("in this process", &status))?;
+        let mut answer = answer.ok_or_else(|| ClientError::missing("the batches"))?;
         let mut pieces = Vec::new();
         while answer.batches.has_remaining() {
             let length = answer.batches.chunk().len();
             pieces.push(answer.batches.copy_to_bytes(length));
         }
-        Ok(Response::new(StoredBatches {
+        Ok(StoredBatches {
             pieces,
             next: Offset::new(answer.next_offset),
             log_start: Offset::new(answer.log_start),
             high_watermark: Offset::new(answer.high_watermark),
-        }))
-    };
-    Ok(core.attempt_nth(0, query.wait + GRACE, &send).await?)
+        })
+    }
+}
+
+impl fmt::Debug for BatchReader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BatchReader").finish_non_exhaustive()
+    }
 }

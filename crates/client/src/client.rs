@@ -18,10 +18,10 @@ use crate::metadata::Metadata;
 use crate::node_channel::Caller;
 use crate::scheduled::{self, When};
 use crate::{
-    Admin, BatchQuery, BatchWriter, ClientConfig, ClientError, Consumer, ConsumerConfig,
-    Credentials, FetchOptions, FetchedRecords, GroupConfig, GroupConsumer, Jobs, NodeChannel,
-    PartitionIndex, Principal, Producer, ProducerConfig, ProducerOwner, Publication, Published,
-    Scheduled, SourceWriter, StoredBatches, Timestamp, TopicName, batches, producer, publish,
+    Admin, BatchQuery, BatchReader, BatchWriter, ClientConfig, ClientError, Consumer,
+    ConsumerConfig, Credentials, FetchOptions, FetchedRecords, GroupConfig, GroupConsumer, Jobs,
+    NodeChannel, PartitionIndex, Principal, Producer, ProducerConfig, ProducerOwner, Publication,
+    Published, Scheduled, SourceWriter, Timestamp, TopicName, producer, publish,
 };
 
 /// A connection to a cluster. Cheap to clone. Clones share connections and cached metadata.
@@ -130,8 +130,8 @@ impl Client {
 
     /// Reads batches as they are stored. Only for interfaces of a node.
     #[doc(hidden)]
-    pub async fn read_batches(&self, query: &BatchQuery) -> Result<StoredBatches, ClientError> {
-        batches::read(&self.core, query).await
+    pub async fn batch_reader(&self, query: &BatchQuery) -> Result<BatchReader, ClientError> {
+        BatchReader::open(&self.core, query).await
     }
 
     /// Allocates an id and an epoch for a producer that encodes its batches itself. Only for interfaces of a node.

@@ -121,7 +121,7 @@ pub use flotilla_types::{
 
 // Used only by the nodes.
 #[doc(hidden)]
-pub use batches::{BatchQuery, StoredBatches};
+pub use batches::{BatchQuery, BatchReader, StoredBatches};
 #[doc(hidden)]
 pub use flotilla_protocol::{attempts_topic, progress_topic};
 #[doc(hidden)]
@@ -131,4 +131,4 @@ pub use flotilla_types::{
 #[doc(hidden)]
 pub use node_channel::LocalNode;
 #[doc(hidden)]
-pub use producer::{BatchWriter, SentBatch};
+pub use producer::{BatchWriter, SentBatch, StoredBatch};

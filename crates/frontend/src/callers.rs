@@ -4,7 +4,8 @@ use std::num::NonZeroUsize;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use flotilla_client::{CallerCredentials, Client, ClientError, Principal};
+use flotilla_client::{ApiError, CallerCredentials, Client, ClientError, ErrorCode, Principal};
+use flotilla_identity::ScramKey;
 use flotilla_net::RemoteCertificate;
 use futures::future::BoxFuture;
 use lru::LruCache;
@@ -27,6 +28,9 @@ pub trait Authenticator: Send + Sync + 'static {
         &'a self,
         shown: CallerCredentials<'a>,
     ) -> BoxFuture<'a, Result<Principal, ClientError>>;
+
+    /// What SCRAM needs to check the API key with this name, and the principal of this key.
+    fn scram_key(&self, name: &str) -> Result<(Principal, ScramKey), ClientError>;
 }
 
 /// The clients of all callers. Cheap to clone. All callers are refused until [`Self::open`].
@@ -118,6 +122,34 @@ impl Callers {
             .identify(shown)
             .await
             .map_err(Refusal::Refused)?;
+        self.caller(client, principal)
+    }
+
+    /// What SCRAM needs to check the API key with this name.
+    pub fn scram_key(&self, name: &str) -> Result<ScramKey, Refusal> {
+        self.shared.client.get().ok_or(Refusal::Starting)?;
+        let found = self.shared.authenticator.scram_key(name);
+        found.map(|(_, key)| key).map_err(Refusal::Refused)
+    }
+
+    /// Returns the clients of a caller that has proved with SCRAM that it has this key, if the key still exists.
+    pub fn enter_proven(
+        &self,
+        name: &str,
+        proven: &ScramKey,
+    ) -> Result<Arc<CallerClient>, Refusal> {
+        let client = self.shared.client.get().ok_or(Refusal::Starting)?;
+        let found = self.shared.authenticator.scram_key(name);
+        let (principal, key) = found.map_err(Refusal::Refused)?;
+        if key != *proven {
+            let message = format!("the API key {name} was deleted, and another one has its name");
+            let error = ApiError::new(ErrorCode::Unauthenticated, message);
+            return Err(Refusal::Refused(error.into()));
+        }
+        self.caller(client, principal)
+    }
+
+    fn caller(&self, client: &Client, principal: Principal) -> Result<Arc<CallerClient>, Refusal> {
         let mut open = self.shared.open.lock();
         if let Some(caller) = open.get(&principal) {
             return Ok(Arc::clone(caller));

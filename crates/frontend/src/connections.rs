@@ -1,5 +1,7 @@
 //! The connections of a port, from the TLS handshake to the end of the node.
 
+use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use flotilla_net::{Connection, Listener};
@@ -12,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 pub async fn serve_connections<F>(
     mut listener: Listener,
     (stop, drain_limit): (CancellationToken, Duration),
+    on_failed_handshake: fn(SocketAddr, &io::Error),
     serve: impl Fn(Connection) -> F + Clone + Send + 'static,
 ) -> bool
 where
@@ -22,9 +25,10 @@ where
         while tasks.try_join_next().is_some() {}
         let (serve, stop) = (serve.clone(), stop.clone());
         tasks.spawn(async move {
-            let begun = stop.run_until_cancelled(connection.handshake()).await;
-            if matches!(begun, Some(Ok(()))) {
-                serve(connection).await;
+            match stop.run_until_cancelled(connection.handshake()).await {
+                Some(Ok(())) => serve(connection).await,
+                Some(Err(error)) => on_failed_handshake(connection.address(), &error),
+                None => {}
             }
         });
     }

@@ -15,4 +15,5 @@ pub mod told_errors;
 
 pub use callers::{Authenticator, CallerClient, Callers, OwnedCredentials, Refusal};
 pub use connections::serve_connections;
+pub use flotilla_identity::ScramKey;
 pub use publisher::{Publisher, Submitted};

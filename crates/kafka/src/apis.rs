@@ -60,6 +60,7 @@ apis! {
     30 CreateAcls 1 to 3, flexible from 2;
     31 DeleteAcls 1 to 3, flexible from 2;
     32 DescribeConfigs 1 to 4, flexible from 4;
+    33 AlterConfigs 0 to 2, flexible from 2;
     35 DescribeLogDirs 1 to 5, flexible from 2;
     36 SaslAuthenticate 0 to 2, flexible from 2;
     37 CreatePartitions 0 to 3, flexible from 2;

@@ -22,6 +22,7 @@ mod member_ids;
 mod meters;
 mod reader;
 mod requests;
+mod sasl;
 mod server;
 mod session;
 mod topic_ids;

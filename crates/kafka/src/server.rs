@@ -1,12 +1,15 @@
 //! Accepts the connections of Kafka's clients, and waits for them when the node stops.
 
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::NodeId;
 use flotilla_frontend::{Callers, serve_connections};
-use flotilla_net::{Connection, Listener, PortLimits, Refusals, Security};
+use flotilla_net::{Connection, Listener, PortLimits, Refusals, RemoteCertificate, Security};
 use futures::future::BoxFuture;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -57,10 +60,11 @@ impl KafkaConfig {
 }
 
 /// The port for Kafka's clients.
+#[derive(Clone)]
 pub struct KafkaServer {
     config: Arc<KafkaConfig>,
     callers: Callers,
-    meters: Meters,
+    member_ids: Arc<MemberIds>,
 }
 
 impl KafkaServer {
@@ -68,7 +72,7 @@ impl KafkaServer {
         Self {
             config: Arc::new(config),
             callers,
-            meters: Meters::new(),
+            member_ids: Arc::new(MemberIds::new()),
         }
     }
 
@@ -80,11 +84,8 @@ impl KafkaServer {
         security: Security,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
-        let Self {
-            config,
-            callers,
-            meters,
-        } = self;
+        let meters = Meters::new();
+        let config = Arc::clone(&self.config);
         Box::pin(async move {
             let limits = PortLimits {
                 connections_max: config.connections_max,
@@ -99,20 +100,33 @@ impl KafkaServer {
             };
             let listener = Listener::new(listener, security, limits);
             let end = (stop.clone(), config.drain_limit);
-            let member_ids = Arc::new(MemberIds::new());
             let serve = move |connection: Connection| {
-                let session = Session::new(
-                    Arc::clone(&config),
-                    callers.clone(),
-                    Arc::clone(&member_ids),
-                    &connection,
-                );
-                let stop = stop.clone();
-                async move { connection::serve(connection, Arc::new(session), &stop).await }
+                let remote = (connection.address(), connection.remote().clone());
+                self.serve_connection(connection, remote, stop.clone())
             };
-            if !serve_connections(listener, end, serve).await {
+            if !serve_connections(listener, end, on_failed_handshake, serve).await {
                 tracing::warn!("closed connections of Kafka's clients with requests in progress");
             }
         })
+    }
+
+    /// Serves one client, given its address and its certificate.
+    pub fn serve_connection<S: AsyncRead + AsyncWrite>(
+        &self,
+        stream: S,
+        remote: (SocketAddr, RemoteCertificate),
+        stop: CancellationToken,
+    ) -> impl Future<Output = ()> + use<S> {
+        let (config, member_ids) = (Arc::clone(&self.config), Arc::clone(&self.member_ids));
+        let session = Session::new(config, self.callers.clone(), member_ids, remote);
+        async move { connection::serve(stream, Arc::new(session), &stop).await }
+    }
+}
+
+/// The client only sees that its connection is closed.
+fn on_failed_handshake(client: SocketAddr, error: &io::Error) {
+    // Health checks connect without sending anything.
+    if error.kind() == io::ErrorKind::InvalidData {
+        tracing::warn!(%client, %error, "the TLS handshake of a Kafka client failed: it needs security.protocol=SSL or SASL_SSL, and must trust the certificate of this node");
     }
 }

@@ -5,14 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::{ApiError, BatchWriter, Client, ClientError, ErrorCode};
-use flotilla_frontend::{CallerClient, Callers, OwnedCredentials, Refusal};
-use flotilla_net::{Connection, RemoteCertificate};
+use flotilla_frontend::{CallerClient, Callers, OwnedCredentials, Refusal, ScramKey};
+use flotilla_net::RemoteCertificate;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::KafkaConfig;
 use crate::member_ids::MemberIds;
+use crate::sasl::Expected;
 use crate::topic_ids::TopicNames;
 
 /// After this time, the credentials are checked again: a token may have expired.
@@ -28,10 +29,28 @@ pub(crate) struct Session {
     known: Mutex<Known>,
 }
 
+/// Why the client is who it claims to be.
+#[derive(Clone)]
+pub(crate) enum Credentials {
+    Shown(OwnedCredentials),
+    /// The name of an API key, and the key that the client has proved to have with SCRAM.
+    Proven(Arc<str>, ScramKey),
+}
+
 struct Known {
-    credentials: OwnedCredentials,
+    credentials: Credentials,
+    expected: Expected,
     caller: Option<(Instant, Arc<CallerClient>)>,
     writer: Option<Arc<BatchWriter>>,
+}
+
+impl Credentials {
+    pub(crate) fn token(token: &str) -> Self {
+        Self::Shown(OwnedCredentials {
+            token: Some(token.into()),
+            certificate: RemoteCertificate::default(),
+        })
+    }
 }
 
 impl Session {
@@ -39,20 +58,21 @@ impl Session {
         config: Arc<KafkaConfig>,
         callers: Callers,
         member_ids: Arc<MemberIds>,
-        connection: &Connection,
+        (address, certificate): (SocketAddr, RemoteCertificate),
     ) -> Self {
-        let credentials = OwnedCredentials {
+        let credentials = Credentials::Shown(OwnedCredentials {
             token: None,
-            certificate: connection.remote().clone(),
-        };
+            certificate,
+        });
         Self {
             config,
             topic_names: TopicNames::default(),
             member_ids,
-            address: connection.address(),
+            address,
             callers,
             known: Mutex::new(Known {
                 credentials,
+                expected: Expected::default(),
                 caller: None,
                 writer: None,
             }),
@@ -78,24 +98,22 @@ impl Session {
         self.enter(credentials).await
     }
 
-    /// Uses these credentials from now on, if they are valid.
-    pub(crate) async fn authenticate(&self, token: String) -> Result<(), ClientError> {
-        let credentials = OwnedCredentials {
-            token: Some(token.into()),
-            certificate: RemoteCertificate::default(),
-        };
-        self.enter(credentials).await.map(drop)
+    /// Sets the next step of SASL, and returns the one before.
+    pub(crate) fn wait_for(&self, next: Expected) -> Expected {
+        std::mem::replace(&mut self.known.lock().expected, next)
     }
 
-    async fn enter(&self, credentials: OwnedCredentials) -> Result<Client, ClientError> {
-        let entered = self.callers.enter(credentials.borrowed()).await;
-        let caller = entered.map_err(|refusal| match refusal {
-            Refusal::Starting => {
-                let message = "the node is starting: try again in a moment";
-                ApiError::new(ErrorCode::LeaderNotAvailable, message).into()
-            }
-            Refusal::Refused(error) => error,
-        })?;
+    pub(crate) fn scram_key(&self, name: &str) -> Result<ScramKey, ClientError> {
+        self.callers.scram_key(name).map_err(explain)
+    }
+
+    /// Uses these credentials from now on, if they are valid.
+    pub(crate) async fn enter(&self, credentials: Credentials) -> Result<Client, ClientError> {
+        let entered = match &credentials {
+            Credentials::Shown(shown) => self.callers.enter(shown.borrowed()).await,
+            Credentials::Proven(name, key) => self.callers.enter_proven(name, key),
+        };
+        let caller = entered.map_err(explain)?;
         let client = caller.client.clone();
         let mut known = self.known.lock();
         let is_same = known
@@ -117,5 +135,15 @@ impl Session {
             .writer
             .get_or_insert_with(|| Arc::new(client.batch_writer()));
         Ok(Arc::clone(writer))
+    }
+}
+
+fn explain(refusal: Refusal) -> ClientError {
+    match refusal {
+        Refusal::Starting => {
+            let message = "the node is starting: try again in a moment";
+            ApiError::new(ErrorCode::LeaderNotAvailable, message).into()
+        }
+        Refusal::Refused(error) => error,
     }
 }

@@ -1,6 +1,7 @@
 //! Topic ids as UUIDs, and the names that belong to them.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flotilla_client::{Client, ClientError, TopicId, TopicName};
@@ -31,9 +32,15 @@ pub(crate) const fn from_uuid(uuid: u128) -> Option<TopicId> {
 #[derive(Debug, Default)]
 pub(crate) struct TopicNames {
     known: Mutex<Option<(Instant, HashMap<TopicId, TopicName>)>>,
+    has_missed: AtomicBool,
 }
 
 impl TopicNames {
+    /// Notes that the caller has asked for an unknown name, and returns whether it is the first time.
+    pub(crate) fn is_first_miss(&self) -> bool {
+        !self.has_missed.swap(true, Ordering::Relaxed)
+    }
+
     /// `None` if there is no topic with this id.
     pub(crate) async fn name_of(
         &self,

@@ -20,6 +20,9 @@ use crate::scan::{Scan, batch_of};
 /// Minimum and maximum bytes of entries that are read from storage at a time.
 const READ_BYTES_MIN: usize = 64 << 10;
 const READ_BYTES_MAX: usize = 4 << 20;
+/// Storage notices that an entry exceeds the limit only after it has read it. For entries of this size that would be much of
+/// the work, so they are read one by one.
+const LARGE_ENTRY_BYTES: usize = 256 << 10;
 
 /// The position where a read continues: the batch that starts at `offset` is at `index` or after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -278,13 +281,12 @@ pub(crate) async fn read(
         (Some(cursor), IndexBound::Stored) if cursor.offset == offset => cursor.index,
         _ => find(log, cell, offset).await.map_err(ReadError::Storage)?,
     };
+    // Readers without a cursor, such as Kafka's clients, ask for little at a time. The size of their entries is not known yet.
+    let mut reads_little = cursor.is_none();
     while index <= applied && scan.next_offset < published.high_watermark && !scan.is_nearly_full()
     {
         let range = index..applied.next();
-        // Reads only as much as is missing, because the rest would be discarded.
-        let missing = bytes_max.saturating_sub(scan.bytes);
-        let wanted = missing.clamp(READ_BYTES_MIN, READ_BYTES_MAX);
-        let entries = read_entries(log, range, wanted).await;
+        let entries = read_entries(log, range, bytes_to_read(&scan, reads_little)).await;
         if !matches!(&entries, Ok(entries) if !entries.is_empty()) {
             // Retention may have deleted the records, or compaction has moved them.
             check_range(offset, cell.published())?;
@@ -305,6 +307,7 @@ pub(crate) async fn read(
             return Err(hole_at(index));
         };
         index = last.id.index.next();
+        reads_little = last.payload.len() >= LARGE_ENTRY_BYTES;
         let before = scan.next_offset;
         for entry in entries {
             if scan.is_full() {
@@ -325,6 +328,15 @@ pub(crate) async fn read(
         offset: next_offset,
         index,
     })))
+}
+
+/// Only as much as is missing, because the rest would be discarded.
+fn bytes_to_read(scan: &Scan, reads_little: bool) -> usize {
+    let missing = scan.bytes_max.saturating_sub(scan.bytes);
+    match reads_little {
+        true => READ_BYTES_MIN,
+        false => missing.clamp(READ_BYTES_MIN, READ_BYTES_MAX),
+    }
 }
 
 /// The first offset whose record has this timestamp or a later one, or the log end if there is none.

@@ -29,7 +29,7 @@ mod utf16;
 
 pub use batch::{
     BatchBuilder, BatchContents, BatchError, BatchProducer, Compression, Header, Record,
-    RecordBatch, RecordFault, StoredRecord,
+    RecordBatch, RecordFault, StoredRecord, TimestampType,
 };
 pub use caller_credentials::{CallerCredentials, CertificateIdentity, bearer};
 pub use cluster::{NodeAddresses, NodeDuty, PartitionStatus};

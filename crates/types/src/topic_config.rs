@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::SchemaCompatibility;
 use crate::limits::{
     DEDUPLICATION_WINDOW_MS_DEFAULT, DEDUPLICATION_WINDOW_MS_MAX, RECORD_BYTES_DEFAULT,
     RECORD_BYTES_MAX, SCHEDULED_DELAY_MIN_MS_DEFAULT, SCHEDULED_DELAY_MS_MAX,
 };
+use crate::{SchemaCompatibility, TimestampType};
 
 /// Configuration of one topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +50,9 @@ pub struct TopicConfig {
     /// `schema_references`: whether new versions of the topic's schema may contain references to other parts of
     /// the same schema. `true` or `false`; default `true`.
     pub schema_references: bool,
+    /// `timestamp_type`: whether records keep the timestamp of their producer, or get the time at which the leader appends
+    /// them. `create_time` or `log_append_time`; default `create_time`.
+    pub timestamp_type: TimestampType,
     /// `visibility`: whether the topic requires a schema. `private` or `public`; default `private`.
     pub visibility: Visibility,
 }
@@ -150,6 +153,7 @@ const RETENTION_MS: &str = "retention_ms";
 const SCHEDULED_DELAY_MIN_MS: &str = "scheduled_delay_min_ms";
 const SCHEMA_COMPATIBILITY: &str = "schema_compatibility";
 const SCHEMA_REFERENCES: &str = "schema_references";
+const TIMESTAMP_TYPE: &str = "timestamp_type";
 const VISIBILITY: &str = "visibility";
 const RETENTION_MS_MIN: u64 = 1_000;
 const RETENTION_BYTES_MIN: u64 = 1 << 20;
@@ -171,13 +175,14 @@ impl Default for TopicConfig {
             scheduled_delay_min_ms: SCHEDULED_DELAY_MIN_MS_DEFAULT,
             schema_compatibility: SchemaCompatibility::default(),
             schema_references: true,
+            timestamp_type: TimestampType::Create,
             visibility: Visibility::default(),
         }
     }
 }
 
 impl TopicConfig {
-    pub const KEYS: [&'static str; 14] = [
+    pub const KEYS: [&'static str; 15] = [
         CLEANUP_POLICY,
         DEDUPLICATION_WINDOW_MS,
         DELETE_RETENTION_MS,
@@ -191,11 +196,12 @@ impl TopicConfig {
         SCHEDULED_DELAY_MIN_MS,
         SCHEMA_COMPATIBILITY,
         SCHEMA_REFERENCES,
+        TIMESTAMP_TYPE,
         VISIBILITY,
     ];
 
     /// Keys that the first release does not support.
-    pub const LATER_KEYS: [&'static str; 7] = [
+    pub const LATER_KEYS: [&'static str; 8] = [
         CLEANUP_POLICY,
         DELETE_RETENTION_MS,
         MAX_COMPACTION_LAG_MS,
@@ -203,6 +209,7 @@ impl TopicConfig {
         MIN_COMPACTION_LAG_MS,
         SCHEDULED_DELAY_MIN_MS,
         SCHEMA_REFERENCES,
+        TIMESTAMP_TYPE,
     ];
 
     /// Sets one key from its text form.
@@ -258,6 +265,10 @@ impl TopicConfig {
                 let references = value.parse().ok();
                 self.schema_references =
                     references.ok_or_else(|| refuse(SCHEMA_REFERENCES, "true or false"))?;
+            }
+            TIMESTAMP_TYPE => {
+                self.timestamp_type = TimestampType::parse(value)
+                    .ok_or_else(|| refuse(TIMESTAMP_TYPE, "create_time or log_append_time"))?;
             }
             VISIBILITY => {
                 let mut all = [Visibility::Private, Visibility::Public].into_iter();
@@ -345,7 +356,7 @@ impl TopicConfig {
     }
 
     /// All keys with their values in the form that `set` parses, in the order of `KEYS`.
-    pub fn entries(&self) -> [(&'static str, String); 14] {
+    pub fn entries(&self) -> [(&'static str, String); 15] {
         let bound = |value: Option<u64>| value.map_or_else(|| "-1".to_owned(), |v| v.to_string());
         let ratio = f64::from(self.min_cleanable_thousandths) / 1_000.0;
         [
@@ -371,6 +382,7 @@ impl TopicConfig {
             ),
             (SCHEMA_COMPATIBILITY, self.schema_compatibility.to_string()),
             (SCHEMA_REFERENCES, self.schema_references.to_string()),
+            (TIMESTAMP_TYPE, self.timestamp_type.as_str().to_owned()),
             (VISIBILITY, self.visibility.as_str().to_owned()),
         ]
     }

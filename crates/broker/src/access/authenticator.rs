@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use flotilla_identity::{
-    ApiKey, ApiKeyError, ApiKeyHash, Finding, Issuers, IssuersError, TokenRefused, VerifiedToken,
+    ApiKey, ApiKeyError, ApiKeyHash, ApiKeyId, Finding, Issuers, IssuersError, ScramKey,
+    TokenRefused, VerifiedToken,
 };
 use flotilla_protocol::ApiError;
 use flotilla_state::metadata::MetadataState;
@@ -116,6 +117,37 @@ impl Authenticator {
         !name.is_ok_and(|name| self.state.borrow().access_keys().named(&name).is_some())
     }
 
+    /// What SCRAM needs to check the API key with this name, and the principal of this key.
+    pub(crate) fn scram_key(&self, name: &str) -> Result<(Principal, ScramKey), ApiError> {
+        if let Some(bootstrap) = &self.config.bootstrap_key
+            && name == BOOTSTRAP
+        {
+            return Ok((
+                named(PrincipalKind::Key, BOOTSTRAP)?,
+                bootstrap.scram.clone(),
+            ));
+        }
+        let refused = |message: String| ApiError::new(ErrorCode::Unauthenticated, message);
+        let state = self.state.borrow().clone();
+        let known = KeyName::parse(name).ok();
+        // The name is not repeated, because it may be a secret in the wrong field.
+        let known = known
+            .and_then(|name| state.access_keys().named(&name))
+            .ok_or_else(|| {
+                refused("unknown user: with SCRAM, the user is the name of an API key".to_owned())
+            })?;
+        let key = known.scram.as_ref().and_then(|digests| {
+            let id = ApiKeyId::parse(known.id.as_str()).ok()?;
+            ScramKey::from_parts(id, digests.as_bytes())
+        });
+        let key = key.ok_or_else(|| {
+            refused(format!(
+                "the API key {name} was created before the cluster supported SCRAM: use the mechanism PLAIN, or create the key again"
+            ))
+        })?;
+        Ok((known.principal(), key))
+    }
+
     fn identify_key(&self, credentials: &str) -> Result<Principal, ApiError> {
         let unknown = |reason: &str| {
             let message = format!("unknown API key: {reason}");
@@ -127,10 +159,10 @@ impl Authenticator {
             }
             ApiKeyError::NotAnApiKey => unknown("it does not have the format of an API key"),
         })?;
-        if let Some((id, hash)) = &self.config.bootstrap_key
-            && id.as_str() == key.id().as_str()
+        if let Some(bootstrap) = &self.config.bootstrap_key
+            && bootstrap.id == key.id()
         {
-            return if hash.verify(&key) {
+            return if bootstrap.hash.verify(&key) {
                 named(PrincipalKind::Key, BOOTSTRAP)
             } else {
                 Err(unknown("its secret does not match"))

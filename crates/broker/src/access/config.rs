@@ -1,6 +1,6 @@
 //! Configuration of authentication.
 
-use flotilla_identity::{ApiKeyHash, ApiKeyId, IssuerConfig};
+use flotilla_identity::{ApiKey, ApiKeyHash, ApiKeyId, IssuerConfig, ScramKey};
 use flotilla_types::Principal;
 
 /// Which credentials a node accepts, and who the administrators are.
@@ -17,5 +17,23 @@ pub struct AuthConfig {
     /// the first rule.
     pub administrators: Vec<Principal>,
     /// An API key that all nodes accept from the first start. Its principal is `key:bootstrap`.
-    pub bootstrap_key: Option<(ApiKeyId, ApiKeyHash)>,
+    pub bootstrap_key: Option<BootstrapKey>,
+}
+
+/// What a node needs to check the API key in its configuration.
+#[derive(Clone, Debug)]
+pub struct BootstrapKey {
+    pub(super) id: ApiKeyId,
+    pub(super) hash: ApiKeyHash,
+    pub(super) scram: ScramKey,
+}
+
+impl BootstrapKey {
+    pub fn of(key: &ApiKey) -> Self {
+        Self {
+            id: key.id(),
+            hash: key.hash(),
+            scram: ScramKey::of(key),
+        }
+    }
 }

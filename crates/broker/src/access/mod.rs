@@ -19,6 +19,6 @@ mod valid_until;
 
 pub(crate) use auth_layer::{accept_forwarded_callers, authenticate_clients};
 pub(crate) use authenticator::Authenticator;
-pub use config::AuthConfig;
+pub use config::{AuthConfig, BootstrapKey};
 pub(crate) use service::AccessService;
 pub(crate) use valid_until::ValidUntil;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_identity::{ApiKey, Finding, Outcome};
+use flotilla_identity::{ApiKey, Finding, Outcome, ScramKey};
 use flotilla_protocol::v1::access_server::Access;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{
-    AccessAction, AccessKey, AccessRule, Explanation, KeyHash, KeyId, Resource,
+    AccessAction, AccessKey, AccessRule, Explanation, KeyHash, KeyId, Resource, ScramDigests,
 };
-use flotilla_state::metadata::MetadataCommand;
+use flotilla_state::metadata::{FormatLevel, MetadataCommand};
 use flotilla_types::{CallerCredentials, ErrorCode, KeyName, Principal};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
@@ -21,6 +21,8 @@ use crate::origin::Origin;
 
 /// Time limit for a decision of the metadata group.
 const CHANGE_LIMIT: Duration = Duration::from_secs(15);
+/// From this format level on, all nodes keep what SCRAM needs.
+const SCRAM_LEVEL: FormatLevel = FormatLevel::new(1);
 
 pub(crate) struct AccessService {
     node: Arc<Node>,
@@ -103,11 +105,13 @@ impl AccessService {
         let (key, hash) = ApiKey::generate();
         let id = KeyId::parse(key.id().as_str());
         let id = id.expect("invariant: the id of a key that was made here is one");
+        let keeps_scram = self.node.settled_format_level().await >= SCRAM_LEVEL;
         let command = MetadataCommand::AddKey {
             key: AccessKey {
                 name: name.clone(),
                 id,
                 hash: KeyHash::new(*hash.as_bytes()),
+                scram: keeps_scram.then(|| ScramDigests::new(ScramKey::of(&key).digests())),
                 created_at: self.node.now(),
             },
         };

@@ -54,9 +54,9 @@ pub(super) async fn settle(
     // Kafka's clients choose their start offsets themselves.
     let is_ours = |group: &&Group| *group.protocol() == GroupProtocol::Flotilla;
     let interests = coordinator.look(|state| state.group(id).filter(is_ours).map(interests));
+    let Some(interests) = interests else { return };
     let matched: BTreeMap<_, _> = interests
         .into_iter()
-        .flatten()
         .map(|interest| {
             let topics = topics_of(metadata, &interest);
             (interest, topics)

@@ -2,7 +2,7 @@
 
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Appended;
-use flotilla_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex};
+use flotilla_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp};
 use tokio::sync::OwnedSemaphorePermit;
 
 /// The position of a stored batch.
@@ -15,6 +15,8 @@ pub(crate) struct Stored {
     pub(crate) duplicate: bool,
     /// The position of each record. Empty unless a record had a message id.
     pub(crate) records: Vec<RecordPlace>,
+    /// The timestamp that the leader has given the records.
+    pub(crate) append_time: Option<Timestamp>,
 }
 
 /// The position of a record.
@@ -33,6 +35,7 @@ impl From<Appended> for Stored {
             leader_epoch: appended.term.to_leader_epoch(),
             duplicate: appended.duplicate,
             records: Vec::new(),
+            append_time: None,
         }
     }
 }
@@ -70,6 +73,7 @@ impl Outcome {
                     .into_iter()
                     .map(RecordPlace::read)
                     .collect(),
+                append_time: response.append_time_ms.map(Timestamp::from_millis),
             });
         };
         let error = ApiError::from(error);
@@ -151,6 +155,7 @@ fn stored_message(correlation_id: u64, partition: u32, stored: Stored) -> v1::Pr
         duplicate: stored.duplicate,
         error: None,
         records: records.map(RecordPlace::into_message).collect(),
+        append_time_ms: stored.append_time.map(Timestamp::as_millis),
     }
 }
 
@@ -169,6 +174,7 @@ mod tests {
             leader_epoch: LeaderEpoch::new(2),
             duplicate: true,
             records: vec![place(3, true), place(5, false)],
+            append_time: Some(Timestamp::from_millis(7)),
         }
     }
 

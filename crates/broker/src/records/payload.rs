@@ -14,7 +14,8 @@ use flotilla_protocol::{ApiError, RefusedRecord, v1};
 use flotilla_types::limits::BATCH_RECORDS_MAX;
 use flotilla_types::{
     BatchBuilder, BatchContents, BatchError, Compression, ErrorCode, Header, MessageId,
-    PartitionIndex, Record, RecordBatch, SourcePosition, Timestamp, TopicConfig, partition_of_key,
+    PartitionIndex, Record, RecordBatch, SourcePosition, Timestamp, TimestampType, TopicConfig,
+    partition_of_key,
 };
 
 /// Compressed batches above this size are checked on a blocking thread, in bytes.
@@ -83,8 +84,8 @@ pub(crate) async fn to_batch(
 ) -> Result<RecordBatch, ApiError> {
     match payload {
         Payload::Records(records) => pack(records.records.iter(), config, now),
-        Payload::Batch(bytes) => check(bytes.clone(), config).await,
-        Payload::Positioned(positioned) => check(positioned.batch.clone(), config).await,
+        Payload::Batch(bytes) => check(bytes.clone(), config, now).await,
+        Payload::Positioned(positioned) => check(positioned.batch.clone(), config, now).await,
     }
 }
 
@@ -118,17 +119,28 @@ pub(crate) fn pack<'a>(
     if !keyless.is_empty() {
         return Err(invalid(NO_KEY).with_refused_records(keyless));
     }
-    Ok(builder.build(None)?)
+    Ok(stamp(builder.build(None)?, config, now))
 }
 
-async fn check(bytes: Bytes, config: &TopicConfig) -> Result<RecordBatch, ApiError> {
+async fn check(
+    bytes: Bytes,
+    config: &TopicConfig,
+    now: Timestamp,
+) -> Result<RecordBatch, ApiError> {
     let batch = RecordBatch::parse(bytes)?;
     let contents = verify(&batch).await?;
     check_record_bytes(contents.largest_record_bytes, config)?;
     if config.cleanup_policy.compacts() && contents.keyless_count > 0 {
         return Err(invalid(NO_KEY));
     }
-    Ok(batch.normalized(&contents))
+    Ok(stamp(batch.normalized(&contents), config, now))
+}
+
+fn stamp(batch: RecordBatch, config: &TopicConfig, now: Timestamp) -> RecordBatch {
+    match config.timestamp_type {
+        TimestampType::Create => batch,
+        TimestampType::LogAppend => batch.with_append_time(now),
+    }
 }
 
 async fn verify(batch: &RecordBatch) -> Result<BatchContents, ApiError> {

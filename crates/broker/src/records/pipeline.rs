@@ -416,6 +416,7 @@ mod tests {
             leader_epoch: LeaderEpoch::new(1),
             duplicate: false,
             records: Vec::new(),
+            append_time: None,
         })
     }
 

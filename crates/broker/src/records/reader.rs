@@ -153,9 +153,9 @@ impl Reader {
         if self.from_log_start {
             self.position = self.position.max(log_start);
         }
-        self.answered = true;
         let start_offset = self.position.get();
         let (batches, is_compacted) = self.read(log_start).await?;
+        self.answered = true;
         let answer = v1::FetchResponse {
             start_offset,
             partition: self.located.index.get(),
@@ -304,7 +304,8 @@ impl Reader {
         self.waited = Duration::ZERO;
         let batches: Pieces = read.batches.into_iter().collect();
         self.node.meters.on_fetched(record_count, batches.len());
-        if self.ahead.is_none() && batches.len() >= self.bytes_max / 2 {
+        // Many clients take only the first response.
+        if self.answered && self.ahead.is_none() && batches.len() >= self.bytes_max / 2 {
             self.read_ahead(log_start);
         }
         Ok((batches, read.is_compacted))

@@ -55,6 +55,7 @@ pub(crate) struct Taken {
     pub(crate) record_count: u32,
     pub(crate) bytes: usize,
     term: Term,
+    append_time: Option<Timestamp>,
 }
 
 /// Why a submission has failed.
@@ -138,6 +139,7 @@ impl Submission {
             record_count: batch.record_count(),
             bytes: batch.len(),
             term: partition.leadership().epoch.to_term(),
+            append_time: batch.append_time(),
         })
     }
 }
@@ -219,6 +221,7 @@ impl IdentifiedRecords {
                         record_count: batch.record_count(),
                         bytes: batch.len(),
                         term,
+                        append_time: batch.append_time(),
                     });
                 }
                 Submitted::Known(known) => {
@@ -235,6 +238,7 @@ impl IdentifiedRecords {
                             record_count: 0,
                             bytes: 0,
                             term,
+                            append_time: None,
                         });
                     }
                     batch = self.pack(now).map_err(Fault::Refused)?;
@@ -252,6 +256,8 @@ impl Taken {
             None => all_known(&self.slots, self.term),
         };
         stored.records = places(&self.slots, stored.base_offset);
+        // The earlier request has stored another time.
+        stored.append_time = self.append_time.filter(|_| !stored.duplicate);
         Ok(stored)
     }
 }

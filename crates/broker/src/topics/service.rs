@@ -148,6 +148,7 @@ impl TopicService {
             replication_factor: topic.replication_factor,
             config: write_config(&topic.config),
             partitions: self.node.partition_messages(topic, leaders),
+            explicit_keys: topic.explicit_keys().map(str::to_owned).collect(),
         }
     }
 }

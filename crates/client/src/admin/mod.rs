@@ -68,6 +68,8 @@ pub use subscriptions::{
     NewSubscription, RedriveOptions, SubscriptionDescription, SubscriptionRequest,
     SubscriptionStart, SubscriptionsView,
 };
+#[doc(hidden)]
+pub use topics::TopicSettings;
 pub use topics::{NewTopic, TopicDescription, TopicPartition, TopicSummary};
 pub use trace::{
     FoundTraces, MessageTrace, ScheduledOrigin, StoredMessage, SubscriptionTrace, TimelineEvent,

@@ -67,6 +67,16 @@ pub struct TopicDescription {
     pub partitions: Vec<TopicPartition>,
 }
 
+/// The configuration of a topic.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicSettings {
+    /// All keys with their values.
+    pub values: BTreeMap<String, String>,
+    /// The keys that were set and not reset since, even if their value is the default.
+    pub explicit_keys: Vec<String>,
+}
+
 /// The leader and the replicas of one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicPartition {
@@ -128,6 +138,25 @@ impl Admin {
         &self,
         names: &[TopicName],
     ) -> Result<Vec<(TopicName, Result<TopicDescription, ClientError>)>, ClientError> {
+        let described = self.descriptions(names).await?;
+        described.into_iter().map(read_description).collect()
+    }
+
+    /// The configuration of a topic, with the source of each value. Only for interfaces of a node.
+    #[doc(hidden)]
+    pub async fn topic_settings(&self, name: &TopicName) -> Result<TopicSettings, ClientError> {
+        let described = self.descriptions(std::slice::from_ref(name)).await?.pop();
+        let topic = read_result(described.and_then(|described| described.result))?;
+        Ok(TopicSettings {
+            values: topic.config,
+            explicit_keys: topic.explicit_keys,
+        })
+    }
+
+    async fn descriptions(
+        &self,
+        names: &[TopicName],
+    ) -> Result<Vec<v1::TopicDescription>, ClientError> {
         let request = v1::DescribeTopicsRequest {
             names: names.iter().map(TopicName::to_string).collect(),
         };
@@ -135,8 +164,7 @@ impl Admin {
             let request = within(limit, request.clone());
             async move { topic_client(channel).describe_topics(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        answer.topics.into_iter().map(read_description).collect()
+        Ok(self.core.call(Repeat::Always, send).await?.topics)
     }
 
     /// Describes one topic.
@@ -218,12 +246,16 @@ fn read_description(
     described: v1::TopicDescription,
 ) -> Result<(TopicName, Result<TopicDescription, ClientError>), ClientError> {
     let name = TopicName::parse(&described.name).map_err(ApiError::from)?;
-    let topic = match described.result {
-        Some(v1::topic_description::Result::Topic(topic)) => read_topic(Some(topic)),
+    let topic = read_result(described.result).and_then(|topic| read_topic(Some(topic)));
+    Ok((name, topic))
+}
+
+fn read_result(result: Option<v1::topic_description::Result>) -> Result<v1::Topic, ClientError> {
+    match result {
+        Some(v1::topic_description::Result::Topic(topic)) => Ok(topic),
         Some(v1::topic_description::Result::Error(error)) => Err(ApiError::from(error).into()),
         None => Err(ClientError::missing("a topic")),
-    };
-    Ok((name, topic))
+    }
 }
 
 fn read_topic(topic: Option<v1::Topic>) -> Result<TopicDescription, ClientError> {

@@ -9,11 +9,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::{ErrorCode, Offset, PartitionIndex, TopicName, limits};
+use flotilla_types::{ErrorCode, PartitionIndex, TopicName, limits};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::link::{Answer, Link};
+use super::link::{Answer, Link, StoredBatch};
 use crate::ClientError;
 use crate::client::Core;
 use crate::metadata::RequestTarget;
@@ -92,8 +92,8 @@ impl BatchWriter {
 }
 
 impl SentBatch {
-    /// The offset of the first record, when a majority of the replicas has the batch on disk.
-    pub async fn stored(self) -> Result<Offset, ClientError> {
+    /// Waits until a majority of the replicas has the batch on disk.
+    pub async fn stored(self) -> Result<StoredBatch, ClientError> {
         let closed = |_| ClientError::Closed {
             what: "batch writer",
             definite: false,

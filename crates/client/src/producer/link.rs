@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::{ErrorCode, Offset, PartitionIndex, TopicName, limits};
+use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName, limits};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -40,8 +40,15 @@ const DOUBT: Duration = Duration::from_secs(1);
 const DOUBT_INTERVAL_MIN: Duration = Duration::from_millis(250);
 const DOUBT_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
-/// The offset of the batch, or the error.
-pub(super) type Answer = Result<Offset, ApiError>;
+pub(super) type Answer = Result<StoredBatch, ApiError>;
+
+/// A batch that a majority of the replicas has on disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoredBatch {
+    pub base_offset: Offset,
+    /// The timestamp of its records, if the leader has replaced that of the producer.
+    pub append_time: Option<Timestamp>,
+}
 
 /// Number of links to one node for partitions that other nodes lead.
 const LINKS_THROUGH_MAX: u64 = 64;
@@ -205,7 +212,10 @@ impl Pending {
         };
         let answer = match response.error {
             Some(error) => Err(error.into()),
-            None => Ok(Offset::new(response.base_offset)),
+            None => Ok(StoredBatch {
+                base_offset: Offset::new(response.base_offset),
+                append_time: response.append_time_ms.map(Timestamp::from_millis),
+            }),
         };
         // Fails if the producer was dropped.
         let _ = waiter.answer.send(answer);

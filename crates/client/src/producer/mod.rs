@@ -33,6 +33,7 @@ use tokio::task::JoinSet;
 pub use batch_writer::{BatchWriter, SentBatch};
 pub use config::{ProducerConfig, ProducerOwner};
 pub use delivery::{Delivered, Delivery};
+pub use link::StoredBatch;
 pub use record::ProducerRecord;
 pub use source_writer::SourceWriter;
 

@@ -198,7 +198,8 @@ impl Sender {
 
     fn on_answer(&mut self, id: u64, answer: Answer) -> Result<(), ApiError> {
         let outcome = answer.as_ref().map(|_| ()).map_err(ApiError::clone);
-        self.window.on_answer(id, answer);
+        self.window
+            .on_answer(id, answer.map(|stored| stored.base_offset));
         if outcome.is_ok() {
             self.failing_since = None;
             self.backoff.reset();
@@ -211,7 +212,8 @@ impl Sender {
     /// may have been refused only because of it.
     async fn drain(&mut self, mut answers: Answers, error: Option<ApiError>) -> RoundEnd {
         while let Some((id, answer)) = answers.next().await {
-            self.window.on_answer(id, answer);
+            self.window
+                .on_answer(id, answer.map(|stored| stored.base_offset));
         }
         self.publish();
         match self.window.head_error().cloned().or(error) {

@@ -438,5 +438,6 @@ fn topic(state: &State, node: usize, name: &str, config: &TopicConfig) -> v1::To
         replication_factor: 1,
         config: topics::write_config(config),
         partitions: describe(state, node, name).partitions,
+        explicit_keys: Vec::new(),
     }
 }

@@ -70,7 +70,8 @@ impl<B: TextBackend> TextServer<B> {
                         .await;
                 }
             };
-            if !serve_connections(listener, end, serve).await {
+            // A client without TLS is told so on its connection.
+            if !serve_connections(listener, end, |_, _| {}, serve).await {
                 tracing::warn!(
                     "closed text protocol connections with commands in progress after node.drain_limit_ms"
                 );

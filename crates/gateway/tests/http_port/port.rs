@@ -79,6 +79,10 @@ impl Authenticator for AnonymousOnly {
         };
         async { identified }.boxed()
     }
+
+    fn scram_key(&self, _: &str) -> Result<(Principal, flotilla_frontend::ScramKey), ClientError> {
+        Err(ApiError::new(ErrorCode::Unauthenticated, "there are no keys").into())
+    }
 }
 
 /// A cluster without nodes and topics.

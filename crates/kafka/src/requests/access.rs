@@ -2,17 +2,14 @@
 
 use flotilla_client::{Client, ClientError, ErrorCode};
 
-use super::Exchange;
 use super::fault::{Fault, write_fault};
+use super::{Exchange, Handled};
 use crate::acl::Acl;
 use crate::errors::KafkaError;
-use crate::reader::{Malformed, Read, Reader};
+use crate::reader::{Read, Reader};
 use crate::writer::Writer;
 
-pub(super) async fn describe(
-    client: &Client,
-    (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+pub(super) async fn describe(client: &Client, (request, answer): Exchange<'_>) -> Handled {
     let found = find(client, &read_acl(request)?).await;
     answer.i32(0);
     write_fault(answer, found.as_ref().err());
@@ -25,10 +22,7 @@ pub(super) async fn describe(
     Ok(())
 }
 
-pub(super) async fn create(
-    client: &Client,
-    (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+pub(super) async fn create(client: &Client, (request, answer): Exchange<'_>) -> Handled {
     let mut faults = Vec::new();
     for acl in request.structures(read_acl)? {
         faults.push(match acl.to_rule() {
@@ -50,10 +44,7 @@ pub(super) async fn create(
     Ok(())
 }
 
-pub(super) async fn delete(
-    client: &Client,
-    (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+pub(super) async fn delete(client: &Client, (request, answer): Exchange<'_>) -> Handled {
     let mut outcomes = Vec::new();
     for filter in request.structures(read_acl)? {
         outcomes.push(revoke(client, &filter).await);

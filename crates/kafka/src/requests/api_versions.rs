@@ -1,12 +1,11 @@
 //! ApiVersions: what this node knows.
 
-use super::{Call, Outcome};
+use super::{Call, Handled, Outcome};
 use crate::apis::APIS;
 use crate::errors::KafkaError;
-use crate::reader::Malformed;
 use crate::writer::Writer;
 
-pub(super) fn answer(call: &Call, answer: &mut Writer) -> Result<(), Malformed> {
+pub(super) fn answer(call: &Call, answer: &mut Writer) -> Handled {
     write(answer, KafkaError::NONE);
     if call.version >= 1 {
         answer.i32(0);

@@ -1,12 +1,14 @@
 //! DescribeCluster, and the nodes that clients can connect to.
 
-use flotilla_client::admin::KafkaNode;
-use flotilla_client::{Client, ClientError, NodeId};
+use std::time::Duration;
 
-use super::{Call, Exchange};
+use flotilla_client::admin::KafkaNode;
+use flotilla_client::{ApiError, Client, ClientError, ErrorCode, NodeId};
+use tokio::time::{Instant, sleep};
+
+use super::{Call, Exchange, Handled};
 use crate::KafkaListener;
 use crate::errors::KafkaError;
-use crate::reader::Malformed;
 use crate::writer::Writer;
 
 /// No node, for example as the leader of a partition.
@@ -15,6 +17,10 @@ pub(super) const NOBODY: i32 = -1;
 pub(super) const NOT_ASKED: i32 = i32::MIN;
 
 pub(super) const NO_RACK: Option<&str> = None;
+
+/// The nodes of a new cluster register their addresses a moment after they are ready.
+const REGISTRATION_LIMIT: Duration = Duration::from_secs(3);
+const PAUSE: Duration = Duration::from_millis(20);
 
 /// The nodes that serve Kafka's clients.
 #[derive(Default)]
@@ -35,14 +41,27 @@ pub(super) fn number(node: NodeId) -> i32 {
 
 impl Brokers {
     pub(super) async fn read(call: &Call, client: &Client) -> Result<Self, ClientError> {
-        let (cluster_id, nodes) = client.admin().list_kafka_nodes().await?;
-        Ok(Self {
-            cluster_id,
-            brokers: nodes
+        let deadline = Instant::now() + REGISTRATION_LIMIT;
+        loop {
+            let (cluster_id, nodes) = client.admin().list_kafka_nodes().await?;
+            let listener = call.session.config.listener;
+            let brokers = nodes
                 .into_iter()
-                .filter_map(|node| read_broker(node, call.session.config.listener))
-                .collect(),
-        })
+                .filter_map(|node| read_broker(node, listener));
+            let brokers: Vec<_> = brokers.collect();
+            if !brokers.is_empty() {
+                return Ok(Self {
+                    cluster_id,
+                    brokers,
+                });
+            }
+            if Instant::now() >= deadline {
+                let message = "no node has registered its address for Kafka's clients: this needs a majority of the nodes, \
+                               and all of them must be upgraded";
+                return Err(ApiError::new(ErrorCode::LeaderNotAvailable, message).into());
+            }
+            sleep(PAUSE).await;
+        }
     }
 
     pub(super) fn has(&self, node: i32) -> bool {
@@ -68,7 +87,7 @@ pub(super) async fn describe(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let _include_operations = request.bool()?;
     let found = Brokers::read(call, client).await;
     let error = found.as_ref().err().map(KafkaError::of);
@@ -101,7 +120,7 @@ pub(super) async fn describe(
 }
 
 /// Tools ask for replicas that an administrator moves. Here, the nodes move them by themselves.
-pub(super) fn list_reassignments((request, answer): Exchange<'_>) -> Result<(), Malformed> {
+pub(super) fn list_reassignments((request, answer): Exchange<'_>) -> Handled {
     let _limit = request.i32()?;
     answer.i32(0);
     answer.i16(KafkaError::NONE.0);

@@ -1,14 +1,13 @@
-//! DescribeConfigs and IncrementalAlterConfigs: the settings of topics. Those of nodes are in their own files.
-
-use std::collections::BTreeMap;
+//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs: the settings of topics. Those of nodes are in their own files.
 
 use flotilla_client::Client;
+use flotilla_types::TopicConfig;
 
 use super::fault::{Fault, parse_name, write_fault};
-use super::{Call, Exchange};
+use super::{Call, Exchange, Handled};
 use crate::errors::KafkaError;
-use crate::reader::{Malformed, Reader};
-use crate::topic_settings::{self, Setting, translate};
+use crate::reader::{Read, Reader};
+use crate::topic_settings::{self, Changes, Setting};
 use crate::writer::Writer;
 
 const TOPIC: i8 = 2;
@@ -25,18 +24,16 @@ pub(super) async fn describe(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
-    let resources = request.array(|request| {
+) -> Handled {
+    let resources = request.structures(|request| {
         let (kind, name) = (request.i8()?, request.string()?);
-        let keys = request.nullable_array(Reader::string)?;
-        request.end()?;
-        Ok((kind, name, keys))
+        Ok((kind, name, request.nullable_array(Reader::string)?))
     })?;
     let creates_topics = call.session.config.creates_topics;
     let mut described = Vec::with_capacity(resources.len());
     for (kind, name, keys) in resources {
         let mut settings = describe_one(client, (kind, &name), creates_topics).await;
-        if let (Ok(settings), Some(keys)) = (&mut settings, keys) {
+        if let (Ok(settings), Some(keys)) = (&mut settings, keys.filter(|keys| !keys.is_empty())) {
             settings.retain(|setting| keys.iter().any(|key| key == setting.name));
         }
         described.push((kind, name, settings));
@@ -84,8 +81,8 @@ async fn describe_one(
     match kind {
         TOPIC => {
             let name = parse_name(name)?;
-            let described = client.admin().describe_topic(&name).await?;
-            Ok(topic_settings::describe(&described.config))
+            let settings = client.admin().topic_settings(&name).await?;
+            Ok(topic_settings::describe(&settings))
         }
         BROKER => Ok(broker_settings(creates_topics)),
         _ => Err(unknown_kind()),
@@ -113,25 +110,71 @@ fn unknown_kind() -> Fault {
     Fault::new(KafkaError::INVALID_REQUEST, message)
 }
 
-pub(super) async fn alter(
+/// Changes the named settings.
+pub(super) async fn alter(client: &Client, parts: Exchange<'_>) -> Handled {
+    change(client, parts, |request| {
+        let settings = request.structures(|request| {
+            Ok((request.string()?, request.i8()?, request.nullable_string()?))
+        })?;
+        let mut changes = Changes::default();
+        let added = settings
+            .iter()
+            .try_for_each(|(name, operation, value)| match *operation {
+                SET => changes.add(name, value.as_deref()),
+                DELETE => changes.add(name, None),
+                _ => Err(format!("{name} can only be set or deleted")),
+            });
+        Ok(added.map(|()| changes).map_err(invalid))
+    })
+    .await
+}
+
+/// Sets the named settings, and resets all others.
+pub(super) async fn replace(client: &Client, parts: Exchange<'_>) -> Handled {
+    change(client, parts, |request| {
+        let mut changes = read_settings(request)?;
+        changes.iter_mut().for_each(Changes::reset_others);
+        Ok(changes)
+    })
+    .await
+}
+
+/// Reads a list of names and values.
+pub(super) fn read_settings(request: &mut Reader) -> Read<Result<Changes, Fault>> {
+    let settings =
+        request.structures(|request| Ok((request.string()?, request.nullable_string()?)))?;
+    let mut changes = Changes::default();
+    let added = settings
+        .iter()
+        .try_for_each(|(name, value)| changes.add(name, value.as_deref()));
+    Ok(added.map(|()| changes).map_err(invalid))
+}
+
+/// Checks the values without a topic.
+pub(super) fn validate(changes: &Changes) -> Result<(), Fault> {
+    let mut config = TopicConfig::default();
+    let mut set = changes.set.iter();
+    let checked = set.try_for_each(|(key, value)| config.set(key, value));
+    checked.map_err(|error| invalid(error.to_string()))
+}
+
+fn invalid(message: String) -> Fault {
+    Fault::new(KafkaError::INVALID_CONFIG, message)
+}
+
+async fn change(
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
-    let resources = request.array(|request| {
-        let (kind, name) = (request.i8()?, request.string()?);
-        let changes = request.array(|request| {
-            let change = (request.string()?, request.i8()?, request.nullable_string()?);
-            request.end()?;
-            Ok(change)
-        })?;
-        request.end()?;
-        Ok((kind, name, changes))
-    })?;
+    read_changes: fn(&mut Reader) -> Read<Result<Changes, Fault>>,
+) -> Handled {
+    let resources = request
+        .structures(|request| Ok((request.i8()?, request.string()?, read_changes(request)?)))?;
     let only_validates = request.bool()?;
     let mut altered = Vec::with_capacity(resources.len());
     for (kind, name, changes) in resources {
-        let outcome = match kind {
-            TOPIC => alter_topic(client, &name, &changes, only_validates).await,
+        let outcome = match (kind, changes) {
+            (TOPIC, Ok(changes)) => change_topic(client, &name, changes, only_validates).await,
+            (TOPIC, Err(fault)) => Err(fault),
             _ => Err(unknown_kind()),
         };
         altered.push((kind, name, outcome));
@@ -147,36 +190,20 @@ pub(super) async fn alter(
     Ok(())
 }
 
-async fn alter_topic(
+async fn change_topic(
     client: &Client,
     name: &str,
-    changes: &[(String, i8, Option<String>)],
+    changes: Changes,
     only_validates: bool,
 ) -> Result<(), Fault> {
-    let invalid = |message| Fault::new(KafkaError::INVALID_CONFIG, message);
     let name = parse_name(name)?;
-    let (mut set, mut reset) = (BTreeMap::new(), Vec::new());
-    for (key, operation, value) in changes {
-        let value = value.as_deref().filter(|_| *operation != DELETE);
-        let ours = translate(key, value).map_err(invalid)?;
-        match (*operation, ours, value) {
-            (_, None, _) => {}
-            (SET, Some(ours), Some(value)) => {
-                set.insert(ours.to_owned(), value.to_owned());
-            }
-            (SET | DELETE, Some(ours), None) => reset.push(ours.to_owned()),
-            _ => {
-                return Err(invalid(format!(
-                    "{key} is no list, so it can only be set or deleted"
-                )));
-            }
-        }
-    }
+    validate(&changes)?;
+    changes.log_without_effect(name.as_str());
     let admin = client.admin();
-    if only_validates || set.is_empty() && reset.is_empty() {
+    if only_validates || changes.set.is_empty() && changes.reset.is_empty() {
         admin.describe_topic(&name).await?;
     } else {
-        admin.alter_topic(&name, set, reset).await?;
+        admin.alter_topic(&name, changes.set, changes.reset).await?;
     }
     Ok(())
 }

@@ -1,17 +1,20 @@
 //! Fetch: the stored batches of several partitions. There are no fetch sessions: every request names all partitions.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
-use flotilla_client::{BatchQuery, Client, Offset, PartitionIndex, StoredBatches};
-use futures::StreamExt;
+use flotilla_client::{
+    BatchQuery, BatchReader, Client, ClientError, Offset, PartitionIndex, StoredBatches,
+};
 use futures::stream::FuturesUnordered;
-use tokio::time::{Instant, sleep, sleep_until};
+use futures::{FutureExt, StreamExt};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::topic_key::TopicKey;
-use super::{Call, Exchange};
+use super::{Call, Exchange, Handled};
 use crate::empty_batch::empty_batch;
 use crate::errors::KafkaError;
-use crate::reader::{Malformed, Read, Reader};
+use crate::reader::{Read, Reader};
 use crate::writer::Writer;
 
 /// Maximum size of all batches in a response, approximately. Clients ask for the rest in their next request.
@@ -19,8 +22,6 @@ const RESPONSE_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of the batches of one partition, approximately.
 const PARTITION_BYTES_MAX: usize = 2 << 20;
 const WAIT_MAX: Duration = Duration::from_secs(30);
-/// How often partitions are read again if they have fewer bytes than the client wants.
-const PAUSE: Duration = Duration::from_millis(20);
 
 type Topic = (TopicKey, Vec<Partition>);
 
@@ -40,14 +41,14 @@ pub(super) async fn answer(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let version = call.version;
     if version <= 14 {
         let _replica = request.i32()?;
     }
     let limits = Limits {
         wait: Duration::from_millis(request.i32()?.max(0) as u64).min(WAIT_MAX),
-        bytes_min: request.i32()?.max(0) as usize,
+        bytes_min: (request.i32()?.max(1) as usize).min(RESPONSE_BYTES_MAX),
         bytes_max: (request.i32()?.max(1) as usize).min(RESPONSE_BYTES_MAX),
     };
     let _isolation = request.i8()?;
@@ -58,10 +59,14 @@ pub(super) async fn answer(
         read_partition(request, version)
     })?;
     let mut topics = Vec::new();
+    let mut named = HashSet::new();
     for (key, wanted) in wanted.unwrap_or_default() {
         let name = key.name(call, client, KafkaError::of_read).await;
         let partitions = wanted.into_iter().map(|(index, start, bytes_max)| {
             let query = name.clone().and_then(|topic| {
+                if !named.insert((topic.clone(), index)) {
+                    return Err(KafkaError::INVALID_REQUEST);
+                }
                 Ok(BatchQuery {
                     topic,
                     partition: PartitionIndex::new(index as u32),
@@ -69,7 +74,6 @@ pub(super) async fn answer(
                         u64::try_from(start).map_err(|_| KafkaError::OFFSET_OUT_OF_RANGE)?,
                     ),
                     bytes_max,
-                    wait: Duration::ZERO,
                 })
             });
             // This remains if the node stops before the partition is read.
@@ -78,8 +82,9 @@ pub(super) async fn answer(
         });
         topics.push((key, partitions.collect()));
     }
-    call.unless_closing(read_all(client, &mut topics, &limits))
-        .await;
+    let partitions = topics.iter_mut().flat_map(|(_, partitions)| partitions);
+    let reading = read_all(client, partitions.collect(), &limits);
+    call.unless_closing(reading).await;
     write(answer, topics, version);
     Ok(())
 }
@@ -102,97 +107,115 @@ fn read_partition(request: &mut Reader, version: i16) -> Read<(i32, i64, usize)>
     Ok((index, start, bytes_max.min(PARTITION_BYTES_MAX)))
 }
 
-async fn read_all(client: &Client, topics: &mut [Topic], limits: &Limits) {
-    let waits_until = Instant::now() + limits.wait;
+async fn read_all(client: &Client, partitions: Vec<&mut Partition>, limits: &Limits) {
+    let deadline = Instant::now() + limits.wait;
+    let (mut bytes, mut has_error) = (0, false);
+    let mut waiting = FuturesUnordered::new();
+    for partition in partitions {
+        match partition
+            .open(client, limits.bytes_max.saturating_sub(bytes))
+            .await
+        {
+            Ok((reader, read)) => {
+                bytes += read.bytes();
+                partition.read = Ok(read);
+                waiting.push(next_of(partition, reader));
+            }
+            Err(error) => (partition.read, has_error) = (Err(error), true),
+        }
+    }
+    // The client should know of an error at once.
+    if has_error || bytes >= limits.bytes_min.min(limits.bytes_max) || limits.wait.is_zero() {
+        return;
+    }
     loop {
-        let found = read_now(client, topics, limits.bytes_max).await;
-        let left = waits_until.saturating_duration_since(Instant::now());
-        if found.is_none_or(|bytes| bytes >= limits.bytes_min.max(1)) || left.is_zero() {
+        // With enough bytes, other partitions are added only if they need no wait.
+        let next = if bytes < limits.bytes_min {
+            timeout_at(deadline, waiting.next()).await.ok()
+        } else {
+            waiting.next().now_or_never()
+        };
+        let (partition, reader, more) = match next {
+            Some(Some(next)) => next,
+            // A request without partitions waits, too.
+            Some(None) => return sleep_until(deadline).await,
+            None => return,
+        };
+        let Some(added) = partition.extend(more) else {
+            return;
+        };
+        bytes += added;
+        if bytes >= limits.bytes_max {
             return;
         }
-        if found > Some(0) {
-            sleep(left.min(PAUSE)).await;
-        } else {
-            wait_for_any(client, topics, left).await;
-        }
+        waiting.push(next_of(partition, reader));
     }
 }
 
-/// Reads what there is. Returns its size, or `None` if a partition has an error, which the client should know at once.
-async fn read_now(client: &Client, topics: &mut [Topic], bytes_max: usize) -> Option<usize> {
-    let (mut bytes, mut has_error) = (0, false);
-    for partition in topics.iter_mut().flat_map(|(_, partitions)| partitions) {
-        partition.read = match &partition.query {
-            Err(error) => Err(*error),
-            // The first batch of a response may be larger.
-            Ok(query) => {
-                let left = bytes_max.saturating_sub(bytes);
-                let query = BatchQuery {
-                    bytes_max: query.bytes_max.min(left).max(1),
-                    ..query.clone()
-                };
-                let mut read = read(client, &query).await;
-                // A full response still has the high watermark of every partition.
-                if let Ok(read) = &mut read
-                    && left == 0
-                {
-                    read.pieces.clear();
+async fn next_of(
+    partition: &mut Partition,
+    mut reader: BatchReader,
+) -> (
+    &mut Partition,
+    BatchReader,
+    Result<StoredBatches, ClientError>,
+) {
+    let more = reader.next().await;
+    (partition, reader, more)
+}
+
+impl Partition {
+    /// Reads what there is. The first batch may exceed `room`, unless that is 0.
+    async fn open(
+        &self,
+        client: &Client,
+        room: usize,
+    ) -> Result<(BatchReader, StoredBatches), KafkaError> {
+        let mut query = self.query.clone()?;
+        query.bytes_max = query.bytes_max.min(room);
+        let refused = |error| refusal(&query, &error);
+        let mut reader = client.batch_reader(&query).await.map_err(refused)?;
+        let read = reader.next().await.map_err(refused)?;
+        Ok((reader, without_gap(read, query.start)))
+    }
+
+    /// Adds later batches, and returns their size. `None` if they do not fit or are an error, which ends the wait.
+    fn extend(&mut self, more: Result<StoredBatches, ClientError>) -> Option<usize> {
+        let (query, read) = (self.query.as_ref().ok()?, self.read.as_mut().ok()?);
+        let mut more = match more {
+            Ok(more) => without_gap(more, read.next),
+            Err(error) => {
+                if read.pieces.is_empty() {
+                    self.read = Err(refusal(query, &error));
                 }
-                read
+                return None;
             }
         };
-        match &partition.read {
-            Ok(read) => bytes += read.bytes(),
-            Err(_) => has_error = true,
+        let added = more.bytes();
+        if !read.pieces.is_empty() && read.bytes() + added > query.bytes_max {
+            return None;
         }
+        more.pieces.splice(..0, read.pieces.drain(..));
+        *read = more;
+        Some(added)
     }
-    (!has_error).then_some(bytes)
 }
 
-async fn read(client: &Client, query: &BatchQuery) -> Result<StoredBatches, KafkaError> {
-    let mut read = client.read_batches(query).await;
-    if let Ok(read) = &mut read
-        && read.pieces.is_empty()
-        && read.next > query.start
-    {
-        read.pieces.push(empty_batch(
-            query.start,
-            read.next.distance_from(query.start),
-        ));
+/// Clients advance only by batches, so they get an empty one for offsets at the end that compaction has removed.
+fn without_gap(mut read: StoredBatches, start: Offset) -> StoredBatches {
+    if read.pieces.is_empty() && read.next > start {
+        let count = read.next.distance_from(start);
+        read.pieces.push(empty_batch(start, count));
     }
-    read.map_err(|error| {
-        let code = KafkaError::of_read(&error);
-        if code == KafkaError::UNKNOWN_SERVER_ERROR {
-            tracing::warn!(%error, topic = %query.topic, partition = %query.partition, "a Kafka client cannot read a partition");
-        }
-        code
-    })
+    read
 }
 
-/// Waits until one of the partitions has a record or an error.
-async fn wait_for_any(client: &Client, topics: &[Topic], left: Duration) {
-    let partitions = topics.iter().flat_map(|(_, partitions)| partitions);
-    let queries = partitions.filter_map(|partition| partition.query.as_ref().ok());
-    let mut waiting: FuturesUnordered<_> = queries
-        .map(|query| async move {
-            let query = BatchQuery {
-                wait: left,
-                bytes_max: 1,
-                ..query.clone()
-            };
-            read(client, &query).await
-        })
-        .collect();
-    let deadline = Instant::now() + left;
-    while let Some(read) = waiting.next().await {
-        match read {
-            Ok(read) if read.bytes() == 0 => {}
-            Ok(_) => return,
-            Err(_) => return sleep(PAUSE).await,
-        }
+fn refusal(query: &BatchQuery, error: &ClientError) -> KafkaError {
+    let code = KafkaError::of_read(error);
+    if code == KafkaError::UNKNOWN_SERVER_ERROR {
+        tracing::warn!(%error, topic = %query.topic, partition = %query.partition, "a Kafka client cannot read a partition");
     }
-    // A request without partitions waits, too.
-    sleep_until(deadline).await;
+    code
 }
 
 fn write(answer: &mut Writer, topics: Vec<Topic>, version: i16) {

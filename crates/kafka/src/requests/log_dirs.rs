@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use flotilla_client::Client;
 
-use super::{Call, Exchange};
+use super::{Call, Exchange, Handled};
 use crate::errors::KafkaError;
-use crate::reader::{Malformed, Reader};
+use crate::reader::Reader;
 
 /// The size is known for the partitions that this node leads.
 type Sizes = BTreeMap<String, Vec<(i32, i64)>>;
@@ -15,7 +15,7 @@ pub(super) async fn describe(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let wanted = request.nullable_array(|request| {
         let wanted = (request.string()?, request.array(Reader::i32)?);
         request.end()?;

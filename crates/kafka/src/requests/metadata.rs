@@ -4,9 +4,9 @@ use flotilla_client::admin::{TopicDescription, TopicPartition};
 use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, TopicName};
 
 use super::cluster::{Brokers, NO_RACK, NOBODY, NOT_ASKED, number, write_broker};
-use super::{Call, Exchange};
+use super::{Call, Exchange, Handled};
 use crate::errors::KafkaError;
-use crate::reader::{Malformed, Read, Reader};
+use crate::reader::{Read, Reader};
 use crate::topic_ids::to_uuid;
 use crate::writer::Writer;
 
@@ -28,16 +28,13 @@ pub(super) async fn answer(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<Result<(), ClientError>, Malformed> {
+) -> Handled {
     let version = call.version;
     let wanted = request.nullable_array(|request| read_wanted(request, version))?;
     // In version 0, an empty list means all topics.
     let wanted = wanted.filter(|wanted| version > 0 || !wanted.is_empty());
     let may_create = version < 4 || request.bool()?;
-    let (brokers, topics) = match find(call, client, wanted, may_create).await {
-        Ok(found) => found,
-        Err(error) => return Ok(Err(error)),
-    };
+    let (brokers, topics) = find(call, client, wanted, may_create).await?;
     if version >= 3 {
         answer.i32(0);
     }
@@ -65,7 +62,7 @@ pub(super) async fn answer(
         answer.i16(KafkaError::NONE.0);
     }
     answer.end();
-    Ok(Ok(()))
+    Ok(())
 }
 
 /// The response has whole topics, and at least one, even if that exceeds the limit of the client.
@@ -73,29 +70,19 @@ pub(super) async fn describe_partitions(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let names = request.structures(Reader::string)?;
     let partitions_max = request.u32()? as usize;
     let (first_topic, first_index) = match request.i8()? {
         ..0 => (String::new(), 0),
         _ => (request.string()?, request.u32()? as usize),
     };
-    let named = || {
-        names.iter().map(|name| Wanted {
-            id: 0,
-            name: Some(name.clone()),
-        })
-    };
-    let wanted = (!names.is_empty()).then(|| named().collect());
-    let (brokers, mut topics) = find(call, client, wanted, false)
-        .await
-        .unwrap_or_else(|error| {
-            let failed = named().map(|wanted| Found {
-                wanted,
-                topic: Err(KafkaError::of(&error)),
-            });
-            (Brokers::default(), failed.collect())
-        });
+    let named = names.into_iter().map(|name| Wanted {
+        id: 0,
+        name: Some(name),
+    });
+    let wanted = (named.len() > 0).then(|| named.collect());
+    let (brokers, mut topics) = find(call, client, wanted, false).await?;
     topics.retain(|found| found.wanted.name.as_ref() >= Some(&first_topic));
     topics.sort_by(|one, other| one.wanted.name.cmp(&other.wanted.name));
     let mut count = 0;
@@ -190,10 +177,29 @@ async fn find_one(
     };
     let name = TopicName::parse(name).map_err(|_| KafkaError::INVALID_TOPIC)?;
     match client.admin().describe_topic(&name).await {
-        Err(error) if creates && error.code() == ErrorCode::UnknownTopic => {
-            create(client, name).await.map_err(of)
+        Err(error) if error.code() == ErrorCode::UnknownTopic => {
+            // A client asks for a missing topic several times a second.
+            if creates || call.session.topic_names.is_first_miss() {
+                warn_of_other_case(client, &name).await;
+            }
+            let created = if creates {
+                create(client, name).await
+            } else {
+                Err(error)
+            };
+            created.map_err(of)
         }
         described => described.map_err(of),
+    }
+}
+
+async fn warn_of_other_case(client: &Client, name: &TopicName) {
+    let topics = client.admin().list_topics().await.unwrap_or_default();
+    let mut names = topics.iter().map(|topic| &topic.name);
+    if let Some(existing) =
+        names.find(|one| *one != name && one.as_str().eq_ignore_ascii_case(name.as_str()))
+    {
+        tracing::warn!(topic = %name, %existing, "a Kafka client asks for a topic whose name differs only in case from an existing one: these are two topics");
     }
 }
 

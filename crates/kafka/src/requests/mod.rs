@@ -46,7 +46,7 @@ pub(crate) enum Outcome {
 pub(crate) type Begun = BoxFuture<'static, Outcome>;
 
 /// A request that cannot be answered.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum Unanswerable {
     #[error(transparent)]
     Malformed(#[from] Malformed),
@@ -58,7 +58,13 @@ pub(crate) enum Unanswerable {
         version: i16,
         versions: (i16, i16),
     },
+    /// The response has no place for this error. After the connection is closed, clients ask another node.
+    #[error(transparent)]
+    Refused(#[from] ClientError),
 }
+
+/// The result of a function that reads a request and writes its response.
+type Handled = Result<(), Unanswerable>;
 
 /// The rest of a request, and its response.
 type Exchange<'a> = (&'a mut Reader, &'a mut Writer);
@@ -132,39 +138,26 @@ impl Call {
     async fn carry_out(self, mut request: Reader) -> Outcome {
         let mut answer = self.answer();
         let parts = (&mut request, &mut answer);
-        let done = match self.facts.api {
-            Api::ApiVersions => api_versions::answer(&self, &mut answer),
+        let handled = match self.facts.api {
+            Api::ApiVersions => api_versions::answer(&self, parts.1),
             Api::SaslHandshake => sasl::handshake(&self, parts),
             Api::SaslAuthenticate => sasl::authenticate(&self, parts).await,
-            _ => match self.client().await {
-                Ok(client) if self.facts.api == Api::Metadata => {
-                    match metadata::answer(&self, &client, parts).boxed().await {
-                        // The response has no error that clients understand. They ask another node.
-                        Ok(Err(error)) => {
-                            tracing::warn!(%error, "a Kafka client gets no metadata");
-                            return Outcome::Close;
-                        }
-                        done => done.map(drop),
-                    }
-                }
-                Ok(client) => self.carry_out_for(&client, parts).await,
-                Err(error) => {
-                    tracing::warn!(%error, request = self.facts.name, "refused a Kafka client");
-                    return Outcome::Close;
-                }
-            },
+            _ => self.carry_out_for_caller(parts).await,
         };
-        match done {
+        match handled {
             Ok(()) => Outcome::Answer(answer.finish()),
-            Err(Malformed) => {
-                tracing::warn!(request = self.facts.name, version = self.version, error = %Malformed, "closed the connection of a Kafka client");
+            Err(error) => {
+                let (client, request) = (self.session.address, self.facts.name);
+                tracing::warn!(%client, request, version = self.version, %error, "closed the connection of a Kafka client");
                 Outcome::Close
             }
         }
     }
 
-    async fn carry_out_for(&self, client: &Client, parts: Exchange<'_>) -> Result<(), Malformed> {
+    async fn carry_out_for_caller(&self, parts: Exchange<'_>) -> Handled {
+        let client = &self.client().await?;
         match self.facts.api {
+            Api::Metadata => metadata::answer(self, client, parts).await,
             Api::FindCoordinator => groups::coordinator::find(self, client, parts).await,
             Api::ListGroups => groups::coordinator::list(self, client, parts).await,
             Api::JoinGroup => groups::classic::join(self, client, parts).await,
@@ -194,15 +187,14 @@ impl Call {
             Api::CreatePartitions => partitions::create(client, parts).await,
             Api::DeleteRecords => records::delete(client, parts).await,
             Api::DescribeConfigs => configs::describe(self, client, parts).await,
+            Api::AlterConfigs => configs::replace(client, parts).await,
             Api::IncrementalAlterConfigs => configs::alter(client, parts).await,
             Api::DescribeLogDirs => log_dirs::describe(self, client, parts).await,
             Api::ListPartitionReassignments => cluster::list_reassignments(parts),
             Api::DescribeCluster => cluster::describe(self, client, parts).await,
-            Api::Produce
-            | Api::Metadata
-            | Api::ApiVersions
-            | Api::SaslHandshake
-            | Api::SaslAuthenticate => Err(Malformed),
+            Api::Produce | Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => {
+                Err(Malformed.into())
+            }
         }
     }
 }

@@ -4,9 +4,9 @@ use flotilla_client::{
     Client, ClientError, FetchOptions, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicName,
 };
 
-use super::{Call, Exchange};
+use super::{Call, Exchange, Handled};
 use crate::errors::KafkaError;
-use crate::reader::{Malformed, Read, Reader};
+use crate::reader::{Read, Reader};
 
 /// Special timestamps.
 const LATEST: i64 = -1;
@@ -18,11 +18,7 @@ const NONE: i64 = -1;
 /// An offset, and the timestamp of its record if it was looked up by time.
 type Found = Result<(i64, i64), KafkaError>;
 
-pub(super) async fn list(
-    call: &Call,
-    client: &Client,
-    (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+pub(super) async fn list(call: &Call, client: &Client, (request, answer): Exchange<'_>) -> Handled {
     let version = call.version;
     let _replica = request.i32()?;
     if version >= 2 {
@@ -128,7 +124,7 @@ pub(super) async fn of_epochs(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     if call.version >= 3 {
         let _replica = request.i32()?;
     }

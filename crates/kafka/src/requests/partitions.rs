@@ -2,15 +2,12 @@
 
 use flotilla_client::Client;
 
-use super::Exchange;
 use super::fault::{Fault, parse_name, write_fault};
+use super::{Exchange, Handled};
 use crate::errors::KafkaError;
-use crate::reader::{Malformed, Reader};
+use crate::reader::Reader;
 
-pub(super) async fn create(
-    client: &Client,
-    (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+pub(super) async fn create(client: &Client, (request, answer): Exchange<'_>) -> Handled {
     let wanted = request.array(|request| {
         let (name, count) = (request.string()?, request.i32()?);
         let assignments = request.nullable_array(|request| {

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_client::{ClientError, ErrorCode, Offset, PartitionIndex, SentBatch, TopicName};
+use flotilla_client::{
+    ClientError, ErrorCode, PartitionIndex, SentBatch, StoredBatch, Timestamp, TopicName,
+};
 use flotilla_frontend::told_errors;
 
 use super::fault::Fault;
@@ -17,12 +19,19 @@ const MAGIC_AT: usize = 16;
 const MAGIC: u8 = 2;
 const ATTRIBUTES_AT: usize = 22;
 const IS_TRANSACTIONAL: u8 = 0x10;
-const NO_OFFSET: i64 = -1;
+/// Instead of an offset or a time.
+const ABSENT: i64 = -1;
 
 /// A request whose batches are on their way.
 pub(super) struct Sent {
     acks: i16,
     topics: Partitions<(i32, Result<SentBatch, Fault>)>,
+}
+
+/// A batch that is refused before it reaches the broker.
+fn unsupported(error: KafkaError, message: &str) -> Fault {
+    tracing::warn!(error = message, "refused a record batch of a Kafka client");
+    Fault::new(error, message)
 }
 
 fn refused(error: ClientError) -> Fault {
@@ -90,18 +99,18 @@ async fn send_batch(
 ) -> Result<SentBatch, Fault> {
     let batch = batch.filter(|batch| batch.len() > ATTRIBUTES_AT);
     let batch = batch
-        .ok_or_else(|| Fault::new(KafkaError::INVALID_RECORD, "the record batch is incomplete"))?;
+        .ok_or_else(|| unsupported(KafkaError::INVALID_RECORD, "the record batch is incomplete"))?;
     if batch[MAGIC_AT] != MAGIC {
         let message =
             "record batches of Kafka 0.11 and later are supported, which is message format 2";
-        return Err(Fault::new(
+        return Err(unsupported(
             KafkaError::UNSUPPORTED_FOR_MESSAGE_FORMAT,
             message,
         ));
     }
     if batch[ATTRIBUTES_AT] & IS_TRANSACTIONAL != 0 {
         let message = "transactions are not supported";
-        return Err(Fault::new(KafkaError::INVALID_REQUEST, message));
+        return Err(unsupported(KafkaError::INVALID_REQUEST, message));
     }
     let index = u32::try_from(index)
         .map_err(|_| Fault::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION, "unknown partition"))?;
@@ -118,7 +127,7 @@ impl Sent {
         for (topic, batches) in self.topics {
             let mut partitions = Vec::with_capacity(batches.len());
             for (index, sent) in batches {
-                let stored: Result<Offset, Fault> = match sent {
+                let stored: Result<StoredBatch, Fault> = match sent {
                     Ok(sent) => sent.stored().await.map_err(refused),
                     Err(refused) => Err(refused),
                 };
@@ -139,12 +148,12 @@ impl Sent {
             answer.i32(index);
             let refused = stored.as_ref().err();
             answer.i16(refused.map_or(KafkaError::NONE, |refused| refused.error).0);
-            let offset = stored.as_ref().map(|offset| offset.get() as i64);
-            answer.i64(offset.unwrap_or(NO_OFFSET));
-            let append_time = -1;
-            answer.i64(append_time);
+            let stored = stored.as_ref().ok();
+            answer.i64(stored.map_or(ABSENT, |stored| stored.base_offset.get() as i64));
+            let append_time = stored.and_then(|stored| stored.append_time);
+            answer.i64(append_time.map_or(ABSENT, Timestamp::as_millis));
             if call.version >= 5 {
-                let log_start = -1;
+                let log_start = ABSENT;
                 answer.i64(log_start);
             }
             if call.version >= 8 {

@@ -2,9 +2,8 @@
 
 use flotilla_client::Client;
 
-use super::{Call, Exchange, transactions};
+use super::{Call, Exchange, Handled, transactions};
 use crate::errors::KafkaError;
-use crate::reader::Malformed;
 
 const NONE: i64 = -1;
 
@@ -12,7 +11,7 @@ pub(super) async fn answer(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let transactional_id = request.nullable_string()?;
     let _timeout = request.i32()?;
     if call.version >= 3 {

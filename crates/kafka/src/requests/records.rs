@@ -2,17 +2,13 @@
 
 use flotilla_client::{Client, Offset};
 
-use super::Exchange;
 use super::offsets::place;
+use super::{Exchange, Handled};
 use crate::errors::KafkaError;
-use crate::reader::Malformed;
 
 const NONE: i64 = -1;
 
-pub(super) async fn delete(
-    client: &Client,
-    (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+pub(super) async fn delete(client: &Client, (request, answer): Exchange<'_>) -> Handled {
     let topics = request.array(|request| {
         let name = request.string()?;
         let partitions = request.array(|request| {

@@ -1,16 +1,16 @@
 //! CreateTopics and DeleteTopics.
 
-use flotilla_client::admin::TopicDescription;
+use flotilla_client::admin::{TopicDescription, TopicSettings};
 use flotilla_client::{Client, ErrorCode, NewTopic, TopicName};
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 
-use super::configs::write_setting;
+use super::configs::{read_settings, validate, write_setting};
 use super::fault::{Fault, parse_name, write_fault};
-use super::{Call, Exchange};
+use super::{Call, Exchange, Handled};
 use crate::errors::KafkaError;
-use crate::reader::{Malformed, Read, Reader};
+use crate::reader::{Read, Reader};
 use crate::topic_ids::to_uuid;
-use crate::topic_settings::{self, translate};
+use crate::topic_settings::{self, Changes};
 
 /// The default of the cluster.
 const DEFAULT: i32 = -1;
@@ -20,15 +20,15 @@ struct Wanted {
     partitions: i32,
     replication_factor: i16,
     has_assignments: bool,
-    settings: Vec<(String, Option<String>)>,
+    settings: Result<Changes, Fault>,
 }
 
 pub(super) async fn create(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
-    let wanted = request.array(read_wanted)?;
+) -> Handled {
+    let wanted = request.structures(read_wanted)?;
     let _limit = request.i32()?;
     let only_validates = request.bool()?;
     let mut created = Vec::with_capacity(wanted.len());
@@ -47,7 +47,12 @@ pub(super) async fn create(
         if call.version >= 5 {
             answer.i32(topic.map_or(DEFAULT, |topic| topic.partitions.len() as i32));
             answer.i16(topic.map_or(-1, |topic| topic.replication_factor as i16));
-            let settings = topic.map(|topic| topic_settings::describe(&topic.config));
+            let settings = topic.zip(wanted.settings.ok()).map(|(topic, settings)| {
+                topic_settings::describe(&TopicSettings {
+                    values: topic.config.clone(),
+                    explicit_keys: settings.set.into_keys().collect(),
+                })
+            });
             answer.array(settings.unwrap_or_default(), |answer, setting| {
                 write_setting(answer, &setting);
                 answer.end();
@@ -62,17 +67,11 @@ pub(super) async fn create(
 fn read_wanted(request: &mut Reader) -> Read<Wanted> {
     let name = request.string()?;
     let (partitions, replication_factor) = (request.i32()?, request.i16()?);
-    let assignments = request.array(|request| {
+    let assignments = request.structures(|request| {
         let _partition = request.i32()?;
-        request.array(Reader::i32)?;
-        request.end()
+        request.array(Reader::i32)
     })?;
-    let settings = request.array(|request| {
-        let setting = (request.string()?, request.nullable_string()?);
-        request.end()?;
-        Ok(setting)
-    })?;
-    request.end()?;
+    let settings = read_settings(request)?;
     Ok(Wanted {
         name,
         partitions,
@@ -114,13 +113,10 @@ async fn create_one(
         })?;
         topic = topic.replication_factor(factor);
     }
-    for (key, value) in &wanted.settings {
-        let ours = translate(key, value.as_deref())
-            .map_err(|message| Fault::new(KafkaError::INVALID_CONFIG, message))?;
-        if let (Some(ours), Some(value)) = (ours, value) {
-            topic = topic.config(ours, value);
-        }
-    }
+    let settings = wanted.settings.as_ref().map_err(Fault::clone)?;
+    validate(settings)?;
+    settings.log_without_effect(name.as_str());
+    topic.config.clone_from(&settings.set);
     let admin = client.admin();
     if !only_validates {
         return Ok(Some(admin.create_topic(topic).await?));
@@ -139,13 +135,9 @@ pub(super) async fn delete(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let wanted = if call.version >= 6 {
-        request.array(|request| {
-            let wanted = (request.nullable_string()?, request.uuid()?);
-            request.end()?;
-            Ok(wanted)
-        })?
+        request.structures(|request| Ok((request.nullable_string()?, request.uuid()?)))?
     } else {
         request.array(|request| Ok((Some(request.string()?), 0)))?
     };

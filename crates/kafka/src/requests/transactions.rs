@@ -1,9 +1,8 @@
 //! Transactions are not supported.
 
-use super::Call;
 use super::fault::Fault;
+use super::{Call, Handled};
 use crate::errors::KafkaError;
-use crate::reader::Malformed;
 use crate::writer::Writer;
 
 /// This is the only error at which all clients give up at once.
@@ -14,7 +13,7 @@ pub(super) fn refusal(call: &Call) -> Fault {
 }
 
 /// ListTransactions: there are none.
-pub(super) fn list(answer: &mut Writer) -> Result<(), Malformed> {
+pub(super) fn list(answer: &mut Writer) -> Handled {
     answer.i32(0);
     answer.i16(KafkaError::NONE.0);
     answer.empty_array(); // unknown filters

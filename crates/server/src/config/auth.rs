@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use flotilla_broker::{ApiKey, AuthConfig, IssuerConfig, TokenAlgorithm};
+use flotilla_broker::{ApiKey, AuthConfig, BootstrapKey, IssuerConfig, TokenAlgorithm};
 use flotilla_types::{Principal, pem_certificates, read_text};
 
 use super::checked::Checked;
@@ -248,9 +248,7 @@ pub(crate) fn switch(is_on: bool) -> toml::Value {
     if is_on { "on" } else { "off" }.into()
 }
 
-type KnownKey = (flotilla_broker::ApiKeyId, flotilla_broker::ApiKeyHash);
-
-fn read_key(file: &Path) -> Result<KnownKey, ConfigError> {
+fn read_key(file: &Path) -> Result<BootstrapKey, ConfigError> {
     let key = settings::AUTH_BOOTSTRAP_KEY_FILE.key;
     if ApiKey::parse(&file.to_string_lossy()).is_ok() {
         let detail =
@@ -272,7 +270,7 @@ fn read_key(file: &Path) -> Result<KnownKey, ConfigError> {
         );
         invalid(key, detail)
     })?;
-    Ok((parsed.id(), parsed.hash()))
+    Ok(BootstrapKey::of(&parsed))
 }
 
 fn administrators(text: &str) -> Result<Vec<Principal>, ConfigError> {

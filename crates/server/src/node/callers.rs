@@ -1,9 +1,9 @@
-//! Connects the HTTP port and the text port to the broker in this process.
+//! Connects the ports for HTTP, text and Kafka's clients to the broker in this process.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use flotilla_broker::Broker;
+use flotilla_broker::{Broker, ScramKey};
 use flotilla_client::{
     ApiError, CallerCredentials, Client, ClientConfig, ClientError, ErrorCode, NodeChannel,
     Principal, Routing,
@@ -30,6 +30,13 @@ impl BrokerAuthenticator {
         // A node has one broker.
         let _ = self.broker.set(broker);
     }
+
+    fn broker(&self) -> Result<&Broker, ApiError> {
+        self.broker.get().ok_or_else(|| {
+            let message = "the node is starting: try again in a moment";
+            ApiError::new(ErrorCode::LeaderNotAvailable, message)
+        })
+    }
 }
 
 impl Authenticator for BrokerAuthenticator {
@@ -37,16 +44,11 @@ impl Authenticator for BrokerAuthenticator {
         &'a self,
         shown: CallerCredentials<'a>,
     ) -> BoxFuture<'a, Result<Principal, ClientError>> {
-        async move {
-            match self.broker.get() {
-                Some(broker) => broker.identify(shown).await.map_err(ClientError::from),
-                None => {
-                    let message = "the node is starting: try again in a moment";
-                    Err(ApiError::new(ErrorCode::LeaderNotAvailable, message).into())
-                }
-            }
-        }
-        .boxed()
+        async move { Ok(self.broker()?.identify(shown).await?) }.boxed()
+    }
+
+    fn scram_key(&self, name: &str) -> Result<(Principal, ScramKey), ClientError> {
+        Ok(self.broker()?.scram_key(name)?)
     }
 }
 

@@ -20,11 +20,17 @@ pub struct KeyIdError;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct KeyHash([u8; 32]);
 
+/// What SCRAM needs to check the secret of a key. It is never shown to users.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ScramDigests(Box<[u8]>);
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccessKey {
     pub name: KeyName,
     pub id: KeyId,
     pub hash: KeyHash,
+    /// `None` if the key was created while the cluster had a node without SCRAM.
+    pub scram: Option<ScramDigests>,
     pub created_at: Timestamp,
 }
 
@@ -65,6 +71,16 @@ impl KeyHash {
     pub fn matches(&self, shown: &[u8; 32]) -> bool {
         let pairs = self.0.iter().zip(shown);
         pairs.fold(0, |differences, (a, b)| differences | (a ^ b)) == 0
+    }
+}
+
+impl ScramDigests {
+    pub fn new(bytes: &[u8]) -> Self {
+        Self(bytes.into())
+    }
+
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
     }
 }
 
@@ -133,6 +149,12 @@ impl fmt::Display for KeyId {
 }
 
 impl fmt::Debug for KeyHash {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(hidden)")
+    }
+}
+
+impl fmt::Debug for ScramDigests {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("(hidden)")
     }

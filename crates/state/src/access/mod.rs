@@ -26,7 +26,7 @@ mod rules_test;
 
 pub use action::AccessAction;
 pub use explanation::{Explanation, Miss, NearRule};
-pub use keys::{AccessKey, AccessKeys, KeyHash, KeyId, KeyIdError};
+pub use keys::{AccessKey, AccessKeys, KeyHash, KeyId, KeyIdError, ScramDigests};
 pub use name_pattern::NamePattern;
 pub use principal_pattern::PrincipalPattern;
 pub use resource::{Resource, ResourceError, ResourceKind, ResourcePattern};

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use flotilla_types::limits::{ACCESS_RULES_MAX, KEYS_MAX};
 use flotilla_types::{KeyName, Timestamp};
-use minicbor::bytes::ByteArray;
+use minicbor::bytes::{ByteArray, ByteVec};
 use minicbor::{Decode, Encode};
 
 use super::MetadataState;
 use super::image::{self, ensure};
 use crate::DecodeError;
-use crate::access::{AccessKey, AccessKeys, AccessRule, AccessRules, KeyHash, KeyId};
+use crate::access::{AccessKey, AccessKeys, AccessRule, AccessRules, KeyHash, KeyId, ScramDigests};
 
 #[derive(Encode, Decode)]
 pub(super) struct AccessImage {
@@ -32,6 +32,8 @@ pub(super) struct KeyImage {
     hash: ByteArray<32>,
     #[n(3)]
     created_at_ms: i64,
+    #[n(4)]
+    scram: Option<ByteVec>,
 }
 
 impl AccessImage {
@@ -76,6 +78,7 @@ impl KeyImage {
             id: key.id.as_str().to_owned(),
             hash: ByteArray::from(*key.hash.as_bytes()),
             created_at_ms: key.created_at.as_millis(),
+            scram: (key.scram.as_ref()).map(|digests| digests.as_bytes().to_vec().into()),
         }
     }
 
@@ -85,6 +88,7 @@ impl KeyImage {
             name: read_key_name(what, &self.name)?,
             id: id.map_err(|_| contradiction(what, "invalid key ID"))?,
             hash: KeyHash::new(self.hash.into()),
+            scram: self.scram.map(|bytes| ScramDigests::new(&bytes)),
             created_at: Timestamp::from_millis(self.created_at_ms),
         })
     }

@@ -1,6 +1,6 @@
 //! Applies metadata commands. Each command is first checked completely, and then executed completely.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use flotilla_types::limits::{
 };
 use flotilla_types::{
     FoundingId, Lineage, NodeAddresses, NodeId, ProducerId, RaftGroupId, Timestamp, TopicConfig,
-    TopicConfigError, TopicId, TopicName,
+    TopicId, TopicName,
 };
 
 use super::placement::{NodeLoad, place};
@@ -204,15 +204,17 @@ impl MetadataState {
             });
         }
         let id = self.next_topic;
-        let topic = Topic {
+        let mut topic = Topic {
             id,
             name: name.clone(),
-            config: changed_config(TopicConfig::default(), config, &[])?,
+            config: TopicConfig::default(),
+            explicit_defaults: BTreeSet::new(),
             replication_factor,
             partitions: Vec::new(),
             schemas: Vec::new(),
             is_internal,
         };
+        topic.configure(config, &[], self.format_level)?;
         let after = id.get().checked_add(1);
         let next_topic = TopicId::new(after.ok_or(MetadataRejection::IdsExhausted)?);
         let change = self.grow(topic, partitions)?;
@@ -231,9 +233,8 @@ impl MetadataState {
             .topics
             .get_mut(&id)
             .expect("invariant: a required topic exists");
-        let config = changed_config(topic.config, set, unset)?;
-        let change = (config != topic.config).then_some(MetadataChange::TopicConfig { topic: id });
-        topic.config = config;
+        let is_changed = topic.configure(set, unset, self.format_level)?;
+        let change = is_changed.then_some(MetadataChange::TopicConfig { topic: id });
         Ok((MetadataOutcome::TopicAltered { id }, change))
     }
 
@@ -454,22 +455,4 @@ fn refuse_full_node(loads: &[NodeLoad], placed: &[Vec<NodeId>]) -> Result<(), Me
         }
     }
     Ok(())
-}
-
-fn changed_config(
-    mut config: TopicConfig,
-    set: &[(String, String)],
-    unset: &[String],
-) -> Result<TopicConfig, TopicConfigError> {
-    let defaults = TopicConfig::default().entries();
-    for key in unset {
-        let default = defaults.iter().find(|(name, _)| name == key);
-        let (name, value) =
-            default.ok_or_else(|| TopicConfigError::UnknownKey { key: key.clone() })?;
-        config.set(name, value)?;
-    }
-    for (key, value) in set {
-        config.set(key, value)?;
-    }
-    config.verify()
 }

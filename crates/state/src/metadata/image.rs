@@ -103,6 +103,9 @@ struct TopicImage {
     /// None is false, as before there were internal topics.
     #[n(6)]
     is_internal: Option<bool>,
+    /// `None` if there are none.
+    #[n(7)]
+    explicit_defaults: Option<BTreeSet<String>>,
 }
 
 #[derive(Encode, Decode)]
@@ -306,6 +309,7 @@ fn topic_image(topic: &Topic) -> TopicImage {
         partitions: partitions.collect(),
         schemas: topic.schemas.iter().map(schema_image).collect(),
         is_internal: topic.is_internal.then_some(true),
+        explicit_defaults: Some(topic.explicit_defaults.clone()).filter(|keys| !keys.is_empty()),
     }
 }
 
@@ -354,6 +358,7 @@ fn decode_topic(image: TopicImage) -> Result<Topic, DecodeError> {
         id: TopicId::new(image.id),
         name,
         config,
+        explicit_defaults: image.explicit_defaults.unwrap_or_default(),
         replication_factor: image.replication_factor,
         partitions: partitions.collect::<Result<_, _>>()?,
         schemas: schemas.collect(),

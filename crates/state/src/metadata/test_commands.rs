@@ -5,7 +5,7 @@ use flotilla_types::{KeyName, Lineage, NodeAddresses, NodeId, Timestamp, TopicNa
 use super::{
     FormatLevel, MetadataChange, MetadataCommand, MetadataOutcome, MetadataState, NodeDuty,
 };
-use crate::access::{AccessKey, AccessRule, KeyHash, KeyId};
+use crate::access::{AccessKey, AccessRule, KeyHash, KeyId, ScramDigests};
 
 pub(super) fn name(text: &str) -> TopicName {
     TopicName::parse(text).unwrap()
@@ -59,6 +59,7 @@ pub(super) fn key(name: &str, id: &str, hash: u8) -> AccessKey {
         name: KeyName::parse(name).unwrap(),
         id: KeyId::parse(id).unwrap(),
         hash: KeyHash::new([hash; 32]),
+        scram: (hash >= 128).then(|| ScramDigests::new(&[hash; 192])),
         created_at: Timestamp::from_millis(9),
     }
 }

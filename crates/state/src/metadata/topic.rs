@@ -4,8 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_types::{
-    NodeId, PartitionIndex, RaftGroupId, Timestamp, TopicConfig, TopicId, TopicName,
+    NodeId, PartitionIndex, RaftGroupId, Timestamp, TopicConfig, TopicConfigError, TopicId,
+    TopicName,
 };
+
+use super::FormatLevel;
+
+/// Nodes of an earlier level do not keep [`Topic::explicit_defaults`], and must have the same state as the others.
+const EXPLICIT_DEFAULTS_FROM: FormatLevel = FormatLevel::new(1);
 
 /// A topic and its placement.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,6 +19,8 @@ pub struct Topic {
     pub id: TopicId,
     pub name: TopicName,
     pub config: TopicConfig,
+    /// The keys of `config` that were set to their default value, instead of being left out.
+    pub explicit_defaults: BTreeSet<String>,
     pub replication_factor: u32,
     /// Sorted by index, from 0, without gaps.
     pub partitions: Vec<Partition>,
@@ -55,6 +63,50 @@ impl Topic {
     pub fn schema_version(&self) -> u32 {
         u32::try_from(self.schemas.len())
             .expect("invariant: a topic has at most SCHEMA_VERSIONS_MAX schemas")
+    }
+
+    /// The keys of `config` that were set and not reset since.
+    pub fn explicit_keys(&self) -> impl Iterator<Item = &'static str> {
+        let defaults = TopicConfig::default().entries();
+        let entries = self.config.entries().into_iter();
+        entries
+            .filter(move |entry| {
+                !defaults.contains(entry) || self.explicit_defaults.contains(entry.0)
+            })
+            .map(|(key, _)| key)
+    }
+
+    /// Changes the configuration, and returns whether it differs from before. After an error nothing has changed.
+    pub(super) fn configure(
+        &mut self,
+        set: &[(String, String)],
+        unset: &[String],
+        level: FormatLevel,
+    ) -> Result<bool, TopicConfigError> {
+        let defaults = TopicConfig::default().entries();
+        let mut config = self.config;
+        for key in unset {
+            let default = defaults.iter().find(|(name, _)| name == key);
+            let (name, value) =
+                default.ok_or_else(|| TopicConfigError::UnknownKey { key: key.clone() })?;
+            config.set(name, value)?;
+        }
+        for (key, value) in set {
+            config.set(key, value)?;
+        }
+        let config = config.verify()?;
+        let is_explicit = |key: &&str| {
+            let stays =
+                self.explicit_defaults.contains(*key) && !unset.iter().any(|one| one == key);
+            level >= EXPLICIT_DEFAULTS_FROM && (stays || set.iter().any(|(one, _)| one == key))
+        };
+        let entries = config.entries().into_iter();
+        let at_default = entries.filter(|entry| defaults.contains(entry));
+        let explicit = at_default.map(|(key, _)| key).filter(is_explicit);
+        let explicit = explicit.map(str::to_owned).collect();
+        let is_changed = config != self.config || explicit != self.explicit_defaults;
+        (self.config, self.explicit_defaults) = (config, explicit);
+        Ok(is_changed)
     }
 
     pub fn raft_groups(&self) -> impl Iterator<Item = RaftGroupId> {

@@ -48,11 +48,25 @@ impl BatchProducer {
 
 /// The source of the record timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum TimestampType {
+pub enum TimestampType {
     /// The producer: each record has its own timestamp.
     Create,
     /// The log: the maximum timestamp in the header applies to all records.
     LogAppend,
+}
+
+impl TimestampType {
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Create => "create_time",
+            Self::LogAppend => "log_append_time",
+        }
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let mut all = [Self::Create, Self::LogAppend].into_iter();
+        all.find(|kind| kind.as_str() == text)
+    }
 }
 
 /// The header of a valid batch, without length and checksum.

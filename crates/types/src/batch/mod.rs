@@ -34,7 +34,7 @@ pub use builder::BatchBuilder;
 pub use compaction::StoredRecord;
 pub use compression::Compression;
 pub use error::{BatchError, RecordFault};
-pub use header::BatchProducer;
+pub use header::{BatchProducer, TimestampType};
 pub use record::{Header, Record};
 pub use record_batch::{BatchContents, RecordBatch};
 

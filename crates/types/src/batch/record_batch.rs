@@ -124,6 +124,12 @@ impl RecordBatch {
         self.header.max_timestamp
     }
 
+    /// The timestamp of all records, if it is the time at which they were appended.
+    pub fn append_time(&self) -> Option<Timestamp> {
+        let is_stamped = self.header.timestamp_type == TimestampType::LogAppend;
+        is_stamped.then_some(self.header.max_timestamp)
+    }
+
     pub const fn compression(&self) -> Compression {
         self.header.compression
     }
@@ -196,6 +202,20 @@ impl RecordBatch {
         if header == self.header && has_clean_producer {
             return self;
         }
+        self.with_header(header)
+    }
+
+    /// The batch in which all records have this timestamp. The records themselves are not encoded again.
+    #[must_use]
+    pub fn with_append_time(self, time: Timestamp) -> Self {
+        self.with_header(BatchHeader {
+            timestamp_type: TimestampType::LogAppend,
+            max_timestamp: time,
+            ..self.header
+        })
+    }
+
+    fn with_header(&self, header: BatchHeader) -> Self {
         let mut bytes = BytesMut::from(&self.bytes[..]);
         header.encode_over(&mut bytes);
         Self::from_parts(header, bytes.freeze())

@@ -11,15 +11,14 @@ use super::consumer_format::{read_assignment, read_subscription};
 use super::{CONSUMERS, accepted, error_of, group_fault, member_settings, read_claim};
 use crate::errors::KafkaError;
 use crate::group_names::escape;
-use crate::reader::Malformed;
-use crate::requests::{Call, Exchange};
+use crate::requests::{Call, Exchange, Handled};
 use crate::writer::Writer;
 
 pub(in crate::requests) async fn join(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let version = call.version;
     let group_id = escape(&request.string()?);
     let session_timeout_ms = request.u32()?;
@@ -134,7 +133,7 @@ pub(in crate::requests) async fn sync(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let version = call.version;
     let group_id = escape(&request.string()?);
     let claim = Some(read_claim(request, (version, 3))?);
@@ -190,7 +189,7 @@ pub(in crate::requests) async fn heartbeat(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let request = ClassicHeartbeatRequest {
         group_id: escape(&request.string()?),
         claim: Some(read_claim(request, (call.version, 3))?),
@@ -208,7 +207,7 @@ pub(in crate::requests) async fn leave(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let version = call.version;
     let group_id = escape(&request.string()?);
     let members = match version {

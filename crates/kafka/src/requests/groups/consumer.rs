@@ -10,9 +10,9 @@ use flotilla_client::{Client, TopicId};
 use super::{accepted, group_fault, member_settings};
 use crate::errors::KafkaError;
 use crate::group_names::escape;
-use crate::reader::{Malformed, Read, Reader};
+use crate::reader::{Read, Reader};
 use crate::requests::fault::{Fault, write_fault};
-use crate::requests::{Call, Exchange};
+use crate::requests::{Call, Exchange, Handled};
 use crate::topic_ids::{from_uuid, to_uuid};
 use crate::writer::Writer;
 
@@ -30,7 +30,7 @@ pub(in crate::requests) async fn heartbeat(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let group_id = escape(&request.string()?);
     let (mut member_id, epoch) = (request.string()?, request.i32()?);
     let (instance_id, _rack) = (request.nullable_string()?, request.nullable_string()?);

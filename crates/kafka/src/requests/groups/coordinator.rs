@@ -9,10 +9,10 @@ use super::describe::group_type;
 use super::{group_fault, parse_group};
 use crate::errors::KafkaError;
 use crate::group_names::unescape;
-use crate::reader::{Malformed, Reader};
+use crate::reader::Reader;
 use crate::requests::cluster::{Broker, Brokers, NOBODY, number, write_broker};
 use crate::requests::fault::{Fault, code_of, write_fault};
-use crate::requests::{Call, Exchange, transactions};
+use crate::requests::{Call, Exchange, Handled, transactions};
 
 /// The kinds of keys.
 const GROUP: i8 = 0;
@@ -22,7 +22,7 @@ pub(in crate::requests) async fn find(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let version = call.version;
     let only_key = (version <= 3).then(|| request.string()).transpose()?;
     let kind = if version >= 1 { request.i8()? } else { GROUP };
@@ -70,7 +70,7 @@ pub(in crate::requests) async fn list(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let version = call.version;
     let mut filter = |from| {
         if version >= from {

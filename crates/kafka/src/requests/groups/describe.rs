@@ -8,10 +8,10 @@ use flotilla_client::{Client, TopicId};
 use super::{consumer_format, group_fault, parse_group};
 use crate::errors::KafkaError;
 use crate::group_names::{escape, unescape};
-use crate::reader::{Malformed, Reader};
+use crate::reader::Reader;
 use crate::requests::cluster::NOT_ASKED;
 use crate::requests::fault::{Fault, code_of, write_fault};
-use crate::requests::{Call, Exchange};
+use crate::requests::{Call, Exchange, Handled};
 use crate::topic_ids::to_uuid;
 use crate::writer::Writer;
 
@@ -31,7 +31,7 @@ pub(in crate::requests) async fn as_classic(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let version = call.version;
     let groups = describe_all(client, request.array(Reader::string)?).await;
     if version >= 1 {
@@ -83,7 +83,7 @@ pub(in crate::requests) async fn as_consumer(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let groups = describe_all(client, request.array(Reader::string)?).await;
     answer.i32(0);
     answer.array(groups, |answer, (id, group)| {
@@ -117,7 +117,7 @@ pub(in crate::requests) async fn delete(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let mut deleted = Vec::new();
     for id in request.array(Reader::string)? {
         let outcome = async {

@@ -56,7 +56,9 @@ fn parse_group(id: &str) -> Result<GroupId, Fault> {
 /// Most responses about groups have no place for a message, so the cause of a permanent error is logged.
 fn group_fault(error: ClientError) -> Fault {
     let code = KafkaError::of_group(&error);
-    if code != KafkaError::GROUP_ID_NOT_FOUND && !error.code().is_retryable() {
+    if code == KafkaError::GROUP_ID_NOT_FOUND {
+        tracing::info!(%error, "a Kafka client asks for an unknown group");
+    } else if !error.code().is_retryable() {
         tracing::warn!(%error, "refused a request of a Kafka client about a group");
     }
     Fault::new(code, error.to_string())

@@ -13,10 +13,10 @@ use super::{error_of, group_fault, parse_group, read_claim};
 use crate::apis::NEVER;
 use crate::errors::KafkaError;
 use crate::group_names::escape;
-use crate::reader::{Malformed, Reader};
+use crate::reader::Reader;
 use crate::requests::fault::{Fault, code_of};
 use crate::requests::topic_key::{Partitions, TopicKey};
-use crate::requests::{Call, Exchange};
+use crate::requests::{Call, Exchange, Handled};
 use crate::topic_ids::to_uuid;
 use crate::writer::Writer;
 
@@ -29,7 +29,7 @@ pub(in crate::requests) async fn commit(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let version = call.version;
     let group_id = escape(&request.string()?);
     let claim = Some(read_claim(request, (version, 7))?).filter(|claim| claim.generation > 0);
@@ -85,7 +85,7 @@ pub(in crate::requests) async fn delete(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let group_id = escape(&request.string()?);
     let topics = TopicKey::read_all(request, (call.version, NEVER), Reader::u32)?;
     let (mut whole, mut outcomes) = (KafkaError::NONE, Vec::new());
@@ -120,7 +120,7 @@ pub(in crate::requests) async fn fetch(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
-) -> Result<(), Malformed> {
+) -> Handled {
     let version = call.version;
     let read_group = |request: &mut Reader| {
         let id = request.string()?;

@@ -1,0 +1,324 @@
+//! The server's side of SASL SCRAM (RFC 5802, RFC 7677), with an API key as the password.
+//!
+//! ```text
+//!   client-first ──► ScramRequest::parse ── challenge ──► server-first
+//!   client-final ──► ScramChallenge::verify ────────────► server-final
+//! ```
+//!
+//! The key itself is neither sent nor stored. There is no channel binding, as in Kafka.
+
+use std::fmt;
+use std::num::NonZeroU32;
+
+use aws_lc_rs::{constant_time, digest, hmac, pbkdf2, rand};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use zeroize::Zeroizing;
+
+use crate::{ApiKey, ApiKeyId};
+
+/// The minimum that clients accept. More would add nothing to the 256 random bits of a key.
+const ITERATIONS: NonZeroU32 = NonZeroU32::new(4_096).expect("invariant: it is not zero");
+const NONCE_BYTES: usize = 18;
+/// The first message is kept until the second one arrives.
+const MESSAGE_BYTES_MAX: usize = 4 << 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ScramMechanism {
+    Sha256,
+    Sha512,
+}
+
+/// What a server stores to check an API key with SCRAM. It is not sufficient to authenticate.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ScramKey {
+    /// The salt.
+    id: ApiKeyId,
+    /// `StoredKey` and `ServerKey` for SHA-256, and then for SHA-512.
+    digests: Box<[u8; Self::DIGESTS_BYTES]>,
+}
+
+/// The first message of a client.
+#[derive(Debug)]
+pub struct ScramRequest {
+    header: String,
+    /// The message without its header.
+    bare: String,
+    user: String,
+    nonce: String,
+}
+
+/// An exchange that waits for the proof of the client.
+#[derive(Debug)]
+pub struct ScramChallenge {
+    mechanism: ScramMechanism,
+    request: ScramRequest,
+    key: ScramKey,
+    nonce: String,
+    message: String,
+}
+
+/// Why a client is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ScramError {
+    #[error("the message does not follow SCRAM (RFC 5802)")]
+    Malformed,
+    #[error("SCRAM with channel binding is not supported")]
+    ChannelBinding,
+    #[error("the password is not the API key of this name")]
+    WrongPassword,
+}
+
+impl ScramMechanism {
+    pub const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];
+
+    /// The name in SASL.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Sha256 => "SCRAM-SHA-256",
+            Self::Sha512 => "SCRAM-SHA-512",
+        }
+    }
+
+    fn hash(self, bytes: &[u8]) -> digest::Digest {
+        digest::digest(self.hmac().digest_algorithm(), bytes)
+    }
+
+    fn sign(self, key: &[u8], message: &[u8]) -> hmac::Tag {
+        hmac::sign(&hmac::Key::new(self.hmac(), key), message)
+    }
+
+    const fn hmac(self) -> hmac::Algorithm {
+        match self {
+            Self::Sha256 => hmac::HMAC_SHA256,
+            Self::Sha512 => hmac::HMAC_SHA512,
+        }
+    }
+
+    /// `StoredKey`, followed by `ServerKey`.
+    fn derive(self, password: &[u8], salt: &[u8]) -> Vec<u8> {
+        let algorithm = match self {
+            Self::Sha256 => pbkdf2::PBKDF2_HMAC_SHA256,
+            Self::Sha512 => pbkdf2::PBKDF2_HMAC_SHA512,
+        };
+        let mut salted = Zeroizing::new(vec![0; self.hmac().digest_algorithm().output_len()]);
+        pbkdf2::derive(algorithm, ITERATIONS, salt, password, &mut salted);
+        let stored_key = self.hash(self.sign(&salted, b"Client Key").as_ref());
+        let server_key = self.sign(&salted, b"Server Key");
+        [stored_key.as_ref(), server_key.as_ref()].concat()
+    }
+}
+
+impl ScramKey {
+    pub const DIGESTS_BYTES: usize = 2 * 32 + 2 * 64;
+
+    pub fn of(key: &ApiKey) -> Self {
+        let id = key.id();
+        let derive = |mechanism: ScramMechanism| {
+            mechanism.derive(key.reveal().as_bytes(), id.as_str().as_bytes())
+        };
+        let digests = ScramMechanism::ALL.map(derive).concat();
+        Self::from_parts(id, &digests).expect("invariant: digests have fixed lengths")
+    }
+
+    /// `None` if these are not the [`digests`](Self::digests) of a key.
+    pub fn from_parts(id: ApiKeyId, digests: &[u8]) -> Option<Self> {
+        let digests = Box::new(digests.try_into().ok()?);
+        Some(Self { id, digests })
+    }
+
+    /// The bytes to store beside the id of the key.
+    pub fn digests(&self) -> &[u8] {
+        &self.digests[..]
+    }
+
+    /// `StoredKey` and `ServerKey`.
+    fn keys(&self, mechanism: ScramMechanism) -> (&[u8], &[u8]) {
+        let (short, long) = self.digests.split_at(2 * 32);
+        match mechanism {
+            ScramMechanism::Sha256 => short.split_at(32),
+            ScramMechanism::Sha512 => long.split_at(64),
+        }
+    }
+}
+
+impl fmt::Debug for ScramKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ScramKey({}…)", self.id)
+    }
+}
+
+impl ScramRequest {
+    /// # Errors
+    ///
+    /// The message is malformed, or asks for something that is not supported.
+    pub fn parse(message: &[u8]) -> Result<Self, ScramError> {
+        let text = read_text(message)?;
+        if text.starts_with("p=") {
+            return Err(ScramError::ChannelBinding);
+        }
+        Self::read(text).ok_or(ScramError::Malformed)
+    }
+
+    fn read(text: &str) -> Option<Self> {
+        let mut parts = text.splitn(3, ',');
+        let (binding, acts_as, bare) = (parts.next()?, parts.next()?, parts.next()?);
+        let mut fields = bare.split(',');
+        let user = fields.next()?.strip_prefix("n=")?;
+        let nonce = fields.next()?.strip_prefix("r=")?;
+        let is_itself = acts_as.is_empty() || acts_as.strip_prefix("a=") == Some(user);
+        (matches!(binding, "n" | "y") && is_itself && !nonce.is_empty()).then(|| Self {
+            header: format!("{binding},{acts_as},"),
+            bare: bare.to_owned(),
+            user: user.to_owned(),
+            nonce: nonce.to_owned(),
+        })
+    }
+
+    pub fn user(&self) -> &str {
+        &self.user
+    }
+
+    /// # Panics
+    ///
+    /// Panics if the operating system provides no random numbers.
+    pub fn challenge(self, mechanism: ScramMechanism, key: ScramKey) -> ScramChallenge {
+        let mut random = [0; NONCE_BYTES];
+        rand::fill(&mut random).expect("the system has randomness to give");
+        let nonce = format!("{}{}", self.nonce, STANDARD.encode(random));
+        let salt = STANDARD.encode(key.id.as_str());
+        ScramChallenge {
+            mechanism,
+            request: self,
+            key,
+            message: format!("r={nonce},s={salt},i={ITERATIONS}"),
+            nonce,
+        }
+    }
+}
+
+impl ScramChallenge {
+    /// The first message of the server.
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+
+    pub fn user(&self) -> &str {
+        self.request.user()
+    }
+
+    pub const fn key(&self) -> &ScramKey {
+        &self.key
+    }
+
+    /// Checks the second message of the client, and returns the last message of the server.
+    ///
+    /// # Errors
+    ///
+    /// The message is malformed or belongs to another exchange, or the client does not have the key.
+    pub fn verify(&self, message: &[u8]) -> Result<String, ScramError> {
+        let (signed, proof) = self
+            .read(read_text(message)?)
+            .ok_or(ScramError::Malformed)?;
+        let exchanged = format!("{},{},{signed}", self.request.bare, self.message);
+        let (stored_key, server_key) = self.key.keys(self.mechanism);
+        let signature = self.mechanism.sign(stored_key, exchanged.as_bytes());
+        let pairs = proof.iter().zip(signature.as_ref());
+        let client_key = Zeroizing::new(pairs.map(|(a, b)| a ^ b).collect::<Vec<_>>());
+        let shown = self.mechanism.hash(&client_key);
+        constant_time::verify_slices_are_equal(shown.as_ref(), stored_key)
+            .map_err(|_| ScramError::WrongPassword)?;
+        let own = self.mechanism.sign(server_key, exchanged.as_bytes());
+        Ok(format!("v={}", STANDARD.encode(own)))
+    }
+
+    /// The message without its proof, and the proof.
+    fn read<'a>(&self, text: &'a str) -> Option<(&'a str, Vec<u8>)> {
+        let (signed, proof) = text.rsplit_once(",p=")?;
+        let mut fields = signed.split(',');
+        let header = STANDARD.decode(fields.next()?.strip_prefix("c=")?).ok()?;
+        let nonce = fields.next()?.strip_prefix("r=")?;
+        // Older versions of librdkafka repeat their own nonce before the whole one.
+        let belongs = header == self.request.header.as_bytes() && nonce.ends_with(&self.nonce);
+        belongs.then_some((signed, STANDARD.decode(proof).ok()?))
+    }
+}
+
+fn read_text(message: &[u8]) -> Result<&str, ScramError> {
+    let text = std::str::from_utf8(message).ok();
+    let text = text.filter(|text| text.len() <= MESSAGE_BYTES_MAX);
+    text.ok_or(ScramError::Malformed)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const NONCE: &str = "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0";
+    const SALT: &str = "W22ZaJ0SNY7soEsUEjb6gQ==";
+    const PROOF: &str = "dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
+
+    /// The example in section 3 of RFC 7677.
+    fn example(password: &str) -> ScramChallenge {
+        let salt = STANDARD.decode(SALT).unwrap();
+        let digests = ScramMechanism::ALL.map(|one| one.derive(password.as_bytes(), &salt));
+        let id = ApiKeyId::parse("abcdefghij").unwrap();
+        ScramChallenge {
+            mechanism: ScramMechanism::Sha256,
+            request: ScramRequest::parse(b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO").unwrap(),
+            key: ScramKey::from_parts(id, &digests.concat()).unwrap(),
+            nonce: NONCE.to_owned(),
+            message: format!("r={NONCE},s={SALT},i=4096"),
+        }
+    }
+
+    #[test]
+    fn the_example_of_the_standard_is_accepted_only_with_its_password() {
+        let message = format!("c=biws,r={NONCE},p={PROOF}");
+        assert_eq!(
+            example("pencil").verify(message.as_bytes()).unwrap(),
+            "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="
+        );
+        let refused = example("pen").verify(message.as_bytes());
+        assert_eq!(refused, Err(ScramError::WrongPassword));
+        let without_proof = format!("c=biws,r={NONCE},p=");
+        let refused = example("pencil").verify(without_proof.as_bytes());
+        assert_eq!(refused, Err(ScramError::WrongPassword));
+    }
+
+    #[test]
+    fn a_proof_is_worthless_in_another_exchange() {
+        let ScramChallenge { request, key, .. } = example("pencil");
+        let other = request.challenge(ScramMechanism::Sha256, key);
+        let recorded = format!("c=biws,r={NONCE},p={PROOF}");
+        assert_eq!(
+            other.verify(recorded.as_bytes()),
+            Err(ScramError::Malformed)
+        );
+        let adapted = format!("c=biws,r={},p={PROOF}", other.nonce);
+        assert_eq!(
+            other.verify(adapted.as_bytes()),
+            Err(ScramError::WrongPassword)
+        );
+    }
+
+    #[test]
+    fn a_client_acts_only_as_itself_and_without_channel_binding() {
+        let parse = |text: &str| ScramRequest::parse(text.as_bytes()).map(|request| request.user);
+        assert_eq!(parse("n,a=shop,n=shop,r=1,more=2").unwrap(), "shop");
+        assert_eq!(parse("n,a=admin,n=shop,r=1"), Err(ScramError::Malformed));
+        assert_eq!(
+            parse("p=tls-unique,,n=shop,r=1"),
+            Err(ScramError::ChannelBinding)
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn no_first_message_makes_it_panic(message in "[nyparé=,]{0,24}") {
+            let _ = ScramRequest::parse(message.as_bytes());
+        }
+    }
+}
