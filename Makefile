@@ -101,6 +101,15 @@ SHORT_FAULTS := kill,kill-leader,pause,power-cut,power-cut-all,pause-then-power-
 chaos-short: ## Run chaos for 3 minutes, with a fixed seed and short faults (needs root)
 	@$(MAKE) chaos SECONDS=180 CHAOS_ARGS="--seed 3 --faults $(SHORT_FAULTS)"
 
+KAFKA_FAULTS := kill,kill-leader,pause,cut-one-way,isolate,minority-leader,client-cut
+.PHONY: chaos-kafka
+chaos-kafka: ## Run chaos for 30 minutes with producers and consumer groups of librdkafka (SECONDS=, CHAOS_ARGS=)
+	@.ci/languages
+	@python3 -m venv $(CACHE)/chaos-kafka
+	@$(CACHE)/chaos-kafka/bin/pip install --quiet --disable-pip-version-check -r tests/kafka/requirements.txt
+	@PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=$(or $(SECONDS),1800) \
+		CHAOS_ARGS="--workloads kafka --rate 1000 --faults $(KAFKA_FAULTS) $(CHAOS_ARGS)"
+
 # The runs are sequential, because each history must fit into memory.
 .PHONY: chaos-long
 chaos-long: ## Run chaos 8 times for 15 minutes, with different seeds
@@ -164,7 +173,7 @@ compare: deps ## Compare the performance with NATS JetStream and RabbitMQ, in ab
 	@$(CARGO_TARGET_DIR)/release/flotilla-benches compare $(COMPARE_ARGS)
 
 .PHONY: compare-kafka
-compare-kafka: build ## Compare the performance with Apache Kafka, with Kafka's clients on both sides, in about 6 minutes
+compare-kafka: build ## Compare the performance with Apache Kafka, with Kafka's clients on both sides, in about 12 minutes
 	@.ci/languages kcat
 	@benches/kafka/compare $(BINARY)
 
@@ -205,6 +214,10 @@ test-browser: build ## Test web pages that follow a topic and publish records, i
 .PHONY: example-outbox
 example-outbox: build ## Run the outbox example, kill its parts, and compare orders and stock (ORDERS=; needs Go and PostgreSQL)
 	@FLOTILLA_BIN=$(BINARY) cluster/examples/outbox/run
+
+.PHONY: example-outbox-kafka
+example-outbox-kafka: build ## The same with Kafka Connect, Debezium and a Kafka consumer, at the ports 29092 and 8083 (needs Java and Maven)
+	@FLOTILLA_BIN=$(BINARY) FLOTILLA_PORT=27400 WORKER=kafka CAPTURE=debezium cluster/examples/outbox/run
 
 .PHONY: example-outbox-docker
 example-outbox-docker: image ## The same with the databases and Flotilla in containers
@@ -253,7 +266,7 @@ verify: ## Run all checks that a change must pass
 	@.ci/run
 
 .PHONY: fuzz
-fuzz: deps ## Fuzz the parsers of record batches, requests, lines, tokens and database changes (SECONDS=60 each, or TARGET= and RUNS=; needs nightly Rust and cargo-fuzz)
+fuzz: deps ## Fuzz the parsers of record batches, requests, Kafka's protocol, lines, tokens and database changes (SECONDS=60 each, or TARGET= and RUNS=; needs nightly Rust and cargo-fuzz)
 	@.ci/fuzz $(or $(SECONDS),60) $(TARGET) $(RUNS)
 
 .PHONY: clean

@@ -48,6 +48,8 @@ need_ports() { # VARIABLE...: each has the number of a port, and its name in cap
 # --- Start and stop
 
 connect_port=$((base_port + 683)) # 8083 with the default ports
+kafka_brokers=127.0.0.1:$((base_port + 1692)),127.0.0.1:$((base_port + 1702)),127.0.0.1:$((base_port + 1712))
+node_options=()
 export FLOTILLA_BOOTSTRAP=127.0.0.1:$base_port,127.0.0.1:$((base_port + 10)),127.0.0.1:$((base_port + 20))
 directory=$(mktemp --directory --tmpdir flotilla-example.XXXXXX)
 chmod 711 "$directory"
@@ -104,7 +106,7 @@ stop_services() {
 
 start_nodes() {
     env --unset FLOTILLA_BOOTSTRAP "$flotilla" dev --nodes 3 --base-port "$base_port" --data-dir "$directory/flotilla" \
-        --restart >"$directory/flotilla.ready" 2>"$directory/flotilla.log" &
+        --restart "${node_options[@]}" >"$directory/flotilla.ready" 2>"$directory/flotilla.log" &
     pids[flotilla]=$!
     disown
     wait_until 60 "the nodes are ready" are_nodes_ready

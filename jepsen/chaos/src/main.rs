@@ -63,7 +63,7 @@ struct Run {
     /// Faults to inject, separated by commas: see `chaos faults`. Default: all that are possible.
     #[arg(long, value_delimiter = ',')]
     faults: Vec<FaultKind>,
-    /// Workloads to run, separated by commas. Default: all.
+    /// Workloads to run, separated by commas. Default: all but `kafka`.
     #[arg(long, value_delimiter = ',')]
     workloads: Vec<Workload>,
     /// A setting for every node, such as `log.level="debug"`. Overrides the default of chaos runs. May be repeated.
@@ -243,11 +243,13 @@ async fn tell_story<W: World>(run: &Run, world: &W) -> anyhow::Result<ExitCode> 
     if let Some(workload) = run.workloads.iter().find(|one| !workloads.contains(one)) {
         bail!("the workload {workload} is not possible in this world: see --world");
     }
+    let usual = Workload::ALL.into_iter();
+    let usual: Vec<_> = usual.filter(|one| workloads.contains(one)).collect();
     let options = StoryOptions {
         seed: run.seed,
         length: Duration::from_secs(run.seconds),
         faults: or_all(&run.faults, &possible),
-        workloads: or_all(&run.workloads, &workloads),
+        workloads: or_all(&run.workloads, &usual),
         rate: run.rate,
     };
     let started = Instant::now();

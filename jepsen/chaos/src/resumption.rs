@@ -82,6 +82,7 @@ const fn work_in(workload: Workload) -> &'static [Work] {
         Workload::Idempotent | Workload::Steady => &[Work::Produce],
         Workload::Groups => &[Work::Produce, Work::ReadAsMember, Work::CommitOffset],
         Workload::Jobs => &[Work::Produce, Work::AcquireJob],
+        Workload::Kafka => &[Work::Produce, Work::ReadAsMember],
         Workload::Http => &[Work::PublishOverHttp],
         Workload::Tail => &[Work::Produce, Work::ReadTail],
         Workload::Subscriptions => &[Work::Produce, Work::Deliver],

@@ -44,7 +44,7 @@ pub trait World: Send + Sync {
 
     /// The workloads that this world supports.
     fn workloads(&self) -> Vec<Workload> {
-        Workload::ALL.to_vec()
+        Workload::known().collect()
     }
 
     /// Whether the fault may begin now. A fault that would exceed the guarantees of the cluster is postponed.

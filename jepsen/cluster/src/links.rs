@@ -19,6 +19,7 @@ pub(crate) struct Links {
     client: Route,
     http: Route,
     text: Route,
+    kafka: Route,
 }
 
 impl Links {
@@ -30,6 +31,7 @@ impl Links {
             client: open(CLIENT, ports.client)?,
             http: open(CLIENT, ports.http)?,
             text: open(CLIENT, ports.text)?,
+            kafka: open(CLIENT, ports.kafka)?,
         })
     }
 
@@ -47,6 +49,7 @@ impl Links {
         Advertised {
             peer: self.peer.address(),
             client: self.client.address(),
+            kafka: self.kafka.address(),
         }
     }
 

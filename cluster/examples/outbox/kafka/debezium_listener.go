@@ -1,4 +1,4 @@
-// Package kafka receives the events of outbox tables.
+// Package kafka receives the events of outbox tables, as a Kafka consumer or from a push subscription.
 package kafka
 
 import (
@@ -19,7 +19,15 @@ type Event[T any] struct {
 	Payload     T
 }
 
-// DebeziumListener is an http.Handler that passes the events of a push subscription to a function for their type.
+// DeadLetter marks an error at which another attempt would not help.
+func DeadLetter(err error) error { return permanent{kbpublisher.DeadLetter(err)} }
+
+type permanent struct{ error }
+
+func (p permanent) Unwrap() error { return p.error }
+
+// DebeziumListener passes events to a function for their type. It gets them with Consume, or as the http.Handler of a push
+// subscription.
 type DebeziumListener struct {
 	http.Handler
 	handlers map[string]func(context.Context, debezium.Event[json.RawMessage]) error
@@ -38,10 +46,10 @@ func On[T any](listener *DebeziumListener, eventType string, handle func(context
 	listener.handlers[eventType] = func(ctx context.Context, event debezium.Event[json.RawMessage]) error {
 		typed := Event[T]{ID: event.ID, AggregateID: event.AggregateID}
 		if event.Payload == nil {
-			return kbpublisher.DeadLetter(fmt.Errorf("%s %s has no payload", eventType, event.ID))
+			return DeadLetter(fmt.Errorf("%s %s has no payload", eventType, event.ID))
 		}
 		if err := json.Unmarshal(*event.Payload, &typed.Payload); err != nil {
-			return kbpublisher.DeadLetter(fmt.Errorf("payload of %s %s: %w", eventType, event.ID, err))
+			return DeadLetter(fmt.Errorf("payload of %s %s: %w", eventType, event.ID, err))
 		}
 		return handle(ctx, typed)
 	}
@@ -50,7 +58,7 @@ func On[T any](listener *DebeziumListener, eventType string, handle func(context
 func (l *DebeziumListener) handle(ctx context.Context, event debezium.Event[json.RawMessage]) error {
 	if event.Type == "" {
 		const setting = "transforms.outbox.table.fields.additional.placement=type:header:eventType"
-		return kbpublisher.DeadLetter(fmt.Errorf("event %s has no header eventType: the connector needs %s", event.ID, setting))
+		return DeadLetter(fmt.Errorf("event %s has no header eventType: the connector needs %s", event.ID, setting))
 	}
 	if handle, isKnown := l.handlers[event.Type]; isKnown {
 		return handle(ctx, event)

@@ -11,6 +11,7 @@ mod groups;
 mod http_publish;
 mod idempotent;
 mod jobs;
+mod kafka;
 mod late_commit;
 mod pace;
 mod scheduled;
@@ -63,6 +64,8 @@ pub enum Workload {
     Capture,
     /// Idempotent producers that do not wait for results. Each partition receives a batch ten times per second.
     Steady,
+    /// Idempotent producers and consumer groups of librdkafka.
+    Kafka,
 }
 
 /// The error for a text that is not the name of a workload.
@@ -72,6 +75,7 @@ pub struct UnknownWorkload {
 }
 
 impl Workload {
+    /// All workloads that need no other client than ours. [`Self::Kafka`] runs only if it is named.
     pub const ALL: [Self; 12] = [
         Self::Assigned,
         Self::Compacted,
@@ -86,6 +90,11 @@ impl Workload {
         Self::Capture,
         Self::Steady,
     ];
+
+    /// Including those that are not in [`Self::ALL`].
+    pub fn known() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().chain([Self::Kafka])
+    }
 
     /// The name on the command line, and of the topic.
     pub const fn name(self) -> &'static str {
@@ -102,13 +111,14 @@ impl Workload {
             Self::Scheduled => "scheduled",
             Self::Capture => "capture",
             Self::Steady => "steady",
+            Self::Kafka => "kafka",
         }
     }
 
     /// The share of the total rate, relative to the other workloads.
     const fn weight(self) -> u32 {
         match self {
-            Self::Assigned | Self::Idempotent => 40,
+            Self::Assigned | Self::Idempotent | Self::Kafka => 40,
             Self::Groups | Self::Compacted => 14,
             Self::Jobs | Self::Tail => 5,
             Self::Subscriptions => 3,
@@ -133,7 +143,7 @@ impl Workload {
     const fn partitions(self) -> u32 {
         match self {
             Self::Assigned | Self::Subscriptions => 4,
-            Self::Idempotent | Self::Groups => 6,
+            Self::Idempotent | Self::Groups | Self::Kafka => 6,
             Self::Jobs | Self::Http | Self::Tail | Self::Compacted => 2,
             Self::Topics => 0,
             // These workloads create their own topics.
@@ -177,6 +187,7 @@ pub(crate) async fn start(
             Workload::Scheduled => scheduled::start(&field, processes).await?,
             Workload::Subscriptions => subscriptions::start(&field, processes).await?,
             Workload::Capture => capture::start(&field, processes).await?,
+            Workload::Kafka => kafka::start(&field, processes).await?,
             Workload::Steady => {
                 Stream::steady(rate).start(&field, processes).await?;
             }
@@ -204,9 +215,7 @@ impl FromStr for Workload {
     type Err = UnknownWorkload;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let found = Self::ALL
-            .into_iter()
-            .find(|workload| workload.name() == text);
+        let found = Self::known().find(|workload| workload.name() == text);
         found.ok_or_else(|| UnknownWorkload {
             text: text.to_owned(),
         })
@@ -221,7 +230,7 @@ impl fmt::Display for Workload {
 
 impl fmt::Display for UnknownWorkload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<_> = Workload::ALL.into_iter().map(Workload::name).collect();
+        let names: Vec<_> = Workload::known().map(Workload::name).collect();
         write!(f, "{:?} is no workload: {}", self.text, names.join(", "))
     }
 }

@@ -24,6 +24,8 @@ pub enum ClientKind {
     Http,
     /// The text protocol.
     Text,
+    /// One of Kafka's clients.
+    Kafka,
     /// The test harness, which injects faults and reads replicas.
     Harness,
 }

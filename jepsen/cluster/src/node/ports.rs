@@ -21,6 +21,7 @@ pub struct Ports {
     pub peer: SocketAddr,
     pub http: SocketAddr,
     pub text: SocketAddr,
+    pub kafka: SocketAddr,
 }
 
 impl Ports {
@@ -31,6 +32,7 @@ impl Ports {
             peer: next(address)?,
             http: next(address)?,
             text: next(address)?,
+            kafka: next(address)?,
         })
     }
 }
@@ -63,10 +65,11 @@ mod tests {
             peer,
             http,
             text,
+            kafka,
         } = Ports::find(node).unwrap();
-        let mut ports = vec![client, peer, http, text];
+        let mut ports = vec![client, peer, http, text, kafka];
         ports.dedup();
-        assert_eq!(ports.len(), 4);
+        assert_eq!(ports.len(), 5);
         assert!(ports.iter().all(|port| port.ip() == node.address()));
     }
 }

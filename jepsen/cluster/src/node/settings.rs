@@ -22,6 +22,7 @@ pub(crate) struct Settings {
 pub(crate) struct Advertised {
     pub(crate) peer: SocketAddr,
     pub(crate) client: SocketAddr,
+    pub(crate) kafka: SocketAddr,
 }
 
 /// How a node joins its cluster.
@@ -56,6 +57,8 @@ impl Settings {
             format!("listen.peer = \"{}\"", ports.peer),
             format!("listen.http = \"{}\"", ports.http),
             format!("listen.text = \"{}\"", ports.text),
+            format!("listen.kafka = \"{}\"", ports.kafka),
+            format!("advertise.kafka = \"{}\"", advertised.kafka),
             format!("advertise.client = \"{}\"", advertised.client),
             format!("advertise.peer = \"{}\"", advertised.peer),
         ];
@@ -71,7 +74,7 @@ impl Settings {
 }
 
 fn founders(nodes: &[(NodeId, Advertised)]) -> String {
-    let entries = nodes.iter().map(|(id, Advertised { peer, client })| {
+    let entries = nodes.iter().map(|(id, Advertised { peer, client, .. })| {
         format!("{{ id = {id}, peer = \"{peer}\", client = \"{client}\" }}")
     });
     entries.collect::<Vec<_>>().join(", ")
@@ -97,6 +100,7 @@ mod tests {
                 peer: own(2),
                 http: own(3),
                 text: own(4),
+                kafka: own(5),
             },
             advertised: proxy(),
             cluster,
@@ -109,6 +113,7 @@ mod tests {
         Advertised {
             peer: "127.0.0.1:50".parse().unwrap(),
             client: "127.0.0.1:51".parse().unwrap(),
+            kafka: "127.0.0.1:52".parse().unwrap(),
         }
     }
 

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"strings"
+	"sync"
 	"time"
 
 	"flotilla.example/clients/go/kbpublisher"
@@ -30,7 +32,15 @@ func run(ctx context.Context) error {
 	listener := kafka.NewDebeziumListener()
 	kafka.On(listener, order.PlacedEvent, worker.onOrderPlaced)
 	routes := http.NewServeMux()
-	routes.Handle("POST /events", listener)
+	if brokers := service.Setting("KAFKA_BROKERS", ""); brokers != "" {
+		consuming, stop := context.WithCancel(ctx)
+		var consumer sync.WaitGroup
+		consumer.Go(func() { listener.Consume(consuming, strings.Split(brokers, ","), "inventory-worker", "order") })
+		defer consumer.Wait()
+		defer stop()
+	} else {
+		routes.Handle("POST /events", listener)
+	}
 	return service.Serve(ctx, service.Setting("WORKER_ADDRESS", "127.0.0.1:8001"), database, routes)
 }
 
@@ -43,7 +53,7 @@ func (w worker) onOrderPlaced(ctx context.Context, event kafka.Event[order.Order
 	})
 	switch {
 	case errors.Is(err, inventory.ErrNotFound), service.IsRefused(err):
-		return kbpublisher.DeadLetter(err) // Another attempt would not help.
+		return kafka.DeadLetter(err)
 	case err != nil:
 		// With status 503, the events wait until the database is back. They do not use up their attempts.
 		return kbpublisher.RetryAfter(time.Second, err)
