@@ -76,6 +76,8 @@ pub enum Command {
     Push(PushArgs),
     /// Delay of scheduled messages, with a killed node
     Scheduled(ScheduledArgs),
+    /// Leases in the registry of services: with a killed node, and the time until watchers miss a dead instance
+    Registry(RegistryArgs),
     /// Throughput and latency of change capture from PostgreSQL, compared with pg_recvlogical and Debezium
     ///
     /// Debezium needs Java 17 and Maven. Without them, it is left out.
@@ -232,6 +234,13 @@ pub struct PushArgs {
     /// Duration of the outage of an endpoint, in seconds [default: 600]
     #[arg(long, value_name = "SECONDS")]
     pub outage: Option<u64>,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub struct RegistryArgs {
+    /// Number of instances [default: 1000]
+    #[arg(long, value_name = "N")]
+    pub instances: Option<usize>,
 }
 
 #[derive(Args, Clone, Debug, Default)]

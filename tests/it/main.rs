@@ -72,6 +72,7 @@ mod rolling_upgrade;
 mod scheduled;
 mod schemas;
 mod second_decoder;
+mod service_registry;
 mod single_node;
 mod slow_readers;
 mod small_volume;

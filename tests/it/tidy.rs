@@ -99,6 +99,7 @@ const OWNERS: &Rows<'_> = &[
     ("reqwest", &["identity", "net"]),
     ("rocksdb", &["storage"]),
     ("rustls", &["identity", "net"]),
+    ("semver", &["broker"]),
     (
         "serde",
         &["cli", "gateway", "identity", "kavak", "receiver", "server"],
@@ -136,7 +137,7 @@ const BUDGET: Budget = Budget {
 
 /// Maximum number of lines in `types`, which contains only shared types and their rules. Without a limit, all shared
 /// code would be moved there.
-const TYPES_LINES_MAX: usize = 4_150;
+const TYPES_LINES_MAX: usize = 4_250;
 
 fn manifests() -> Vec<Manifest> {
     let workspace = Workspace::here();

@@ -12,6 +12,7 @@ mod leadership_move;
 mod partitions;
 mod push;
 mod push_failures;
+mod registry;
 mod scheduled;
 mod steady_load;
 mod tail;
@@ -26,7 +27,8 @@ use flotilla_tests::phase::phase;
 use crate::arguments::{
     CaptureArgs, CaptureCopyArgs, CaptureIdleArgs, ColdStartArgs, Command, Common, CompactionArgs,
     DemoArgs, EngineArgs, FailoverArgs, GrowArgs, IdleArgs, LeadershipMoveArgs, PartitionsArgs,
-    PushArgs, ScheduledArgs, TailArgs, ThroughputArgs, Volume, WriteAmplificationArgs,
+    PushArgs, RegistryArgs, ScheduledArgs, TailArgs, ThroughputArgs, Volume,
+    WriteAmplificationArgs,
 };
 use crate::compare;
 use crate::engine::Shape;
@@ -77,6 +79,7 @@ async fn run_one(context: &Context, command: &Command) -> Result<Report> {
         Command::CaptureCopy(args) => capture::run_copy(context, args).await,
         Command::CaptureIdle(args) => capture::run_idle(context, args).await,
         Command::Scheduled(args) => scheduled::run(context, args).await,
+        Command::Registry(args) => registry::run(context, args).await,
         Command::Demo(args) => demo::run(context, args).await,
         Command::All | Command::Compare(_) | Command::Draw(_) | Command::EngineRun(_) => {
             anyhow::bail!("this is no single scenario")
@@ -111,6 +114,7 @@ fn everything() -> Vec<Command> {
         Command::Throughput(ThroughputArgs::default()),
         Command::Push(PushArgs::default()),
         Command::Scheduled(ScheduledArgs::default()),
+        Command::Registry(RegistryArgs::default()),
         Command::Capture(CaptureArgs::default()),
         Command::CaptureCopy(CaptureCopyArgs::default()),
         Command::CaptureIdle(CaptureIdleArgs::default()),

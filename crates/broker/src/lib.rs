@@ -54,6 +54,7 @@ mod retention;
 mod router;
 mod scheduled;
 mod schemas;
+mod services;
 mod serving;
 mod status_layer;
 mod subscriptions;

@@ -27,6 +27,7 @@ use crate::peers::Peers;
 use crate::reconciled::Reconciled;
 use crate::records::SchemasInForce;
 use crate::scheduled::ScheduleLoad;
+use crate::services::SharedList;
 
 /// The broker of one node. All services and loops hold it in an `Arc`.
 pub(crate) struct Node(Opaque<NodeParts>);
@@ -59,6 +60,7 @@ pub(crate) struct NodeParts {
     /// Authenticates callers. `None` if authentication is off.
     pub(crate) authenticator: Option<Authenticator>,
     pub(crate) agreed_time: AgreedTime,
+    pub(crate) service_list: SharedList,
     parts: BrokerParts,
     state: watch::Receiver<Arc<MetadataState>>,
     failure: watch::Sender<Option<String>>,
@@ -112,6 +114,7 @@ impl Node {
             round_robin: Mutex::new(0),
             authenticator,
             agreed_time: AgreedTime::default(),
+            service_list: SharedList::default(),
             config,
             parts,
         })))

@@ -17,6 +17,7 @@ use flotilla_protocol::v1::metadata_server::MetadataServer;
 use flotilla_protocol::v1::produce_server::ProduceServer;
 use flotilla_protocol::v1::scheduled_messages_server::ScheduledMessagesServer;
 use flotilla_protocol::v1::schema_admin_server::SchemaAdminServer;
+use flotilla_protocol::v1::services_server::ServicesServer;
 use flotilla_protocol::v1::subscriptions_server::SubscriptionsServer;
 use flotilla_protocol::v1::topic_admin_server::TopicAdminServer;
 use flotilla_types::limits::{
@@ -42,6 +43,7 @@ use crate::node::Node;
 use crate::records::{FetchRoute, FetchService, ProduceService};
 use crate::scheduled::ScheduledService;
 use crate::schemas::SchemaService;
+use crate::services::RegistryService;
 use crate::status_layer::{self, Callers};
 use crate::subscriptions::SubscriptionService;
 use crate::topics::TopicService;
@@ -159,6 +161,7 @@ fn client_services(node: &Arc<Node>) -> Routes {
         ScheduledMessagesServer::new(ScheduledService::new(node.clone()))
             .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX),
     )
+    .add_service(ServicesServer::new(RegistryService::new(node.clone())))
     .add_service(
         ManifestsServer::new(ManifestService::new(node.clone()))
             .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX),
@@ -192,6 +195,7 @@ impl Health {
             SubscriptionsServer::<SubscriptionService>::NAME,
             ConnectorsServer::<ConnectorService>::NAME,
             ScheduledMessagesServer::<ScheduledService>::NAME,
+            ServicesServer::<RegistryService>::NAME,
         ];
         for service in services {
             self.reporter.set_service_status(service, status).await;

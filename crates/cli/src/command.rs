@@ -16,6 +16,7 @@ use crate::manifests::{self, ApplyArgs, DiffArgs, ExportArgs, ValidateArgs};
 use crate::records::{self, ConsumeArgs, ProduceArgs};
 use crate::scheduled::{self, ScheduledCommand};
 use crate::schemas::{self, SchemaCommand};
+use crate::services::{self, ServiceCommand};
 use crate::subscriptions::{self, SubscriptionCommand};
 use crate::topics::{self, TopicCommand};
 use crate::trace::{self, TraceArgs};
@@ -60,6 +61,9 @@ pub enum ClientCommand {
     /// Publish messages later, and list and cancel them
     #[command(subcommand, after_help = Exit::HELP)]
     Scheduled(ScheduledCommand),
+    /// Show the registered services, their instances and their health
+    #[command(subcommand, after_help = Exit::HELP)]
+    Service(ServiceCommand),
     /// Show what happened to a message: published, delivered, refused, dead-lettered, redriven
     #[command(after_help = Exit::HELP)]
     Trace(TraceArgs),
@@ -133,6 +137,7 @@ async fn dispatch(
         ClientCommand::Produce(args) => records::produce(*args, global, io).await,
         ClientCommand::Consume(args) => records::consume(*args, global, io).await,
         ClientCommand::Group(command) => groups::run(command, global, io).await,
+        ClientCommand::Service(command) => services::run(command, global, io).await,
         ClientCommand::Subscription(command) => subscriptions::run(command, global, io).await,
         ClientCommand::Connector(command) => connectors::run(command, global, io).await,
         ClientCommand::Scheduled(command) => scheduled::run(command, global, io).await,

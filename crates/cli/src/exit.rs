@@ -108,15 +108,18 @@ Exit codes:
             ErrorCode::UnknownConnector
             | ErrorCode::UnknownGroup
             | ErrorCode::UnknownKey
+            | ErrorCode::UnknownInstance
             | ErrorCode::UnknownNode
             | ErrorCode::UnknownPartition
             | ErrorCode::UnknownSchema
             | ErrorCode::UnknownScheduledMessage
+            | ErrorCode::UnknownService
             | ErrorCode::UnknownSubscription
             | ErrorCode::UnknownTopic => Self::NotFound,
             ErrorCode::ConnectorExists
             | ErrorCode::GroupNotEmpty
             | ErrorCode::JobHeld
+            | ErrorCode::InstanceExists
             | ErrorCode::KeyExists
             | ErrorCode::ProducerFenced
             | ErrorCode::SchemaIncompatible

@@ -103,6 +103,10 @@ pub(crate) const fn of(code: ErrorCode) -> Option<&'static str> {
             Some("`scheduled list` shows the messages that are waiting")
         }
         ErrorCode::UnknownSchema => Some("`schema list TOPIC` shows the versions there are"),
+        ErrorCode::InstanceExists | ErrorCode::UnknownInstance => {
+            Some("`service info TYPE` shows the instances")
+        }
+        ErrorCode::UnknownService => Some("`service list` shows the services"),
         ErrorCode::UnknownSubscription => Some("`subscription list` shows the subscriptions"),
         ErrorCode::UnknownTopic => Some("`topic list` shows the topics, `topic create` makes one"),
         ErrorCode::VersionConflict => Some("look at it again, and repeat the change"),

@@ -34,6 +34,7 @@ mod prompt;
 mod records;
 mod scheduled;
 mod schemas;
+mod services;
 mod source;
 mod strict_json;
 mod subscriptions;

@@ -21,7 +21,7 @@ use crate::{
     Admin, BatchQuery, BatchReader, BatchWriter, ClientConfig, ClientError, Consumer,
     ConsumerConfig, Credentials, FetchOptions, FetchedRecords, GroupConfig, GroupConsumer, Jobs,
     NodeChannel, PartitionIndex, Principal, Producer, ProducerConfig, ProducerOwner, Publication,
-    Published, Scheduled, SourceWriter, Timestamp, TopicName, producer, publish,
+    Published, Scheduled, ServiceRegistry, SourceWriter, Timestamp, TopicName, producer, publish,
 };
 
 /// A connection to a cluster. Cheap to clone. Clones share connections and cached metadata.
@@ -227,6 +227,11 @@ impl Client {
     /// Returns the handle for jobs, which are owned by one process at a time.
     pub fn jobs(&self) -> Jobs {
         Jobs::new(Arc::clone(&self.core))
+    }
+
+    /// Returns the handle for the registry of services.
+    pub fn services(&self) -> ServiceRegistry {
+        ServiceRegistry::new(Arc::clone(&self.core))
     }
 
     /// Returns the handle for administration.

@@ -75,6 +75,7 @@ mod partition_name;
 mod producer;
 mod publish;
 mod scheduled;
+mod services;
 mod unreachable;
 
 // Also exported here for compatibility with programs that were written for earlier releases.
@@ -106,6 +107,10 @@ pub use producer::{
 };
 pub use publish::{Publication, Published};
 pub use scheduled::{Scheduled, ScheduledList, ScheduledMessage};
+pub use services::{
+    InstanceDescription, InstanceLease, NewInstance, Registration, ServiceDescription,
+    ServiceHealth, ServiceInstance, ServiceList, ServiceQuery, ServiceRegistry,
+};
 
 pub use flotilla_kavak::{KavakConfig, KavakError};
 pub use flotilla_net::{ClientTls, ClientTlsFiles, KeyFiles, TlsError};
@@ -114,9 +119,9 @@ pub use flotilla_protocol::{
     OffsetSpec, RetryPolicy, SubscriptionConfig, SubscriptionSecret, dead_letter_topic,
 };
 pub use flotilla_types::{
-    Compression, ErrorCode, FencingToken, Generation, GroupId, Header, JobName, MemberId, NodeDuty,
-    NodeId, Offset, PartitionIndex, Principal, SourcePosition, SourcePositionError, Timestamp,
-    TopicConfig, TopicId, TopicName, WorkName,
+    Compression, ErrorCode, FencingToken, Generation, GroupId, Header, InstanceId, JobName,
+    MemberId, NodeDuty, NodeId, Offset, PartitionIndex, Principal, ServiceType, SourcePosition,
+    SourcePositionError, Timestamp, TopicConfig, TopicId, TopicName, WorkName,
 };
 
 // Used only by the nodes.

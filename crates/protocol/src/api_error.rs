@@ -285,6 +285,7 @@ fn on_the_wire(code: ErrorCode) -> (v1::ErrorCode, Code) {
         ErrorCode::GroupFull => (v1::ErrorCode::GroupFull, Code::ResourceExhausted),
         ErrorCode::GroupNotEmpty => (v1::ErrorCode::GroupNotEmpty, Code::FailedPrecondition),
         ErrorCode::IdentityUnavailable => (v1::ErrorCode::IdentityUnavailable, Code::Unavailable),
+        ErrorCode::InstanceExists => (v1::ErrorCode::InstanceExists, Code::AlreadyExists),
         ErrorCode::Internal => (v1::ErrorCode::Internal, Code::Internal),
         ErrorCode::InvalidArgument => (v1::ErrorCode::InvalidArgument, Code::InvalidArgument),
         ErrorCode::InvalidGroupId => (v1::ErrorCode::InvalidGroupId, Code::InvalidArgument),
@@ -320,6 +321,7 @@ fn on_the_wire(code: ErrorCode) -> (v1::ErrorCode, Code) {
         ErrorCode::UnknownCodec => (v1::ErrorCode::UnknownCodec, Code::InvalidArgument),
         ErrorCode::UnknownConnector => (v1::ErrorCode::UnknownConnector, Code::NotFound),
         ErrorCode::UnknownGroup => (v1::ErrorCode::UnknownGroup, Code::NotFound),
+        ErrorCode::UnknownInstance => (v1::ErrorCode::UnknownInstance, Code::NotFound),
         ErrorCode::UnknownKey => (v1::ErrorCode::UnknownKey, Code::NotFound),
         ErrorCode::UnknownMember => (v1::ErrorCode::UnknownMember, Code::NotFound),
         ErrorCode::UnknownNode => (v1::ErrorCode::UnknownNode, Code::NotFound),
@@ -329,6 +331,7 @@ fn on_the_wire(code: ErrorCode) -> (v1::ErrorCode, Code) {
             (v1::ErrorCode::UnknownScheduledMessage, Code::NotFound)
         }
         ErrorCode::UnknownSchema => (v1::ErrorCode::UnknownSchema, Code::NotFound),
+        ErrorCode::UnknownService => (v1::ErrorCode::UnknownService, Code::NotFound),
         ErrorCode::UnknownSubscription => (v1::ErrorCode::UnknownSubscription, Code::NotFound),
         ErrorCode::UnknownTopic => (v1::ErrorCode::UnknownTopic, Code::NotFound),
         ErrorCode::VersionConflict => (v1::ErrorCode::VersionConflict, Code::Aborted),

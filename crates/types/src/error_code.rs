@@ -48,7 +48,7 @@ error_codes! {
     ConfigInvalid = "CONFIG_INVALID", retry: false, definite: true;
     /// A connector of this name exists.
     ConnectorExists = "CONNECTOR_EXISTS", retry: false, definite: true;
-    /// The coordinator of the job has reached its maximum number of jobs.
+    /// The coordinator has reached its maximum number of jobs, services or instances.
     CoordinatorFull = "COORDINATOR_FULL", retry: false, definite: true;
     /// Data on disk does not match its checksum, and is therefore not returned.
     CorruptData = "CORRUPT_DATA", retry: true, definite: true;
@@ -61,6 +61,8 @@ error_codes! {
     /// The caller's credentials cannot be checked at the moment, because the issuer of its token is
     /// unreachable.
     IdentityUnavailable = "IDENTITY_UNAVAILABLE", retry: true, definite: true;
+    /// The service has a live instance with this id, or it has instances and cannot be deleted.
+    InstanceExists = "INSTANCE_EXISTS", retry: false, definite: true;
     /// The node failed with an internal error. The log of the node has the details.
     Internal = "INTERNAL", retry: false, definite: false;
     /// A field of the request is missing or out of range.
@@ -124,6 +126,8 @@ error_codes! {
     UnknownConnector = "UNKNOWN_CONNECTOR", retry: false, definite: true;
     /// There is no consumer group with this id.
     UnknownGroup = "UNKNOWN_GROUP", retry: false, definite: true;
+    /// The instance of the service is not registered: its lease has ended.
+    UnknownInstance = "UNKNOWN_INSTANCE", retry: false, definite: true;
     /// There is no key with this name.
     UnknownKey = "UNKNOWN_KEY", retry: false, definite: true;
     /// The consumer group has no such member: it has left, or its session has timed out.
@@ -138,6 +142,8 @@ error_codes! {
     UnknownScheduledMessage = "UNKNOWN_SCHEDULED_MESSAGE", retry: false, definite: true;
     /// The topic has no schema, or not this version of it.
     UnknownSchema = "UNKNOWN_SCHEMA", retry: false, definite: true;
+    /// No service of this type was ever registered, or it was deleted.
+    UnknownService = "UNKNOWN_SERVICE", retry: false, definite: true;
     /// There is no subscription of this name.
     UnknownSubscription = "UNKNOWN_SUBSCRIPTION", retry: false, definite: true;
     /// There is no topic of this name.

@@ -46,7 +46,8 @@ pub use log::{LogId, LogIndex, Offset};
 pub use memory::keep_freed_memory;
 pub use message_id::{MessageId, MessageIdError};
 pub use names::{
-    GroupId, JobName, KeyName, MemberId, NameError, NameFault, NameKind, TopicName, WorkName,
+    GroupId, InstanceId, JobName, KeyName, MemberId, NameError, NameFault, NameKind, ServiceType,
+    TopicName, WorkName,
 };
 pub use pem::{PemBlock, PemFault, pem_certificates, pem_private_key};
 pub use principal::{Principal, PrincipalError, PrincipalKind};

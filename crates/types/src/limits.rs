@@ -174,6 +174,16 @@ pub const OFFSET_METADATA_BYTES_MAX: usize = 4_096;
 pub const SUBSCRIPTION_TOPICS_MAX: usize = 1_000;
 /// Maximum length of the pattern of a subscription, in bytes.
 pub const SUBSCRIPTION_PATTERN_BYTES_MAX: usize = 1_000;
+/// Maximum number of types of services per coordinator.
+pub const COORDINATOR_SERVICES_MAX: usize = 1_000;
+/// Maximum number of instances of services per coordinator. All instances of one type have the same coordinator.
+pub const COORDINATOR_INSTANCES_MAX: usize = 2_000;
+/// Maximum size of the version, the address, the endpoints and the metadata of an instance together, in bytes.
+pub const INSTANCE_DESCRIPTION_BYTES_MAX: usize = 2 << 10;
+/// Maximum size of the list of all services, in bytes. It is sufficient if all coordinators are full.
+pub const SERVICE_LIST_BYTES_MAX: usize = 128 << 20;
+/// Length at which the error of an unhealthy instance is cut, in bytes.
+pub const INSTANCE_ERROR_BYTES_MAX: usize = 512;
 /// Maximum number of jobs per coordinator.
 pub const COORDINATOR_JOBS_MAX: usize = 10_000;
 /// Maximum time to wait for a job that another process owns, in milliseconds.

@@ -63,6 +63,15 @@ name! {
     WorkName, NameKind::Work
 }
 
+name! {
+    /// Type of a service, such as `auth`, which all its instances share: 1 to 200 of `A-Z a-z 0-9 . _ -`.
+    ServiceType, NameKind::Service
+}
+name! {
+    /// Id of an instance of a service. It is unique among the instances of one type.
+    InstanceId, NameKind::Instance
+}
+
 /// What a name is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameKind {
@@ -72,6 +81,8 @@ pub enum NameKind {
     Job,
     Key,
     Work,
+    Service,
+    Instance,
 }
 
 /// Why a text is not a valid name.
@@ -95,7 +106,11 @@ impl NameError {
         match self.kind {
             NameKind::Topic => ErrorCode::InvalidTopicName,
             NameKind::Group => ErrorCode::InvalidGroupId,
-            NameKind::Member | NameKind::Key | NameKind::Work => ErrorCode::InvalidArgument,
+            NameKind::Member
+            | NameKind::Key
+            | NameKind::Work
+            | NameKind::Service
+            | NameKind::Instance => ErrorCode::InvalidArgument,
             NameKind::Job => ErrorCode::InvalidJobName,
         }
     }
@@ -104,7 +119,7 @@ impl NameError {
 impl NameKind {
     const fn bytes_max(self) -> usize {
         match self {
-            Self::Work => WORK_NAME_BYTES_MAX,
+            Self::Work | Self::Service | Self::Instance => WORK_NAME_BYTES_MAX,
             Self::Topic | Self::Group | Self::Member | Self::Job | Self::Key => NAME_BYTES_MAX,
         }
     }
@@ -119,6 +134,8 @@ impl fmt::Display for NameKind {
             Self::Job => "a job name",
             Self::Key => "a key name",
             Self::Work => "the name of a subscription or a connector",
+            Self::Service => "the type of a service",
+            Self::Instance => "the id of an instance",
         })
     }
 }

@@ -85,6 +85,10 @@ const ACTIONS: &[(ErrorCode, &str)] = &[
         "Retry. The log of the node says why it cannot reach the issuer.",
     ),
     (
+        ErrorCode::InstanceExists,
+        "Choose another id, or wait until the lease of the other instance has ended. `flotilla service info TYPE` shows it.",
+    ),
+    (
         ErrorCode::Internal,
         "Read the log of the node. Check whether the request was applied before you repeat it.",
     ),
@@ -202,6 +206,7 @@ const ACTIONS: &[(ErrorCode, &str)] = &[
         ErrorCode::UnknownGroup,
         "Check the ID. The first member or offset commit creates a group.",
     ),
+    (ErrorCode::UnknownInstance, "Register the instance again."),
     (
         ErrorCode::UnknownKey,
         "Check the name. `flotilla key list` shows all keys.",
@@ -223,6 +228,10 @@ const ACTIONS: &[(ErrorCode, &str)] = &[
     (
         ErrorCode::UnknownScheduledMessage,
         "Nothing to do if the message was published. `flotilla scheduled list` shows the messages that are waiting.",
+    ),
+    (
+        ErrorCode::UnknownService,
+        "Check the type. `flotilla service list` shows all services.",
     ),
     (
         ErrorCode::UnknownSubscription,

@@ -1,4 +1,4 @@
-//! Lists of groups or jobs, collected from the leaders of all coordinators.
+//! Lists of groups, jobs or services, collected from the leaders of all coordinators.
 
 use std::time::Duration;
 
@@ -8,11 +8,14 @@ use flotilla_types::{ErrorCode, NodeId};
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
-use tonic::{Request, Status};
+use tonic::{Request, Response, Status};
 
 use crate::node::Node;
 use crate::origin::Origin;
 
+/// Number of coordinators that a response covers. The node that collects the responses uses it to check that
+/// none is missing.
+const COORDINATORS_HEADER: &str = "flotilla-coordinators";
 /// Time limit for another node to list its groups or jobs.
 const ASK_LIMIT: Duration = Duration::from_secs(2);
 /// Maximum time to wait until all coordinators have leaders.
@@ -111,6 +114,25 @@ impl Node {
             tracing::debug!(%peer, %error, "cannot get the groups or jobs of a node");
             Listed::default()
         })
+    }
+}
+
+impl<T> Listed<T> {
+    /// Reads the response of another node.
+    pub(crate) fn read<M>(response: Response<M>, parts: impl FnOnce(M) -> Vec<T>) -> Self {
+        let count = response.metadata().get(COORDINATORS_HEADER);
+        let count = count.and_then(|count| count.to_str().ok()?.parse().ok());
+        Self {
+            coordinators: count.unwrap_or(0),
+            parts: parts(response.into_inner()),
+        }
+    }
+
+    pub(crate) fn into_response<M>(self, message: impl FnOnce(Vec<T>) -> M) -> Response<M> {
+        let mut response = Response::new(message(self.parts));
+        let count = self.coordinators.into();
+        response.metadata_mut().insert(COORDINATORS_HEADER, count);
+        response
     }
 }
 

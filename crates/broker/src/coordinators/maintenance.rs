@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use flotilla_raft::Coordinator;
 use flotilla_state::groups::kafka::KafkaCommand;
+use flotilla_state::groups::services::ServiceCommand;
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorState, Group, JobCommand};
 use flotilla_state::metadata::{FormatLevel, MetadataState};
 use flotilla_types::limits::JOB_EXPIRY_MS;
@@ -18,11 +19,14 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use super::sessions::{Known, Session};
 use crate::groups::rebalance;
 use crate::node::Node;
+use crate::services::leases;
 
 const TICK: Duration = Duration::from_millis(250);
 /// Interval at which unused groups and jobs are deleted.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 
+/// A failed machine can end the sessions of hundreds of instances at the same time.
+const EXPIRIES_IN_FLIGHT_MAX: usize = 128;
 /// Time limit for one coordinator per round.
 const KEEP_LIMIT: Duration = Duration::from_secs(2);
 
@@ -103,8 +107,13 @@ impl Maintenance {
     async fn end_silent(&self, coordinator: &Coordinator, epoch: LeaderEpoch) {
         let known = coordinator.look(sessions);
         let led = (coordinator.raft_group(), epoch);
-        for silent in self.node.sessions.silent(led, known, Instant::now()) {
-            propose(coordinator, &expiry(silent, self.node.now())).await;
+        let silent = self.node.sessions.silent(led, known, Instant::now());
+        let expiries = silent
+            .into_iter()
+            .map(|silent| expiry(silent, self.node.now()));
+        let expiries: Vec<_> = expiries.collect();
+        for some in expiries.chunks(EXPIRIES_IN_FLIGHT_MAX) {
+            join_all(some.iter().map(|expiry| propose(coordinator, expiry))).await;
         }
     }
 
@@ -226,7 +235,10 @@ fn sessions(state: &CoordinatorState) -> Vec<Known> {
     let rebalances = state
         .groups()
         .flat_map(|(id, group)| rebalance_limits(id, group));
-    let known = members.chain(owners).chain(rebalances);
+    let known = members
+        .chain(owners)
+        .chain(rebalances)
+        .chain(leases(state.services()));
     known
         .map(|(session, timeout_ms)| (session, Duration::from_millis(timeout_ms.into())))
         .collect()
@@ -291,6 +303,19 @@ fn expiry(silent: Session, now: Timestamp) -> CoordinatorCommand {
             let command = KafkaCommand::EndPhase { step };
             CoordinatorCommand::Kafka {
                 group,
+                command,
+                now,
+            }
+        }
+        Session::Instance {
+            service,
+            id,
+            registered,
+        } => {
+            tracing::info!(%service, instance = id, "the lease of an instance of a service has ended");
+            let command = ServiceCommand::Expire { id, registered };
+            CoordinatorCommand::Service {
+                service,
                 command,
                 now,
             }

@@ -1,4 +1,4 @@
-//! Coordinators of consumer groups and jobs. Each group and each job belongs to one coordinator.
+//! Coordinators of consumer groups, jobs and services. Each of them belongs to one coordinator.
 //!
 //! ```text
 //!   gRPC ── groups, jobs ── route ──┬── here: the coordinator, led by this node

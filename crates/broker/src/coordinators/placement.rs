@@ -1,15 +1,16 @@
-//! Finds the coordinator of a consumer group or a job.
+//! Finds the coordinator of a consumer group, a job or a service.
 
 use std::fmt::Display;
 
 use flotilla_protocol::ApiError;
 use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::v1::jobs_client::JobsClient;
+use flotilla_protocol::v1::services_client::ServicesClient;
 use flotilla_raft::Coordinator;
 use flotilla_state::access::Resource;
 use flotilla_state::metadata::{MetadataCommand, MetadataState, Partition};
-use flotilla_types::limits::{COORDINATORS, GRPC_MESSAGE_BYTES_MAX};
-use flotilla_types::{ErrorCode, GroupId, JobName, NameError, partition_of_key};
+use flotilla_types::limits::{COORDINATORS, GRPC_MESSAGE_BYTES_MAX, SERVICE_LIST_BYTES_MAX};
+use flotilla_types::{ErrorCode, GroupId, JobName, NameError, ServiceType, partition_of_key};
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 use tonic::transport::Channel;
@@ -75,13 +76,38 @@ impl Coordinated for JobName {
     }
 
     fn coordinator<'a>(&self, metadata: &'a MetadataState) -> Option<&'a Partition> {
-        let number = partition_of_key(self.as_str().as_bytes(), COORDINATORS);
-        metadata.coordinators().get(number.get() as usize)
+        coordinator_by_name(metadata, self.as_str())
     }
 
     fn client(channel: Channel) -> Self::Client {
         JobsClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
     }
+}
+
+impl Coordinated for ServiceType {
+    const KIND: &'static str = "service";
+    type Client = ServicesClient<Channel>;
+
+    fn parse(name: &str) -> Result<Self, NameError> {
+        Self::parse(name)
+    }
+
+    fn resource(&self) -> Resource<'_> {
+        Resource::Service(self.as_str())
+    }
+
+    fn coordinator<'a>(&self, metadata: &'a MetadataState) -> Option<&'a Partition> {
+        coordinator_by_name(metadata, self.as_str())
+    }
+
+    fn client(channel: Channel) -> Self::Client {
+        ServicesClient::new(channel).max_decoding_message_size(SERVICE_LIST_BYTES_MAX)
+    }
+}
+
+fn coordinator_by_name<'a>(metadata: &'a MetadataState, name: &str) -> Option<&'a Partition> {
+    let number = partition_of_key(name.as_bytes(), COORDINATORS);
+    metadata.coordinators().get(number.get() as usize)
 }
 
 impl Node {

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_raft::Coordinator;
-use flotilla_types::{Generation, GroupId, JobName, LeaderEpoch, MemberId, RaftGroupId};
+use flotilla_types::{
+    Generation, GroupId, JobName, LeaderEpoch, MemberId, RaftGroupId, ServiceType,
+};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -24,6 +26,12 @@ pub(crate) enum Session {
     Owner {
         job: JobName,
         acquired: u64,
+    },
+    /// The lease of an instance of a service.
+    Instance {
+        service: ServiceType,
+        id: String,
+        registered: u64,
     },
     /// A phase of the rebalance of a classic group. Heartbeats do not extend it.
     Phase {
@@ -43,7 +51,10 @@ impl Session {
     fn job(&self) -> Option<&JobName> {
         match self {
             Self::Owner { job, .. } => Some(job),
-            Self::Member { .. } | Self::Phase { .. } | Self::Revocation { .. } => None,
+            Self::Member { .. }
+            | Self::Instance { .. }
+            | Self::Phase { .. }
+            | Self::Revocation { .. } => None,
         }
     }
 }

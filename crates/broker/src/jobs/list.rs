@@ -5,17 +5,12 @@ use flotilla_protocol::v1;
 use flotilla_raft::Coordinator;
 use flotilla_state::groups::{Job, JobOwner};
 use flotilla_types::{FencingToken, JobName};
-use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::token::number_of;
 use crate::coordinators::{Coordinated, Listed, Listing};
 use crate::node::Node;
-
-/// Number of coordinators that a response covers. The node that collects the responses uses it to check that
-/// none is missing.
-const COORDINATORS_HEADER: &str = "flotilla-coordinators";
 
 impl Listing for v1::Job {
     type Request = v1::ListJobsRequest;
@@ -42,25 +37,16 @@ impl Listing for v1::Job {
         channel: Channel,
     ) -> Result<Listed<Self>, Status> {
         let answer = JobName::client(channel).list_jobs(request).await?;
-        let count = answer
-            .metadata()
-            .get(COORDINATORS_HEADER)
-            .and_then(|count| count.to_str().ok()?.parse().ok());
-        Ok(Listed {
-            coordinators: count.unwrap_or(0),
-            parts: answer.into_inner().jobs,
-        })
+        Ok(Listed::read(answer, |answer| answer.jobs))
     }
 }
 
 /// By name.
 pub(super) fn list_response(listed: Listed<v1::Job>) -> Response<v1::ListJobsResponse> {
-    let mut jobs = listed.parts;
-    jobs.sort_by(|a, b| a.name.cmp(&b.name));
-    let mut response = Response::new(v1::ListJobsResponse { jobs });
-    let count = AsciiMetadataValue::from(listed.coordinators);
-    response.metadata_mut().insert(COORDINATORS_HEADER, count);
-    response
+    listed.into_response(|mut jobs| {
+        jobs.sort_by(|a, b| a.name.cmp(&b.name));
+        v1::ListJobsResponse { jobs }
+    })
 }
 
 fn job_message(name: &JobName, job: &Job, token: FencingToken, report: Option<Bytes>) -> v1::Job {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_protocol::ApiError;
+use flotilla_state::access::ResourceKind;
 use flotilla_state::metadata::{FormatLevel, MetadataCommand};
 use flotilla_types::{ErrorCode, TopicConfig, TopicProfile};
 use tokio::time::timeout;
@@ -94,6 +95,11 @@ fn later_key(command: &MetadataCommand) -> Option<&str> {
             let set = set.iter().map(|(key, _)| key.as_str());
             let mut keys = set.chain(unset.iter().map(String::as_str));
             keys.find(is_later)
+        }
+        MetadataCommand::ChangeAccess { grant, revoke } => {
+            let mut rules = grant.iter().chain(revoke);
+            let is_later = rules.any(|rule| rule.resource().kind() == ResourceKind::Service);
+            is_later.then_some("rules for services")
         }
         MetadataCommand::Together { commands, .. } => commands.iter().find_map(later_key),
         _ => None,

@@ -13,7 +13,8 @@ pub enum AclCommand {
     /// Without a matching rule, a request is refused. A principal is `*` (all authenticated callers),
     /// `anonymous`, `token:NAME`, `token:*`, the same with `key` and `certificate`, or `scope:SCOPE`.
     /// Actions on `topic:NAME` are publish, consume, describe, create, alter and delete; on `group:NAME`
-    /// consume, describe, alter and delete; on `job:NAME` own and describe; on `cluster` and `access`
+    /// consume, describe, alter and delete; on `job:NAME` own and describe; on `service:TYPE`
+    /// own, describe and delete; on `cluster` and `access`
     /// describe and alter. `all` stands for all actions of a resource. In a name, `*` matches any
     /// characters, `{claim:NAME}` is a claim of the caller's token, and `{name}` is the caller's name.
     #[command(after_help = "Example: flotilla acl grant 'token:*' publish \

@@ -1,7 +1,7 @@
 //! The HTTP port.
 //!
 //! ```text
-//!   curl ──► accept ──► routes ──┬── /publish/{topic}, /v1/…      requests of authenticated callers, over the client
+//!   curl ──► accept ──► routes ──┬── /publish, /v1/…, /broker/…   requests of authenticated callers, over the client
 //!            limits              ├── /openapi.json                description of the API
 //!                                ├── /metrics                     metrics of the process
 //!                                ├── /livez /readyz /health       status of the node
@@ -36,6 +36,8 @@ mod record;
 mod records;
 mod scheduled;
 mod schemas;
+mod service_bodies;
+mod services;
 mod stall;
 mod state;
 mod status;

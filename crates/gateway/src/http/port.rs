@@ -27,7 +27,7 @@ use super::state::HttpState;
 use super::status::NodeStatus;
 use super::{
     connect, connections, connectors, groups, meters, publish, records, scheduled, schemas,
-    subscription_answers, subscriptions, tail, topics, trace,
+    services, subscription_answers, subscriptions, tail, topics, trace,
 };
 
 /// Renders the metrics of the process in the text format of Prometheus.
@@ -82,6 +82,7 @@ pub struct HttpServer {
         (name = "groups", description = "Consumer groups, their offsets and their lag"),
         (name = "subscriptions", description = "Delivery of messages to HTTP endpoints"),
         (name = "connectors", description = "Changes of PostgreSQL tables as records"),
+        (name = "services", description = "The registry of services and their health"),
         (name = "node", description = "Status of the node; no authentication required"),
     ),
 )]
@@ -189,6 +190,11 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(connectors::copy_again))
         .routes(routes!(connectors::restart))
         .routes(routes!(connectors::diagnose))
+        .routes(routes!(services::list))
+        .routes(routes!(services::describe, services::delete))
+        .routes(routes!(services::register, services::deregister))
+        .routes(routes!(services::renew))
+        .routes(routes!(services::health))
 }
 
 fn openapi(document: &str) -> impl IntoResponse + use<> {

@@ -291,10 +291,12 @@ const fn status_of(code: ErrorCode) -> StatusCode {
         | ErrorCode::UnknownGroup
         | ErrorCode::UnknownKey
         | ErrorCode::UnknownMember
+        | ErrorCode::UnknownInstance
         | ErrorCode::UnknownNode
         | ErrorCode::UnknownPartition
         | ErrorCode::UnknownSchema
         | ErrorCode::UnknownScheduledMessage
+        | ErrorCode::UnknownService
         | ErrorCode::UnknownSubscription
         | ErrorCode::UnknownTopic => StatusCode::NOT_FOUND,
         ErrorCode::ClusterMismatch
@@ -303,6 +305,7 @@ const fn status_of(code: ErrorCode) -> StatusCode {
         | ErrorCode::GroupFull
         | ErrorCode::GroupNotEmpty
         | ErrorCode::JobHeld
+        | ErrorCode::InstanceExists
         | ErrorCode::KeyExists
         | ErrorCode::NotEnoughNodes
         | ErrorCode::OutOfOrderSequence

@@ -120,6 +120,57 @@ fn operations(document: &serde_json::Value) -> Vec<String> {
     operations
 }
 
+const OPERATIONS: &[&str] = &[
+    "delete /broker/services/{type}",
+    "delete /broker/services/{type}/instances/{id}",
+    "delete /v1/connectors/{name}",
+    "delete /v1/groups/{group}",
+    "delete /v1/scheduled/{scheduled_id}",
+    "delete /v1/subscriptions/{name}",
+    "delete /v1/topics/{topic}",
+    "get /broker/health",
+    "get /broker/services",
+    "get /broker/services/{type}",
+    "get /v1/connectors",
+    "get /v1/connectors/{name}",
+    "get /v1/connectors/{name}/diagnosis",
+    "get /v1/groups",
+    "get /v1/groups/{group}",
+    "get /v1/scheduled",
+    "get /v1/subscriptions",
+    "get /v1/subscriptions/{name}",
+    "get /v1/topics",
+    "get /v1/topics/{topic}",
+    "get /v1/topics/{topic}/records",
+    "get /v1/topics/{topic}/schemas",
+    "get /v1/topics/{topic}/schemas/{version}",
+    "get /v1/topics/{topic}/tail",
+    "get /v1/trace/{message_id}",
+    "get /v1/trace/{topic}/{partition}/{offset}",
+    "patch /v1/connectors/{name}",
+    "patch /v1/subscriptions/{name}",
+    "patch /v1/topics/{topic}",
+    "post /broker/services/{type}/instances/{id}/renew",
+    "post /publish/{topic}",
+    "post /scheduled/{topic}",
+    "post /v1/connectors",
+    "post /v1/connectors/{name}/copy-again",
+    "post /v1/connectors/{name}/pause",
+    "post /v1/connectors/{name}/restart",
+    "post /v1/connectors/{name}/resume",
+    "post /v1/subscriptions",
+    "post /v1/subscriptions/{name}/pause",
+    "post /v1/subscriptions/{name}/redrive",
+    "post /v1/subscriptions/{name}/resume",
+    "post /v1/subscriptions/{name}/rewind",
+    "post /v1/subscriptions/{name}/test",
+    "post /v1/topics",
+    "post /v1/topics/{topic}/records",
+    "post /v1/topics/{topic}/schemas",
+    "put /broker/services/{type}/instances/{id}",
+    "put /v1/groups/{group}/offsets",
+];
+
 #[tokio::test]
 async fn every_path_is_in_the_document_that_describes_them() {
     let port = Port::open(CONFIG).await;
@@ -128,52 +179,7 @@ async fn every_path_is_in_the_document_that_describes_them() {
     let document = answer.json();
     assert_eq!(document["info"]["version"], env!("CARGO_PKG_VERSION"));
     let told = operations(&document);
-    assert_eq!(
-        told,
-        [
-            "delete /v1/connectors/{name}",
-            "delete /v1/groups/{group}",
-            "delete /v1/scheduled/{scheduled_id}",
-            "delete /v1/subscriptions/{name}",
-            "delete /v1/topics/{topic}",
-            "get /v1/connectors",
-            "get /v1/connectors/{name}",
-            "get /v1/connectors/{name}/diagnosis",
-            "get /v1/groups",
-            "get /v1/groups/{group}",
-            "get /v1/scheduled",
-            "get /v1/subscriptions",
-            "get /v1/subscriptions/{name}",
-            "get /v1/topics",
-            "get /v1/topics/{topic}",
-            "get /v1/topics/{topic}/records",
-            "get /v1/topics/{topic}/schemas",
-            "get /v1/topics/{topic}/schemas/{version}",
-            "get /v1/topics/{topic}/tail",
-            "get /v1/trace/{message_id}",
-            "get /v1/trace/{topic}/{partition}/{offset}",
-            "patch /v1/connectors/{name}",
-            "patch /v1/subscriptions/{name}",
-            "patch /v1/topics/{topic}",
-            "post /publish/{topic}",
-            "post /scheduled/{topic}",
-            "post /v1/connectors",
-            "post /v1/connectors/{name}/copy-again",
-            "post /v1/connectors/{name}/pause",
-            "post /v1/connectors/{name}/restart",
-            "post /v1/connectors/{name}/resume",
-            "post /v1/subscriptions",
-            "post /v1/subscriptions/{name}/pause",
-            "post /v1/subscriptions/{name}/redrive",
-            "post /v1/subscriptions/{name}/resume",
-            "post /v1/subscriptions/{name}/rewind",
-            "post /v1/subscriptions/{name}/test",
-            "post /v1/topics",
-            "post /v1/topics/{topic}/records",
-            "post /v1/topics/{topic}/schemas",
-            "put /v1/groups/{group}/offsets",
-        ]
-    );
+    assert_eq!(told, OPERATIONS);
     let paths = document["paths"].as_object().unwrap();
     let operations = paths.values().flat_map(|methods| {
         let methods = methods.as_object().unwrap().values();

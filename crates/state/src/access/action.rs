@@ -12,7 +12,7 @@ pub enum AccessAction {
     Create,
     Alter,
     Delete,
-    /// Acquiring and owning a job.
+    /// Acquiring and owning a job, or running an instance of a service.
     Own,
     /// All actions that are possible for this kind of resource.
     All,

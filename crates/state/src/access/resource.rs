@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use flotilla_types::{GroupId, JobName, NameError, Principal, TopicName};
+use flotilla_types::{GroupId, JobName, NameError, Principal, ServiceType, TopicName};
 
 use super::{AccessAction, AccessRuleError, NamePattern};
 
@@ -16,6 +16,8 @@ pub enum ResourceKind {
     Cluster,
     /// Access rules and API keys.
     Access,
+    /// From format level 1 on.
+    Service,
 }
 
 /// A single resource.
@@ -24,6 +26,7 @@ pub enum Resource<'a> {
     Topic(&'a str),
     Group(&'a str),
     Job(&'a str),
+    Service(&'a str),
     Cluster,
     Access,
 }
@@ -39,7 +42,9 @@ pub struct ResourcePattern {
 /// A text names nothing that access is about.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ResourceError {
-    #[error("invalid resource: write topic:NAME, group:NAME, job:NAME, cluster or access")]
+    #[error(
+        "invalid resource: write topic:NAME, group:NAME, job:NAME, service:TYPE, cluster or access"
+    )]
     Unreadable,
     #[error(transparent)]
     Name(#[from] NameError),
@@ -50,6 +55,7 @@ impl ResourceKind {
         Self::Topic,
         Self::Group,
         Self::Job,
+        Self::Service,
         Self::Cluster,
         Self::Access,
     ];
@@ -59,6 +65,7 @@ impl ResourceKind {
             Self::Topic => "topic",
             Self::Group => "group",
             Self::Job => "job",
+            Self::Service => "service",
             Self::Cluster => "cluster",
             Self::Access => "access",
         }
@@ -70,7 +77,7 @@ impl ResourceKind {
 
     pub const fn has_names(self) -> bool {
         match self {
-            Self::Topic | Self::Group | Self::Job => true,
+            Self::Topic | Self::Group | Self::Job | Self::Service => true,
             Self::Cluster | Self::Access => false,
         }
     }
@@ -93,6 +100,11 @@ impl ResourceKind {
                 AccessAction::Delete,
             ],
             Self::Job => &[AccessAction::Own, AccessAction::Describe],
+            Self::Service => &[
+                AccessAction::Own,
+                AccessAction::Describe,
+                AccessAction::Delete,
+            ],
             Self::Cluster | Self::Access => &[AccessAction::Describe, AccessAction::Alter],
         }
     }
@@ -109,6 +121,7 @@ impl<'a> Resource<'a> {
             ResourceKind::Topic => Self::Topic(name),
             ResourceKind::Group => Self::Group(name),
             ResourceKind::Job => Self::Job(name),
+            ResourceKind::Service => Self::Service(name),
             ResourceKind::Cluster => Self::Cluster,
             ResourceKind::Access => Self::Access,
         }
@@ -129,6 +142,7 @@ impl<'a> Resource<'a> {
             Self::Topic(name) => drop(TopicName::parse(name)?),
             Self::Group(name) => drop(GroupId::parse(name)?),
             Self::Job(name) => drop(JobName::parse(name)?),
+            Self::Service(name) => drop(ServiceType::parse(name)?),
             Self::Cluster | Self::Access => {}
         }
         Ok(resource)
@@ -139,6 +153,7 @@ impl<'a> Resource<'a> {
             Self::Topic(_) => ResourceKind::Topic,
             Self::Group(_) => ResourceKind::Group,
             Self::Job(_) => ResourceKind::Job,
+            Self::Service(_) => ResourceKind::Service,
             Self::Cluster => ResourceKind::Cluster,
             Self::Access => ResourceKind::Access,
         }
@@ -147,7 +162,7 @@ impl<'a> Resource<'a> {
     /// The name, or an empty string for kinds without names.
     pub const fn name(self) -> &'a str {
         match self {
-            Self::Topic(name) | Self::Group(name) | Self::Job(name) => name,
+            Self::Topic(name) | Self::Group(name) | Self::Job(name) | Self::Service(name) => name,
             Self::Cluster | Self::Access => "",
         }
     }

@@ -40,7 +40,7 @@ pub enum AccessRuleError {
         kind: ResourceKind,
     },
     #[error(
-        "unknown resource {found:?}: write topic:NAME, group:NAME, job:NAME, cluster or access"
+        "unknown resource {found:?}: write topic:NAME, group:NAME, job:NAME, service:TYPE, cluster or access"
     )]
     UnknownKind { found: String },
     #[error("the name of the {kind} is missing: write {kind}:NAME, or {kind}:* for all")]

@@ -78,6 +78,13 @@ impl CoordinatorState {
             }
             CoordinatorCommand::DeleteGroup { group } => self.delete_group(group),
             CoordinatorCommand::ForgetTopics { topics } => Ok(self.forget_topics(topics)),
+            CoordinatorCommand::Service {
+                service,
+                command,
+                now,
+            } => Ok(CoordinatorOutcome::Service(
+                self.services.apply(service, command, *now),
+            )),
             CoordinatorCommand::Job(command) => {
                 Ok(CoordinatorOutcome::Job(self.jobs.apply(command)))
             }

@@ -1,8 +1,8 @@
 //! Encodings that commands and images share. Field numbers must never change.
 
 use flotilla_types::{
-    Generation, GroupId, JobName, MemberId, NameError, PartitionId, PartitionIndex, TopicId,
-    TopicName,
+    Generation, GroupId, JobName, MemberId, NameError, PartitionId, PartitionIndex, ServiceType,
+    TopicId, TopicName,
 };
 use minicbor::{Decode, Encode};
 
@@ -136,6 +136,10 @@ pub(super) fn member_id(what: &'static str, text: &str) -> Result<MemberId, Deco
 
 pub(super) fn job_name(what: &'static str, text: &str) -> Result<JobName, DecodeError> {
     named(what, JobName::parse(text), "invalid job name")
+}
+
+pub(super) fn service_type(what: &'static str, text: &str) -> Result<ServiceType, DecodeError> {
+    named(what, ServiceType::parse(text), "invalid type of a service")
 }
 
 fn topic_name(what: &'static str, text: &str) -> Result<TopicName, DecodeError> {

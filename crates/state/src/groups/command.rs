@@ -1,9 +1,12 @@
 //! The commands of a coordinator.
 
-use flotilla_types::{Generation, GroupId, MemberId, Offset, PartitionId, Timestamp, TopicId};
+use flotilla_types::{
+    Generation, GroupId, MemberId, Offset, PartitionId, ServiceType, Timestamp, TopicId,
+};
 
 use super::jobs::JobCommand;
 use super::kafka::KafkaCommand;
+use super::services::ServiceCommand;
 use super::{Settlement, Subscription};
 
 /// A command that every replica of a coordinator applies.
@@ -81,6 +84,12 @@ pub enum CoordinatorCommand {
     Kafka {
         group: GroupId,
         command: KafkaCommand,
+        now: Timestamp,
+    },
+    /// From format level 1 on.
+    Service {
+        service: ServiceType,
+        command: ServiceCommand,
         now: Timestamp,
     },
 }

@@ -6,9 +6,11 @@ use minicbor::{Decode, Encode};
 
 use super::bodies::{
     HoldingBody, InterestBody, PartitionBody, SubscriptionBody, group_id, member_id, partition_id,
+    service_type,
 };
 use super::jobs::JobCommandBody;
 use super::kafka::KafkaCommand;
+use super::services::ServiceCommand;
 use super::{CoordinatorCommand, OffsetCommit, Settlement};
 use crate::{DecodeError, wire};
 
@@ -129,6 +131,8 @@ enum CommandBody {
         #[n(2)]
         now_ms: i64,
     },
+    #[n(12)]
+    Service(#[n(0)] String, #[n(1)] ServiceCommand, #[n(2)] i64),
 }
 
 #[derive(Encode, Decode)]
@@ -251,6 +255,11 @@ impl CommandBody {
                 command,
                 now_ms: now.as_millis(),
             },
+            CoordinatorCommand::Service {
+                service,
+                command,
+                now,
+            } => Self::Service(service.to_string(), command, now.as_millis()),
             CoordinatorCommand::Job(command) => Self::Job(JobCommandBody::from_command(command)),
             CoordinatorCommand::Settle {
                 group,
@@ -365,6 +374,11 @@ impl CommandBody {
                 now_ms,
             } => CoordinatorCommand::Kafka {
                 group: group_id(WHAT, &group)?,
+                command,
+                now: Timestamp::from_millis(now_ms),
+            },
+            Self::Service(service, command, now_ms) => CoordinatorCommand::Service {
+                service: service_type(WHAT, &service)?,
                 command,
                 now: Timestamp::from_millis(now_ms),
             },

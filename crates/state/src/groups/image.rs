@@ -1,4 +1,4 @@
-//! Encodes the groups and jobs of a coordinator. The result is its Raft snapshot, and the state from which a node
+//! Encodes the groups, jobs and services of a coordinator. The result is its Raft snapshot, and the state from which a node
 //! starts.
 //!
 //! Decoding checks the invariants of the module for every group. Damage that no checksum detected can therefore not
@@ -17,6 +17,7 @@ use super::bodies::{
 };
 use super::jobs::{Jobs, JobsImage};
 use super::kafka::{GroupProtocol, KafkaMember};
+use super::services::Services;
 use super::settling::Settled;
 use super::{CommittedOffset, CoordinatorState, Group, Member};
 use crate::{DecodeError, wire};
@@ -37,6 +38,9 @@ struct StateImage {
     jobs: JobsImage,
     #[n(3)]
     swept_at_ms: Option<i64>,
+    /// `None` if there has never been a service.
+    #[n(4)]
+    services: Option<Services>,
 }
 
 /// All lists are sorted.
@@ -118,6 +122,7 @@ impl CoordinatorState {
             groups: self.groups.iter().map(group_image).collect(),
             jobs: JobsImage::new(&self.jobs),
             swept_at_ms: self.swept_at.map(Timestamp::as_millis),
+            services: (self.services != Services::default()).then(|| self.services.clone()),
         };
         wire::encode(FORMAT, &image)
     }
@@ -146,6 +151,7 @@ impl CoordinatorState {
             } else {
                 image.jobs.read()?
             },
+            services: image.services.unwrap_or_default().verify()?,
             swept_at: image.swept_at_ms.map(Timestamp::from_millis),
         })
     }

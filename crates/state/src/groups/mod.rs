@@ -1,5 +1,5 @@
-//! The state machine of a coordinator: consumer groups with their members, assignments and committed offsets, and
-//! `jobs`. Jobs are independent of consumer groups, but need the same replication.
+//! The state machine of a coordinator: consumer groups with their members, assignments and committed offsets,
+//! `jobs` and `services`. The last two are independent of consumer groups, but need the same replication.
 //!
 //! Partitions move in two steps, so that two members never read one at the same time:
 //!
@@ -30,6 +30,7 @@ mod image;
 mod jobs;
 pub mod kafka;
 mod outcome;
+pub mod services;
 mod settling;
 mod state;
 

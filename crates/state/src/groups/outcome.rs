@@ -5,6 +5,7 @@ use flotilla_types::{ErrorCode, Generation, GroupId, MemberId};
 
 use super::jobs::JobOutcome;
 use super::kafka::KafkaRefusal;
+use super::services::ServiceRejection;
 
 /// The outcome of one command. Only `Rejected`, `Stale` and `Unchanged` mean that nothing has changed. The other
 /// outcomes are also returned if the command had nothing left to do.
@@ -38,6 +39,8 @@ pub enum CoordinatorOutcome {
     Job(JobOutcome),
     /// The outcome of a command for Kafka's clients. A refused command has changed nothing.
     Kafka(Result<(), KafkaRefusal>),
+    /// The outcome of a command for a service.
+    Service(Result<(), ServiceRejection>),
     Rejected(GroupRejection),
 }
 

@@ -6,6 +6,7 @@ use flotilla_types::{GroupId, Timestamp};
 
 use super::Group;
 use super::jobs::Jobs;
+use super::services::Services;
 
 /// The state of a coordinator. All replicas have the same state after the same entries. Initially it is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,6 +16,7 @@ pub struct CoordinatorState {
     pub(super) joins: u64,
     pub(super) groups: BTreeMap<GroupId, Group>,
     pub(super) jobs: Jobs,
+    pub(super) services: Services,
     /// The time of the last search for unused groups.
     pub(super) swept_at: Option<Timestamp>,
 }
@@ -35,5 +37,9 @@ impl CoordinatorState {
 
     pub fn jobs(&self) -> &Jobs {
         &self.jobs
+    }
+
+    pub fn services(&self) -> &Services {
+        &self.services
     }
 }

@@ -1,0 +1,261 @@
+//! The calls about one service, which the leader of its coordinator answers.
+
+use std::sync::Arc;
+
+use flotilla_protocol::v1::services_client::ServicesClient;
+use flotilla_protocol::{ApiError, v1};
+use flotilla_raft::Coordinator;
+use flotilla_state::access::AccessAction;
+use flotilla_state::groups::services::{Instance, ServiceCommand, ServiceRejection, Services};
+use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome};
+use flotilla_types::ServiceType;
+use flotilla_types::limits::{SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
+use tonic::transport::Channel;
+use tonic::{Request, Response, Status};
+
+use super::messages::{VersionRange, read_description, read_error, read_key, service_message};
+use crate::coordinators::{CoordinatorCall, Session, read_session_timeout};
+use crate::errors;
+use crate::node::Node;
+
+/// The sessions of all instances, with their leases in milliseconds.
+pub(crate) fn leases(services: &Services) -> impl Iterator<Item = (Session, u32)> {
+    let services = services.services();
+    let services =
+        services.filter_map(|(name, service)| Some((ServiceType::parse(name).ok()?, service)));
+    services.flat_map(|(name, service)| {
+        let instances = service.instances.iter();
+        instances.map(move |(id, instance)| (session(&name, id, instance), instance.lease_ms))
+    })
+}
+
+impl CoordinatorCall for v1::RegisterInstanceRequest {
+    type Answer = v1::RegisterInstanceResponse;
+    type Subject = ServiceType;
+    const ACTION: AccessAction = AccessAction::Own;
+    const MAY_REPEAT: bool = true;
+
+    fn subject(&self) -> &str {
+        type_of(self.lease.as_ref())
+    }
+
+    async fn carry_out(
+        self,
+        node: &Arc<Node>,
+        coordinator: &Coordinator,
+        service: ServiceType,
+    ) -> Result<Self::Answer, ApiError> {
+        let lease_ms = read_session_timeout(self.lease_ms).map_err(|_| {
+            errors::invalid(format!(
+                "a lease lasts {SESSION_TIMEOUT_MS_MIN} to {SESSION_TIMEOUT_MS_MAX} ms, not {}",
+                self.lease_ms
+            ))
+        })?;
+        let key = read_key(self.lease)?;
+        let instance = key.id.clone();
+        let command = ServiceCommand::Register {
+            key,
+            description: read_description(self.description)?,
+            lease_ms,
+            error: read_error(self.error),
+        };
+        propose(node, coordinator, &service, command).await?;
+        tracing::info!(%service, instance, "an instance of a service is registered");
+        Ok(v1::RegisterInstanceResponse { lease_ms })
+    }
+
+    async fn pass_on(
+        request: Request<Self>,
+        mut client: ServicesClient<Channel>,
+    ) -> Result<Response<Self::Answer>, Status> {
+        client.register_instance(request).await
+    }
+}
+
+impl CoordinatorCall for v1::RenewInstanceRequest {
+    type Answer = v1::RenewInstanceResponse;
+    type Subject = ServiceType;
+    const ACTION: AccessAction = AccessAction::Own;
+    const MAY_REPEAT: bool = true;
+    const ONLY_READS: bool = true;
+
+    fn subject(&self) -> &str {
+        type_of(self.lease.as_ref())
+    }
+
+    async fn carry_out(
+        self,
+        node: &Arc<Node>,
+        coordinator: &Coordinator,
+        service: ServiceType,
+    ) -> Result<Self::Answer, ApiError> {
+        let (key, error) = (read_key(self.lease)?, read_error(self.error));
+        let known = coordinator.look(|state| {
+            let instance = state.services().instance(service.as_str(), &key)?;
+            Some((
+                session(&service, &key.id, instance),
+                instance.error == error,
+            ))
+        });
+        let Some((session, has_same_health)) = known else {
+            return Err(refusal(&ServiceRejection::UnknownInstance {
+                service,
+                id: key.id,
+            }));
+        };
+        node.note_session(coordinator, session);
+        if !has_same_health {
+            tracing::info!(%service, instance = key.id, error, "the health of an instance of a service has changed");
+            propose(
+                node,
+                coordinator,
+                &service,
+                ServiceCommand::Report { key, error },
+            )
+            .await?;
+        }
+        Ok(v1::RenewInstanceResponse {})
+    }
+
+    async fn pass_on(
+        request: Request<Self>,
+        mut client: ServicesClient<Channel>,
+    ) -> Result<Response<Self::Answer>, Status> {
+        client.renew_instance(request).await
+    }
+}
+
+impl CoordinatorCall for v1::DeregisterInstanceRequest {
+    type Answer = v1::DeregisterInstanceResponse;
+    type Subject = ServiceType;
+    const ACTION: AccessAction = AccessAction::Own;
+    const MAY_REPEAT: bool = true;
+
+    fn subject(&self) -> &str {
+        type_of(self.lease.as_ref())
+    }
+
+    async fn carry_out(
+        self,
+        node: &Arc<Node>,
+        coordinator: &Coordinator,
+        service: ServiceType,
+    ) -> Result<Self::Answer, ApiError> {
+        let key = read_key(self.lease)?;
+        propose(
+            node,
+            coordinator,
+            &service,
+            ServiceCommand::Deregister { key },
+        )
+        .await?;
+        Ok(v1::DeregisterInstanceResponse {})
+    }
+
+    async fn pass_on(
+        request: Request<Self>,
+        mut client: ServicesClient<Channel>,
+    ) -> Result<Response<Self::Answer>, Status> {
+        client.deregister_instance(request).await
+    }
+}
+
+impl CoordinatorCall for v1::GetServiceRequest {
+    type Answer = v1::GetServiceResponse;
+    type Subject = ServiceType;
+    const ACTION: AccessAction = AccessAction::Describe;
+    const MAY_REPEAT: bool = true;
+    const ONLY_READS: bool = true;
+
+    fn subject(&self) -> &str {
+        &self.r#type
+    }
+
+    async fn carry_out(
+        self,
+        _: &Arc<Node>,
+        coordinator: &Coordinator,
+        service: ServiceType,
+    ) -> Result<Self::Answer, ApiError> {
+        let range = VersionRange::parse(&self.version_range)?;
+        let name = service.as_str();
+        let found =
+            coordinator.look(|state| Some(service_message(name, state.services().service(name)?)));
+        let found = found.ok_or_else(|| refusal(&ServiceRejection::UnknownService { service }))?;
+        Ok(v1::GetServiceResponse {
+            service: Some(range.select(found)),
+        })
+    }
+
+    async fn pass_on(
+        request: Request<Self>,
+        mut client: ServicesClient<Channel>,
+    ) -> Result<Response<Self::Answer>, Status> {
+        client.get_service(request).await
+    }
+}
+
+impl CoordinatorCall for v1::DeleteServiceRequest {
+    type Answer = v1::DeleteServiceResponse;
+    type Subject = ServiceType;
+    const ACTION: AccessAction = AccessAction::Delete;
+    const MAY_REPEAT: bool = false;
+
+    fn subject(&self) -> &str {
+        &self.r#type
+    }
+
+    async fn carry_out(
+        self,
+        node: &Arc<Node>,
+        coordinator: &Coordinator,
+        service: ServiceType,
+    ) -> Result<Self::Answer, ApiError> {
+        propose(node, coordinator, &service, ServiceCommand::Delete).await?;
+        tracing::info!(%service, "a service is deleted");
+        Ok(v1::DeleteServiceResponse {})
+    }
+
+    async fn pass_on(
+        request: Request<Self>,
+        mut client: ServicesClient<Channel>,
+    ) -> Result<Response<Self::Answer>, Status> {
+        client.delete_service(request).await
+    }
+}
+
+fn type_of(lease: Option<&v1::InstanceLease>) -> &str {
+    lease.map_or("", |lease| &lease.r#type)
+}
+
+fn session(service: &ServiceType, id: &str, instance: &Instance) -> Session {
+    Session::Instance {
+        service: service.clone(),
+        id: id.to_owned(),
+        registered: instance.registered,
+    }
+}
+
+async fn propose(
+    node: &Node,
+    coordinator: &Coordinator,
+    service: &ServiceType,
+    command: ServiceCommand,
+) -> Result<(), ApiError> {
+    let command = CoordinatorCommand::Service {
+        service: service.clone(),
+        command,
+        now: node.now(),
+    };
+    let outcome = coordinator.propose(&command).await;
+    match outcome.map_err(|error| errors::from_propose(&error))? {
+        CoordinatorOutcome::Service(outcome) => outcome.map_err(|rejection| refusal(&rejection)),
+        outcome => {
+            unreachable!("invariant: a command for a service has such an outcome, not {outcome:?}")
+        }
+    }
+}
+
+fn refusal(rejection: &ServiceRejection) -> ApiError {
+    ApiError::new(rejection.code(), rejection.to_string())
+}

@@ -1,0 +1,138 @@
+//! Services as tables and as JSON.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flotilla_client::{ServiceDescription, ServiceInstance, ServiceList};
+use serde_json::{Value, json};
+
+use crate::Output;
+use crate::failure::Failure;
+use crate::output::{OutputFormat, Table, one_line, or_dash, time_text, time_text_in_seconds};
+
+pub(super) fn list(
+    list: &ServiceList,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    if format == OutputFormat::Json {
+        let services: Vec<_> = list.services.iter().map(service_json).collect();
+        return output.json(&json!({ "services": services }));
+    }
+    let mut table = Table::new(["TYPE", "STATUS", "HEALTHY", "VERSIONS", "SINCE"]);
+    for service in &list.services {
+        let instances = service.instances.iter();
+        let versions: BTreeSet<_> = instances
+            .map(|one| one.description.version.as_str())
+            .collect();
+        table.row([
+            service.service.to_string(),
+            service.health().as_str().to_owned(),
+            healthy(service),
+            joined(versions),
+            or_dash(time_text_in_seconds(service.changed_at)),
+        ]);
+    }
+    output.line(table)
+}
+
+pub(super) fn info(
+    service: &ServiceDescription,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    if format == OutputFormat::Json {
+        return output.json(&service_json(service));
+    }
+    let (status, since) = (
+        service.health().as_str(),
+        or_dash(time_text_in_seconds(service.changed_at)),
+    );
+    output.line(format_args!(
+        "service {}: {status}, last change at {since}",
+        service.service
+    ))?;
+    let mut table = Table::new([
+        "INSTANCE",
+        "VERSION",
+        "ADDRESS",
+        "ENDPOINTS",
+        "METADATA",
+        "HEALTH",
+    ]);
+    for instance in &service.instances {
+        let description = &instance.description;
+        let metadata = description
+            .metadata
+            .iter()
+            .map(|(key, value)| format!("{key}={value}"));
+        table.row([
+            instance.id.to_string(),
+            description.version.clone(),
+            joined([&description.address]),
+            joined(&description.endpoints),
+            joined(metadata),
+            joined([instance.error.as_deref().unwrap_or("ok")]),
+        ]);
+    }
+    output.line(table)
+}
+
+pub(super) fn health(
+    list: &ServiceList,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    if format == OutputFormat::Json {
+        let services = list.services.iter().map(|service| {
+            let health = json!({ "status": service.health().as_str(), "error": service.error() });
+            (service.service.as_str(), health)
+        });
+        let services: BTreeMap<_, _> = services.collect();
+        return output.json(&json!({ "status": list.health().as_str(), "services": services }));
+    }
+    let mut table = Table::new(["TYPE", "STATUS", "HEALTHY", "ERROR"]);
+    for service in &list.services {
+        let status = service.health().as_str().to_owned();
+        table.row([
+            service.service.to_string(),
+            status,
+            healthy(service),
+            joined(service.error()),
+        ]);
+    }
+    output.line(table)
+}
+
+fn healthy(service: &ServiceDescription) -> String {
+    format!("{}/{}", service.healthy().count(), service.instances.len())
+}
+
+/// Texts of instances in one cell, without characters that would control the terminal.
+fn joined(texts: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    let texts = texts.into_iter().map(|text| one_line(text.as_ref()));
+    let text = texts.collect::<Vec<_>>().join(",");
+    or_dash(Some(text).filter(|text| !text.is_empty()))
+}
+
+fn service_json(service: &ServiceDescription) -> Value {
+    json!({
+        "type": service.service.as_str(),
+        "status": service.health().as_str(),
+        "since": time_text(service.changed_at),
+        "instances": service.instances.iter().map(instance_json).collect::<Vec<_>>(),
+    })
+}
+
+fn instance_json(instance: &ServiceInstance) -> Value {
+    json!({
+        "id": instance.id.as_str(),
+        "version": instance.description.version,
+        "address": instance.description.address,
+        "endpoints": instance.description.endpoints,
+        "metadata": instance.description.metadata,
+        "healthy": instance.error.is_none(),
+        "error": instance.error,
+        "lease_ms": instance.lease_duration.as_millis() as u64,
+        "registered_at": time_text(instance.registered_at),
+    })
+}

@@ -1,0 +1,209 @@
+//! The registry of services: instances register with a lease, and others find and watch them.
+
+mod description;
+mod registration;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_protocol::v1;
+use flotilla_protocol::v1::services_client::ServicesClient;
+use flotilla_types::ServiceType;
+use flotilla_types::limits::SERVICE_LIST_BYTES_MAX;
+
+pub use description::{
+    InstanceDescription, InstanceLease, NewInstance, ServiceDescription, ServiceHealth,
+    ServiceInstance, ServiceList,
+};
+pub use registration::Registration;
+
+use crate::client::{Core, Repeat, within};
+use crate::{ClientError, NodeChannel};
+
+/// The registry of services. Cheap to clone.
+///
+/// ```no_run
+/// # use flotilla_client::{Client, NewInstance, ServiceQuery, ServiceType};
+/// # async fn example(client: Client) -> Result<(), Box<dyn std::error::Error>> {
+/// let auth = ServiceType::parse("auth")?;
+/// let instance = NewInstance::new(auth.clone(), "1.4.2").address("10.0.0.7:9000");
+/// let registration = client.services().register(instance).await?;
+///
+/// let found = client.services().get(&auth, "^1.4").await?;
+/// let addresses: Vec<_> = found.healthy().map(|instance| &instance.description.address).collect();
+///
+/// registration.deregister().await?;
+/// # Ok(()) }
+/// ```
+#[derive(Clone)]
+pub struct ServiceRegistry {
+    core: Arc<Core>,
+}
+
+/// Which services and instances a list has. By default, all.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ServiceQuery {
+    pub service: Option<ServiceType>,
+    /// Such as `^1.4` or `>=1.2, <3`. Empty means all versions.
+    pub version_range: String,
+}
+
+impl ServiceRegistry {
+    pub(crate) fn new(core: Arc<Core>) -> Self {
+        Self { core }
+    }
+
+    /// Registers an instance, and renews its lease in the background until the result is dropped.
+    pub async fn register(&self, instance: NewInstance) -> Result<Registration, ClientError> {
+        let duration = self.acquire_lease(&instance, None).await?;
+        Ok(Registration::start(self.clone(), instance, duration))
+    }
+
+    /// Registers an instance for a caller that [renews](Self::renew_lease) the lease itself. `error` says why the instance is
+    /// unhealthy. Returns the duration of the lease.
+    pub async fn acquire_lease(
+        &self,
+        instance: &NewInstance,
+        error: Option<&str>,
+    ) -> Result<Duration, ClientError> {
+        let request = v1::RegisterInstanceRequest {
+            lease: Some(instance.lease.to_message()),
+            description: Some(instance.description.to_message()),
+            // 0 would mean the default.
+            lease_ms: u32::try_from(instance.lease_duration.as_millis())
+                .unwrap_or(u32::MAX)
+                .max(1),
+            error: error.map(str::to_owned),
+        };
+        let send = |channel, limit| {
+            let request = within(limit, request.clone());
+            async move { services_client(channel).register_instance(request).await }
+        };
+        let answer = self.core.call(Repeat::Always, send).await?;
+        Ok(Duration::from_millis(answer.lease_ms.into()))
+    }
+
+    /// Renews a lease, and reports why the instance is unhealthy, if it is. Fails with `UNKNOWN_INSTANCE` if the lease has ended.
+    pub async fn renew_lease(
+        &self,
+        lease: &InstanceLease,
+        error: Option<&str>,
+    ) -> Result<(), ClientError> {
+        let send = |channel, limit| renew(channel, limit, (lease, error));
+        self.core.call(Repeat::Always, send).await.map(drop)
+    }
+
+    /// Removes an instance at once. It is not an error if its lease has already ended.
+    pub async fn release_lease(&self, lease: &InstanceLease) -> Result<(), ClientError> {
+        let send = |channel, limit| {
+            let lease = Some(lease.to_message());
+            let request = within(limit, v1::DeregisterInstanceRequest { lease });
+            async move { services_client(channel).deregister_instance(request).await }
+        };
+        self.core.call(Repeat::Always, send).await.map(drop)
+    }
+
+    /// A service with its instances in a range of versions, such as `^1.4`. An empty range means all.
+    pub async fn get(
+        &self,
+        service: &ServiceType,
+        version_range: &str,
+    ) -> Result<ServiceDescription, ClientError> {
+        let send = |channel, limit| {
+            let request = v1::GetServiceRequest {
+                r#type: service.to_string(),
+                version_range: version_range.to_owned(),
+            };
+            async move {
+                services_client(channel)
+                    .get_service(within(limit, request))
+                    .await
+            }
+        };
+        let answer = self.core.call(Repeat::Always, send).await?;
+        ServiceDescription::read(
+            answer
+                .service
+                .ok_or_else(|| ClientError::missing("the service"))?,
+        )
+    }
+
+    pub async fn list(&self, query: &ServiceQuery) -> Result<ServiceList, ClientError> {
+        self.watch(query, "", Duration::ZERO).await
+    }
+
+    /// As [`list`](Self::list), but waits until the list differs from the one with this [`etag`](ServiceList::etag). Returns
+    /// the same list after `wait`.
+    pub async fn watch(
+        &self,
+        query: &ServiceQuery,
+        known_etag: &str,
+        wait: Duration,
+    ) -> Result<ServiceList, ClientError> {
+        let until = crate::deadline::after(tokio::time::Instant::now(), wait);
+        loop {
+            let left = || until.saturating_duration_since(tokio::time::Instant::now());
+            let send = |channel, limit: Duration| {
+                let request = v1::ListServicesRequest {
+                    r#type: query
+                        .service
+                        .as_ref()
+                        .map(ToString::to_string)
+                        .unwrap_or_default(),
+                    version_range: query.version_range.clone(),
+                    known_etag: known_etag.to_owned(),
+                    // Leaves time for the response.
+                    max_wait_ms: u32::try_from(left().min(limit / 2).as_millis())
+                        .unwrap_or(u32::MAX),
+                };
+                async move {
+                    services_client(channel)
+                        .list_services(within(limit, request))
+                        .await
+                }
+            };
+            let answer = self.core.call(Repeat::Always, send).await?;
+            if answer.etag != known_etag || left().is_zero() {
+                return ServiceList::read(answer);
+            }
+        }
+    }
+
+    /// Deletes a service without instances, which is otherwise reported as down for ever.
+    pub async fn delete(&self, service: &ServiceType) -> Result<(), ClientError> {
+        let send = |channel, limit| {
+            let request = within(
+                limit,
+                v1::DeleteServiceRequest {
+                    r#type: service.to_string(),
+                },
+            );
+            async move { services_client(channel).delete_service(request).await }
+        };
+        self.core.call(Repeat::IfDefinite, send).await.map(drop)
+    }
+}
+
+impl std::fmt::Debug for ServiceRegistry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ServiceRegistry").finish_non_exhaustive()
+    }
+}
+
+async fn renew(
+    channel: NodeChannel,
+    limit: Duration,
+    (lease, error): (&InstanceLease, Option<&str>),
+) -> Result<tonic::Response<v1::RenewInstanceResponse>, tonic::Status> {
+    let request = v1::RenewInstanceRequest {
+        lease: Some(lease.to_message()),
+        error: error.map(str::to_owned),
+    };
+    services_client(channel)
+        .renew_instance(within(limit, request))
+        .await
+}
+
+fn services_client(channel: NodeChannel) -> ServicesClient<NodeChannel> {
+    ServicesClient::new(channel).max_decoding_message_size(SERVICE_LIST_BYTES_MAX)
+}

@@ -1,0 +1,169 @@
+//! Services and their instances as JSON.
+
+use std::collections::BTreeMap;
+
+use flotilla_client::{ServiceDescription, ServiceInstance, ServiceList};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::record::in_words;
+
+/// Services, sorted by type.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ServicesBody {
+    services: Vec<ServiceBody>,
+    /// Send it as `known_etag` to wait for a change.
+    etag: String,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ServiceBody {
+    r#type: String,
+    /// `ok` if all instances are healthy, `degraded` if some are, and `down` if none is.
+    status: &'static str,
+    /// When an instance last came, went, or changed its health (RFC 3339).
+    since: Option<String>,
+    /// Sorted by id.
+    instances: Vec<InstanceBody>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct InstanceBody {
+    id: String,
+    version: String,
+    address: String,
+    endpoints: Vec<String>,
+    metadata: BTreeMap<String, String>,
+    healthy: bool,
+    /// Why the instance is unhealthy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+    #[schema(minimum = 0)]
+    lease_ms: u64,
+    /// RFC 3339.
+    registered_at: Option<String>,
+}
+
+/// The health of all services.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ServicesHealthBody {
+    /// The worst status of any service.
+    status: &'static str,
+    /// By type.
+    services: BTreeMap<String, ServiceHealthBody>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ServiceHealthBody {
+    /// `ok` if all instances are healthy, `degraded` if some are, and `down` if none is.
+    status: &'static str,
+    /// Why the status is not `ok`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+    #[schema(minimum = 0)]
+    healthy_instances: usize,
+    #[schema(minimum = 0)]
+    instances: usize,
+    /// When an instance last came, went, or changed its health (RFC 3339).
+    since: Option<String>,
+}
+
+/// An instance to be registered. Its version, address, endpoints and metadata together can have 2 KiB.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewInstanceBody {
+    /// A semantic version.
+    #[schema(example = "1.4.2")]
+    pub(super) version: String,
+    /// Where other services reach the instance.
+    #[serde(default)]
+    pub(super) address: String,
+    /// What the instance offers, for example the names of its methods.
+    #[serde(default)]
+    pub(super) endpoints: Vec<String>,
+    #[serde(default)]
+    pub(super) metadata: BTreeMap<String, String>,
+    /// The instance is removed if it does not renew its lease for this time. By default 10,000.
+    #[schema(minimum = 1_000, maximum = 1_800_000)]
+    pub(super) lease_ms: Option<u32>,
+    /// Tells this process from another one with the same instance id. With it, the request can be repeated. By default a
+    /// random one.
+    pub(super) registration_id: Option<String>,
+    /// Why the instance is unhealthy.
+    pub(super) error: Option<String>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct LeaseBody {
+    /// Send it to renew the lease, and to remove the instance.
+    pub(super) registration_id: String,
+    #[schema(minimum = 0)]
+    pub(super) lease_ms: u64,
+}
+
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RenewalBody {
+    pub(super) registration_id: String,
+    /// Why the instance is unhealthy. Without it, the instance is healthy.
+    pub(super) error: Option<String>,
+}
+
+impl From<ServiceList> for ServicesBody {
+    fn from(list: ServiceList) -> Self {
+        Self {
+            services: list.services.into_iter().map(ServiceBody::from).collect(),
+            etag: list.etag,
+        }
+    }
+}
+
+impl From<ServiceDescription> for ServiceBody {
+    fn from(service: ServiceDescription) -> Self {
+        Self {
+            r#type: service.service.to_string(),
+            status: service.health().as_str(),
+            since: in_words(service.changed_at),
+            instances: service
+                .instances
+                .into_iter()
+                .map(InstanceBody::from)
+                .collect(),
+        }
+    }
+}
+
+impl From<ServiceInstance> for InstanceBody {
+    fn from(instance: ServiceInstance) -> Self {
+        Self {
+            id: instance.id.to_string(),
+            version: instance.description.version,
+            address: instance.description.address,
+            endpoints: instance.description.endpoints,
+            metadata: instance.description.metadata,
+            healthy: instance.error.is_none(),
+            error: instance.error,
+            lease_ms: instance.lease_duration.as_millis() as u64,
+            registered_at: in_words(instance.registered_at),
+        }
+    }
+}
+
+impl From<&ServiceList> for ServicesHealthBody {
+    fn from(list: &ServiceList) -> Self {
+        let services = list.services.iter().map(|service| {
+            let health = ServiceHealthBody {
+                status: service.health().as_str(),
+                error: service.error(),
+                healthy_instances: service.healthy().count(),
+                instances: service.instances.len(),
+                since: in_words(service.changed_at),
+            };
+            (service.service.to_string(), health)
+        });
+        Self {
+            status: list.health().as_str(),
+            services: services.collect(),
+        }
+    }
+}

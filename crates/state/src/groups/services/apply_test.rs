@@ -1,0 +1,107 @@
+//! The invariants of the registry, for any sequence of commands.
+
+use std::collections::BTreeSet;
+
+use flotilla_types::limits::COORDINATOR_INSTANCES_MAX;
+use flotilla_types::{ErrorCode, ServiceType, Timestamp};
+use proptest::prelude::*;
+
+use super::{InstanceDescription, InstanceKey, ServiceCommand, Services};
+use crate::groups::{CoordinatorCommand, CoordinatorOutcome, CoordinatorState};
+
+const NOW: Timestamp = Timestamp::from_millis(7);
+
+fn key(id: &str, registration_id: &str) -> InstanceKey {
+    InstanceKey {
+        id: id.to_owned(),
+        registration_id: registration_id.to_owned(),
+    }
+}
+
+fn register(key: InstanceKey) -> ServiceCommand {
+    ServiceCommand::Register {
+        key,
+        description: InstanceDescription::default(),
+        lease_ms: 1_000,
+        error: None,
+    }
+}
+
+fn apply(services: &mut Services, command: &ServiceCommand) -> Result<(), ErrorCode> {
+    let auth = ServiceType::parse("auth").unwrap();
+    services
+        .apply(&auth, command, NOW)
+        .map_err(|rejection| rejection.code())
+}
+
+fn commands() -> impl Strategy<Value = ServiceCommand> {
+    let keys = || ("[ab]", "[xy]").prop_map(|(id, registration)| key(&id, &registration));
+    prop_oneof![
+        keys().prop_map(register),
+        (keys(), prop::option::of("ill"))
+            .prop_map(|(key, error)| ServiceCommand::Report { key, error }),
+        keys().prop_map(|key| ServiceCommand::Deregister { key }),
+        ("[ab]", 0..20_u64).prop_map(|(id, registered)| ServiceCommand::Expire { id, registered }),
+        Just(ServiceCommand::Delete),
+    ]
+}
+
+#[test]
+fn an_expiry_does_not_end_a_later_registration() {
+    let mut services = Services::default();
+    let own = key("a", "x");
+    apply(&mut services, &register(own.clone())).unwrap();
+    let registered = services.instance("auth", &own).unwrap().registered;
+    apply(&mut services, &register(own.clone())).unwrap();
+    apply(
+        &mut services,
+        &ServiceCommand::Expire {
+            id: own.id.clone(),
+            registered,
+        },
+    )
+    .unwrap();
+    assert!(services.instance("auth", &own).is_some());
+}
+
+#[test]
+fn a_full_coordinator_still_takes_changes_of_its_instances() {
+    let mut services = Services::default();
+    for id in 0..COORDINATOR_INSTANCES_MAX {
+        apply(&mut services, &register(key(&id.to_string(), "x"))).unwrap();
+    }
+    assert_eq!(
+        apply(&mut services, &register(key("more", "x"))),
+        Err(ErrorCode::CoordinatorFull)
+    );
+    assert_eq!(apply(&mut services, &register(key("0", "x"))), Ok(()));
+}
+
+proptest! {
+    #[test]
+    fn the_invariants_hold_and_survive_the_image(steps in prop::collection::vec(("[st]", commands()), 0..40)) {
+        let mut state = CoordinatorState::new();
+        let mut revisions = BTreeSet::new();
+        for (name, inner) in steps {
+            let service = ServiceType::parse(&name).unwrap();
+            let command = CoordinatorCommand::Service { service, command: inner.clone(), now: NOW };
+            prop_assert_eq!(&CoordinatorCommand::decode(&command.encode()).unwrap(), &command);
+            let before = state.services().clone();
+            if state.apply(&command) != CoordinatorOutcome::Service(Ok(())) {
+                prop_assert_eq!(state.services(), &before);
+            }
+            let (old, new) = (before.service(&name), state.services().service(&name));
+            if let Some(new) = new.filter(|new| old != Some(new)) {
+                prop_assert!(revisions.insert(new.revision));
+            }
+            prop_assert!(new.is_some() || old.is_none_or(|old| old.instances.is_empty()));
+            if let ServiceCommand::Register { key, .. } | ServiceCommand::Report { key, .. } | ServiceCommand::Deregister { key } = &inner {
+                let instances = old.iter().flat_map(|old| &old.instances);
+                for (id, other) in instances.filter(|(_, one)| one.registration_id != key.registration_id) {
+                    prop_assert_eq!(new.and_then(|new| new.instances.get(id)), Some(other));
+                }
+            }
+            prop_assert_eq!(&CoordinatorState::decode(&state.encode()).unwrap(), &state);
+        }
+    }
+}
