@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Record batches pass through as they are: Flotilla stores them in Kafka's format. Clients learn the addresses of the
-//! leaders from the metadata, and send their requests there. A node refuses what another one leads.
+//! leaders from the metadata, and send their requests there. A node refuses batches for partitions that another one leads.
 //!
 //! This crate reads and writes the protocol itself, because it has to bear any input: the library `kafka-protocol` reserves
 //! memory for lengths that it has not checked. The integration tests use that library as a client, with all versions.
