@@ -258,7 +258,7 @@ pub(crate) async fn delete(
 }
 
 fn group_id(text: &str) -> Result<GroupId, Problem> {
-    GroupId::parse(text).map_err(|error| Problem::of_code(error.code(), error.to_string()))
+    GroupId::parse(text).map_err(Problem::of_name)
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use flotilla_client::{ClientError, ErrorCode};
 use flotilla_types::ErrorChain;
+use flotilla_types::NameError;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -146,6 +147,10 @@ impl Problem {
     /// An invalid parameter, header or body.
     pub(crate) fn invalid(detail: impl Into<String>) -> Self {
         Self::of_code(ErrorCode::InvalidArgument, detail.into())
+    }
+
+    pub(crate) fn of_name(error: NameError) -> Self {
+        Self::of_code(error.code(), error.to_string())
     }
 
     pub(crate) fn of_code(code: ErrorCode, detail: String) -> Self {

@@ -174,7 +174,7 @@ pub(super) fn read_publication(
 }
 
 pub(crate) fn topic_name(text: &str) -> Result<TopicName, Problem> {
-    TopicName::parse(text).map_err(|error| Problem::of_code(error.code(), error.to_string()))
+    TopicName::parse(text).map_err(Problem::of_name)
 }
 
 pub(crate) fn new_message_id() -> String {

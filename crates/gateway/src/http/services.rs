@@ -5,10 +5,8 @@ use std::time::Duration;
 use axum::Json;
 use axum::http::StatusCode;
 use flotilla_client::{
-    ApiError, ClientError, InstanceId, InstanceLease, NewInstance, ServiceHealth, ServiceQuery,
-    ServiceType,
+    InstanceId, InstanceLease, NewInstance, ServiceHealth, ServiceQuery, ServiceType,
 };
-use flotilla_types::NameError;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -191,7 +189,7 @@ pub(crate) async fn register(
     InPath((service, id)): InPath<(String, String)>,
     InBody(body): InBody<NewInstanceBody>,
 ) -> Result<Json<LeaseBody>, Problem> {
-    let id = InstanceId::parse(&id).map_err(invalid_name)?;
+    let id = InstanceId::parse(&id).map_err(Problem::of_name)?;
     let mut instance = NewInstance::new(service_type(&service)?, body.version)
         .id(id)
         .address(body.address);
@@ -277,15 +275,11 @@ fn lease(
 ) -> Result<InstanceLease, Problem> {
     Ok(InstanceLease {
         service: service_type(service)?,
-        id: InstanceId::parse(id).map_err(invalid_name)?,
+        id: InstanceId::parse(id).map_err(Problem::of_name)?,
         registration_id,
     })
 }
 
 fn service_type(text: &str) -> Result<ServiceType, Problem> {
-    ServiceType::parse(text).map_err(invalid_name)
-}
-
-fn invalid_name(error: NameError) -> Problem {
-    ClientError::from(ApiError::from(error)).into()
+    ServiceType::parse(text).map_err(Problem::of_name)
 }

@@ -23,7 +23,6 @@ const REGISTRATION_LIMIT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// The nodes that serve Kafka's clients.
-#[derive(Default)]
 pub(super) struct Brokers {
     pub(super) cluster_id: String,
     pub(super) brokers: Vec<Broker>,
