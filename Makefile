@@ -110,6 +110,10 @@ chaos-kafka: ## Run chaos for 30 minutes with producers and consumer groups of l
 	@PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=$(or $(SECONDS),1800) \
 		CHAOS_ARGS="--workloads kafka --rate 1000 --faults $(KAFKA_FAULTS) $(CHAOS_ARGS)"
 
+.PHONY: chaos-services
+chaos-services: ## Run chaos for 5 minutes with services that send each other messages, and that crash (SECONDS=, CHAOS_ARGS=)
+	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--workloads services --rate 200 --faults $(SHORT_FAULTS) $(CHAOS_ARGS)"
+
 # The runs are sequential, because each history must fit into memory.
 .PHONY: chaos-long
 chaos-long: ## Run chaos 8 times for 15 minutes, with different seeds
@@ -172,6 +176,12 @@ compare: deps ## Compare the performance with NATS JetStream and RabbitMQ, in ab
 	@.ci/timed "build" $(BUILD) --bin flotilla --bin flotilla-benches
 	@$(CARGO_TARGET_DIR)/release/flotilla-benches compare $(COMPARE_ARGS)
 
+.PHONY: compare-services
+compare-services: deps ## Compare request and reply between two services with NATS, in about 3 minutes
+	@benches/peers
+	@.ci/timed "build" $(BUILD) --bin flotilla --bin flotilla-benches
+	@$(CARGO_TARGET_DIR)/release/flotilla-benches service-calls
+
 .PHONY: compare-kafka
 compare-kafka: build ## Compare the performance with Apache Kafka, with Kafka's clients on both sides, in about 12 minutes
 	@.ci/languages kcat
@@ -203,6 +213,11 @@ test-package: build ## Test installation, restart, upgrade and removal of the pa
 test-clients: build ## Build the examples in Go, Java, Node.js and Python, and run them with a node
 	@examples/test $(BINARY)
 
+.PHONY: test-services
+test-services: example-services ## Run the example of services, and test the Go module for services with real nodes
+	@.ci/languages
+	@cd clients/go/broker && FLOTILLA_BIN=$(BINARY) go test -count 1 ./...
+
 .PHONY: test-kafka
 test-kafka: build ## Write and read with Kafka's clients for Java, Go, Node.js and Python while a node is killed (needs Go 1.21 or newer)
 	@tests/kafka/run $(BINARY)
@@ -227,6 +242,13 @@ example-outbox-docker: image ## The same with the databases and Flotilla in cont
 .PHONY: example-changes
 example-changes: build ## Capture the changes of a table and push them to a Go handler (needs Go and PostgreSQL)
 	@FLOTILLA_BIN=$(BINARY) cluster/examples/changes/run
+
+.PHONY: example-services
+example-services: build ## Run two services that exchange a message, and kill one of them (FLOTILLA_PORT=)
+	@.ci/deps curl
+	@.ci/timed "build of the example" $(BUILD) --bin flotilla --example auth_and_profile
+	@FLOTILLA_BIN=$(BINARY) FLOTILLA_PORT=$(or $(FLOTILLA_PORT),28400) \
+		cluster/examples/services/run $(CARGO_TARGET_DIR)/release/examples/auth_and_profile
 
 .PHONY: format
 format: ## Check the formatting of all files

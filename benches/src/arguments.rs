@@ -78,6 +78,8 @@ pub enum Command {
     Scheduled(ScheduledArgs),
     /// Leases in the registry of services: with a killed node, and the time until watchers miss a dead instance
     Registry(RegistryArgs),
+    /// Latency of request and reply between two processes, through the cluster and directly, compared with NATS
+    ServiceCalls(ServiceCallsArgs),
     /// Throughput and latency of change capture from PostgreSQL, compared with pg_recvlogical and Debezium
     ///
     /// Debezium needs Java 17 and Maven. Without them, it is left out.
@@ -99,6 +101,9 @@ pub enum Command {
     /// Runs one engine once and prints its measurements
     #[command(hide = true)]
     EngineRun(EngineRunArgs),
+    /// The second process of `service-calls`
+    #[command(hide = true)]
+    Responder(ResponderArgs),
 }
 
 #[derive(Args, Clone, Debug)]
@@ -234,6 +239,26 @@ pub struct PushArgs {
     /// Duration of the outage of an endpoint, in seconds [default: 600]
     #[arg(long, value_name = "SECONDS")]
     pub outage: Option<u64>,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub struct ServiceCallsArgs {
+    /// Number of turns of each system, with 1000 requests each [default: 7]
+    #[arg(long, value_name = "N")]
+    pub turns: Option<usize>,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct ResponderArgs {
+    /// Nodes of Flotilla
+    #[arg(long, value_delimiter = ',')]
+    pub bootstrap: Vec<String>,
+    /// Port of the NATS server that delivers the requests
+    #[arg(long)]
+    pub requests_port: u16,
+    /// Port of the NATS server that leads the stream of replies
+    #[arg(long)]
+    pub replies_port: u16,
 }
 
 #[derive(Args, Clone, Debug, Default)]

@@ -24,6 +24,7 @@ fn main() -> ExitCode {
     let ended = match &command {
         // No async runtime, because its threads would count as resource usage of the engine.
         Command::EngineRun(args) => run_engine(args),
+        Command::Responder(args) => compare::service_calls::respond(args),
         Command::Draw(args) => compare::draw(&args.results, &args.svg),
         _ => run_scenarios(&command, common),
     };

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 const PROTO_ROOT: &str = "../../proto";
-const FILES: [&str; 19] = [
+const FILES: [&str; 20] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
     "flotilla/v1/records.proto",
@@ -19,13 +19,14 @@ const FILES: [&str; 19] = [
     "flotilla/v1/scheduled.proto",
     "flotilla/v1/connectors.proto",
     "flotilla/v1/services.proto",
+    "flotilla/v1/service_messages.proto",
     "flotilla/internal/v1/caller.proto",
     "flotilla/internal/v1/kafka_groups.proto",
     "flotilla/internal/v1/metadata_link.proto",
     "flotilla/internal/v1/peer.proto",
     "flotilla/internal/v1/schedule.proto",
 ];
-const PUBLIC_FILES: usize = 14;
+const PUBLIC_FILES: usize = 15;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use flotilla_client::{
     Client, ClientError, ErrorCode, InstanceId, NewInstance, ServiceHealth, ServiceQuery,
-    ServiceType,
 };
 use flotilla_tests::cluster::{Cluster, flotilla};
 use flotilla_tests::condition::until;
@@ -15,12 +14,7 @@ use serde_json::{Value, json};
 
 use crate::access::Guarded;
 use crate::interfaces::assert_problem;
-
-const LIMIT: Duration = Duration::from_secs(60);
-
-fn kind(name: &str) -> ServiceType {
-    ServiceType::parse(name).unwrap()
-}
+use crate::services::{LIMIT, kind};
 
 fn instance(service: &str, id: &str, version: &str) -> NewInstance {
     NewInstance::new(kind(service), version).id(InstanceId::parse(id).unwrap())

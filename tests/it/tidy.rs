@@ -44,6 +44,7 @@ const HOUSE: &Rows<'_> = &[
     ),
     ("kafka", &["client", "frontend", "identity", "net", "types"]),
     ("worker", &["client", "types"]),
+    ("services", &["client", "protocol", "types"]),
     (
         "push",
         &["worker", "client", "filter", "net", "secrets", "types"],
@@ -78,7 +79,7 @@ const HOUSE: &Rows<'_> = &[
 /// Third-party crates that only some of our crates may use.
 const OWNERS: &Rows<'_> = &[
     ("anyhow", &["server", "cli"]),
-    ("axum", &["gateway", "receiver"]),
+    ("axum", &["gateway", "receiver", "services"]),
     ("cel", &["filter"]),
     ("clap", &["cli", "server"]),
     ("clap_complete", &["cli"]),
@@ -92,6 +93,7 @@ const OWNERS: &Rows<'_> = &[
     ("openraft-rt", &["raft"]),
     ("openraft-rt-tokio", &["raft"]),
     ("postgres-protocol", &["postgres"]),
+    ("prometheus", &["services"]),
     ("prost", &["protocol"]),
     ("prost-types", &["protocol"]),
     ("protox", &["protocol"]),
@@ -99,14 +101,16 @@ const OWNERS: &Rows<'_> = &[
     ("reqwest", &["identity", "net"]),
     ("rocksdb", &["storage"]),
     ("rustls", &["identity", "net"]),
-    ("semver", &["broker"]),
+    ("semver", &["broker", "services"]),
     (
         "serde",
-        &["cli", "gateway", "identity", "kavak", "receiver", "server"],
+        &[
+            "cli", "gateway", "identity", "kavak", "receiver", "server", "services",
+        ],
     ),
     ("tokio-postgres", &["postgres"]),
     ("tokio-rustls", &["identity", "net"]),
-    ("tonic-health", &["broker"]),
+    ("tonic-health", &["broker", "services"]),
     ("tonic-prost", &["protocol"]),
     ("tonic-prost-build", &["protocol"]),
     ("tonic-reflection", &["broker"]),

@@ -19,6 +19,7 @@ mod nats;
 mod rabbitmq;
 mod rows;
 pub(crate) mod servers;
+pub mod service_calls;
 mod turns;
 mod wire;
 

@@ -80,8 +80,13 @@ async fn run_one(context: &Context, command: &Command) -> Result<Report> {
         Command::CaptureIdle(args) => capture::run_idle(context, args).await,
         Command::Scheduled(args) => scheduled::run(context, args).await,
         Command::Registry(args) => registry::run(context, args).await,
+        Command::ServiceCalls(args) => compare::service_calls::run(context, args).await,
         Command::Demo(args) => demo::run(context, args).await,
-        Command::All | Command::Compare(_) | Command::Draw(_) | Command::EngineRun(_) => {
+        Command::All
+        | Command::Compare(_)
+        | Command::Draw(_)
+        | Command::EngineRun(_)
+        | Command::Responder(_) => {
             anyhow::bail!("this is no single scenario")
         }
     }

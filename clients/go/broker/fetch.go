@@ -18,15 +18,12 @@ func atOffset(offset uint64) *pb.OffsetSpec {
 	return &pb.OffsetSpec{Spec: &pb.OffsetSpec_Offset{Offset: offset}}
 }
 
-// fetch follows the partition until the reader stops fetching. A topic id of 0 means the topic that has the name now.
+// fetch follows the partition until the reader stops fetching.
 func (r *reader) fetch(topicID uint64) {
 	ctx, in, nodes := r.fetching, r.inbox, r.inbox.broker.cluster
 	request := &pb.FetchRequest{
-		Topic: in.names.Topic, Partition: r.partition, Start: r.start(),
+		Topic: in.names.Topic, TopicId: &topicID, Partition: r.partition, Start: r.start(),
 		Follow: true, PlainRecords: true, MaxWaitMs: milliseconds(fetchWait),
-	}
-	if topicID != 0 {
-		request.TopicId = &topicID
 	}
 	for pause := clusterBackoff(); ctx.Err() == nil; pause.wait(ctx) {
 		index, node := nodes.node()
@@ -45,7 +42,7 @@ func (r *reader) fetch(topicID uint64) {
 		case hasCode(failure, pb.ErrorCode_ERROR_CODE_UNKNOWN_TOPIC) && r.partition == instancesPartition:
 			// The service was deleted while it had no lease. The group assigns the other partitions of the new inbox.
 			if opened, err := in.open(ctx); err == nil {
-				request.Start = atOffset(opened.StartOffset)
+				request.TopicId, request.Start = &opened.TopicId, atOffset(opened.StartOffset)
 			}
 		default:
 			in.warn("cannot read the inbox", failure, "partition", r.partition)

@@ -58,7 +58,7 @@ func joinGroup(ctx context.Context, in *inbox) (*member, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot join the consumer group %s: %w", in.names.Group, err)
 	}
-	m.own = startReader(in, &pb.HeldPartition{Partition: instancesPartition}, &in.names.StartOffset)
+	m.own = startReader(in, &pb.HeldPartition{Partition: instancesPartition, TopicId: in.names.TopicId}, &in.names.StartOffset)
 	m.apply(assignment)
 	m.heartbeats = startTask(func(ctx context.Context) { m.keep(ctx, assignment.GetVersion()) })
 	return m, nil

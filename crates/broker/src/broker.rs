@@ -17,7 +17,7 @@ use crate::parts::BrokerParts;
 use crate::serving::{self, Health};
 use crate::{
     agreed_time, compaction, coordinators, joining, leader_balance, metadata, moves, reconcile,
-    retention,
+    retention, services,
 };
 
 /// The broker of one node. Clones are handles to the same broker.
@@ -55,6 +55,8 @@ impl Broker {
         tasks.spawn(metadata::keep_format_level(node.clone()));
         tasks.spawn(metadata::keep_kafka_address(node.clone()));
         tasks.spawn(coordinators::run_maintenance(node.clone()));
+        tasks.spawn(services::run_checks(node.clone()));
+        tasks.spawn(services::store_traffic(node.clone()));
         tasks.spawn(serving::report_health(node.clone(), health.clone()));
         Ok(Self { node, health })
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use flotilla_net::OutboundClient;
 use flotilla_secrets::SecretKeys;
 use flotilla_types::limits::{GROUP_EXPIRY_MS, NODE_PRODUCE_BYTES_IN_FLIGHT_MAX};
 use flotilla_types::{ClusterId, NodeAddresses};
@@ -18,6 +19,8 @@ pub struct BrokerConfig {
     pub auth: Option<AuthConfig>,
     /// Keys for the secrets of subscriptions and connectors. Without them, both can only refer to secrets.
     pub secret_keys: Option<SecretKeys>,
+    /// Sends the health checks of instances. Without it, there are none.
+    pub outbound: Option<OutboundClient>,
     /// Id of the cluster that the data directory belongs to.
     pub cluster: ClusterId,
     /// The addresses that this node advertises to clients and other nodes.
@@ -57,6 +60,7 @@ impl BrokerConfig {
             join: Vec::new(),
             auth: None,
             secret_keys: None,
+            outbound: None,
             cluster,
             addresses,
             kafka_address: None,

@@ -8,6 +8,7 @@
 //!           jobs    ──┤
 //!           cluster ──┘
 //!           scheduled ── an internal topic, and the owner of the job that publishes from it
+//!           services ── the coordinators for the registry, internal topics for messages and replies
 //!           schemas, manifests ── the metadata group, led here or elsewhere
 //!
 //!   reconcile · moves · retention · compaction · leader balance · coordinator maintenance: background loops that bring

@@ -27,7 +27,7 @@ use crate::peers::Peers;
 use crate::reconciled::Reconciled;
 use crate::records::SchemasInForce;
 use crate::scheduled::ScheduleLoad;
-use crate::services::SharedList;
+use crate::services::{Replies, SharedList, Traffic};
 
 /// The broker of one node. All services and loops hold it in an `Arc`.
 pub(crate) struct Node(Opaque<NodeParts>);
@@ -61,6 +61,8 @@ pub(crate) struct NodeParts {
     pub(crate) authenticator: Option<Authenticator>,
     pub(crate) agreed_time: AgreedTime,
     pub(crate) service_list: SharedList,
+    pub(crate) service_replies: Replies,
+    pub(crate) service_traffic: Traffic,
     parts: BrokerParts,
     state: watch::Receiver<Arc<MetadataState>>,
     failure: watch::Sender<Option<String>>,
@@ -115,6 +117,8 @@ impl Node {
             authenticator,
             agreed_time: AgreedTime::default(),
             service_list: SharedList::default(),
+            service_replies: Replies::default(),
+            service_traffic: Traffic::default(),
             config,
             parts,
         })))

@@ -17,6 +17,7 @@ use flotilla_protocol::v1::metadata_server::MetadataServer;
 use flotilla_protocol::v1::produce_server::ProduceServer;
 use flotilla_protocol::v1::scheduled_messages_server::ScheduledMessagesServer;
 use flotilla_protocol::v1::schema_admin_server::SchemaAdminServer;
+use flotilla_protocol::v1::service_messages_server::ServiceMessagesServer;
 use flotilla_protocol::v1::services_server::ServicesServer;
 use flotilla_protocol::v1::subscriptions_server::SubscriptionsServer;
 use flotilla_protocol::v1::topic_admin_server::TopicAdminServer;
@@ -43,7 +44,7 @@ use crate::node::Node;
 use crate::records::{FetchRoute, FetchService, ProduceService};
 use crate::scheduled::ScheduledService;
 use crate::schemas::SchemaService;
-use crate::services::RegistryService;
+use crate::services::{MessageService, RegistryService};
 use crate::status_layer::{self, Callers};
 use crate::subscriptions::SubscriptionService;
 use crate::topics::TopicService;
@@ -131,6 +132,10 @@ fn client_services(node: &Arc<Node>) -> Routes {
     )
     .add_service(
         ConsumerGroupsServer::new(GroupService::new(node.clone()))
+            .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX),
+    )
+    .add_service(
+        ServiceMessagesServer::new(MessageService::new(node.clone()))
             .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX),
     )
     .add_service(

@@ -7,9 +7,10 @@
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
-use flotilla_protocol::{ApiError, answers_bare_detail, map_status, with_bare_detail};
+use flotilla_protocol::{
+    ApiError, answers_bare_detail, map_status, read_timeout, with_bare_detail,
+};
 use flotilla_types::ErrorCode;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
@@ -19,8 +20,6 @@ use tower::Layer;
 
 use crate::meters::count_error;
 use crate::unreadable::explain_refusal;
-
-const GRPC_TIMEOUT: &str = "grpc-timeout";
 
 /// The callers of the services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +82,7 @@ where
         let is_bare = answers_bare_detail(request.headers());
         // This timer starts before that of the gRPC library, which would end the call with the status
         // "cancelled".
-        let limit = time_limit(request.headers()).filter(|_| is_client);
+        let limit = read_timeout(request.headers()).filter(|_| is_client);
         let deadline = limit.and_then(|limit| Instant::now().checked_add(limit));
         let answer = self.inner.call(request);
         Box::pin(async move {
@@ -117,23 +116,6 @@ fn too_late<R: Default>() -> http::Response<R> {
     Status::from(ApiError::new(ErrorCode::Timeout, message)).into_http()
 }
 
-/// The client's time limit: up to eight digits and a unit.
-fn time_limit(headers: &http::HeaderMap) -> Option<Duration> {
-    let text = headers.get(GRPC_TIMEOUT)?.to_str().ok()?;
-    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-    let is_number = (1..=8).contains(&digits.len()) && digits.bytes().all(|d| d.is_ascii_digit());
-    let count: u64 = is_number.then(|| digits.parse().ok())??;
-    match unit {
-        "H" => Some(Duration::from_secs(count * 3_600)),
-        "M" => Some(Duration::from_secs(count * 60)),
-        "S" => Some(Duration::from_secs(count)),
-        "m" => Some(Duration::from_millis(count)),
-        "u" => Some(Duration::from_micros(count)),
-        "n" => Some(Duration::from_nanos(count)),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use tonic::Code;
@@ -141,26 +123,6 @@ mod tests {
     use tower::service_fn;
 
     use super::*;
-
-    fn read(text: &'static str) -> Option<Duration> {
-        let value = http::HeaderValue::from_static(text);
-        let name = http::HeaderName::from_static(GRPC_TIMEOUT);
-        time_limit(&http::HeaderMap::from_iter([(name, value)]))
-    }
-
-    #[test]
-    fn a_deadline_is_read_in_every_unit() {
-        assert_eq!(read("2H"), Some(Duration::from_secs(7_200)));
-        assert_eq!(read("3M"), Some(Duration::from_secs(180)));
-        assert_eq!(read("99999999S"), Some(Duration::from_secs(99_999_999)));
-        assert_eq!(read("300m"), Some(Duration::from_millis(300)));
-        assert_eq!(read("5u"), Some(Duration::from_micros(5)));
-        assert_eq!(read("7n"), Some(Duration::from_nanos(7)));
-        for nonsense in ["", "S", "5", "-1S", "1.5S", "123456789S", "5 S", "5h"] {
-            assert_eq!(read(nonsense), None, "{nonsense}");
-        }
-        assert_eq!(time_limit(&http::HeaderMap::new()), None);
-    }
 
     /// What a call ends with whose service answers with an error, or not at all.
     async fn call(answers: bool, headers: &[(&'static str, &'static str)]) -> Status {
@@ -183,10 +145,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_call_ends_with_its_deadline() {
-        let status = call(false, &[(GRPC_TIMEOUT, "300m")]).await;
+        let status = call(false, &[("grpc-timeout", "300m")]).await;
         assert_eq!(status.code(), Code::DeadlineExceeded);
         assert_eq!(ApiError::from_status(&status).code, ErrorCode::Timeout);
-        let status = call(true, &[(GRPC_TIMEOUT, "300m")]).await;
+        let status = call(true, &[("grpc-timeout", "300m")]).await;
         assert_eq!(status.code(), Code::NotFound);
     }
 

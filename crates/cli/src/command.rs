@@ -61,7 +61,7 @@ pub enum ClientCommand {
     /// Publish messages later, and list and cancel them
     #[command(subcommand, after_help = Exit::HELP)]
     Scheduled(ScheduledCommand),
-    /// Show the registered services, their instances and their health
+    /// Show services and their health, send them messages, and call them
     #[command(subcommand, after_help = Exit::HELP)]
     Service(ServiceCommand),
     /// Show what happened to a message: published, delivered, refused, dead-lettered, redriven

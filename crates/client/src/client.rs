@@ -21,7 +21,8 @@ use crate::{
     Admin, BatchQuery, BatchReader, BatchWriter, ClientConfig, ClientError, Consumer,
     ConsumerConfig, Credentials, FetchOptions, FetchedRecords, GroupConfig, GroupConsumer, Jobs,
     NodeChannel, PartitionIndex, Principal, Producer, ProducerConfig, ProducerOwner, Publication,
-    Published, Scheduled, ServiceRegistry, SourceWriter, Timestamp, TopicName, producer, publish,
+    Published, Scheduled, ServiceMessages, ServiceRegistry, SourceWriter, Timestamp, TopicName,
+    producer, publish,
 };
 
 /// A connection to a cluster. Cheap to clone. Clones share connections and cached metadata.
@@ -232,6 +233,11 @@ impl Client {
     /// Returns the handle for the registry of services.
     pub fn services(&self) -> ServiceRegistry {
         ServiceRegistry::new(Arc::clone(&self.core))
+    }
+
+    /// Returns the handle for messages and calls between services.
+    pub fn service_messages(&self) -> ServiceMessages {
+        ServiceMessages::new(Arc::clone(&self.core))
     }
 
     /// Returns the handle for administration.

@@ -108,15 +108,18 @@ pub use producer::{
 pub use publish::{Publication, Published};
 pub use scheduled::{Scheduled, ScheduledList, ScheduledMessage};
 pub use services::{
-    InstanceDescription, InstanceLease, NewInstance, Registration, ServiceDescription,
-    ServiceHealth, ServiceInstance, ServiceList, ServiceQuery, ServiceRegistry,
+    Inbox, InboxMessage, InboxStatus, InstanceDescription, InstanceLease, NewInstance, Recipient,
+    Registration, ServiceDescription, ServiceError, ServiceGraph, ServiceHealth, ServiceInstance,
+    ServiceList, ServiceMessage, ServiceMessages, ServiceQuery, ServiceRegistry, ServiceReply,
+    ServiceTraffic, TrafficKind,
 };
 
 pub use flotilla_kavak::{KavakConfig, KavakError};
 pub use flotilla_net::{ClientTls, ClientTlsFiles, KeyFiles, TlsError};
 pub use flotilla_protocol::{
     ApiError, DeliveryOrder, ErrorFacts, LeaderHint, MESSAGE_ID_HEADER, MessageFormat, OffsetRange,
-    OffsetSpec, RetryPolicy, SubscriptionConfig, SubscriptionSecret, dead_letter_topic,
+    OffsetSpec, RetryPolicy, SubscriptionConfig, SubscriptionSecret, TraceParent,
+    dead_letter_topic,
 };
 pub use flotilla_types::{
     Compression, ErrorCode, FencingToken, Generation, GroupId, Header, InstanceId, JobName,

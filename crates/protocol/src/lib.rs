@@ -11,10 +11,10 @@ mod bulk;
 mod caller;
 mod codec;
 mod connector_question;
-mod connector_state;
 mod connector_topics;
 mod delivery_order;
 mod fetch_stream;
+mod grpc_timeout;
 mod hello;
 mod message_format;
 mod offset_spec;
@@ -23,13 +23,15 @@ mod records;
 mod retry_policy;
 mod rich_status;
 mod scheduled_topics;
+pub mod services;
 mod status_map;
+mod stored_messages;
 mod subscription_config;
 mod subscription_secret;
-mod subscription_state;
 mod subscription_topics;
 mod subscription_values;
 pub mod topics;
+mod trace_parent;
 
 pub use api_error::{ApiError, ErrorFacts, LeaderHint, OffsetRange, RefusedRecord};
 pub use connector_question::ConnectorQuestion;
@@ -38,6 +40,7 @@ pub use delivery_order::DeliveryOrder;
 pub use fetch_stream::{
     FETCH_PATH, FetchAnswers, fetch_request, fetch_response, read_fetch_request,
 };
+pub use grpc_timeout::{read_timeout, write_timeout};
 pub use message_format::MessageFormat;
 pub use offset_spec::OffsetSpec;
 pub use pieces::{Pieces, PiecesWriter};
@@ -51,6 +54,7 @@ pub use status_map::map_status;
 pub use subscription_config::{SubscriptionConfig, SubscriptionConfigError};
 pub use subscription_secret::SubscriptionSecret;
 pub use subscription_topics::{attempts_topic, dead_letter_topic, progress_topic};
+pub use trace_parent::TraceParent;
 
 /// The public API.
 #[allow(

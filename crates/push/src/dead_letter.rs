@@ -1,8 +1,9 @@
 //! Dead letters: messages that could not be delivered, with the reason.
 
 use flotilla_client::admin::{
-    DEAD_LETTER_OFFSET_HEADER as OFFSET, DEAD_LETTER_PARTITION_HEADER as PARTITION,
-    DEAD_LETTER_PUBLISH_TIME_HEADER as PUBLISH_TIME_MS, DEAD_LETTER_TOPIC_HEADER as TOPIC,
+    DEAD_LETTER_ATTEMPTS_HEADER as ATTEMPTS, DEAD_LETTER_OFFSET_HEADER as OFFSET,
+    DEAD_LETTER_PARTITION_HEADER as PARTITION, DEAD_LETTER_PUBLISH_TIME_HEADER as PUBLISH_TIME_MS,
+    DEAD_LETTER_REASON_HEADER as REASON, DEAD_LETTER_TOPIC_HEADER as TOPIC,
 };
 use flotilla_client::{
     ConsumerRecord, Header, MESSAGE_ID_HEADER, Offset, PartitionIndex, ProducerRecord, Publication,
@@ -15,10 +16,8 @@ use crate::ledger::OpenMessage;
 const PREFIX: &str = "dead-letter-";
 /// Number of refusals until a dead letter loses all details.
 const DETAILS_KEPT: u32 = 2;
-const REASON: &str = "dead-letter-reason";
 const STATUS: &str = "dead-letter-status";
 const ANSWER: &str = "dead-letter-answer";
-const ATTEMPTS: &str = "dead-letter-attempts";
 const FIRST_ATTEMPT_MS: &str = "dead-letter-first-attempt-ms";
 const LAST_ATTEMPT_MS: &str = "dead-letter-last-attempt-ms";
 const REDRIVES: &str = "dead-letter-redrives";

@@ -152,7 +152,7 @@ pub const FETCH_BYTES_DEFAULT: usize = 1 << 20;
 /// Maximum time that a fetch request can wait for records, in milliseconds.
 pub const FETCH_WAIT_MS_MAX: u32 = 60_000;
 
-/// Number of coordinators (raft groups) among which the consumer groups and jobs of a cluster are distributed.
+/// Number of coordinators (raft groups) among which the consumer groups, jobs and services of a cluster are distributed.
 pub const COORDINATORS: u32 = 16;
 /// Maximum number of members of one consumer group.
 pub const GROUP_MEMBERS_MAX: usize = 1_000;
@@ -178,12 +178,32 @@ pub const SUBSCRIPTION_PATTERN_BYTES_MAX: usize = 1_000;
 pub const COORDINATOR_SERVICES_MAX: usize = 1_000;
 /// Maximum number of instances of services per coordinator. All instances of one type have the same coordinator.
 pub const COORDINATOR_INSTANCES_MAX: usize = 2_000;
-/// Maximum size of the version, the address, the endpoints and the metadata of an instance together, in bytes.
+/// Maximum size of the version, the address, the endpoints, the metadata and the check of an instance together, in bytes.
 pub const INSTANCE_DESCRIPTION_BYTES_MAX: usize = 2 << 10;
 /// Maximum size of the list of all services, in bytes. It is sufficient if all coordinators are full.
 pub const SERVICE_LIST_BYTES_MAX: usize = 128 << 20;
 /// Length at which the error of an unhealthy instance is cut, in bytes.
 pub const INSTANCE_ERROR_BYTES_MAX: usize = 512;
+/// Number of partitions of the inbox of a service. One is for all instances; as many instances as there are others can share the work.
+pub const INBOX_PARTITIONS: u32 = 8;
+/// Time for which the inbox of a service recognises the id of a message that is sent again, in milliseconds.
+pub const INBOX_DEDUPLICATION_MS: u32 = 120_000;
+/// Maximum number of messages for a service in one request.
+pub const SERVICE_MESSAGES_PER_REQUEST_MAX: usize = 1_000;
+/// Maximum length of the type and of the key of a message for a service, and of the code of its error, in bytes.
+pub const SERVICE_MESSAGE_NAME_BYTES_MAX: usize = 256;
+/// Length at which the error message of a service is cut, in bytes.
+pub const SERVICE_ERROR_BYTES_MAX: usize = 4_096;
+/// Default time that a call of a service waits for its reply, in milliseconds.
+pub const SERVICE_CALL_MS_DEFAULT: u32 = 10_000;
+/// Maximum time that a call of a service can wait for its reply, in milliseconds.
+pub const SERVICE_CALL_MS_MAX: u32 = 60_000;
+/// Maximum number of calls of services that wait for their replies on one node. Further calls fail with `OVERLOADED`.
+pub const NODE_SERVICE_CALLS_MAX: usize = 20_000;
+/// Maximum number of combinations of sender, addressee and kind whose traffic a node counts separately.
+pub const SERVICE_GRAPH_EDGES_MAX: usize = 2_000;
+/// Time for which the counts of the traffic between services are kept, in milliseconds.
+pub const SERVICE_GRAPH_PERIOD_MS_MAX: u32 = 86_400_000;
 /// Maximum number of jobs per coordinator.
 pub const COORDINATOR_JOBS_MAX: usize = 10_000;
 /// Maximum time to wait for a job that another process owns, in milliseconds.

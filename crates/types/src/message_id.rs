@@ -20,12 +20,22 @@ impl MessageId {
     /// Accepts any text of 1 to 256 bytes.
     pub fn of(text: &str) -> Result<Self, MessageIdError> {
         Self::check(text)?;
-        let digest = Sha256::digest(text.as_bytes());
+        Ok(Self::of_parts(&[text]))
+    }
+
+    /// The id of texts of any length, such as the name of a sender and its own id. Only the last may contain a line break.
+    pub fn of_parts(parts: &[&str]) -> Self {
+        let mut hasher = Sha256::new();
+        for (nth, part) in parts.iter().enumerate() {
+            hasher.update(if nth == 0 { "" } else { "\n" });
+            hasher.update(part);
+        }
+        let digest = hasher.finalize();
         let mut id = [0; 16];
         for (byte, digit) in id.iter_mut().zip(digest) {
             *byte = digit;
         }
-        Ok(Self(id))
+        Self(id)
     }
 
     /// Checks whether a text is a valid message id, without hashing it.

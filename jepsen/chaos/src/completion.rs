@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use flotilla_checker::history::{
-    Action, CaptureResult, ClientKind, DeliveryResult, FinalCapture, FinalDeliveries,
+    Action, CaptureResult, ClientKind, Delivery, DeliveryResult, FinalCapture, FinalDeliveries,
     FinalSchedule, Offset, PublishedRecord, RecordValue, RowChange, ScheduleResult, TopicPartition,
 };
 use flotilla_client::admin::SubscriptionState;
@@ -21,7 +21,7 @@ use crate::final_phase::read_each;
 use crate::payload::decode;
 use crate::recorder::Recorder;
 use crate::story::StoryOptions;
-use crate::workload::{REPEATED_MAX, SUBSCRIPTION, Workload, WorkloadContext};
+use crate::workload::{REPEATED_MAX, SUBSCRIPTION, Workload, WorkloadContext, services};
 
 const PAUSE: Duration = Duration::from_millis(200);
 /// A subscription reports its state every second. The first reports may be older than the last message.
@@ -58,6 +58,9 @@ pub(crate) async fn run(
             .end_schedule(topic, i64::from(has_wrong_clocks) * CLOCK_DIFFERENCE_MS)
             .await;
     }
+    if has(Workload::Services) {
+        completion.end_services(field).await?;
+    }
     if has(Workload::Capture) {
         for topic in CapturedTopic::ALL {
             completion.end_capture(topic, field).await;
@@ -91,6 +94,50 @@ impl Completion {
             (None, _) => pending.failed("no node has reported the state of the subscription"),
             (_, Err(error)) => pending.failed(&error.to_string()),
         }
+    }
+
+    /// Runs an instance until nothing waits. Handlers do not know offsets, so their deliveries are recorded here, once each.
+    async fn end_services(&self, field: &WorkloadContext) -> anyhow::Result<()> {
+        let (service, messages) = (services::service()?, self.client.service_messages());
+        let _instance = services::start_instance(field).await?;
+        let inbox = loop {
+            match messages.inbox_status(&service).await {
+                Ok(Some(inbox)) if inbox.waiting == 0 || !self.has_time() => break inbox,
+                _ => anyhow::ensure!(
+                    self.has_time(),
+                    "the inbox of the service cannot be described"
+                ),
+            }
+            sleep(PAUSE).await;
+        };
+        let log = self.recorder.process(ClientKind::Harness);
+        for record in self.read_topic(&inbox.topic).await? {
+            if record
+                .value
+                .is_some_and(|value| services::is_handled(field, value))
+            {
+                let (partition, offset, value) = (record.partition, record.offset, record.value);
+                log.begin(Delivery {
+                    subscription: service.to_string(),
+                    partition,
+                    offset,
+                    value,
+                    attempt: 1,
+                })
+                .ok(());
+            }
+        }
+        let pending = log.begin(FinalDeliveries {
+            subscription: service.to_string(),
+            topic: inbox.topic.to_string(),
+            dead_letter_topic: inbox.dead_letter_topic.to_string(),
+            repeated_max: 0,
+        });
+        pending.ok(DeliveryResult {
+            open: inbox.waiting,
+            dead_letters: Vec::new(),
+        });
+        Ok(())
     }
 
     /// Waits until all messages are delivered. Returns the number of the others when the deadline has passed, or `None`

@@ -6,6 +6,7 @@
 //! server has to forward messages.
 
 mod protocol;
+pub(super) mod requests;
 
 use std::fs;
 use std::path::Path;
@@ -16,7 +17,7 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::{BufMut, Bytes};
 use flotilla_tests::cluster::next_port;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use self::protocol::{Connection, Message};
 use super::generator::{Reader, Volume, Writer};
@@ -26,6 +27,7 @@ use super::{Peer, Replayable};
 const NODE_COUNT: usize = 3;
 /// Time limit for the servers to form a cluster and elect a leader.
 const READY_LIMIT: Duration = Duration::from_secs(60);
+const CALL_LIMIT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct JetStream {
@@ -70,7 +72,8 @@ impl JetStream {
 
     async fn call(&self, api: &str, arguments: Value) -> Result<Value> {
         let mut connection = Connection::open(self.nodes[0].port).await?;
-        connection.call(api, &arguments).await
+        // Servers that are still electing a leader drop requests.
+        timeout(CALL_LIMIT, connection.call(api, &arguments)).await?
     }
 
     /// Returns the port of the server that is the leader according to an API response.

@@ -7,6 +7,7 @@ use tonic::Request;
 
 use crate::node::Node;
 use crate::origin::Origin;
+use crate::services::owner_of;
 
 impl Node {
     /// Fails if no rule allows the operation, or if the caller's credentials are no longer valid.
@@ -65,6 +66,24 @@ impl Node {
         self.may_everything(caller)
             || (self.missing_scope(caller, action).is_none()
                 && self.state().access_rules().allows(caller, action, resource))
+            || self.owned_service(caller, action, resource).is_some()
+    }
+
+    /// The caller's own service, if its instances need this access for their inbox.
+    pub(super) fn owned_service<'a>(
+        &self,
+        caller: &Principal,
+        action: AccessAction,
+        resource: Resource<'a>,
+    ) -> Option<&'a str> {
+        let may_own = |service: &&str| {
+            self.state().access_rules().allows(
+                caller,
+                AccessAction::Own,
+                Resource::Service(service),
+            )
+        };
+        owner_of(action, resource).filter(may_own)
     }
 
     /// Whether lists include this resource for the caller.

@@ -85,6 +85,10 @@ impl AccessService {
             (_, Explanation::Allowed(rule)) if allowed => {
                 (Some(rule.to_string()), "a rule allows it".to_owned())
             }
+            _ if let Some(service) = self.node.owned_service(&principal, action, resource) => (
+                None,
+                format!("it may own service:{service}, whose instances need this"),
+            ),
             (_, Explanation::Denied { nearest }) if !nearest.is_empty() => {
                 let near: Vec<_> = nearest.iter().map(|near| near.rule.to_string()).collect();
                 let reason = format!("no rule allows it; similar rules: {}", near.join(", "));

@@ -8,9 +8,9 @@ use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_protocol::v1::services_client::ServicesClient;
 use flotilla_raft::Coordinator;
 use flotilla_state::access::Resource;
-use flotilla_state::metadata::{MetadataCommand, MetadataState, Partition};
-use flotilla_types::limits::{COORDINATORS, GRPC_MESSAGE_BYTES_MAX, SERVICE_LIST_BYTES_MAX};
-use flotilla_types::{ErrorCode, GroupId, JobName, NameError, ServiceType, partition_of_key};
+use flotilla_state::metadata::{MetadataCommand, Partition};
+use flotilla_types::limits::{GRPC_MESSAGE_BYTES_MAX, SERVICE_LIST_BYTES_MAX};
+use flotilla_types::{ErrorCode, GroupId, JobName, NameError, ServiceType};
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 use tonic::transport::Channel;
@@ -30,9 +30,7 @@ pub(crate) trait Coordinated: Clone + Display + Send + Sync + 'static {
     /// The resource in access rules.
     fn resource(&self) -> Resource<'_>;
 
-    /// The placement of the object's coordinator, if the coordinators exist. The coordinator of an object never
-    /// changes.
-    fn coordinator<'a>(&self, metadata: &'a MetadataState) -> Option<&'a Partition>;
+    fn name(&self) -> &str;
 
     fn client(channel: Channel) -> Self::Client;
 
@@ -54,8 +52,8 @@ impl Coordinated for GroupId {
         Resource::Group(self.as_str())
     }
 
-    fn coordinator<'a>(&self, metadata: &'a MetadataState) -> Option<&'a Partition> {
-        metadata.coordinator_of(self)
+    fn name(&self) -> &str {
+        self.as_str()
     }
 
     fn client(channel: Channel) -> Self::Client {
@@ -75,8 +73,8 @@ impl Coordinated for JobName {
         Resource::Job(self.as_str())
     }
 
-    fn coordinator<'a>(&self, metadata: &'a MetadataState) -> Option<&'a Partition> {
-        coordinator_by_name(metadata, self.as_str())
+    fn name(&self) -> &str {
+        self.as_str()
     }
 
     fn client(channel: Channel) -> Self::Client {
@@ -96,18 +94,13 @@ impl Coordinated for ServiceType {
         Resource::Service(self.as_str())
     }
 
-    fn coordinator<'a>(&self, metadata: &'a MetadataState) -> Option<&'a Partition> {
-        coordinator_by_name(metadata, self.as_str())
+    fn name(&self) -> &str {
+        self.as_str()
     }
 
     fn client(channel: Channel) -> Self::Client {
         ServicesClient::new(channel).max_decoding_message_size(SERVICE_LIST_BYTES_MAX)
     }
-}
-
-fn coordinator_by_name<'a>(metadata: &'a MetadataState, name: &str) -> Option<&'a Partition> {
-    let number = partition_of_key(name.as_bytes(), COORDINATORS);
-    metadata.coordinators().get(number.get() as usize)
 }
 
 impl Node {
@@ -118,7 +111,7 @@ impl Node {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Partition, ApiError>> {
         Box::pin(async move {
-            if let Some(placed) = subject.coordinator(&self.state()) {
+            if let Some(placed) = self.state().coordinator_of(subject.name()) {
                 return Ok(placed.clone());
             }
             let command = MetadataCommand::CreateCoordinators {
@@ -133,13 +126,13 @@ impl Node {
                 proposed => proposed?,
             };
             self.wait_for_version(proposed.version, deadline).await?;
-            let placed = subject.coordinator(&self.state()).cloned();
+            let placed = self.state().coordinator_of(subject.name()).cloned();
             placed.ok_or_else(|| no_leader(subject))
         })
     }
 
     /// The coordinators of which this node has opened a replica.
-    pub(super) fn coordinators_here(&self) -> Vec<Coordinator> {
+    pub(crate) fn coordinators_here(&self) -> Vec<Coordinator> {
         let state = self.state();
         let here = state.coordinators_on(self.id);
         here.filter_map(|placed| self.raft.coordinator(placed.raft_group))

@@ -70,7 +70,7 @@ impl FetchService {
     }
 
     /// Returns the responses in the format that the client has requested.
-    async fn answer(
+    pub(super) async fn answer(
         &self,
         request: v1::FetchRequest,
         origin: &Origin,

@@ -19,6 +19,7 @@ mod forward;
 mod gaps;
 mod intake;
 mod list_offsets;
+mod own_records;
 mod payload;
 mod pipeline;
 mod plain_answers;
@@ -29,6 +30,7 @@ mod validation;
 
 pub(crate) use fetch::FetchService;
 pub(crate) use fetch_route::FetchRoute;
+pub(crate) use own_records::ReadUntil;
 pub(crate) use payload::record_bytes;
 pub(crate) use produce::{ProduceService, produce_one};
 pub(crate) use submission::refuse_record;

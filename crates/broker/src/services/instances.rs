@@ -6,14 +6,17 @@ use flotilla_protocol::v1::services_client::ServicesClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::AccessAction;
-use flotilla_state::groups::services::{Instance, ServiceCommand, ServiceRejection, Services};
+use flotilla_state::groups::services::{
+    Instance, Service, ServiceCommand, ServiceRejection, Services,
+};
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome};
 use flotilla_types::ServiceType;
 use flotilla_types::limits::{SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use super::messages::{VersionRange, read_description, read_error, read_key, service_message};
+use super::descriptions::{VersionRange, read_description, read_error, read_key, service_message};
+use super::inbox;
 use crate::coordinators::{CoordinatorCall, Session, read_session_timeout};
 use crate::errors;
 use crate::node::Node;
@@ -211,6 +214,20 @@ impl CoordinatorCall for v1::DeleteServiceRequest {
         coordinator: &Coordinator,
         service: ServiceType,
     ) -> Result<Self::Answer, ApiError> {
+        // The inbox is deleted first, so that the call can be repeated if this fails.
+        let has_instances = |known: &Service| !known.instances.is_empty();
+        if coordinator.look(|state| {
+            state
+                .services()
+                .service(service.as_str())
+                .map(has_instances)
+        }) == Some(false)
+        {
+            if !self.delete_messages {
+                inbox::refuse_messages(node, &service).await?;
+            }
+            inbox::delete(node, &service).await?;
+        }
         propose(node, coordinator, &service, ServiceCommand::Delete).await?;
         tracing::info!(%service, "a service is deleted");
         Ok(v1::DeleteServiceResponse {})
@@ -236,7 +253,7 @@ fn session(service: &ServiceType, id: &str, instance: &Instance) -> Session {
     }
 }
 
-async fn propose(
+pub(super) async fn propose(
     node: &Node,
     coordinator: &Coordinator,
     service: &ServiceType,

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep_until};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use super::messages::{VersionRange, service_message};
+use super::descriptions::{VersionRange, service_message};
 use crate::coordinators::{Coordinated, Listed, Listing};
 use crate::node::Node;
 use crate::origin::Origin;

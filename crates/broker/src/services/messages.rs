@@ -1,120 +1,201 @@
-//! Validates what instances say about themselves, and converts services to messages.
+//! Validates messages, and stores them in the inbox of their addressee.
 
-use flotilla_protocol::{ApiError, v1};
-use flotilla_state::groups::services::{Instance, InstanceDescription, InstanceKey, Service};
-use flotilla_types::InstanceId;
-use flotilla_types::limits::{INSTANCE_DESCRIPTION_BYTES_MAX, INSTANCE_ERROR_BYTES_MAX};
-use semver::{Version, VersionReq};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use flotilla_protocol::services::{
+    ALL_INSTANCES, FROM_HEADER, INSTANCE_HEADER, INSTANCES_PARTITION, TYPE_HEADER, inbox_topic,
+};
+use flotilla_protocol::{ApiError, MESSAGE_ID_HEADER, TraceParent, v1};
+use flotilla_state::access::{AccessAction, Resource};
+use flotilla_types::limits::{SERVICE_MESSAGE_NAME_BYTES_MAX, SERVICE_MESSAGES_PER_REQUEST_MAX};
+use flotilla_types::{InstanceId, MessageId, PartitionIndex, ServiceType, partition_of_key};
+use futures::future::join_all;
+
+use super::inbox;
+use super::traffic::{Counts, Edge};
 use crate::errors;
+use crate::node::Node;
+use crate::origin::Origin;
 
-/// The versions that a caller wants.
-pub(super) struct VersionRange(Option<VersionReq>);
+/// Sender and addressee of messages that the caller may send.
+pub(super) struct Route {
+    from: Option<ServiceType>,
+    pub(super) to: ServiceType,
+    /// Ids are unique within it. Another sender must neither suppress a message nor get the reply to a request.
+    scope: String,
+    partitions: u32,
+}
 
-impl VersionRange {
-    pub(super) fn parse(text: &str) -> Result<Self, ApiError> {
-        if text.trim().is_empty() {
-            return Ok(Self(None));
-        }
-        let range = VersionReq::parse(text).map_err(|error| {
-            errors::invalid(format!("invalid range of versions: {error}; write for example ^1.4, =1.4.2 or \">=1.2, <3\""))
-        })?;
-        Ok(Self(Some(range)))
+impl Route {
+    pub(super) async fn open(
+        node: &Arc<Node>,
+        message: &v1::ServiceMessage,
+        origin: &Origin,
+    ) -> Result<Self, ApiError> {
+        let to = ServiceType::parse(&message.to)?;
+        let from = Some(message.from.as_str()).filter(|from| !from.is_empty());
+        let from = from.map(ServiceType::parse).transpose()?;
+        node.allow(
+            origin,
+            AccessAction::Publish,
+            Resource::Service(to.as_str()),
+        )?;
+        let scope = match &from {
+            Some(from) => {
+                node.allow(origin, AccessAction::Own, Resource::Service(from.as_str()))?;
+                from.to_string()
+            }
+            None => format!(":{}", origin.caller()),
+        };
+        let partitions = inbox::require(node, &to).await?;
+        Ok(Self {
+            from,
+            to,
+            scope,
+            partitions,
+        })
     }
 
-    /// Removes the instances with other versions.
-    pub(super) fn select(&self, mut service: v1::Service) -> v1::Service {
-        if let Some(range) = &self.0 {
-            service.instances.retain(|instance| {
-                let version = instance
-                    .description
-                    .as_ref()
-                    .map(|known| Version::parse(&known.version));
-                version.is_some_and(|version| version.is_ok_and(|version| range.matches(&version)))
-            });
+    pub(super) fn edge(&self, kind: v1::TrafficKind) -> Edge {
+        Edge {
+            from: self.from.clone(),
+            to: self.to.clone(),
+            kind,
         }
-        service
+    }
+
+    /// The id of a message among those of all senders.
+    pub(super) fn unique_id(&self, message: &v1::ServiceMessage) -> Result<String, ApiError> {
+        MessageId::check(&message.id).map_err(|error| errors::invalid(error.to_string()))?;
+        let hash = MessageId::of_parts(&[&self.scope, &message.id]);
+        Ok(format!("{:032x}", u128::from_be_bytes(hash.to_bytes())))
+    }
+
+    /// The record of a message, and its partition.
+    pub(super) fn record(
+        &self,
+        message: v1::ServiceMessage,
+    ) -> Result<(PartitionIndex, v1::Record), ApiError> {
+        let message_id = Some(self.unique_id(&message)?);
+        let lengths = 1..=SERVICE_MESSAGE_NAME_BYTES_MAX;
+        if !lengths.contains(&message.r#type.len()) || message.key.len() > *lengths.end() {
+            return Err(errors::invalid(format!(
+                "the type of a message must have 1 to {0} bytes, and its key at most {0}",
+                lengths.end()
+            )));
+        }
+        let key = if message.key.is_empty() {
+            message.from.clone()
+        } else {
+            message.key
+        };
+        let partition = match message.instance.as_str() {
+            "" => self.shared_partition(&key)?,
+            ALL_INSTANCES => INSTANCES_PARTITION,
+            instance => InstanceId::parse(instance).map(|_| INSTANCES_PARTITION)?,
+        };
+        let trace = TraceParent::parse(&message.traceparent).map(|trace| trace.to_string());
+        let headers = [
+            (MESSAGE_ID_HEADER, message.id),
+            (TYPE_HEADER, message.r#type),
+            (FROM_HEADER, message.from),
+            (INSTANCE_HEADER, message.instance),
+            (TraceParent::HEADER, trace.unwrap_or_default()),
+        ];
+        let headers = headers.into_iter().filter(|(_, value)| !value.is_empty());
+        let record = v1::Record {
+            key: Some(key.into()),
+            value: Some(message.payload),
+            headers: headers.map(header).collect(),
+            timestamp_ms: None,
+            message_id,
+        };
+        Ok((partition, record))
+    }
+
+    fn shared_partition(&self, key: &str) -> Result<PartitionIndex, ApiError> {
+        // A user can create the topic in advance.
+        if self.partitions < 2 {
+            let topic = inbox_topic(&self.to);
+            return Err(errors::invalid(format!(
+                "topic {topic} needs at least 2 partitions: add some"
+            )));
+        }
+        Ok(PartitionIndex::new(
+            1 + partition_of_key(key.as_bytes(), self.partitions - 1).get(),
+        ))
     }
 }
 
-pub(super) fn read_key(lease: Option<v1::InstanceLease>) -> Result<InstanceKey, ApiError> {
-    let lease = lease.unwrap_or_default();
-    InstanceId::parse(&lease.id)?;
-    InstanceId::parse(&lease.registration_id)
-        .map_err(|error| errors::invalid(format!("registration_id {}", error.fault)))?;
-    Ok(InstanceKey {
-        id: lease.id,
-        registration_id: lease.registration_id,
-    })
+pub(super) fn header((key, value): (&str, String)) -> v1::Header {
+    v1::Header {
+        key: key.to_owned(),
+        value: Some(value.into()),
+    }
 }
 
-pub(super) fn read_description(
-    description: Option<v1::InstanceDescription>,
-) -> Result<InstanceDescription, ApiError> {
-    let v1::InstanceDescription {
-        version,
-        address,
-        endpoints,
-        metadata,
-    } = description.unwrap_or_default();
-    let texts = [&version, &address].into_iter().chain(&endpoints);
-    // Empty texts count, too.
-    let bytes: usize = texts
-        .chain(metadata.keys())
-        .chain(metadata.values())
-        .map(|text| text.len().max(1))
-        .sum();
-    if bytes > INSTANCE_DESCRIPTION_BYTES_MAX {
+pub(super) async fn send(
+    node: &Arc<Node>,
+    messages: Vec<v1::ServiceMessage>,
+    origin: &Origin,
+) -> Result<v1::SendServiceMessagesResponse, ApiError> {
+    let is_alike = |first: &&v1::ServiceMessage| {
+        messages
+            .iter()
+            .all(|other| other.from == first.from && other.to == first.to)
+    };
+    let first = messages.first().filter(is_alike);
+    let Some(first) = first.filter(|_| messages.len() <= SERVICE_MESSAGES_PER_REQUEST_MAX) else {
         return Err(errors::invalid(format!(
-            "the version, address, endpoints and metadata of the instance have {bytes} bytes, and {INSTANCE_DESCRIPTION_BYTES_MAX} are allowed"
+            "a request must have 1 to {SERVICE_MESSAGES_PER_REQUEST_MAX} messages, all with the same sender and addressee"
         )));
+    };
+    let route = Route::open(node, first, origin).await?;
+    let mut positions = vec![v1::InboxPosition::default(); messages.len()];
+    let mut batches: BTreeMap<_, (Vec<_>, Vec<_>)> = BTreeMap::new();
+    for (number, message) in messages.into_iter().enumerate() {
+        let (partition, record) = route.record(message)?;
+        batches
+            .entry(partition)
+            .or_default()
+            .extend([(number, record)]);
     }
-    // Go's modules and Git's tags have this prefix.
-    let parsed = Version::parse(version.strip_prefix('v').unwrap_or(&version)).map_err(|_| {
-        errors::invalid(format!("{version:?} is not a semantic version: write three numbers, such as 1.4.2 or 2.0.0-beta.1"))
-    })?;
-    Ok(InstanceDescription {
-        version: parsed.to_string(),
-        address,
-        endpoints,
-        metadata,
-    })
-}
-
-/// A long error must not end the lease.
-pub(super) fn read_error(error: Option<String>) -> Option<String> {
-    error.map(|mut error| {
-        error.truncate(error.floor_char_boundary(INSTANCE_ERROR_BYTES_MAX));
-        error
-    })
-}
-
-pub(super) fn service_message(name: &str, service: &Service) -> v1::Service {
-    v1::Service {
-        r#type: name.to_owned(),
-        instances: service.instances.iter().map(instance_message).collect(),
-        revision: service.revision,
-        changed_at_ms: service.changed_at_ms,
+    let topic = &inbox_topic(&route.to);
+    let appends = batches
+        .into_iter()
+        .map(|(partition, (numbers, records))| async move {
+            let stored = node.append_own((topic, partition), records).await?;
+            Ok::<_, ApiError>((numbers, stored))
+        });
+    let mut failure = None;
+    for appended in join_all(appends).await {
+        match appended {
+            Ok((numbers, stored)) => {
+                let count = stored
+                    .records
+                    .iter()
+                    .filter(|place| !place.duplicate)
+                    .count() as u64;
+                node.service_traffic.add(
+                    route.edge(v1::TrafficKind::Message),
+                    Counts {
+                        count,
+                        ..Counts::default()
+                    },
+                );
+                for (number, place) in numbers.into_iter().zip(stored.records) {
+                    let (partition, offset, duplicate) =
+                        (stored.partition, place.offset, place.duplicate);
+                    positions[number] = v1::InboxPosition {
+                        partition,
+                        offset,
+                        duplicate,
+                    };
+                }
+            }
+            Err(error) => failure = Some(error),
+        }
     }
-}
-
-fn instance_message((id, instance): (&String, &Instance)) -> v1::ServiceInstance {
-    let InstanceDescription {
-        version,
-        address,
-        endpoints,
-        metadata,
-    } = instance.description.clone();
-    v1::ServiceInstance {
-        id: id.clone(),
-        description: Some(v1::InstanceDescription {
-            version,
-            address,
-            endpoints,
-            metadata,
-        }),
-        lease_ms: instance.lease_ms,
-        registered_at_ms: instance.registered_at_ms,
-        error: instance.error.clone(),
-    }
+    failure.map_or(Ok(v1::SendServiceMessagesResponse { positions }), Err)
 }

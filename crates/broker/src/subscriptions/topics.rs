@@ -13,7 +13,7 @@ use super::work_id;
 use crate::errors;
 
 /// Dead letters are kept for 30 days.
-const DEAD_LETTER_RETENTION_MS: &str = "2592000000";
+pub(crate) const DEAD_LETTER_RETENTION_MS: &str = "2592000000";
 
 /// Creates the progress topic, the dead-letter topic unless it exists from an earlier subscription, and with the first
 /// subscription the topic for the attempts of all.

@@ -1,87 +1,131 @@
-//! `service`: list, info, health, delete.
+//! `service`: the registry, and messages and calls.
 
 mod arguments;
+mod messages;
 mod render;
 
 use std::time::Duration;
 
-use flotilla_client::{ServiceHealth, ServiceQuery, ServiceRegistry};
+use flotilla_client::{Client, ErrorCode, ServiceHealth, ServiceQuery};
 
 pub(crate) use arguments::ServiceCommand;
 
+use self::arguments::{DeleteArgs, InfoArgs};
 use crate::failure::Failure;
 use crate::output::OutputFormat;
+use crate::source::Source;
 use crate::{Exit, GlobalOptions, Io, Output};
 
 const WAIT: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run(
-    command: ServiceCommand,
+    mut command: ServiceCommand,
     global: &GlobalOptions,
     io: &mut Io,
 ) -> Result<Exit, Failure> {
     let Io {
-        output, interrupt, ..
+        input,
+        output,
+        interrupt,
+        ..
     } = io;
     let work = async {
-        let registry = global.connect().await?.services();
-        carry_out(command, &registry, global.output, output).await
+        let payload = match &mut command {
+            ServiceCommand::Send(args) => Some(&mut args.message.payload),
+            ServiceCommand::Call(args) => Some(&mut args.message.payload),
+            _ => None,
+        };
+        if let Some(payload) = payload.filter(|payload| *payload == "-") {
+            *payload = Source::Stdin.read(input).await?;
+        }
+        let (client, format) = (&global.connect().await?, global.output);
+        match command {
+            ServiceCommand::List(args) => list(client, args.watch, format, output).await,
+            ServiceCommand::Info(args) => info(client, args, format, output).await,
+            ServiceCommand::Health => health(client, format, output).await,
+            ServiceCommand::Send(args) => messages::send(client, args, format, output).await,
+            ServiceCommand::Call(args) => messages::call(client, args, format, output).await,
+            ServiceCommand::Graph(args) => messages::graph(client, &args, format, output).await,
+            ServiceCommand::Redrive(args) => {
+                messages::redrive(client, &args.service, format, output).await
+            }
+            ServiceCommand::Delete(args) => delete(client, &args, format, output).await,
+        }?;
+        Ok(Exit::Done)
     };
     interrupt.unless_raised(work).await
 }
 
-async fn carry_out(
-    command: ServiceCommand,
-    registry: &ServiceRegistry,
+async fn list(
+    client: &Client,
+    watches: bool,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
-    let all = ServiceQuery::default();
-    let listing = || Failure::cluster("list services");
-    match command {
-        ServiceCommand::List(args) => {
-            let mut shown = String::new();
-            while args.watch || shown.is_empty() {
-                let list = registry
-                    .watch(&all, &shown, WAIT)
-                    .await
-                    .map_err(listing())?;
-                if list.etag != shown {
-                    render::list(&list, format, output)?;
-                    output.flush()?;
-                }
-                shown = list.etag;
-            }
+) -> Result<(), Failure> {
+    let (registry, all) = (client.services(), ServiceQuery::default());
+    let mut shown = String::new();
+    while watches || shown.is_empty() {
+        let list = registry
+            .watch(&all, &shown, WAIT)
+            .await
+            .map_err(Failure::cluster("list services"))?;
+        if list.etag != shown {
+            render::list(&list, format, output)?;
+            output.flush()?;
         }
-        ServiceCommand::Info(args) => {
-            let found = registry
-                .get(&args.service, &args.versions.unwrap_or_default())
-                .await;
-            let found = found.map_err(Failure::cluster(format!(
-                "describe service {}",
-                args.service
-            )))?;
-            render::info(&found, format, output)?;
-        }
-        ServiceCommand::Health => {
-            let list = registry.list(&all).await.map_err(listing())?;
-            render::health(&list, format, output)?;
-            if list.health() == ServiceHealth::Down {
-                let message = "a service has no healthy instance".to_owned();
-                return Err(Failure::Check { message });
-            }
-        }
-        ServiceCommand::Delete(args) => {
-            let service = args.service;
-            let deleted = registry.delete(&service).await;
-            deleted.map_err(Failure::cluster(format!("delete service {service}")))?;
-            match format {
-                OutputFormat::Table => output.line(format_args!("deleted service {service}"))?,
-                OutputFormat::Json => {
-                    output.json(&serde_json::json!({ "deleted": service.as_str() }))?
-                }
-            }
-        }
+        shown = list.etag;
     }
-    Ok(Exit::Done)
+    Ok(())
+}
+
+async fn info(
+    client: &Client,
+    args: InfoArgs,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    let describing = || Failure::cluster(format!("describe service {}", args.service));
+    let found = client
+        .services()
+        .get(&args.service, args.versions.as_deref().unwrap_or_default())
+        .await
+        .map_err(describing())?;
+    let inbox = match client.service_messages().inbox_status(&args.service).await {
+        Err(error) if error.code() == ErrorCode::PermissionDenied => None,
+        inbox => inbox.map_err(describing())?,
+    };
+    render::info(&found, inbox.as_ref(), format, output)
+}
+
+async fn health(client: &Client, format: OutputFormat, output: &mut Output) -> Result<(), Failure> {
+    let list = client
+        .services()
+        .list(&ServiceQuery::default())
+        .await
+        .map_err(Failure::cluster("list services"))?;
+    render::health(&list, format, output)?;
+    if list.health() == ServiceHealth::Down {
+        let message = "a service has no healthy instance".to_owned();
+        return Err(Failure::Check { message });
+    }
+    Ok(())
+}
+
+async fn delete(
+    client: &Client,
+    args: &DeleteArgs,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    let (registry, service) = (client.services(), &args.service);
+    let deleted = if args.delete_messages {
+        registry.delete_with_messages(service).await
+    } else {
+        registry.delete(service).await
+    };
+    deleted.map_err(Failure::cluster(format!("delete service {service}")))?;
+    match format {
+        OutputFormat::Table => output.line(format_args!("deleted service {service}")),
+        OutputFormat::Json => output.json(&serde_json::json!({ "deleted": service.as_str() })),
+    }
 }

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_client::{ServiceDescription, ServiceInstance, ServiceList};
+use flotilla_client::{
+    InboxStatus, ServiceDescription, ServiceGraph, ServiceInstance, ServiceList, ServiceType,
+};
 use serde_json::{Value, json};
 
 use crate::Output;
@@ -37,11 +39,21 @@ pub(super) fn list(
 
 pub(super) fn info(
     service: &ServiceDescription,
+    inbox: Option<&InboxStatus>,
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), Failure> {
     if format == OutputFormat::Json {
-        return output.json(&service_json(service));
+        let mut described = service_json(service);
+        described["inbox"] = inbox.map_or(Value::Null, |inbox| {
+            json!({
+                "topic": inbox.topic.as_str(),
+                "waiting": inbox.waiting,
+                "dead_letter_topic": inbox.dead_letter_topic.as_str(),
+                "dead_letters": inbox.dead_letters,
+            })
+        });
+        return output.json(&described);
     }
     let (status, since) = (
         service.health().as_str(),
@@ -51,6 +63,16 @@ pub(super) fn info(
         "service {}: {status}, last change at {since}",
         service.service
     ))?;
+    if let Some(inbox) = inbox {
+        output.line(format_args!(
+            "waiting messages: {} in topic {}",
+            inbox.waiting, inbox.topic
+        ))?;
+        output.line(format_args!(
+            "dead letters: {} in topic {}",
+            inbox.dead_letters, inbox.dead_letter_topic
+        ))?;
+    }
     let mut table = Table::new([
         "INSTANCE",
         "VERSION",
@@ -103,6 +125,38 @@ pub(super) fn health(
     output.line(table)
 }
 
+pub(super) fn graph(
+    graph: &ServiceGraph,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    if format == OutputFormat::Json {
+        let edges = graph.edges.iter().map(|edge| {
+            json!({
+                "from": edge.from.as_ref().map(ServiceType::as_str),
+                "to": edge.to.as_str(),
+                "kind": edge.kind.as_str(),
+                "count": edge.count,
+                "errors": edge.errors,
+                "mean_ms": edge.mean_ms(),
+            })
+        });
+        return output.json(&json!({ "edges": edges.collect::<Vec<_>>() }));
+    }
+    let mut table = Table::new(["FROM", "TO", "KIND", "COUNT", "ERRORS", "MEAN"]);
+    for edge in &graph.edges {
+        table.row([
+            edge.sender().to_owned(),
+            edge.to.to_string(),
+            edge.kind.as_str().to_owned(),
+            edge.count.to_string(),
+            edge.errors.to_string(),
+            or_dash(edge.mean_ms().map(|mean_ms| format!("{mean_ms:.1} ms"))),
+        ]);
+    }
+    output.line(table)
+}
+
 fn healthy(service: &ServiceDescription) -> String {
     format!("{}/{}", service.healthy().count(), service.instances.len())
 }
@@ -130,6 +184,7 @@ fn instance_json(instance: &ServiceInstance) -> Value {
         "address": instance.description.address,
         "endpoints": instance.description.endpoints,
         "metadata": instance.description.metadata,
+        "check": instance.description.check,
         "healthy": instance.error.is_none(),
         "error": instance.error,
         "lease_ms": instance.lease_duration.as_millis() as u64,

@@ -10,6 +10,9 @@ pub const DEAD_LETTER_TOPIC_HEADER: &str = "dead-letter-topic";
 pub const DEAD_LETTER_PARTITION_HEADER: &str = "dead-letter-partition";
 pub const DEAD_LETTER_OFFSET_HEADER: &str = "dead-letter-offset";
 pub const DEAD_LETTER_PUBLISH_TIME_HEADER: &str = "dead-letter-publish-time-ms";
+/// Headers of a dead letter with the cause.
+pub const DEAD_LETTER_REASON_HEADER: &str = "dead-letter-reason";
+pub const DEAD_LETTER_ATTEMPTS_HEADER: &str = "dead-letter-attempts";
 
 impl MessagePosition {
     /// The position of a record, or the original one if the record is a dead letter.
@@ -36,7 +39,7 @@ impl MessagePosition {
 }
 
 /// The value of the last header with this name, if it is text.
-pub(super) fn text_header<'a>(record: &'a ConsumerRecord, name: &str) -> Option<&'a str> {
+pub(crate) fn text_header<'a>(record: &'a ConsumerRecord, name: &str) -> Option<&'a str> {
     let mut headers = record.headers.iter().rev();
     let header = headers.find(|header| header.key == name)?;
     std::str::from_utf8(header.value.as_deref()?).ok()

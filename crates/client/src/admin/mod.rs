@@ -43,9 +43,10 @@ pub use connectors::{
     FindingLevel,
 };
 #[doc(hidden)]
+pub(crate) use dead_letter::text_header;
 pub use dead_letter::{
-    DEAD_LETTER_OFFSET_HEADER, DEAD_LETTER_PARTITION_HEADER, DEAD_LETTER_PUBLISH_TIME_HEADER,
-    DEAD_LETTER_TOPIC_HEADER,
+    DEAD_LETTER_ATTEMPTS_HEADER, DEAD_LETTER_OFFSET_HEADER, DEAD_LETTER_PARTITION_HEADER,
+    DEAD_LETTER_PUBLISH_TIME_HEADER, DEAD_LETTER_REASON_HEADER, DEAD_LETTER_TOPIC_HEADER,
 };
 pub use delivery_trace::{
     AttemptOutcome, DeliveryState, DeliveryStep, DeliveryStepKind, DeliveryTrace, MessagePosition,

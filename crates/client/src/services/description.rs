@@ -39,6 +39,8 @@ pub struct InstanceDescription {
     /// What the instance offers, for example the names of its methods.
     pub endpoints: Vec<String>,
     pub metadata: BTreeMap<String, String>,
+    /// How the cluster checks the instance: `http://HOST:PORT/PATH`, `grpc://HOST:PORT` or `tcp://HOST:PORT`. Empty means no check.
+    pub check: String,
 }
 
 /// Services, sorted by type.
@@ -67,7 +69,7 @@ pub struct ServiceInstance {
     pub description: InstanceDescription,
     pub lease_duration: Duration,
     pub registered_at: Timestamp,
-    /// Why the instance is unhealthy. `None` if it is healthy.
+    /// Why the instance is unhealthy, by its own report or by its check. `None` if it is healthy.
     pub error: Option<String>,
 }
 
@@ -127,6 +129,12 @@ impl NewInstance {
     }
 
     #[must_use]
+    pub fn check(mut self, url: impl Into<String>) -> Self {
+        self.description.check = url.into();
+        self
+    }
+
+    #[must_use]
     pub fn lease_duration(mut self, duration: Duration) -> Self {
         self.lease_duration = duration;
         self
@@ -150,12 +158,14 @@ impl InstanceDescription {
             address,
             endpoints,
             metadata,
+            check,
         } = self.clone();
         v1::InstanceDescription {
             version,
             address,
             endpoints,
             metadata,
+            check,
         }
     }
 }
@@ -184,11 +194,7 @@ impl ServiceDescription {
     }
 
     pub fn health(&self) -> ServiceHealth {
-        match self.healthy().count() {
-            0 => ServiceHealth::Down,
-            healthy if healthy < self.instances.len() => ServiceHealth::Degraded,
-            _ => ServiceHealth::Ok,
-        }
+        ServiceHealth::of(self.healthy().count(), self.instances.len())
     }
 
     /// Why the health is not [`ServiceHealth::Ok`]: the error of the first unhealthy instance, or that there is no instance.
@@ -217,6 +223,15 @@ impl ServiceDescription {
 }
 
 impl ServiceHealth {
+    /// The health of a service with so many healthy instances, of so many in total.
+    pub const fn of(healthy: usize, instances: usize) -> Self {
+        match healthy {
+            0 => Self::Down,
+            _ if healthy < instances => Self::Degraded,
+            _ => Self::Ok,
+        }
+    }
+
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Ok => "ok",
@@ -232,6 +247,7 @@ fn read_instance(message: v1::ServiceInstance) -> Result<ServiceInstance, Client
         address,
         endpoints,
         metadata,
+        check,
     } = message.description.unwrap_or_default();
     Ok(ServiceInstance {
         id: InstanceId::parse(&message.id).map_err(ApiError::from)?,
@@ -240,6 +256,7 @@ fn read_instance(message: v1::ServiceInstance) -> Result<ServiceInstance, Client
             address,
             endpoints,
             metadata,
+            check,
         },
         lease_duration: Duration::from_millis(message.lease_ms.into()),
         registered_at: Timestamp::from_millis(message.registered_at_ms),

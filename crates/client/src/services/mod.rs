@@ -1,6 +1,10 @@
-//! The registry of services: instances register with a lease, and others find and watch them.
+//! Services: instances register with a lease, others find and watch them, and they send each other messages.
 
 mod description;
+mod graph;
+mod inbox;
+mod message;
+mod messages;
 mod registration;
 
 use std::sync::Arc;
@@ -15,10 +19,17 @@ pub use description::{
     InstanceDescription, InstanceLease, NewInstance, ServiceDescription, ServiceHealth,
     ServiceInstance, ServiceList,
 };
+pub use graph::{ServiceGraph, ServiceTraffic, TrafficKind};
+pub use inbox::{Inbox, InboxMessage, InboxStatus};
+pub use message::{Recipient, ServiceError, ServiceMessage, ServiceReply};
+pub use messages::ServiceMessages;
 pub use registration::Registration;
 
 use crate::client::{Core, Repeat, within};
 use crate::{ClientError, NodeChannel};
+
+/// Nodes look for changes at this interval, so they cannot wait for a shorter time.
+const WAIT_MIN: Duration = Duration::from_millis(200);
 
 /// The registry of services. Cheap to clone.
 ///
@@ -55,8 +66,18 @@ impl ServiceRegistry {
 
     /// Registers an instance, and renews its lease in the background until the result is dropped.
     pub async fn register(&self, instance: NewInstance) -> Result<Registration, ClientError> {
-        let duration = self.acquire_lease(&instance, None).await?;
-        Ok(Registration::start(self.clone(), instance, duration))
+        self.register_with_health(instance, Ok(())).await
+    }
+
+    /// As [`register`](Self::register), for an instance that may not be healthy yet.
+    pub async fn register_with_health(
+        &self,
+        instance: NewInstance,
+        health: Result<(), String>,
+    ) -> Result<Registration, ClientError> {
+        let error = health.err();
+        let duration = self.acquire_lease(&instance, error.as_deref()).await?;
+        Ok(Registration::start(self.clone(), instance, duration, error))
     }
 
     /// Registers an instance for a caller that [renews](Self::renew_lease) the lease itself. `error` says why the instance is
@@ -133,7 +154,7 @@ impl ServiceRegistry {
     }
 
     /// As [`list`](Self::list), but waits until the list differs from the one with this [`etag`](ServiceList::etag). Returns
-    /// the same list after `wait`.
+    /// the same list after about `wait`.
     pub async fn watch(
         &self,
         query: &ServiceQuery,
@@ -163,19 +184,33 @@ impl ServiceRegistry {
                 }
             };
             let answer = self.core.call(Repeat::Always, send).await?;
-            if answer.etag != known_etag || left().is_zero() {
+            if answer.etag != known_etag || left() < WAIT_MIN {
                 return ServiceList::read(answer);
             }
         }
     }
 
-    /// Deletes a service without instances, which is otherwise reported as down for ever.
+    /// Deletes a service without instances and without messages, which is otherwise reported as down for ever.
     pub async fn delete(&self, service: &ServiceType) -> Result<(), ClientError> {
+        self.remove(service, false).await
+    }
+
+    /// As [`delete`](Self::delete), together with the messages and dead letters of the service.
+    pub async fn delete_with_messages(&self, service: &ServiceType) -> Result<(), ClientError> {
+        self.remove(service, true).await
+    }
+
+    async fn remove(
+        &self,
+        service: &ServiceType,
+        delete_messages: bool,
+    ) -> Result<(), ClientError> {
         let send = |channel, limit| {
             let request = within(
                 limit,
                 v1::DeleteServiceRequest {
                     r#type: service.to_string(),
+                    delete_messages,
                 },
             );
             async move { services_client(channel).delete_service(request).await }

@@ -43,8 +43,9 @@ impl Registration {
         registry: ServiceRegistry,
         instance: NewInstance,
         duration: Duration,
+        error: Option<String>,
     ) -> Self {
-        let (error, reported) = watch::channel(None);
+        let (error, reported) = watch::channel(error);
         let lease = instance.lease.clone();
         let renewal = Renewal {
             registry: registry.clone(),

@@ -37,6 +37,7 @@ mod records;
 mod scheduled;
 mod schemas;
 mod service_bodies;
+mod service_messages;
 mod services;
 mod stall;
 mod state;

@@ -27,7 +27,7 @@ use super::state::HttpState;
 use super::status::NodeStatus;
 use super::{
     connect, connections, connectors, groups, meters, publish, records, scheduled, schemas,
-    services, subscription_answers, subscriptions, tail, topics, trace,
+    service_messages, services, subscription_answers, subscriptions, tail, topics, trace,
 };
 
 /// Renders the metrics of the process in the text format of Prometheus.
@@ -82,7 +82,7 @@ pub struct HttpServer {
         (name = "groups", description = "Consumer groups, their offsets and their lag"),
         (name = "subscriptions", description = "Delivery of messages to HTTP endpoints"),
         (name = "connectors", description = "Changes of PostgreSQL tables as records"),
-        (name = "services", description = "The registry of services and their health"),
+        (name = "services", description = "The registry of services, their health, and messages and calls between them"),
         (name = "node", description = "Status of the node; no authentication required"),
     ),
 )]
@@ -195,6 +195,9 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(services::register, services::deregister))
         .routes(routes!(services::renew))
         .routes(routes!(services::health))
+        .routes(routes!(service_messages::send))
+        .routes(routes!(service_messages::call))
+        .routes(routes!(service_messages::graph))
 }
 
 fn openapi(document: &str) -> impl IntoResponse + use<> {

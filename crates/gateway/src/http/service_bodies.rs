@@ -34,6 +34,9 @@ pub(crate) struct InstanceBody {
     address: String,
     endpoints: Vec<String>,
     metadata: BTreeMap<String, String>,
+    /// The URL at which the cluster checks the instance.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    check: String,
     healthy: bool,
     /// Why the instance is unhealthy.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -68,7 +71,7 @@ pub(crate) struct ServiceHealthBody {
     since: Option<String>,
 }
 
-/// An instance to be registered. Its version, address, endpoints and metadata together can have 2 KiB.
+/// An instance to be registered. Its version, address, endpoints, metadata and check together can have 2 KiB.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewInstanceBody {
@@ -83,6 +86,9 @@ pub(crate) struct NewInstanceBody {
     pub(super) endpoints: Vec<String>,
     #[serde(default)]
     pub(super) metadata: BTreeMap<String, String>,
+    /// How the cluster checks the instance: `http://HOST:PORT/PATH`, `grpc://HOST:PORT` or `tcp://HOST:PORT`.
+    #[serde(default)]
+    pub(super) check: String,
     /// The instance is removed if it does not renew its lease for this time. By default 10,000.
     #[schema(minimum = 1_000, maximum = 1_800_000)]
     pub(super) lease_ms: Option<u32>,
@@ -141,6 +147,7 @@ impl From<ServiceInstance> for InstanceBody {
             address: instance.description.address,
             endpoints: instance.description.endpoints,
             metadata: instance.description.metadata,
+            check: instance.description.check,
             healthy: instance.error.is_none(),
             error: instance.error,
             lease_ms: instance.lease_duration.as_millis() as u64,

@@ -51,6 +51,14 @@ pub(crate) struct RegistrationQuery {
     registration_id: String,
 }
 
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct DeleteQuery {
+    /// Also delete a service that has messages or dead letters, handled or not.
+    delete_messages: Option<bool>,
+}
+
 /// List the registered services with their instances, or wait for a change.
 #[utoipa::path(
     get,
@@ -148,6 +156,7 @@ pub(crate) async fn describe(
     tag = "services",
     params(
         ("type" = String, Path, description = "Type of the service", max_length = 200, pattern = "^[A-Za-z0-9._-]+$"),
+        DeleteQuery,
     ),
     responses(
         (status = 204, description = "The service is deleted"),
@@ -157,12 +166,13 @@ pub(crate) async fn describe(
 pub(crate) async fn delete(
     Caller(caller): Caller,
     InPath(service): InPath<String>,
+    InQuery(query): InQuery<DeleteQuery>,
 ) -> Result<StatusCode, Problem> {
-    caller
-        .client
-        .services()
-        .delete(&service_type(&service)?)
-        .await?;
+    let (registry, service) = (caller.client.services(), service_type(&service)?);
+    match query.delete_messages {
+        Some(true) => registry.delete_with_messages(&service).await?,
+        Some(false) | None => registry.delete(&service).await?,
+    }
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -192,7 +202,8 @@ pub(crate) async fn register(
     let id = InstanceId::parse(&id).map_err(Problem::of_name)?;
     let mut instance = NewInstance::new(service_type(&service)?, body.version)
         .id(id)
-        .address(body.address);
+        .address(body.address)
+        .check(body.check);
     instance.description.endpoints = body.endpoints;
     instance.description.metadata = body.metadata;
     if let Some(lease_ms) = body.lease_ms {
@@ -280,6 +291,6 @@ fn lease(
     })
 }
 
-fn service_type(text: &str) -> Result<ServiceType, Problem> {
+pub(super) fn service_type(text: &str) -> Result<ServiceType, Problem> {
     ServiceType::parse(text).map_err(Problem::of_name)
 }

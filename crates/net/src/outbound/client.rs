@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flotilla_types::ErrorChain;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
-use reqwest::{Client, Url, redirect};
+use reqwest::{Client, RequestBuilder, Url, redirect};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -23,7 +23,7 @@ const IDLE_LIMIT: Duration = Duration::from_secs(50);
 /// Response bodies are read up to this size, so that the connection can be reused.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
-/// Sends `POST` requests to HTTP endpoints. Cheap to clone; clones share connections.
+/// Sends requests to HTTP endpoints. Cheap to clone; clones share connections.
 #[derive(Clone)]
 pub struct OutboundClient {
     client: Client,
@@ -147,8 +147,23 @@ impl OutboundClient {
     pub async fn post(&self, request: OutboundRequest) -> Result<OutboundAnswer, OutboundError> {
         let url = self.checked(&request.url)?;
         let sending = self.client.post(url).headers(header_map(request.headers));
+        Self::exchange(sending.body(request.body), request.time_limit).await
+    }
+
+    pub async fn get(
+        &self,
+        url: &str,
+        time_limit: Duration,
+    ) -> Result<OutboundAnswer, OutboundError> {
+        Self::exchange(self.client.get(self.checked(url)?), time_limit).await
+    }
+
+    async fn exchange(
+        request: RequestBuilder,
+        time_limit: Duration,
+    ) -> Result<OutboundAnswer, OutboundError> {
         let exchange = async {
-            let mut response = sending.body(request.body).send().await?;
+            let mut response = request.send().await?;
             let mut body = Vec::new();
             while let Some(chunk) = response.chunk().await? {
                 let room = ANSWER_BYTES_MAX - body.len();
@@ -163,10 +178,10 @@ impl OutboundClient {
                 body,
             })
         };
-        match timeout(request.time_limit, exchange).await {
+        match timeout(time_limit, exchange).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(error)) => Err(failure(error)),
-            Err(_) => Err(OutboundError::TimedOut(request.time_limit)),
+            Err(_) => Err(OutboundError::TimedOut(time_limit)),
         }
     }
 
@@ -196,6 +211,14 @@ pub(super) fn authorities() -> Arc<RootCertStore> {
         tracing::warn!(%error, "endpoints with https cannot be called");
         Arc::new(RootCertStore::empty())
     })
+}
+
+impl std::fmt::Debug for OutboundClient {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("OutboundClient")
+            .field("allowed", &self.resolver.allowed)
+            .finish_non_exhaustive()
+    }
 }
 
 impl OutboundAnswer {

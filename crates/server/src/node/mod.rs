@@ -34,7 +34,7 @@ use flotilla_frontend::Callers;
 use flotilla_gateway::HttpServer;
 use flotilla_gateway::text::{ClientBackend, TextServer};
 use flotilla_kafka::{KafkaConfig, KafkaListener, KafkaServer};
-use flotilla_net::{Keyring, OutboundClient, PortKind};
+use flotilla_net::{Keyring, PortKind};
 use flotilla_push::PushConfig;
 use flotilla_schedule::ScheduleConfig;
 use tokio::sync::watch;
@@ -94,7 +94,7 @@ pub(crate) async fn run(
     let mut node = RunningNode::start(config, grpc_ports, keyring.as_ref(), &status).await?;
     authenticator.begin(node.broker());
     let serving = CancellationToken::new();
-    let delivering = start_inner(config, (callers.clone(), node.broker()), serving.clone())?;
+    let delivering = start_inner(config, (callers.clone(), &node), serving.clone());
     let text_backend = Arc::new(ClientBackend::new(callers.clone()));
     let text = TextServer::new(config.text.clone(), text_backend);
     let text_security = security(keyring.as_ref(), PortKind::Text);
@@ -166,11 +166,18 @@ fn open_kafka_ports(
 
 fn start_inner(
     config: &ServerConfig,
-    (callers, broker): (Callers, Broker),
+    (callers, node): (Callers, &RunningNode),
     stop: CancellationToken,
-) -> Result<JoinHandle<()>, NodeError> {
-    let push = push_config(config, &broker)?;
-    Ok(tokio::spawn(serve_inner((callers, broker), push, stop)))
+) -> JoinHandle<()> {
+    let broker = node.broker();
+    let push = PushConfig {
+        node: config.node,
+        outbound: node.outbound(),
+        clock: Arc::new(broker.clock()),
+        secrets_directory: config.secrets_directory.clone(),
+        secret_keys: config.secret_keys.clone(),
+    };
+    tokio::spawn(serve_inner((callers, broker), push, stop))
 }
 
 /// Serves what uses the broker as a client does: the HTTP port, the text port, push delivery, scheduled
@@ -201,16 +208,6 @@ async fn serve_inner(
             flotilla_schedule::run(client, schedule, stop),
         );
     }
-}
-
-fn push_config(config: &ServerConfig, broker: &Broker) -> Result<PushConfig, NodeError> {
-    Ok(PushConfig {
-        node: config.node,
-        outbound: OutboundClient::new(config.outbound_networks.clone())?,
-        clock: Arc::new(broker.clock()),
-        secrets_directory: config.secrets_directory.clone(),
-        secret_keys: config.secret_keys.clone(),
-    })
 }
 
 /// Logs a warning if other machines can connect without authentication or TLS.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use flotilla_broker::{
     Broker, BrokerConfig, BrokerParts, RecordRoom, SystemClock, peer_server, public_server,
 };
-use flotilla_net::{Keyring, PortKind, Security, Source};
+use flotilla_net::{Keyring, OutboundClient, PortKind, Security, Source};
 use flotilla_raft::{RaftNode, TcpConnector};
 use flotilla_storage::{Storage, WritePressure};
 use tokio::sync::watch;
@@ -31,6 +31,7 @@ pub(super) struct RunningNode {
     storage: Storage,
     raft: Arc<RaftNode>,
     broker: Broker,
+    outbound: OutboundClient,
     client_port: GrpcPort,
     peer_port: GrpcPort,
 }
@@ -43,6 +44,7 @@ impl RunningNode {
         keyring: Option<&Arc<Keyring>>,
         status: &Status,
     ) -> Result<Self, NodeError> {
+        let outbound = OutboundClient::new(config.outbound_networks.clone())?;
         status.starting("opening the data directory");
         let (storage, identity) = data_directory::open(config).await?;
         status.starting("opening the metadata group");
@@ -75,7 +77,11 @@ impl RunningNode {
             room,
             clock: Arc::new(SystemClock),
         };
-        let broker = Broker::start(broker_config(config), parts, CancellationToken::new())?;
+        let broker = Broker::start(
+            broker_config(config, outbound.clone()),
+            parts,
+            CancellationToken::new(),
+        )?;
         Ok(Self {
             peer_port: GrpcPort::open(
                 PEER_PORT,
@@ -106,11 +112,17 @@ impl RunningNode {
             storage,
             raft,
             broker,
+            outbound,
         })
     }
 
     pub(super) fn broker(&self) -> Broker {
         self.broker.clone()
+    }
+
+    /// Sends the requests to addresses that users configure.
+    pub(super) fn outbound(&self) -> OutboundClient {
+        self.outbound.clone()
     }
 
     /// The parts from which the status of the running node is computed.
@@ -169,7 +181,7 @@ pub(super) fn security(keyring: Option<&Arc<Keyring>>, port: PortKind) -> Securi
     keyring.map_or_else(Security::default, |keyring| Security::of(keyring, port))
 }
 
-fn broker_config(config: &ServerConfig) -> BrokerConfig {
+fn broker_config(config: &ServerConfig, outbound: OutboundClient) -> BrokerConfig {
     let limits = config.broker;
     let shutdown_limit_ms = config.stop.drain_limit.as_millis();
     BrokerConfig {
@@ -182,6 +194,7 @@ fn broker_config(config: &ServerConfig) -> BrokerConfig {
         group_expiry_ms: limits.group_expiry_ms,
         shutdown_limit_ms: u64::try_from(shutdown_limit_ms).unwrap_or(u64::MAX),
         join: join(config),
+        outbound: Some(outbound),
         auth: config.auth.clone(),
         secret_keys: config.secret_keys.clone(),
         kafka_address: config

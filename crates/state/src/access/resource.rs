@@ -102,6 +102,7 @@ impl ResourceKind {
             Self::Job => &[AccessAction::Own, AccessAction::Describe],
             Self::Service => &[
                 AccessAction::Own,
+                AccessAction::Publish,
                 AccessAction::Describe,
                 AccessAction::Delete,
             ],

@@ -351,7 +351,7 @@ fn ids_that_run_out_are_refused() {
 fn coordinators_are_placed_once_and_spread_like_partitions() {
     let mut state = cluster(3);
     let group = GroupId::parse("billing").unwrap();
-    assert_eq!(state.coordinator_of(&group), None);
+    assert_eq!(state.coordinator_of(group.as_str()), None);
     let create = |replication_factor| MetadataCommand::CreateCoordinators { replication_factor };
     let _ = apply(&mut state, &create(3));
     assert_eq!(state.coordinators().len(), COORDINATORS as usize);
@@ -361,13 +361,13 @@ fn coordinators_are_placed_once_and_spread_like_partitions() {
         led.count()
     };
     assert_eq!([leads(1), leads(2), leads(3)], [6, 5, 5]);
-    let before = state.coordinator_of(&group).cloned();
+    let before = state.coordinator_of(group.as_str()).cloned();
     assert!(before.is_some());
 
     let again = state.apply(&create(1));
     assert_eq!(again.outcome, MetadataOutcome::CoordinatorsCreated);
     assert_eq!(again.change, None);
-    assert_eq!(state.coordinator_of(&group).cloned(), before);
+    assert_eq!(state.coordinator_of(group.as_str()).cloned(), before);
 }
 
 fn register_schema(topic: &str, latest_version: u32, schema: &str) -> MetadataCommand {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use flotilla_types::limits::COORDINATORS;
 use flotilla_types::{
-    FoundingId, GroupId, NodeId, PartitionId, PartitionIndex, ProducerId, RaftGroupId, TopicId,
-    TopicName, partition_of_key,
+    FoundingId, NodeId, PartitionId, PartitionIndex, ProducerId, RaftGroupId, TopicId, TopicName,
+    partition_of_key,
 };
 
 use super::{FormatLevel, Node, NodeDuty, Partition, Topic, WorkTable};
@@ -196,12 +196,9 @@ impl MetadataState {
         coordinators.filter(move |coordinator| coordinator.is_hosted_by(node))
     }
 
-    /// The coordinator of a consumer group. It never changes.
-    pub fn coordinator_of(&self, group: &GroupId) -> Option<&Partition> {
-        if self.coordinators.is_empty() {
-            return None;
-        }
-        let number = partition_of_key(group.as_str().as_bytes(), COORDINATORS);
+    /// The coordinator of the consumer group, job or service with this name. It never changes.
+    pub fn coordinator_of(&self, name: &str) -> Option<&Partition> {
+        let number = partition_of_key(name.as_bytes(), COORDINATORS);
         self.coordinators.get(number.get() as usize)
     }
 

@@ -1,5 +1,6 @@
 //! The parameters of every process in a run.
 
+use std::collections::HashSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -26,6 +27,8 @@ pub struct WorkloadContext {
     servers: Arc<Mutex<JoinSet<()>>>,
     /// The database whose changes are captured.
     database: Arc<OnceLock<Source>>,
+    /// The messages that instances of a service have handled.
+    pub(super) handled: Arc<Mutex<HashSet<RecordValue>>>,
 }
 
 #[derive(Debug, Default)]
@@ -81,6 +84,7 @@ impl WorkloadContext {
             addresses: Arc::new(Mutex::new(addresses)),
             servers: Arc::default(),
             database: Arc::default(),
+            handled: Arc::default(),
         }
     }
 
@@ -178,6 +182,11 @@ impl WorkloadContext {
             .ok_or_else(|| anyhow::anyhow!("there is no topic {name}"))
     }
 
+    /// Adds a topic that the nodes have created.
+    pub(super) fn add_topic(&self, topic: LoadedTopic) {
+        self.topics.lock().push(topic);
+    }
+
     pub(super) async fn create_topic(
         &self,
         name: &str,
@@ -205,7 +214,7 @@ impl WorkloadContext {
                 });
             }
         }
-        self.topics.lock().push(topic);
+        self.add_topic(topic);
         Ok(())
     }
 }

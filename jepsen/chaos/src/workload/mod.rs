@@ -16,6 +16,7 @@ mod late_commit;
 mod pace;
 mod scheduled;
 mod seen;
+pub(crate) mod services;
 mod stream;
 mod subscriptions;
 mod tail;
@@ -66,6 +67,8 @@ pub enum Workload {
     Steady,
     /// Idempotent producers and consumer groups of librdkafka.
     Kafka,
+    /// Messages for a service whose instances crash, stop and start.
+    Services,
 }
 
 /// The error for a text that is not the name of a workload.
@@ -75,7 +78,7 @@ pub struct UnknownWorkload {
 }
 
 impl Workload {
-    /// All workloads that need no other client than ours. [`Self::Kafka`] runs only if it is named.
+    /// The workloads of a default run. [`Self::Kafka`] and [`Self::Services`] run only if they are named.
     pub const ALL: [Self; 12] = [
         Self::Assigned,
         Self::Compacted,
@@ -93,7 +96,7 @@ impl Workload {
 
     /// Including those that are not in [`Self::ALL`].
     pub fn known() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().chain([Self::Kafka])
+        Self::ALL.into_iter().chain([Self::Kafka, Self::Services])
     }
 
     /// The name on the command line, and of the topic.
@@ -112,6 +115,7 @@ impl Workload {
             Self::Capture => "capture",
             Self::Steady => "steady",
             Self::Kafka => "kafka",
+            Self::Services => "services",
         }
     }
 
@@ -120,7 +124,7 @@ impl Workload {
         match self {
             Self::Assigned | Self::Idempotent | Self::Kafka => 40,
             Self::Groups | Self::Compacted => 14,
-            Self::Jobs | Self::Tail => 5,
+            Self::Jobs | Self::Tail | Self::Services => 5,
             Self::Subscriptions => 3,
             Self::Scheduled | Self::Capture => 2,
             Self::Http => 1,
@@ -147,7 +151,7 @@ impl Workload {
             Self::Jobs | Self::Http | Self::Tail | Self::Compacted => 2,
             Self::Topics => 0,
             // These workloads create their own topics.
-            Self::Scheduled | Self::Capture | Self::Steady => 0,
+            Self::Scheduled | Self::Capture | Self::Steady | Self::Services => 0,
         }
     }
 }
@@ -187,6 +191,7 @@ pub(crate) async fn start(
             Workload::Scheduled => scheduled::start(&field, processes).await?,
             Workload::Subscriptions => subscriptions::start(&field, processes).await?,
             Workload::Capture => capture::start(&field, processes).await?,
+            Workload::Services => services::start(&field, processes).await?,
             Workload::Kafka => kafka::start(&field, processes).await?,
             Workload::Steady => {
                 Stream::steady(rate).start(&field, processes).await?;

@@ -63,13 +63,15 @@ type ServiceMessagesClient interface {
 	// instance of the type was ever registered.
 	SendServiceMessages(ctx context.Context, in *SendServiceMessagesRequest, opts ...grpc.CallOption) (*SendServiceMessagesResponse, error)
 	// Stores a request, and waits for its reply. The call can be repeated with the same `id` on any node: the request is stored
-	// once, and a reply that has arrived in the meantime is returned. Fails with UNKNOWN_SERVICE or TIMEOUT.
+	// once, and a reply that has arrived in the meantime is returned. If an instance crashes, another one can handle the request
+	// again. Fails with UNKNOWN_SERVICE or TIMEOUT.
 	CallService(ctx context.Context, in *CallServiceRequest, opts ...grpc.CallOption) (*CallServiceResponse, error)
 	// Creates the topics of a service if necessary, and tells an instance how to read them. Fails with UNKNOWN_SERVICE.
 	OpenInbox(ctx context.Context, in *OpenInboxRequest, opts ...grpc.CallOption) (*OpenInboxResponse, error)
 	// Answers a request. The first reply counts.
 	ReplyToCall(ctx context.Context, in *ReplyToCallRequest, opts ...grpc.CallOption) (*ReplyToCallResponse, error)
-	// Adds to the graph what the nodes do not see: direct calls, and messages that an instance could not handle.
+	// Adds to the graph what the nodes do not see: direct calls, and messages that an instance could not handle. The call is
+	// not idempotent.
 	ReportServiceTraffic(ctx context.Context, in *ReportServiceTrafficRequest, opts ...grpc.CallOption) (*ReportServiceTrafficResponse, error)
 	// Returns the traffic between the services that the caller may describe. The counts are up to 10 seconds old.
 	GetServiceGraph(ctx context.Context, in *GetServiceGraphRequest, opts ...grpc.CallOption) (*GetServiceGraphResponse, error)
@@ -146,13 +148,15 @@ type ServiceMessagesServer interface {
 	// instance of the type was ever registered.
 	SendServiceMessages(context.Context, *SendServiceMessagesRequest) (*SendServiceMessagesResponse, error)
 	// Stores a request, and waits for its reply. The call can be repeated with the same `id` on any node: the request is stored
-	// once, and a reply that has arrived in the meantime is returned. Fails with UNKNOWN_SERVICE or TIMEOUT.
+	// once, and a reply that has arrived in the meantime is returned. If an instance crashes, another one can handle the request
+	// again. Fails with UNKNOWN_SERVICE or TIMEOUT.
 	CallService(context.Context, *CallServiceRequest) (*CallServiceResponse, error)
 	// Creates the topics of a service if necessary, and tells an instance how to read them. Fails with UNKNOWN_SERVICE.
 	OpenInbox(context.Context, *OpenInboxRequest) (*OpenInboxResponse, error)
 	// Answers a request. The first reply counts.
 	ReplyToCall(context.Context, *ReplyToCallRequest) (*ReplyToCallResponse, error)
-	// Adds to the graph what the nodes do not see: direct calls, and messages that an instance could not handle.
+	// Adds to the graph what the nodes do not see: direct calls, and messages that an instance could not handle. The call is
+	// not idempotent.
 	ReportServiceTraffic(context.Context, *ReportServiceTrafficRequest) (*ReportServiceTrafficResponse, error)
 	// Returns the traffic between the services that the caller may describe. The counts are up to 10 seconds old.
 	GetServiceGraph(context.Context, *GetServiceGraphRequest) (*GetServiceGraphResponse, error)

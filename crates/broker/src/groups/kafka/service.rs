@@ -9,7 +9,6 @@ use flotilla_protocol::internal::v1::kafka_groups_client::KafkaGroupsClient;
 use flotilla_protocol::internal::v1::kafka_groups_server::KafkaGroups;
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::{MetadataState, Partition};
 use flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_types::{GroupId, NameError};
 use tonic::transport::Channel;
@@ -108,8 +107,8 @@ impl Coordinated for KafkaGroupId {
         self.0.resource()
     }
 
-    fn coordinator<'a>(&self, metadata: &'a MetadataState) -> Option<&'a Partition> {
-        self.0.coordinator(metadata)
+    fn name(&self) -> &str {
+        self.0.as_str()
     }
 
     fn client(channel: Channel) -> Self::Client {

@@ -32,6 +32,7 @@ impl Services {
                     lease_ms: *lease_ms,
                     description: description.clone(),
                     error: error.clone(),
+                    check_error: None,
                 };
                 self.change(name, now).insert(key.id.clone(), instance);
             }
@@ -54,14 +55,32 @@ impl Services {
                 }
             }
             ServiceCommand::Expire { id, registered } => {
-                let known = self.service(name).and_then(|known| known.instances.get(id));
-                if known.is_some_and(|known| known.registered == *registered) {
+                if self.registered(name, id, *registered).is_some() {
                     self.change(name, now).remove(id);
+                }
+            }
+            ServiceCommand::Checked {
+                id,
+                registered,
+                error,
+            } => {
+                if let Some(known) = self.registered(name, id, *registered) {
+                    let instance = Instance {
+                        check_error: error.clone(),
+                        ..known.clone()
+                    };
+                    self.change(name, now).insert(id.clone(), instance);
                 }
             }
             ServiceCommand::Delete => self.delete(service)?,
         }
         Ok(())
+    }
+
+    /// The instance, if it has not registered again after this revision.
+    fn registered(&self, service: &str, id: &str, revision: u64) -> Option<&Instance> {
+        let instance = self.service(service)?.instances.get(id)?;
+        (instance.registered == revision).then_some(instance)
     }
 
     fn admit(&self, service: &ServiceType, key: &InstanceKey) -> Result<(), ServiceRejection> {

@@ -42,6 +42,13 @@ fn commands() -> impl Strategy<Value = ServiceCommand> {
             .prop_map(|(key, error)| ServiceCommand::Report { key, error }),
         keys().prop_map(|key| ServiceCommand::Deregister { key }),
         ("[ab]", 0..20_u64).prop_map(|(id, registered)| ServiceCommand::Expire { id, registered }),
+        ("[ab]", 0..20_u64, prop::option::of("refused")).prop_map(|(id, registered, error)| {
+            ServiceCommand::Checked {
+                id,
+                registered,
+                error,
+            }
+        }),
         Just(ServiceCommand::Delete),
     ]
 }

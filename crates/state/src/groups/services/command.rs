@@ -46,6 +46,16 @@ pub enum ServiceCommand {
     /// Deletes a service without instances.
     #[n(4)]
     Delete,
+    /// The result of the check of an instance has changed. Has no effect if the instance has registered again since the check.
+    #[n(5)]
+    Checked {
+        #[n(0)]
+        id: String,
+        #[n(1)]
+        registered: u64,
+        #[n(2)]
+        error: Option<String>,
+    },
 }
 
 /// Why a command was rejected. It has changed nothing.

@@ -4,7 +4,7 @@
 //!                 Register                 Deregister, Expire
 //!   not listed ─────────────► instance ───────────────────────► not listed
 //!                              │    ▲
-//!                              └────┘ Report
+//!                              └────┘ Report, Checked
 //! ```
 //!
 //! Invariants:
@@ -12,7 +12,7 @@
 //! 2. Every change gives its service a revision that no service of this coordinator had before.
 //! 3. A service stays known without instances, so that it can be reported as down, until it is deleted.
 //!
-//! Leases are checked outside of this module.
+//! Leases and checks are timed outside of this module.
 
 mod apply;
 #[cfg(test)]

@@ -46,9 +46,12 @@ pub struct Instance {
     pub lease_ms: u32,
     #[n(4)]
     pub description: InstanceDescription,
-    /// `None` if it is healthy.
+    /// What the instance reports. `None` if it is healthy.
     #[n(5)]
     pub error: Option<String>,
+    /// Why its check fails. `None` if it passes, or if there is none.
+    #[n(6)]
+    pub check_error: Option<String>,
 }
 
 /// What an instance says about itself. It was validated before it was proposed.
@@ -62,6 +65,9 @@ pub struct InstanceDescription {
     pub endpoints: Vec<String>,
     #[n(3)]
     pub metadata: BTreeMap<String, String>,
+    /// The URL at which the cluster checks the instance.
+    #[n(4)]
+    pub check: Option<String>,
 }
 
 /// One registration of an instance.

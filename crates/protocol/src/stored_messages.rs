@@ -1,9 +1,9 @@
-//! What the owner of a subscription reports and answers, as bytes.
+//! Messages that are stored in records, or that owners of jobs report and answer, as bytes.
 
 use bytes::Bytes;
 use prost::Message;
 
-use crate::v1::{SubscriptionState, TraceDeliveryRequest, TraceDeliveryResponse};
+use crate::v1;
 
 macro_rules! as_bytes {
     ($($message:ty),*) => {
@@ -12,7 +12,7 @@ macro_rules! as_bytes {
                 self.encode_to_vec().into()
             }
 
-            /// `None` if they are of something else.
+            /// `None` if the bytes are not such a message.
             pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
                 Self::decode(bytes).ok()
             }
@@ -21,7 +21,11 @@ macro_rules! as_bytes {
 }
 
 as_bytes!(
-    SubscriptionState,
-    TraceDeliveryRequest,
-    TraceDeliveryResponse
+    v1::ConnectorState,
+    v1::DiagnoseConnectorResponse,
+    v1::GetServiceGraphResponse,
+    v1::ServiceReply,
+    v1::SubscriptionState,
+    v1::TraceDeliveryRequest,
+    v1::TraceDeliveryResponse
 );

@@ -1,0 +1,140 @@
+//! Request and reply between two processes, one at a time: through Flotilla, directly, and through NATS, in turns.
+
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Result, anyhow};
+use bytes::Bytes;
+use flotilla_services::{
+    BoxError, Broker, ClientConfig, Config, Context as ServiceContext, Message, Service,
+    ServiceType, async_trait,
+};
+use flotilla_tests::cluster::Cluster;
+use flotilla_tests::condition::until;
+use flotilla_tests::phase::phase;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::nats::{JetStream, requests};
+use super::servers::Server;
+use crate::arguments::{ResponderArgs, ServiceCallsArgs};
+use crate::report::{Figure, Judged, Report};
+use crate::scenarios::Context;
+
+const SERVICE: &str = "echo";
+const PAYLOAD: Bytes = Bytes::from_static(&[7; 128]);
+const LIMIT: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_millis(2);
+
+pub(crate) async fn run(context: &Context, args: &ServiceCallsArgs) -> Result<Report> {
+    let (turns, count) = (
+        context.common.or(args.turns, 7, 2),
+        context.common.or(None, 1_000, 200),
+    );
+    let mut report = context.begin("service-calls").await?;
+    let cluster = Cluster::start(3).await;
+    let directory = context.scratch.fresh("service-calls")?;
+    let nats = JetStream::start(directory.path()).await?;
+    let ([mut stored, mut plain], (requests_port, replies_port)) = nats.prepare_requests().await?;
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args(["responder", "--bootstrap", &cluster.bootstrap().join(",")]);
+    command.args([
+        format!("--requests-port={requests_port}"),
+        format!("--replies-port={replies_port}"),
+    ]);
+    let _responder = Server::start(command, directory.path())?;
+
+    let caller = Broker::new(config(cluster.bootstrap()))?;
+    let request = Message::new(ServiceType::parse(SERVICE)?, SERVICE, PAYLOAD);
+    until("the responder runs", LIMIT, async || {
+        caller.call_direct(request.clone()).await.ok()
+    })
+    .await;
+    let mut medians: [Vec<f64>; 4] = Default::default();
+    // The first turn warms up.
+    for turn in 0..=turns {
+        let readings = [
+            median_ms(count, async || {
+                Ok(caller.call(request.clone()).await.map(drop)?)
+            })
+            .await?,
+            median_ms(count, async || stored.call(&PAYLOAD).await).await?,
+            median_ms(count, async || {
+                Ok(caller.call_direct(request.clone()).await.map(drop)?)
+            })
+            .await?,
+            median_ms(count, async || plain.call(&PAYLOAD).await).await?,
+        ];
+        phase(format_args!(
+            "service-calls: turn {turn}: {readings:.3?} ms"
+        ));
+        for (all, reading) in medians.iter_mut().zip(readings).filter(|_| turn > 0) {
+            all.push(reading);
+        }
+    }
+    let [ours, jetstream, direct, core] = medians;
+    let ratios = ours
+        .iter()
+        .zip(&jetstream)
+        .map(|(ours, theirs)| ours / theirs)
+        .collect();
+    report.figures = vec![
+        Figure::new("service_calls.cluster.p50", "ms", ours).judged(Judged::Median, 3.0, 1.0),
+        Figure::new("service_calls.jetstream.p50", "ms", jetstream),
+        Figure::new("service_calls.cluster_to_jetstream", "x", ratios),
+        Figure::new("service_calls.direct.p50", "ms", direct).judged(Judged::Median, 0.5, 0.2),
+        Figure::new("service_calls.nats_without_streams.p50", "ms", core),
+    ];
+    report.notes.push(format!(
+        "{count} requests of {} bytes per turn, each {} ms after the last reply. Flotilla syncs request and reply on a majority. \
+         JetStream replicates both without a sync, and its consumers have one replica and no acknowledgements",
+        PAYLOAD.len(),
+        PAUSE.as_millis()
+    ));
+    Ok(report)
+}
+
+async fn median_ms(count: usize, mut call: impl AsyncFnMut() -> Result<()>) -> Result<f64> {
+    let mut durations = Vec::new();
+    for _ in 0..count {
+        // Each request finds an idle system.
+        sleep(PAUSE).await;
+        let began = Instant::now();
+        timeout(LIMIT, call()).await??;
+        durations.push(began.elapsed());
+    }
+    durations.sort();
+    Ok(durations[count / 2].as_secs_f64() * 1_000.0)
+}
+
+fn config(bootstrap: Vec<String>) -> Config {
+    let mut config = Config::default();
+    config.cluster = Some(ClientConfig::new(bootstrap));
+    (config.server.grpc_port, config.server.accepts_direct_calls) = (Some(0), true);
+    config
+}
+
+struct Echo;
+
+#[async_trait]
+impl Service for Echo {
+    fn service_type(&self) -> &str {
+        SERVICE
+    }
+
+    async fn start(&self, context: &ServiceContext) -> Result<(), BoxError> {
+        context.handle(SERVICE, |request: Message| async { Ok(request.payload) });
+        Ok(())
+    }
+}
+
+/// Answers the requests of all systems until the process is killed.
+#[tokio::main]
+pub async fn respond(args: &ResponderArgs) -> Result<()> {
+    let responding = requests::respond((args.requests_port, args.replies_port)).await?;
+    let broker = Broker::new(config(args.bootstrap.clone()))?;
+    broker.register_service(Echo)?;
+    broker.start().await?;
+    tokio::spawn(responding)
+        .await?
+        .map_err(|error| anyhow!("cannot answer over NATS: {error}"))
+}

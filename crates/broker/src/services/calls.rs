@@ -1,0 +1,174 @@
+//! Requests and replies through the cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_protocol::services::{
+    ALL_INSTANCES, CORRELATION_HEADER, DEADLINE_HEADER, inbox_topic,
+};
+use flotilla_protocol::{ApiError, OffsetSpec, v1};
+use flotilla_state::access::{AccessAction, Resource};
+use flotilla_types::limits::{
+    SERVICE_CALL_MS_DEFAULT, SERVICE_CALL_MS_MAX, SERVICE_ERROR_BYTES_MAX,
+    SERVICE_MESSAGE_NAME_BYTES_MAX,
+};
+use flotilla_types::{
+    ErrorCode, InstanceId, MessageId, Offset, PartitionIndex, ServiceType, Timestamp,
+};
+use futures::TryStreamExt;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::descriptions::cut;
+use super::messages::{Route, header};
+use super::traffic::Counts;
+use super::{inbox, replies};
+use crate::errors;
+use crate::node::{Node, shutting_down};
+use crate::origin::Origin;
+use crate::records::ReadUntil;
+
+/// Time limit to find out why there was no reply.
+const EXPLAIN_LIMIT: Duration = Duration::from_millis(100);
+
+pub(super) async fn call(
+    node: &Arc<Node>,
+    request: v1::CallServiceRequest,
+    origin: &Origin,
+) -> Result<v1::ServiceReply, ApiError> {
+    let timeout_ms = match request.timeout_ms {
+        0 => SERVICE_CALL_MS_DEFAULT,
+        ms if ms <= SERVICE_CALL_MS_MAX => ms,
+        ms => {
+            return Err(errors::invalid(format!(
+                "a call can wait for at most {SERVICE_CALL_MS_MAX} ms, not {ms}"
+            )));
+        }
+    };
+    let message = request.message.unwrap_or_default();
+    if message.instance == ALL_INSTANCES {
+        return Err(errors::invalid(
+            "a request has one reply, so it cannot go to all instances: send a message instead",
+        ));
+    }
+    let began = Instant::now();
+    let deadline_ms = node.now().as_millis().saturating_add(timeout_ms.into());
+    let route = Route::open(node, &message, origin).await?;
+    let instance = message.instance.clone();
+    let exchange = timeout_at(
+        began + Duration::from_millis(timeout_ms.into()),
+        exchange(node, &route, message, deadline_ms),
+    );
+    let replied = match node.stop.run_until_cancelled(exchange).await {
+        Some(Ok(replied)) => Ok(replied?),
+        Some(Err(_)) => Err(()),
+        // The request may be stored.
+        None => {
+            return Err(ApiError::new(
+                ErrorCode::ResultUnknown,
+                shutting_down().to_string(),
+            ));
+        }
+    };
+    let has_failed = !replied.as_ref().is_ok_and(|reply| reply.error.is_none());
+    node.service_traffic.add(
+        route.edge(v1::TrafficKind::Call),
+        Counts::of_call(began.elapsed(), has_failed),
+    );
+    match replied {
+        Ok(reply) => Ok(reply),
+        Err(()) => Err(no_reply(node, &route.to, &instance).await),
+    }
+}
+
+async fn exchange(
+    node: &Arc<Node>,
+    route: &Route,
+    mut message: v1::ServiceMessage,
+    deadline_ms: i64,
+) -> Result<v1::ServiceReply, ApiError> {
+    let correlation_id = route.unique_id(&message)?;
+    message.key.clone_from(&correlation_id);
+    let (partition, mut record) = route.record(message)?;
+    let key = reply_key(&route.to, &correlation_id);
+    record.headers.extend(
+        [
+            (CORRELATION_HEADER, correlation_id),
+            (DEADLINE_HEADER, deadline_ms.to_string()),
+        ]
+        .map(header),
+    );
+    let waiter = replies::expect(node, key.clone()).await?;
+    let topic = inbox_topic(&route.to);
+    let stored = node.append_own((&topic, partition), vec![record]).await?;
+    if stored.duplicate {
+        let offset = stored
+            .records
+            .first()
+            .map_or(stored.base_offset, |place| place.offset);
+        let sent_at = sent_at(node, &route.to, (partition, Offset::new(offset))).await?;
+        if let Some(reply) = replies::find(node, &key, sent_at).await? {
+            return Ok(reply);
+        }
+    }
+    Ok(waiter.reply().await)
+}
+
+async fn sent_at(
+    node: &Arc<Node>,
+    service: &ServiceType,
+    (partition, offset): (PartitionIndex, Offset),
+) -> Result<Timestamp, ApiError> {
+    let mut records = node.read_own(
+        (&inbox_topic(service), partition),
+        OffsetSpec::Offset(offset),
+        ReadUntil::FirstRecord,
+    );
+    let record = records.try_next().await?;
+    Ok(Timestamp::from_millis(
+        record.map_or(0, |record| record.timestamp_ms),
+    ))
+}
+
+async fn no_reply(node: &Arc<Node>, service: &ServiceType, instance: &str) -> ApiError {
+    let known = timeout(EXPLAIN_LIMIT, inbox::describe(node, service)).await;
+    let why = match known.ok().and_then(Result::ok).map(|known| known.instances) {
+        Some(instances) if instances.is_empty() => "no instance is running".to_owned(),
+        Some(instances)
+            if !instance.is_empty() && instances.iter().all(|one| one.id != instance) =>
+        {
+            format!("instance {instance} is not running")
+        }
+        _ => "the request may have been handled".to_owned(),
+    };
+    ApiError::new(
+        ErrorCode::Timeout,
+        format!("service {service} has not replied in time: {why}"),
+    )
+}
+
+pub(super) async fn reply(
+    node: &Arc<Node>,
+    request: v1::ReplyToCallRequest,
+    origin: &Origin,
+) -> Result<(), ApiError> {
+    let service = ServiceType::parse(&request.r#type)?;
+    node.allow(
+        origin,
+        AccessAction::Own,
+        Resource::Service(service.as_str()),
+    )?;
+    MessageId::check(&request.correlation_id)
+        .map_err(|_| errors::invalid("correlation_id must be that of the request"))?;
+    let mut reply = request.reply.unwrap_or_default();
+    InstanceId::parse(&reply.instance)?;
+    reply.error = reply.error.map(|error| v1::ServiceError {
+        code: cut(error.code, SERVICE_MESSAGE_NAME_BYTES_MAX),
+        message: cut(error.message, SERVICE_ERROR_BYTES_MAX),
+    });
+    replies::store(node, reply_key(&service, &request.correlation_id), &reply).await
+}
+
+/// Only the service that was called can answer.
+fn reply_key(service: &ServiceType, correlation_id: &str) -> String {
+    format!("{service}/{correlation_id}")
+}

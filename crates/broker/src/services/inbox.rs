@@ -1,0 +1,187 @@
+//! The topics of a service: its inbox and its dead letters. They are created when the first message is sent or expected.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_protocol::services::{
+    INSTANCES_PARTITION, dead_letter_topic, inbox_group, inbox_topic, instance_group,
+    service_of_dead_letters, service_of_group, service_of_inbox,
+};
+use flotilla_protocol::{ApiError, OffsetSpec, v1};
+use flotilla_state::access::{AccessAction, Resource};
+use flotilla_state::metadata::{MetadataCommand, Topic};
+use flotilla_types::limits::{INBOX_DEDUPLICATION_MS, INBOX_PARTITIONS, RECORD_BYTES_MAX};
+use flotilla_types::{
+    ErrorCode, GroupId, InstanceId, Offset, PartitionIndex, ServiceType, TopicName,
+};
+use tokio::time::Instant;
+
+use crate::coordinators::route;
+use crate::errors;
+use crate::node::Node;
+use crate::origin::Origin;
+use crate::subscriptions::DEAD_LETTER_RETENTION_MS;
+use crate::topics::InternalTopic;
+
+const LIMIT: Duration = Duration::from_secs(10);
+
+/// The service whose instances need this access to receive their messages.
+pub(crate) fn owner_of(action: AccessAction, resource: Resource<'_>) -> Option<&str> {
+    use AccessAction::{Consume, Describe, Publish};
+    match (action, resource) {
+        (Consume | Describe, Resource::Group(group)) => service_of_group(group),
+        (Consume | Describe, Resource::Topic(topic)) => {
+            service_of_inbox(topic).or_else(|| service_of_dead_letters(topic))
+        }
+        (Publish, Resource::Topic(topic)) => service_of_dead_letters(topic),
+        _ => None,
+    }
+}
+
+/// Returns the number of partitions of the inbox. Only a type that the registry knows gets one.
+pub(super) async fn require(node: &Arc<Node>, service: &ServiceType) -> Result<u32, ApiError> {
+    let (inbox, dead_letters) = (inbox_topic(service), dead_letter_topic(service));
+    let partitions = |topic| node.state().topic_named(topic).map(Topic::partition_count);
+    if let (Some(count), Some(_)) = (partitions(&inbox), partitions(&dead_letters)) {
+        return Ok(count);
+    }
+    describe(node, service).await?;
+    let topics = [
+        InternalTopic {
+            name: inbox.clone(),
+            partitions: INBOX_PARTITIONS,
+            config: vec![(
+                "deduplication_window_ms",
+                INBOX_DEDUPLICATION_MS.to_string(),
+            )],
+        },
+        InternalTopic {
+            name: dead_letters.clone(),
+            partitions: 1,
+            config: vec![
+                ("max_record_bytes", RECORD_BYTES_MAX.to_string()),
+                ("retention_ms", DEAD_LETTER_RETENTION_MS.to_owned()),
+            ],
+        },
+    ];
+    node.require_topics(&topics).await?;
+    partitions(&inbox).ok_or_else(|| errors::unknown_topic(&inbox))
+}
+
+/// The service as its coordinator knows it.
+pub(super) async fn describe(
+    node: &Arc<Node>,
+    service: &ServiceType,
+) -> Result<v1::Service, ApiError> {
+    let request = v1::GetServiceRequest {
+        r#type: service.to_string(),
+        version_range: String::new(),
+    };
+    Ok(route(node, request, &Origin::default())
+        .await?
+        .service
+        .unwrap_or_default())
+}
+
+pub(super) async fn open(
+    node: &Arc<Node>,
+    request: v1::OpenInboxRequest,
+    origin: &Origin,
+) -> Result<v1::OpenInboxResponse, ApiError> {
+    let (service, instance) = (
+        ServiceType::parse(&request.r#type)?,
+        InstanceId::parse(&request.instance)?,
+    );
+    node.allow(
+        origin,
+        AccessAction::Own,
+        Resource::Service(service.as_str()),
+    )?;
+    require(node, &service).await?;
+    let (topic, group) = (inbox_topic(&service), inbox_group(&service));
+    let instance_group = instance_group(&service, &instance);
+    let (own, shared) = tokio::try_join!(
+        committed(node, &instance_group, &topic),
+        committed(node, &group, &topic)
+    )?;
+    let topic_id = node.locate(&topic, INSTANCES_PARTITION).await?.topic.get();
+    let log_start = offset(node, (&topic, INSTANCES_PARTITION), OffsetSpec::Earliest).await?;
+    Ok(v1::OpenInboxResponse {
+        topic: topic.to_string(),
+        group: group.to_string(),
+        instance_group: instance_group.to_string(),
+        start_offset: own.or(shared).unwrap_or(0).max(log_start.get()),
+        dead_letter_topic: dead_letter_topic(&service).to_string(),
+        now_ms: node.now().as_millis(),
+        topic_id,
+    })
+}
+
+/// The offset of a group in the partition that all instances read.
+async fn committed(
+    node: &Arc<Node>,
+    group: &GroupId,
+    topic: &TopicName,
+) -> Result<Option<u64>, ApiError> {
+    let request = v1::GetCommittedOffsetsRequest {
+        group_id: group.to_string(),
+        topics: vec![topic.to_string()],
+    };
+    match route(node, request, &Origin::default()).await {
+        Ok(answer) => {
+            let mut offsets = answer.offsets.into_iter();
+            Ok(offsets
+                .find(|one| one.partition == INSTANCES_PARTITION.get())
+                .map(|one| one.offset))
+        }
+        Err(error) if error.code == ErrorCode::UnknownGroup => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+async fn offset(
+    node: &Node,
+    (topic, partition): (&TopicName, PartitionIndex),
+    spec: OffsetSpec,
+) -> Result<Offset, ApiError> {
+    let located = node.locate(topic, partition).await?;
+    node.offset_at_leader(&located, spec, &Origin::default(), Instant::now() + LIMIT)
+        .await
+}
+
+/// Those topics of the service that exist, with their numbers of partitions.
+async fn topics(node: &Node, service: &ServiceType) -> Result<Vec<(TopicName, u32)>, ApiError> {
+    node.catch_up().await?;
+    let state = node.state();
+    let names = [inbox_topic(service), dead_letter_topic(service)];
+    let topics = names.iter().filter_map(|name| state.topic_named(name));
+    Ok(topics
+        .map(|topic| (topic.name.clone(), topic.partition_count()))
+        .collect())
+}
+
+/// Fails if a topic of the service has records.
+pub(super) async fn refuse_messages(node: &Node, service: &ServiceType) -> Result<(), ApiError> {
+    for (topic, partitions) in topics(node, service).await? {
+        for partition in (0..partitions).map(PartitionIndex::new) {
+            let start = offset(node, (&topic, partition), OffsetSpec::Earliest).await?;
+            if start < offset(node, (&topic, partition), OffsetSpec::Latest).await? {
+                return Err(errors::invalid(format!(
+                    "service {service} has messages in topic {topic}: set delete_messages (--delete-messages) to delete them, too"
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(super) async fn delete(node: &Node, service: &ServiceType) -> Result<(), ApiError> {
+    for (name, _) in topics(node, service).await? {
+        node.propose(
+            &MetadataCommand::DeleteTopic { name },
+            Instant::now() + LIMIT,
+        )
+        .await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,212 @@
+//! The topic with the replies of all services. A node follows it once, for all calls that wait there.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Once};
+use std::time::Duration;
+
+use flotilla_protocol::services::replies_topic;
+use flotilla_protocol::{ApiError, OffsetSpec, v1};
+use flotilla_types::limits::{
+    INBOX_DEDUPLICATION_MS, NODE_SERVICE_CALLS_MAX, RECORD_BYTES_DEFAULT,
+};
+use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp};
+use futures::{StreamExt, TryStreamExt};
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
+use tokio::time::sleep;
+
+use crate::node::Node;
+use crate::records::ReadUntil;
+use crate::topics::InternalTopic;
+
+const PARTITION: PartitionIndex = PartitionIndex::new(0);
+/// A reply can have an earlier timestamp than its request, because another node has set it.
+const CLOCK_MARGIN_MS: u64 = 2_000;
+/// For the key and the other fields of a reply.
+const ROOM_BYTES: usize = 8 << 10;
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// The calls that wait on this node.
+pub(crate) struct Replies {
+    /// By key and number. A call that is repeated can wait twice.
+    waiting: Mutex<HashMap<String, HashMap<u64, oneshot::Sender<v1::ServiceReply>>>>,
+    numbers: AtomicU64,
+    room: Semaphore,
+    follows: Once,
+}
+
+impl Default for Replies {
+    fn default() -> Self {
+        Self {
+            waiting: Mutex::default(),
+            numbers: AtomicU64::new(0),
+            room: Semaphore::new(NODE_SERVICE_CALLS_MAX),
+            follows: Once::new(),
+        }
+    }
+}
+
+/// One call that waits.
+pub(super) struct Waiter<'a> {
+    replies: &'a Replies,
+    key: String,
+    number: u64,
+    reply: oneshot::Receiver<v1::ServiceReply>,
+    _room: SemaphorePermit<'a>,
+}
+
+impl Waiter<'_> {
+    pub(super) async fn reply(mut self) -> v1::ServiceReply {
+        (&mut self.reply)
+            .await
+            .expect("invariant: a sender is only removed to be used, or with its waiter")
+    }
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        let mut waiting = self.replies.waiting.lock();
+        if let Some(senders) = waiting.get_mut(&self.key) {
+            senders.remove(&self.number);
+            if senders.is_empty() {
+                waiting.remove(&self.key);
+            }
+        }
+    }
+}
+
+/// The waiter gets a reply with this key that is stored from now on.
+pub(super) async fn expect(node: &Arc<Node>, key: String) -> Result<Waiter<'_>, ApiError> {
+    let replies = &node.service_replies;
+    let room = replies.room.try_acquire().map_err(|_| {
+        let message = format!(
+            "{NODE_SERVICE_CALLS_MAX} calls already wait for replies on this node: try again later"
+        );
+        ApiError::new(ErrorCode::Overloaded, message)
+    })?;
+    require_topic(node).await?;
+    replies.follows.call_once(|| {
+        let following = follow(Arc::clone(node), since(node.now()));
+        node.tasks
+            .spawn(node.stop.clone().run_until_cancelled_owned(following));
+    });
+    let (sender, reply) = oneshot::channel();
+    let number = replies.numbers.fetch_add(1, Ordering::Relaxed);
+    replies
+        .waiting
+        .lock()
+        .entry(key.clone())
+        .or_default()
+        .insert(number, sender);
+    Ok(Waiter {
+        replies,
+        key,
+        number,
+        reply,
+        _room: room,
+    })
+}
+
+/// Looks for the reply to an earlier request.
+pub(super) async fn find(
+    node: &Arc<Node>,
+    key: &str,
+    sent_at: Timestamp,
+) -> Result<Option<v1::ServiceReply>, ApiError> {
+    let mut records = node.read_own(
+        (&replies_topic(), PARTITION),
+        since(sent_at),
+        ReadUntil::HighWatermark,
+    );
+    while let Some(record) = records.try_next().await? {
+        if record.key.as_deref() == Some(key.as_bytes()) {
+            return Ok(read(&record));
+        }
+    }
+    Ok(None)
+}
+
+pub(super) async fn store(
+    node: &Arc<Node>,
+    key: String,
+    reply: &v1::ServiceReply,
+) -> Result<(), ApiError> {
+    require_topic(node).await?;
+    let record = v1::Record {
+        key: Some(key.into()),
+        value: Some(reply.to_bytes()),
+        ..v1::Record::default()
+    };
+    node.append_own((&replies_topic(), PARTITION), vec![record])
+        .await
+        .map(drop)
+}
+
+async fn follow(node: Arc<Node>, mut start: OffsetSpec) {
+    loop {
+        let mut records = node.read_own((&replies_topic(), PARTITION), start, ReadUntil::Forever);
+        while let Some(record) = records.next().await {
+            match record {
+                Ok(record) => {
+                    start = OffsetSpec::Offset(Offset::new(record.offset).advance(1));
+                    deliver(&node.service_replies, &record);
+                }
+                // The topic was deleted, or this node was away for longer than replies are kept.
+                Err(error)
+                    if matches!(
+                        error.code,
+                        ErrorCode::OffsetOutOfRange | ErrorCode::UnknownTopic
+                    ) =>
+                {
+                    start = OffsetSpec::Earliest;
+                }
+                Err(error) => {
+                    tracing::debug!(%error, "cannot read the replies of services: trying again")
+                }
+            }
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+fn deliver(replies: &Replies, record: &v1::FetchedRecord) {
+    let key = record
+        .key
+        .as_deref()
+        .and_then(|key| std::str::from_utf8(key).ok())
+        .unwrap_or_default();
+    if !replies.waiting.lock().contains_key(key) {
+        return;
+    }
+    let Some(reply) = read(record) else { return };
+    let senders = replies.waiting.lock().remove(key);
+    for sender in senders.into_iter().flat_map(HashMap::into_values) {
+        // Fails if the call has just ended.
+        let _ = sender.send(reply.clone());
+    }
+}
+
+fn read(record: &v1::FetchedRecord) -> Option<v1::ServiceReply> {
+    v1::ServiceReply::from_bytes(record.value.as_deref()?)
+}
+
+fn since(time: Timestamp) -> OffsetSpec {
+    OffsetSpec::Timestamp(time.minus_millis(CLOCK_MARGIN_MS))
+}
+
+async fn require_topic(node: &Node) -> Result<(), ApiError> {
+    let topic = InternalTopic {
+        name: replies_topic(),
+        partitions: 1,
+        config: vec![
+            // A request is recognised as a repetition for half as long.
+            ("retention_ms", (2 * INBOX_DEDUPLICATION_MS).to_string()),
+            (
+                "max_record_bytes",
+                (RECORD_BYTES_DEFAULT + ROOM_BYTES).to_string(),
+            ),
+        ],
+    };
+    node.require_topics(&[topic]).await
+}

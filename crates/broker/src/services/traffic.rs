@@ -1,0 +1,303 @@
+//! Counts the traffic between services, for the metrics of this node and for the graph of the cluster.
+//!
+//! Each node appends its counts to an internal topic. The graph is the sum of the records of a period. A node that fails loses
+//! the counts of its last seconds.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_protocol::services::traffic_topic;
+use flotilla_protocol::v1::TrafficKind;
+use flotilla_protocol::{ApiError, OffsetSpec, v1};
+use flotilla_state::access::{AccessAction, Resource};
+use flotilla_types::limits::{
+    RECORD_BYTES_MAX, SERVICE_GRAPH_EDGES_MAX, SERVICE_GRAPH_PERIOD_MS_MAX,
+};
+use flotilla_types::{PartitionIndex, ServiceType};
+use futures::TryStreamExt;
+use metrics::{Counter, Histogram, Unit, counter, describe_counter, describe_histogram, histogram};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
+
+use crate::errors;
+use crate::node::Node;
+use crate::origin::Origin;
+use crate::records::ReadUntil;
+use crate::topics::InternalTopic;
+
+const MESSAGES: &str = "flotilla_service_messages_total";
+const ERRORS: &str = "flotilla_service_errors_total";
+const CALL_SECONDS: &str = "flotilla_service_call_seconds";
+
+const PARTITION: PartitionIndex = PartitionIndex::new(0);
+const STORE_INTERVAL: Duration = Duration::from_secs(10);
+/// A new edge is stored after this time.
+const STORE_INTERVAL_MIN: Duration = Duration::from_millis(200);
+const PERIOD_MS_DEFAULT: u32 = 3_600_000;
+/// Sender and addressee of the traffic beyond the limit of edges.
+const OTHER: &str = "_other";
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(super) struct Edge {
+    pub(super) from: Option<ServiceType>,
+    pub(super) to: ServiceType,
+    pub(super) kind: TrafficKind,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Counts {
+    pub(super) count: u64,
+    pub(super) errors: u64,
+    pub(super) duration_us: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct Traffic {
+    edges: Mutex<HashMap<Edge, Counted>>,
+    has_new_edge: Notify,
+}
+
+struct Counted {
+    unstored: Counts,
+    messages: Counter,
+    errors: Counter,
+    /// Only for calls through the cluster.
+    seconds: Option<Histogram>,
+}
+
+impl Counts {
+    pub(super) fn of_call(duration: Duration, has_failed: bool) -> Self {
+        Self {
+            count: 1,
+            errors: has_failed.into(),
+            duration_us: duration.as_micros() as u64,
+        }
+    }
+
+    fn add(&mut self, other: Self) {
+        self.count = self.count.saturating_add(other.count);
+        self.errors = self.errors.saturating_add(other.errors);
+        self.duration_us = self.duration_us.saturating_add(other.duration_us);
+    }
+}
+
+impl Traffic {
+    pub(super) fn add(&self, edge: Edge, counts: Counts) {
+        let mut edges = self.edges.lock();
+        let is_beyond = edges.len() >= SERVICE_GRAPH_EDGES_MAX && !edges.contains_key(&edge);
+        let edge = if is_beyond { other(edge.kind) } else { edge };
+        let counted = edges.entry(edge).or_insert_with_key(|edge| {
+            self.has_new_edge.notify_one();
+            Counted::new(edge)
+        });
+        counted.unstored.add(counts);
+        counted.messages.increment(counts.count);
+        counted.errors.increment(counts.errors);
+        if let Some(seconds) = &counted.seconds {
+            seconds.record(Duration::from_micros(counts.duration_us));
+        }
+    }
+
+    fn take_unstored(&self) -> Vec<(Edge, Counts)> {
+        let mut edges = self.edges.lock();
+        let changed = edges
+            .iter_mut()
+            .filter(|(_, counted)| counted.unstored != Counts::default());
+        changed
+            .map(|(edge, counted)| (edge.clone(), std::mem::take(&mut counted.unstored)))
+            .collect()
+    }
+}
+
+impl Counted {
+    fn new(edge: &Edge) -> Self {
+        let kind = match edge.kind {
+            TrafficKind::Message | TrafficKind::Unspecified => "message",
+            TrafficKind::Call => "call",
+            TrafficKind::Direct => "direct",
+        };
+        let from = edge
+            .from
+            .as_ref()
+            .map(ToString::to_string)
+            .unwrap_or_default();
+        let labels = [
+            ("from", from),
+            ("to", edge.to.to_string()),
+            ("kind", kind.to_owned()),
+        ];
+        Self {
+            unstored: Counts::default(),
+            messages: counter!(MESSAGES, &labels),
+            errors: counter!(ERRORS, &labels),
+            seconds: (edge.kind == TrafficKind::Call)
+                .then(|| histogram!(CALL_SECONDS, "to" => edge.to.to_string())),
+        }
+    }
+}
+
+fn other(kind: TrafficKind) -> Edge {
+    let other = ServiceType::parse(OTHER).expect("invariant: this is a type");
+    Edge {
+        from: Some(other.clone()),
+        to: other,
+        kind,
+    }
+}
+
+/// Stores the counts until the node stops.
+pub(crate) async fn run(node: Arc<Node>) {
+    describe_counter!(
+        MESSAGES,
+        "Messages and calls between services that this node has accepted, or that instances have reported to it"
+    );
+    describe_counter!(
+        ERRORS,
+        "Calls between services without a successful reply, and messages that became dead letters"
+    );
+    describe_histogram!(
+        CALL_SECONDS,
+        Unit::Seconds,
+        "Time from receiving a call of a service until its reply or its deadline"
+    );
+    let storing = async {
+        loop {
+            let _ = timeout(STORE_INTERVAL, node.service_traffic.has_new_edge.notified()).await;
+            sleep(STORE_INTERVAL_MIN).await;
+            if let Err(error) = store(&node).await {
+                tracing::warn!(%error, "the graph of services lacks the last seconds of this node");
+            }
+        }
+    };
+    node.stop.run_until_cancelled(storing).await;
+}
+
+async fn store(node: &Arc<Node>) -> Result<(), ApiError> {
+    let unstored = node.service_traffic.take_unstored();
+    if unstored.is_empty() {
+        return Ok(());
+    }
+    let topic = InternalTopic {
+        name: traffic_topic(),
+        partitions: 1,
+        config: vec![
+            ("retention_ms", SERVICE_GRAPH_PERIOD_MS_MAX.to_string()),
+            ("max_record_bytes", RECORD_BYTES_MAX.to_string()),
+        ],
+    };
+    node.require_topics(&[topic]).await?;
+    let record = v1::Record {
+        value: Some(graph_message(unstored).to_bytes()),
+        ..v1::Record::default()
+    };
+    node.append_own((&traffic_topic(), PARTITION), vec![record])
+        .await
+        .map(drop)
+}
+
+pub(super) fn report(
+    node: &Node,
+    request: &v1::ReportServiceTrafficRequest,
+    origin: &Origin,
+) -> Result<(), ApiError> {
+    let service = ServiceType::parse(&request.r#type)?;
+    node.allow(
+        origin,
+        AccessAction::Own,
+        Resource::Service(service.as_str()),
+    )?;
+    let is_own = |(edge, _): &(Edge, Counts)| match edge.kind {
+        TrafficKind::Direct => edge.from.as_ref() == Some(&service),
+        TrafficKind::Message => edge.to == service,
+        TrafficKind::Call | TrafficKind::Unspecified => false,
+    };
+    let reported = request
+        .traffic
+        .iter()
+        .map(read)
+        .collect::<Result<Vec<_>, _>>()?;
+    if reported.len() > SERVICE_GRAPH_EDGES_MAX || !reported.iter().all(is_own) {
+        return Err(errors::invalid(format!(
+            "a service can report up to {SERVICE_GRAPH_EDGES_MAX} counts, of its own direct calls and of messages to itself"
+        )));
+    }
+    for (edge, counts) in reported {
+        node.service_traffic.add(edge, counts);
+    }
+    Ok(())
+}
+
+pub(super) async fn graph(
+    node: &Arc<Node>,
+    period_ms: u32,
+    origin: &Origin,
+) -> Result<v1::GetServiceGraphResponse, ApiError> {
+    if period_ms > SERVICE_GRAPH_PERIOD_MS_MAX {
+        return Err(errors::invalid(
+            "the traffic between services is kept for 24 hours: use a shorter period",
+        ));
+    }
+    store(node).await?;
+    node.catch_up().await?;
+    let mut sums: BTreeMap<Edge, Counts> = BTreeMap::new();
+    if node.state().topic_named(&traffic_topic()).is_some() {
+        let since = node.now().minus_millis(
+            if period_ms == 0 {
+                PERIOD_MS_DEFAULT
+            } else {
+                period_ms
+            }
+            .into(),
+        );
+        let mut records = node.read_own(
+            (&traffic_topic(), PARTITION),
+            OffsetSpec::Timestamp(since),
+            ReadUntil::HighWatermark,
+        );
+        while let Some(record) = records.try_next().await? {
+            let stored = record
+                .value
+                .as_deref()
+                .and_then(v1::GetServiceGraphResponse::from_bytes);
+            for (edge, counts) in stored.unwrap_or_default().traffic.iter().flat_map(read) {
+                sums.entry(edge).or_default().add(counts);
+            }
+        }
+    }
+    let sees = |service: &ServiceType| node.sees(origin, Resource::Service(service.as_str()));
+    sums.retain(|edge, _| sees(&edge.to) && edge.from.as_ref().is_none_or(sees));
+    Ok(graph_message(sums))
+}
+
+fn read(traffic: &v1::ServiceTraffic) -> Result<(Edge, Counts), ApiError> {
+    let from = Some(traffic.from.as_str()).filter(|from| !from.is_empty());
+    let edge = Edge {
+        from: from.map(ServiceType::parse).transpose()?,
+        to: ServiceType::parse(&traffic.to)?,
+        kind: traffic.kind(),
+    };
+    Ok((
+        edge,
+        Counts {
+            count: traffic.count,
+            errors: traffic.errors,
+            duration_us: traffic.duration_us,
+        },
+    ))
+}
+
+fn graph_message(edges: impl IntoIterator<Item = (Edge, Counts)>) -> v1::GetServiceGraphResponse {
+    let traffic = edges.into_iter().map(|(edge, counts)| v1::ServiceTraffic {
+        from: edge.from.map(|from| from.to_string()).unwrap_or_default(),
+        to: edge.to.to_string(),
+        kind: edge.kind.into(),
+        count: counts.count,
+        errors: counts.errors,
+        duration_us: counts.duration_us,
+    });
+    v1::GetServiceGraphResponse {
+        traffic: traffic.collect(),
+    }
+}

@@ -1,0 +1,218 @@
+//! Sends messages to services, and calls them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_protocol::v1::service_messages_client::ServiceMessagesClient;
+use flotilla_protocol::{ApiError, v1};
+use flotilla_types::limits::{
+    GRPC_MESSAGE_BYTES_MAX, PACKED_BATCH_BYTES_MAX, SERVICE_CALL_MS_MAX,
+    SERVICE_MESSAGES_PER_REQUEST_MAX,
+};
+use flotilla_types::{ErrorCode, Offset, PartitionIndex};
+use tokio::time::Instant;
+
+use super::{ServiceMessage, ServiceReply};
+use crate::backoff::Backoff;
+use crate::client::{Core, Repeat, within};
+use crate::doubts::Doubts;
+use crate::{ClientError, NodeChannel, Published};
+
+/// Maximum size of the names of the headers, and of the other fields of a record.
+const RECORD_OVERHEAD_BYTES: usize = 256;
+/// Time for the answer of a node, after it has stopped waiting for a reply.
+const ANSWER_TIME: Duration = Duration::from_millis(250);
+
+/// Messages and calls between services. Cheap to clone. The crate `flotilla-services` receives and handles them.
+///
+/// ```no_run
+/// # use std::time::Duration;
+/// # use flotilla_client::{Client, ServiceMessage, ServiceType};
+/// # async fn example(client: Client) -> Result<(), Box<dyn std::error::Error>> {
+/// let profile = ServiceType::parse("profile")?;
+/// let services = client.service_messages();
+/// services.send(ServiceMessage::new(profile.clone(), "user.created", r#"{"id":7}"#)).await?;
+///
+/// let request = ServiceMessage::new(profile, "profile.get", r#"{"id":7}"#);
+/// let payload = services.call(request, Duration::from_secs(2)).await?.result?;
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug)]
+pub struct ServiceMessages {
+    pub(super) core: Arc<Core>,
+}
+
+impl ServiceMessages {
+    pub(crate) fn new(core: Arc<Core>) -> Self {
+        Self { core }
+    }
+
+    /// Stores a message in the inbox of its addressee, whether that is running or not. Fails with `UNKNOWN_SERVICE` if no instance
+    /// of the type was ever registered.
+    pub async fn send(&self, message: ServiceMessage) -> Result<Published, ClientError> {
+        let mut stored = self.send_part(vec![message.into_wire()]).await?;
+        stored
+            .pop()
+            .ok_or_else(|| ClientError::missing("the place of the message"))
+    }
+
+    /// Stores messages in the given order, with few requests. After an error, some of them may be stored. Those with an
+    /// [`id`](ServiceMessage::id) can be sent again without being stored twice.
+    pub async fn send_all(
+        &self,
+        messages: impl IntoIterator<Item = ServiceMessage>,
+    ) -> Result<Vec<Published>, ClientError> {
+        let mut stored = Vec::new();
+        for part in in_parts(messages) {
+            stored.extend(self.send_part(part).await?);
+        }
+        Ok(stored)
+    }
+
+    async fn send_part(
+        &self,
+        messages: Vec<v1::ServiceMessage>,
+    ) -> Result<Vec<Published>, ClientError> {
+        let doubts = Doubts::default();
+        let send = |channel, limit| {
+            let request = within(
+                limit,
+                v1::SendServiceMessagesRequest {
+                    messages: messages.clone(),
+                },
+            );
+            doubts.clone().attempt(async move {
+                messages_client(channel)
+                    .send_service_messages(request)
+                    .await
+            })
+        };
+        let answer = self
+            .core
+            .call(Repeat::Always, send)
+            .await
+            .map_err(|error| doubts.resolve(error))?;
+        let stored = answer.positions.into_iter().map(|position| Published {
+            partition: PartitionIndex::new(position.partition),
+            offset: Offset::new(position.offset),
+            duplicate: position.duplicate,
+        });
+        Ok(stored.collect())
+    }
+
+    /// Stores a request, and waits for its reply, for at most 60 seconds. If the node fails in the meantime, another one returns
+    /// the reply. Without a reply in time, the call fails with `TIMEOUT`.
+    pub async fn call(
+        &self,
+        request: ServiceMessage,
+        timeout: Duration,
+    ) -> Result<ServiceReply, ClientError> {
+        if timeout > Duration::from_millis(SERVICE_CALL_MS_MAX.into()) {
+            return Err(ClientError::invalid("a call can wait for at most 60 s"));
+        }
+        let (began, message) = (Instant::now(), request.into_wire());
+        let left = || timeout.saturating_sub(began.elapsed());
+        let doubts = Doubts::default();
+        let send = |channel, _| {
+            // 0 would mean the default.
+            let request = v1::CallServiceRequest {
+                message: Some(message.clone()),
+                timeout_ms: (left().as_millis() as u32).max(1),
+            };
+            doubts
+                .clone()
+                .attempt(async move { messages_client(channel).call_service(request).await })
+        };
+        let mut backoff = Backoff::new(&self.core.config);
+        let mut nth = 0;
+        loop {
+            // A node that hangs must leave time for another one.
+            let share = self.core.config.attempt_timeout.max(timeout / 2);
+            let limit = if left() <= share {
+                left() + ANSWER_TIME
+            } else {
+                share
+            };
+            let last: ApiError = match self.core.attempt_nth(nth, limit, &send).await {
+                Ok(answer) => {
+                    self.core.metadata.keep_fresh();
+                    return ServiceReply::from_wire(answer);
+                }
+                Err(error) => error,
+            };
+            if !last.code.is_retryable()
+                || last.code == ErrorCode::Timeout && left() < Duration::from_millis(2)
+            {
+                return Err(doubts.resolve(last.into()));
+            }
+            nth += 1;
+            if !backoff.pause_until(began + timeout).await {
+                return Err(doubts.resolve(ClientError::GaveUp {
+                    waited: began.elapsed(),
+                    definite: true,
+                    last,
+                }));
+            }
+        }
+    }
+}
+
+/// Splits messages into requests: each has one sender and one addressee, and fits into one batch.
+fn in_parts(messages: impl IntoIterator<Item = ServiceMessage>) -> Vec<Vec<v1::ServiceMessage>> {
+    let mut parts: Vec<Vec<v1::ServiceMessage>> = Vec::new();
+    let mut room = 0_usize;
+    for message in messages.into_iter().map(ServiceMessage::into_wire) {
+        let texts = [
+            &message.id,
+            &message.r#type,
+            &message.from,
+            &message.from,
+            &message.instance,
+            &message.key,
+        ];
+        let bytes = RECORD_OVERHEAD_BYTES
+            + message.payload.len()
+            + texts.map(String::len).iter().sum::<usize>();
+        let fits = |part: &&mut Vec<v1::ServiceMessage>| {
+            bytes <= room
+                && part.len() < SERVICE_MESSAGES_PER_REQUEST_MAX
+                && part[0].from == message.from
+                && part[0].to == message.to
+        };
+        match parts.last_mut().filter(fits) {
+            Some(part) => part.push(message),
+            None => {
+                room = PACKED_BATCH_BYTES_MAX;
+                parts.push(vec![message]);
+            }
+        }
+        room = room.saturating_sub(bytes);
+    }
+    parts
+}
+
+pub(super) fn messages_client(channel: NodeChannel) -> ServiceMessagesClient<NodeChannel> {
+    ServiceMessagesClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_types::ServiceType;
+
+    use super::*;
+
+    #[test]
+    fn a_part_ends_at_another_addressee_and_at_its_limits() {
+        let message =
+            |to, bytes| ServiceMessage::new(ServiceType::parse(to).unwrap(), "t", vec![0; bytes]);
+        let small = std::iter::repeat_n(message("a", 1), SERVICE_MESSAGES_PER_REQUEST_MAX + 1);
+        let others = [
+            message("b", 1),
+            message("b", 600_000),
+            message("b", 600_000),
+            message("b", 2_000_000),
+        ];
+        let lengths: Vec<_> = in_parts(small.chain(others)).iter().map(Vec::len).collect();
+        assert_eq!(lengths, [SERVICE_MESSAGES_PER_REQUEST_MAX, 1, 2, 1, 1]);
+    }
+}

@@ -1,0 +1,18 @@
+//! Calls from one instance to another, which do not pass through the cluster.
+//!
+//! ```text
+//!   tonic client ── channel: time limit, retries within a budget ── pool: balancing ── breaker ── an instance
+//!                                                                    ▲
+//!                                                   the registry: healthy instances with an address
+//! ```
+
+mod breaker;
+mod channel;
+mod options;
+mod pool;
+mod server;
+
+pub(crate) use channel::OnlyInstance;
+pub use channel::ServiceChannel;
+pub use options::{Balancing, BreakerOptions, CallOptions};
+pub(crate) use server::DirectServer;
