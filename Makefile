@@ -63,9 +63,10 @@ build-tests: build ## Build all tests without running them
 	@.ci/timed "build of the tests" $(TEST) --no-run
 
 .PHONY: reference
-reference: build ## Write the generated pages in docs/
+reference: build ## Write the generated pages in docs/, and the dashboards
 	@WRITE_REFERENCE_PAGES=1 $(TEST) --test it -- reference_pages_match_the_code
-	@git status --short docs
+	@$(BINARY) generate dashboards --directory cluster/monitoring/grafana >/dev/null
+	@git status --short docs cluster/monitoring
 
 .PHONY: test-upgrade
 test-upgrade: build ## Test rolling upgrades from the last release, under load
@@ -112,7 +113,7 @@ chaos-kafka: ## Run chaos for 30 minutes with producers and consumer groups of l
 
 .PHONY: chaos-services
 chaos-services: ## Run chaos for 5 minutes with services that send each other messages, and that crash (SECONDS=, CHAOS_ARGS=)
-	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--workloads services --rate 200 --faults $(SHORT_FAULTS) $(CHAOS_ARGS)"
+	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--workloads services,groups --rate 200 --faults $(SHORT_FAULTS) $(CHAOS_ARGS)"
 
 # The runs are sequential, because each history must fit into memory.
 .PHONY: chaos-long
@@ -178,7 +179,7 @@ compare: deps ## Compare the performance with NATS JetStream and RabbitMQ, in ab
 
 .PHONY: compare-services
 compare-services: deps ## Compare request and reply between two services with NATS, in about 3 minutes
-	@benches/peers
+	@.ci/servers nats-server
 	@.ci/timed "build" $(BUILD) --bin flotilla --bin flotilla-benches
 	@$(CARGO_TARGET_DIR)/release/flotilla-benches service-calls
 
@@ -221,6 +222,15 @@ test-services: example-services ## Run the example of services, and test the Go 
 .PHONY: test-kafka
 test-kafka: build ## Write and read with Kafka's clients for Java, Go, Node.js and Python while a node is killed (needs Go 1.21 or newer)
 	@tests/kafka/run $(BINARY)
+
+.PHONY: test-alerts
+test-alerts: ## Test the alert rules with promtool
+	@.ci/servers prometheus
+	@cd cluster/monitoring && promtool check config prometheus.yml && promtool test rules alerts_test.yaml
+
+.PHONY: test-incident
+test-incident: build test-alerts ## Cause each critical alert on real nodes with a real Prometheus, in about 7 minutes (needs root)
+	@tests/monitoring/incident.py $(BINARY)
 
 .PHONY: test-browser
 test-browser: build ## Test web pages that follow a topic and publish records, in Chromium

@@ -78,6 +78,8 @@ pub enum Command {
     Scheduled(ScheduledArgs),
     /// Leases in the registry of services: with a killed node, and the time until watchers miss a dead instance
     Registry(RegistryArgs),
+    /// Cost of monitoring with a thousand topics and groups: time and size of a scrape, and the produce rate
+    Monitoring(MonitoringArgs),
     /// Latency of request and reply between two processes, through the cluster and directly, compared with NATS
     ServiceCalls(ServiceCallsArgs),
     /// Throughput and latency of change capture from PostgreSQL, compared with pg_recvlogical and Debezium
@@ -259,6 +261,16 @@ pub struct ResponderArgs {
     /// Port of the NATS server that leads the stream of replies
     #[arg(long)]
     pub replies_port: u16,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub struct MonitoringArgs {
+    /// Number of pairs of runs, with and without monitoring [default: 5]
+    #[arg(long, value_name = "N")]
+    pub pairs: Option<usize>,
+    /// Number of topics, each with one group [default: 1000]
+    #[arg(long, value_name = "N")]
+    pub topics: Option<usize>,
 }
 
 #[derive(Args, Clone, Debug, Default)]

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 const PROTO_ROOT: &str = "../../proto";
-const FILES: [&str; 20] = [
+const FILES: [&str; 21] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
     "flotilla/v1/records.proto",
@@ -21,6 +21,7 @@ const FILES: [&str; 20] = [
     "flotilla/v1/services.proto",
     "flotilla/v1/service_messages.proto",
     "flotilla/internal/v1/caller.proto",
+    "flotilla/internal/v1/history.proto",
     "flotilla/internal/v1/kafka_groups.proto",
     "flotilla/internal/v1/metadata_link.proto",
     "flotilla/internal/v1/peer.proto",

@@ -52,6 +52,7 @@ mod leader_killed;
 mod majority_lost;
 mod manifests;
 mod message_ids;
+mod monitoring;
 mod offsets_out_of_range;
 mod push;
 mod push_control;

@@ -44,6 +44,7 @@ const HOUSE: &Rows<'_> = &[
     ),
     ("kafka", &["client", "frontend", "identity", "net", "types"]),
     ("worker", &["client", "types"]),
+    ("monitor", &["client"]),
     ("services", &["client", "protocol", "types"]),
     (
         "push",
@@ -70,8 +71,8 @@ const HOUSE: &Rows<'_> = &[
     (
         "server",
         &[
-            "broker", "cdc", "cli", "client", "frontend", "gateway", "kafka", "net", "push",
-            "raft", "schedule", "secrets", "storage", "types",
+            "broker", "cdc", "cli", "client", "frontend", "gateway", "kafka", "monitor", "net",
+            "push", "raft", "schedule", "secrets", "storage", "types",
         ],
     ),
 ];
@@ -93,7 +94,7 @@ const OWNERS: &Rows<'_> = &[
     ("openraft-rt", &["raft"]),
     ("openraft-rt-tokio", &["raft"]),
     ("postgres-protocol", &["postgres"]),
-    ("prometheus", &["services"]),
+    ("prometheus", &["monitor", "services"]),
     ("prost", &["protocol"]),
     ("prost-types", &["protocol"]),
     ("protox", &["protocol"]),

@@ -49,43 +49,36 @@ pub(crate) async fn run(context: &Context, args: &ServiceCallsArgs) -> Result<Re
         caller.call_direct(request.clone()).await.ok()
     })
     .await;
-    let mut medians: [Vec<f64>; 4] = Default::default();
-    // The first turn warms up.
-    for turn in 0..=turns {
-        let readings = [
-            median_ms(count, async || {
-                Ok(caller.call(request.clone()).await.map(drop)?)
-            })
-            .await?,
-            median_ms(count, async || stored.call(&PAYLOAD).await).await?,
-            median_ms(count, async || {
-                Ok(caller.call_direct(request.clone()).await.map(drop)?)
-            })
-            .await?,
-            median_ms(count, async || plain.call(&PAYLOAD).await).await?,
-        ];
-        phase(format_args!(
-            "service-calls: turn {turn}: {readings:.3?} ms"
-        ));
-        for (all, reading) in medians.iter_mut().zip(readings).filter(|_| turn > 0) {
-            all.push(reading);
+    for (name, pause) in [
+        ("service_calls", Duration::ZERO),
+        ("service_calls.paused", PAUSE),
+    ] {
+        let mut medians: [Vec<f64>; 4] = Default::default();
+        // The first turn warms up.
+        for turn in 0..=turns {
+            let pace = (count, pause);
+            let readings = [
+                median_ms(pace, async || {
+                    Ok(caller.call(request.clone()).await.map(drop)?)
+                })
+                .await?,
+                median_ms(pace, async || stored.call(&PAYLOAD).await).await?,
+                median_ms(pace, async || {
+                    Ok(caller.call_direct(request.clone()).await.map(drop)?)
+                })
+                .await?,
+                median_ms(pace, async || plain.call(&PAYLOAD).await).await?,
+            ];
+            phase(format_args!("{name}: turn {turn}: {readings:.3?} ms"));
+            for (all, reading) in medians.iter_mut().zip(readings).filter(|_| turn > 0) {
+                all.push(reading);
+            }
         }
+        report.figures.extend(figures(name, medians));
     }
-    let [ours, jetstream, direct, core] = medians;
-    let ratios = ours
-        .iter()
-        .zip(&jetstream)
-        .map(|(ours, theirs)| ours / theirs)
-        .collect();
-    report.figures = vec![
-        Figure::new("service_calls.cluster.p50", "ms", ours).judged(Judged::Median, 3.0, 1.0),
-        Figure::new("service_calls.jetstream.p50", "ms", jetstream),
-        Figure::new("service_calls.cluster_to_jetstream", "x", ratios),
-        Figure::new("service_calls.direct.p50", "ms", direct).judged(Judged::Median, 0.5, 0.2),
-        Figure::new("service_calls.nats_without_streams.p50", "ms", core),
-    ];
     report.notes.push(format!(
-        "{count} requests of {} bytes per turn, each {} ms after the last reply. Flotilla syncs request and reply on a majority. \
+        "{count} requests of {} bytes per turn, one at a time. \"paused\" waits {} ms after each reply, so that all threads sleep. \
+         Flotilla syncs request and reply on a majority. \
          JetStream replicates both without a sync, and its consumers have one replica and no acknowledgements",
         PAYLOAD.len(),
         PAUSE.as_millis()
@@ -93,11 +86,31 @@ pub(crate) async fn run(context: &Context, args: &ServiceCallsArgs) -> Result<Re
     Ok(report)
 }
 
-async fn median_ms(count: usize, mut call: impl AsyncFnMut() -> Result<()>) -> Result<f64> {
+fn figures(name: &str, [ours, jetstream, direct, core]: [Vec<f64>; 4]) -> [Figure; 5] {
+    let ratios = ours
+        .iter()
+        .zip(&jetstream)
+        .map(|(ours, theirs)| ours / theirs)
+        .collect();
+    [
+        Figure::new(format!("{name}.cluster.p50"), "ms", ours).judged(Judged::Median, 3.0, 1.0),
+        Figure::new(format!("{name}.jetstream.p50"), "ms", jetstream),
+        Figure::new(format!("{name}.cluster_to_jetstream"), "x", ratios),
+        Figure::new(format!("{name}.direct.p50"), "ms", direct).judged(Judged::Median, 0.5, 0.2),
+        Figure::new(format!("{name}.nats_without_streams.p50"), "ms", core),
+    ]
+}
+
+async fn median_ms(
+    (count, pause): (usize, Duration),
+    mut call: impl AsyncFnMut() -> Result<()>,
+) -> Result<f64> {
     let mut durations = Vec::new();
     for _ in 0..count {
-        // Each request finds an idle system.
-        sleep(PAUSE).await;
+        if !pause.is_zero() {
+            // The pause is what this run measures.
+            sleep(pause).await;
+        }
         let began = Instant::now();
         timeout(LIMIT, call()).await??;
         durations.push(began.elapsed());

@@ -9,6 +9,7 @@ mod failover;
 mod grow;
 mod idle;
 mod leadership_move;
+mod monitoring;
 mod partitions;
 mod push;
 mod push_failures;
@@ -26,8 +27,8 @@ use flotilla_tests::phase::phase;
 
 use crate::arguments::{
     CaptureArgs, CaptureCopyArgs, CaptureIdleArgs, ColdStartArgs, Command, Common, CompactionArgs,
-    DemoArgs, EngineArgs, FailoverArgs, GrowArgs, IdleArgs, LeadershipMoveArgs, PartitionsArgs,
-    PushArgs, RegistryArgs, ScheduledArgs, TailArgs, ThroughputArgs, Volume,
+    DemoArgs, EngineArgs, FailoverArgs, GrowArgs, IdleArgs, LeadershipMoveArgs, MonitoringArgs,
+    PartitionsArgs, PushArgs, RegistryArgs, ScheduledArgs, TailArgs, ThroughputArgs, Volume,
     WriteAmplificationArgs,
 };
 use crate::compare;
@@ -80,6 +81,7 @@ async fn run_one(context: &Context, command: &Command) -> Result<Report> {
         Command::CaptureIdle(args) => capture::run_idle(context, args).await,
         Command::Scheduled(args) => scheduled::run(context, args).await,
         Command::Registry(args) => registry::run(context, args).await,
+        Command::Monitoring(args) => monitoring::run(context, args).await,
         Command::ServiceCalls(args) => compare::service_calls::run(context, args).await,
         Command::Demo(args) => demo::run(context, args).await,
         Command::All
@@ -120,6 +122,7 @@ fn everything() -> Vec<Command> {
         Command::Push(PushArgs::default()),
         Command::Scheduled(ScheduledArgs::default()),
         Command::Registry(RegistryArgs::default()),
+        Command::Monitoring(MonitoringArgs::default()),
         Command::Capture(CaptureArgs::default()),
         Command::CaptureCopy(CaptureCopyArgs::default()),
         Command::CaptureIdle(CaptureIdleArgs::default()),

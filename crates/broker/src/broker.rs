@@ -3,18 +3,21 @@
 use std::sync::Arc;
 
 use flotilla_identity::{IssuersError, ScramKey};
-use flotilla_protocol::{ApiError, scheduled_topic};
+use flotilla_protocol::{ApiError, HISTORY_PERIOD, history_topic, scheduled_topic};
 use flotilla_state::metadata::Topic;
+use flotilla_types::limits::RECORD_BYTES_MAX;
 use flotilla_types::{CallerCredentials, ErrorCode, Principal, Timestamp};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
+use crate::cluster::NodeReporter;
 use crate::config::BrokerConfig;
 use crate::node::Node;
 use crate::parts::BrokerParts;
 use crate::serving::{self, Health};
+use crate::topics::InternalTopic;
 use crate::{
     agreed_time, compaction, coordinators, joining, leader_balance, metadata, moves, reconcile,
     retention, services,
@@ -132,6 +135,34 @@ impl Broker {
                 }
             }));
         receiver
+    }
+
+    /// Sets how this node describes itself to operators. Only the first call has an effect.
+    pub fn report_with(&self, reporter: NodeReporter) {
+        let _ = self.node.reporter.set(reporter);
+    }
+
+    /// Whether this node leads the metadata group, and a majority confirms it.
+    pub fn leads_metadata(&self) -> bool {
+        self.node
+            .confirmed_metadata_leader()
+            .is_some_and(|leader| leader.node_id == self.node.id.get())
+    }
+
+    /// Creates the topic for the history of the cluster if necessary.
+    pub async fn require_history(&self) -> Result<(), ApiError> {
+        self.node.refuse_early("the history").await?;
+        let config = vec![
+            ("retention_ms", HISTORY_PERIOD.as_millis().to_string()),
+            ("max_record_bytes", RECORD_BYTES_MAX.to_string()),
+        ];
+        self.node
+            .require_topics(&[InternalTopic {
+                name: history_topic(),
+                partitions: 1,
+                config,
+            }])
+            .await
     }
 
     /// Becomes `Some` after a failure that requires the node to stop.

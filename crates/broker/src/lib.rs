@@ -67,9 +67,11 @@ mod work;
 pub use access::{AuthConfig, BootstrapKey};
 pub use broker::Broker;
 pub use clock::{Clock, SystemClock};
+pub use cluster::NodeReporter;
 pub use config::BrokerConfig;
 pub use flotilla_identity::{
     Algorithm as TokenAlgorithm, ApiKey, IssuerConfig, IssuersError, ScramKey,
 };
+pub use flotilla_protocol::v1::NodeReport;
 pub use parts::{BrokerParts, RecordRoom};
 pub use serving::{peer_server, public_server};

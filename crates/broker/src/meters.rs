@@ -1,12 +1,16 @@
 //! Metrics for `GET /metrics`. A recorder must be installed before the broker starts.
 
+use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_types::{ErrorCode, GroupId};
+use flotilla_protocol::topics::integration_of;
+use flotilla_types::{ErrorCode, GroupId, TopicName};
 use metrics::{
     Counter, Gauge, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram,
     gauge, histogram,
 };
+use parking_lot::RwLock;
 
 const PRODUCE_REQUESTS: &str = "flotilla_broker_produce_requests_total";
 const PRODUCE_RECORDS: &str = "flotilla_broker_produce_records_total";
@@ -20,6 +24,15 @@ const FORWARDED: &str = "flotilla_broker_forwarded_requests_total";
 const ERRORS: &str = "flotilla_broker_errors_total";
 const GROUP_MISSED_RECORDS: &str = "flotilla_broker_group_missed_records_total";
 const LED_PARTITIONS: &str = "flotilla_broker_led_partitions";
+const TOPIC_PRODUCED_RECORDS: &str = "flotilla_topic_produced_records_total";
+const TOPIC_PRODUCED_BYTES: &str = "flotilla_topic_produced_bytes_total";
+const TOPIC_FETCHED_RECORDS: &str = "flotilla_topic_fetched_records_total";
+const TOPIC_FETCHED_BYTES: &str = "flotilla_topic_fetched_bytes_total";
+const GRPC_SECONDS: &str = "flotilla_grpc_request_seconds";
+
+/// Further topics share one label, until the node is restarted.
+const TOPICS_MAX: usize = 2_000;
+const OTHER_TOPICS: &str = "_other";
 
 /// Handles that are looked up once, because some are used for every request.
 pub(crate) struct Meters {
@@ -33,6 +46,14 @@ pub(crate) struct Meters {
     produce_seconds: Histogram,
     fetch_records: Counter,
     fetch_bytes: Counter,
+    topics: RwLock<HashMap<String, Arc<TopicMeters>>>,
+}
+
+struct TopicMeters {
+    produced_records: Counter,
+    produced_bytes: Counter,
+    fetched_records: Counter,
+    fetched_bytes: Counter,
 }
 
 impl Meters {
@@ -49,19 +70,64 @@ impl Meters {
             produce_seconds: histogram!(PRODUCE_SECONDS),
             fetch_records: counter!(FETCH_RECORDS),
             fetch_bytes: counter!(FETCH_BYTES),
+            topics: RwLock::default(),
         }
     }
 
     /// A batch was stored on a majority of the replicas.
-    pub(crate) fn on_stored(&self, record_count: u32, bytes: usize, took: Duration) {
+    pub(crate) fn on_stored(
+        &self,
+        topic: &TopicName,
+        record_count: u32,
+        bytes: usize,
+        took: Duration,
+    ) {
+        let topic = self.of_topic(topic);
+        topic.produced_records.increment(record_count.into());
+        topic.produced_bytes.increment(bytes as u64);
         self.produce_records.increment(record_count.into());
         self.produce_bytes.increment(bytes as u64);
         self.produce_seconds.record(took);
     }
 
-    pub(crate) fn on_fetched(&self, record_count: u64, bytes: usize) {
+    pub(crate) fn on_fetched(&self, topic: &TopicName, record_count: u64, bytes: usize) {
+        let topic = self.of_topic(topic);
+        topic.fetched_records.increment(record_count);
+        topic.fetched_bytes.increment(bytes as u64);
         self.fetch_records.increment(record_count);
         self.fetch_bytes.increment(bytes as u64);
+    }
+
+    fn of_topic(&self, topic: &TopicName) -> Arc<TopicMeters> {
+        let name = {
+            let topics = self.topics.read();
+            let has_room = topics.len() < TOPICS_MAX || topics.contains_key(topic.as_str());
+            let name = if has_room {
+                topic.as_str()
+            } else {
+                OTHER_TOPICS
+            };
+            if let Some(known) = topics.get(name) {
+                return Arc::clone(known);
+            }
+            name
+        };
+        let integration =
+            integration_of(name).map(|integration| ("integration", integration.to_owned()));
+        let labels: Vec<_> = [("topic", name.to_owned())]
+            .into_iter()
+            .chain(integration)
+            .collect();
+        let meters = Arc::new(TopicMeters {
+            produced_records: counter!(TOPIC_PRODUCED_RECORDS, &labels),
+            produced_bytes: counter!(TOPIC_PRODUCED_BYTES, &labels),
+            fetched_records: counter!(TOPIC_FETCHED_RECORDS, &labels),
+            fetched_bytes: counter!(TOPIC_FETCHED_BYTES, &labels),
+        });
+        self.topics
+            .write()
+            .insert(name.to_owned(), Arc::clone(&meters));
+        meters
     }
 
     /// A consumer group has reported records that were deleted before it read them.
@@ -76,7 +142,32 @@ pub(crate) fn count_error(code: ErrorCode) {
     counter!(ERRORS, "code" => code.as_str()).increment(1);
 }
 
+/// Counts a call of a client when its response begins.
+pub(crate) fn count_call(method: &'static str, status: tonic::Code, took: Duration) {
+    histogram!(GRPC_SECONDS, "method" => method, "status" => format!("{status:?}")).record(took);
+}
+
 fn describe() {
+    describe_counter!(
+        TOPIC_PRODUCED_RECORDS,
+        "Records that this node has stored as leader"
+    );
+    describe_counter!(
+        TOPIC_PRODUCED_BYTES,
+        "Size of the batches that this node has stored as leader"
+    );
+    describe_counter!(
+        TOPIC_FETCHED_RECORDS,
+        "Records sent from this node's own replicas"
+    );
+    describe_counter!(
+        TOPIC_FETCHED_BYTES,
+        "Size of the batches sent from this node's own replicas"
+    );
+    describe_histogram!(
+        GRPC_SECONDS,
+        "Time until the response to a gRPC call of a client begins"
+    );
     describe_counter!(
         GROUP_MISSED_RECORDS,
         "Records that were deleted before a consumer group read them"

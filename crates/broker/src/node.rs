@@ -1,7 +1,7 @@
 //! State that all services and background loops of a node share.
 
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use flotilla_identity::IssuersError;
 use flotilla_protocol::{ApiError, LeaderHint};
@@ -16,6 +16,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::access::Authenticator;
 use crate::agreed_time::AgreedTime;
+use crate::cluster::NodeReporter;
 use crate::config::BrokerConfig;
 use crate::coordinators::Sessions;
 use crate::errors;
@@ -63,6 +64,7 @@ pub(crate) struct NodeParts {
     pub(crate) service_list: SharedList,
     pub(crate) service_replies: Replies,
     pub(crate) service_traffic: Traffic,
+    pub(crate) reporter: OnceLock<NodeReporter>,
     parts: BrokerParts,
     state: watch::Receiver<Arc<MetadataState>>,
     failure: watch::Sender<Option<String>>,
@@ -116,6 +118,7 @@ impl Node {
             round_robin: Mutex::new(0),
             authenticator,
             agreed_time: AgreedTime::default(),
+            reporter: OnceLock::new(),
             service_list: SharedList::default(),
             service_replies: Replies::default(),
             service_traffic: Traffic::default(),
@@ -136,6 +139,11 @@ impl Node {
     /// The cluster time, or the time of this node if the nodes do not agree.
     pub(crate) fn now(&self) -> Timestamp {
         self.agreed_time.correct(self.parts.clock.now())
+    }
+
+    /// The clock of this machine.
+    pub(crate) fn own_time(&self) -> Timestamp {
+        self.parts.clock.now()
     }
 
     /// The time for decisions that must not be early, such as the deletion of old records.

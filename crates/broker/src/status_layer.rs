@@ -9,16 +9,16 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use flotilla_protocol::{
-    ApiError, answers_bare_detail, map_status, read_timeout, with_bare_detail,
+    ApiError, answers_bare_detail, map_status, public_method, read_timeout, with_bare_detail,
 };
 use flotilla_types::ErrorCode;
 use tokio::time::{Instant, timeout_at};
-use tonic::Status;
 use tonic::codegen::{Body, Bytes, Service, StdError, http};
 use tonic::service::Routes;
+use tonic::{Code, Status};
 use tower::Layer;
 
-use crate::meters::count_error;
+use crate::meters::{count_call, count_error};
 use crate::unreadable::explain_refusal;
 
 /// The callers of the services.
@@ -84,6 +84,10 @@ where
         // "cancelled".
         let limit = read_timeout(request.headers()).filter(|_| is_client);
         let deadline = limit.and_then(|limit| Instant::now().checked_add(limit));
+        let (began, method) = (
+            Instant::now(),
+            public_method(request.uri().path()).filter(|_| is_counted),
+        );
         let answer = self.inner.call(request);
         Box::pin(async move {
             let Ok(response) = match deadline {
@@ -93,6 +97,14 @@ where
                     answer.unwrap_or_else(|_| Ok(too_late()))
                 }
             };
+            if let Some(method) = method {
+                let status = response.headers().get("grpc-status");
+                count_call(
+                    method,
+                    status.map_or(Code::Ok, |status| Code::from_bytes(status.as_bytes())),
+                    began.elapsed(),
+                );
+            }
             let response = map_status(explain_refusal(response), move |status| {
                 // Errors without details come from services of other libraries.
                 let has_details = !status.details().is_empty();
@@ -118,7 +130,6 @@ fn too_late<R: Default>() -> http::Response<R> {
 
 #[cfg(test)]
 mod tests {
-    use tonic::Code;
     use tower::ServiceExt;
     use tower::service_fn;
 

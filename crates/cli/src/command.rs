@@ -8,7 +8,9 @@ use crate::bench::{self, BenchCommand};
 use crate::certificates::{self, CertificateCommand};
 use crate::cluster::{self, ClusterCommand};
 use crate::connectors::{self, ConnectorCommand};
+use crate::doctor::{self, BundleArgs};
 use crate::failure::Failure;
+use crate::generate::{self, GenerateCommand};
 use crate::groups::{self, GroupCommand};
 use crate::jobs::{self, JobCommand};
 use crate::kbroker::{self, KbrokerCommand};
@@ -75,6 +77,15 @@ pub enum ClientCommand {
     /// Show the cluster status, transfer leaders, and add, drain and replace nodes
     #[command(subcommand, after_help = Exit::HELP)]
     Cluster(ClusterCommand),
+    /// Look for problems in the whole cluster, and show how to solve each; exit with code 1 if one is critical
+    #[command(after_help = Exit::HELP)]
+    Doctor,
+    /// Write the state, the settings and the metrics of the cluster to one file, without records and secrets
+    #[command(after_help = Exit::HELP)]
+    SupportBundle(BundleArgs),
+    /// Print alert rules, dashboards, and configurations for Prometheus, Docker Compose and systemd
+    #[command(subcommand, after_help = Exit::HELP)]
+    Generate(GenerateCommand),
     /// List, grant, revoke and test access rules
     #[command(subcommand, after_help = Exit::HELP)]
     Acl(AclCommand),
@@ -144,6 +155,9 @@ async fn dispatch(
         ClientCommand::Trace(args) => trace::run(args, global, io).await,
         ClientCommand::Job(command) => jobs::run(command, global, io).await,
         ClientCommand::Cluster(command) => cluster::run(command, global, io).await,
+        ClientCommand::Doctor => doctor::run(global, io).await,
+        ClientCommand::SupportBundle(args) => doctor::write_bundle(args, global, io).await,
+        ClientCommand::Generate(command) => generate::run(command, global, io).await,
         ClientCommand::Acl(command) => access::run_acl(command, global, io).await,
         ClientCommand::Auth(command) => access::run_auth(command, global, io).await,
         ClientCommand::Key(command) => access::run_keys(command, global, io).await,

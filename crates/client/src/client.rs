@@ -17,6 +17,7 @@ use crate::kafka_groups::KafkaGroups;
 use crate::metadata::Metadata;
 use crate::node_channel::Caller;
 use crate::scheduled::{self, When};
+use crate::services::ServiceLeaders;
 use crate::{
     Admin, BatchQuery, BatchReader, BatchWriter, ClientConfig, ClientError, Consumer,
     ConsumerConfig, Credentials, FetchOptions, FetchedRecords, GroupConfig, GroupConsumer, Jobs,
@@ -102,6 +103,7 @@ impl Client {
             config: self.core.config.clone(),
             channels: Arc::clone(&self.core.channels),
             metadata: Arc::clone(&self.core.metadata),
+            service_leaders: ServiceLeaders::default(),
             full_disk_limit: Some(limit),
         };
         Self {
@@ -252,6 +254,7 @@ pub(crate) struct Core {
     pub(crate) config: ClientConfig,
     pub(crate) channels: Arc<Channels>,
     pub(crate) metadata: Arc<Metadata>,
+    pub(crate) service_leaders: ServiceLeaders,
     full_disk_limit: Option<Duration>,
 }
 
@@ -279,6 +282,7 @@ impl Core {
             metadata: Arc::new(Metadata::new(config.clone(), Arc::clone(&channels))),
             config,
             channels,
+            service_leaders: ServiceLeaders::default(),
             full_disk_limit: None,
         }
     }

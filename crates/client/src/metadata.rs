@@ -198,6 +198,10 @@ impl Metadata {
         });
     }
 
+    pub(crate) fn is_unreachable(&self, address: &str) -> bool {
+        self.unreachable.contains(address)
+    }
+
     /// Another node that can forward requests, if the one at this address is unreachable.
     fn way_round(&self, address: &str) -> Option<String> {
         if !self.unreachable.contains(address) {

@@ -161,6 +161,14 @@ impl Keyring {
         })
     }
 
+    /// When the first of the certificates in use expires.
+    pub fn expiry(&self) -> Timestamp {
+        let current = self.current.read();
+        current
+            .public_expiry
+            .map_or(current.expiry, |public| public.min(current.expiry))
+    }
+
     pub fn domain(&self) -> &NodeDomain {
         &self.domain
     }

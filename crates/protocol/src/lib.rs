@@ -16,7 +16,9 @@ mod delivery_order;
 mod fetch_stream;
 mod grpc_timeout;
 mod hello;
+mod history;
 mod message_format;
+mod methods;
 mod offset_spec;
 mod pieces;
 mod records;
@@ -41,7 +43,9 @@ pub use fetch_stream::{
     FETCH_PATH, FetchAnswers, fetch_request, fetch_response, read_fetch_request,
 };
 pub use grpc_timeout::{read_timeout, write_timeout};
+pub use history::{HISTORY_PERIOD, history_topic};
 pub use message_format::MessageFormat;
+pub use methods::public_method;
 pub use offset_spec::OffsetSpec;
 pub use pieces::{Pieces, PiecesWriter};
 pub use records::MESSAGE_ID_HEADER;

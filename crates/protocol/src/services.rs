@@ -1,6 +1,8 @@
 //! The topics, consumer groups and record headers with which services exchange messages.
 
-use flotilla_types::{GroupId, InstanceId, MessageId, PartitionIndex, ServiceType, TopicName};
+use flotilla_types::{
+    GroupId, InstanceId, MessageId, PartitionIndex, ServiceType, TopicName, partition_of_key,
+};
 
 pub const TYPE_HEADER: &str = "message-type";
 pub const FROM_HEADER: &str = "service-from";
@@ -13,6 +15,12 @@ pub const ALL_INSTANCES: &str = "*";
 /// The partition of an inbox that every instance reads.
 pub const INSTANCES_PARTITION: PartitionIndex = PartitionIndex::new(0);
 
+/// Requests with the same number go to the same partition of an inbox.
+pub fn request_slot(id: &str) -> u32 {
+    partition_of_key(id.as_bytes(), REQUEST_SLOTS).get()
+}
+
+const REQUEST_SLOTS: u32 = 64;
 const INBOX: &str = "_flotilla.service.";
 const DEAD_LETTERS: &str = "_flotilla.service-errors.";
 const INSTANCE: &str = "_flotilla.instance.";

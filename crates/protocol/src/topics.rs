@@ -21,6 +21,11 @@ pub fn write_config(config: &TopicConfig) -> BTreeMap<String, String> {
     entries.map(|(key, value)| (key.to_owned(), value)).into()
 }
 
+/// The `{name}` of a topic `integrations.{name}.data`. Metrics have it as a label.
+pub fn integration_of(topic: &str) -> Option<&str> {
+    topic.strip_prefix("integrations.")?.strip_suffix(".data")
+}
+
 impl From<TopicConfigError> for ApiError {
     fn from(error: TopicConfigError) -> Self {
         Self::new(ErrorCode::ConfigInvalid, error.to_string())

@@ -158,6 +158,10 @@ impl Node {
                 command.env_remove(name);
             }
         }
+        // Tests count the partitions and requests of a cluster, and the monitor would add its own. It is not in the first release.
+        if self.binary.is_none() {
+            command.env("FLOTILLA_MONITOR_INTERVAL_MS", "off");
+        }
         for (name, value) in &self.environment {
             command.env(name, value);
         }

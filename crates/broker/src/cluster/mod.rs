@@ -1,8 +1,10 @@
 //! The `ClusterAdmin` service: cluster state and replica placement.
 
 mod messages;
+mod nodes;
 mod placement;
 mod service;
 mod status;
 
+pub use nodes::NodeReporter;
 pub(crate) use service::ClusterService;

@@ -117,6 +117,17 @@ impl ClusterAdmin for ClusterService {
         }))
     }
 
+    async fn describe_nodes(
+        &self,
+        request: Request<v1::DescribeNodesRequest>,
+    ) -> Result<Response<v1::DescribeNodesResponse>, Status> {
+        let origin = self
+            .node
+            .admit(&request, AccessAction::Describe, Resource::Cluster)?;
+        let nodes = super::nodes::describe(&self.node, request.into_inner(), &origin).await;
+        Ok(Response::new(v1::DescribeNodesResponse { nodes }))
+    }
+
     async fn transfer_leader(
         &self,
         request: Request<v1::TransferLeaderRequest>,

@@ -1,17 +1,22 @@
 //! Writes and reads the records of internal topics, with the rights of the node.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
+use flotilla_types::limits::PRODUCE_TIMEOUT_MS_DEFAULT;
 use flotilla_types::{PartitionIndex, TopicName};
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
+use tokio::time::Instant;
 
 use super::{FetchService, produce_one};
 use crate::node::Node;
 use crate::origin::Origin;
+use crate::router::{Forwarding, LeaderLocation};
 
 /// How long a reader continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,18 +28,52 @@ pub(crate) enum ReadUntil {
 }
 
 impl Node {
-    pub(crate) fn append_own(
-        self: &Arc<Self>,
-        (topic, partition): (&TopicName, PartitionIndex),
+    /// Also returns the client address of the leader, which can be empty.
+    pub(crate) fn append_own<'a>(
+        self: &'a Arc<Self>,
+        (topic, partition): (&'a TopicName, PartitionIndex),
         records: Vec<v1::Record>,
-    ) -> BoxFuture<'_, Result<v1::ProduceResponse, ApiError>> {
+    ) -> BoxFuture<'a, Result<(v1::ProduceResponse, String), ApiError>> {
         let request = v1::ProduceRequest {
             topic: topic.to_string(),
             partition: Some(partition.get()),
             payload: Some(Payload::Records(v1::PlainRecords { records })),
             ..v1::ProduceRequest::default()
         };
-        Box::pin(async move { Ok(produce_one(self, request, Origin::default()).await?) })
+        Box::pin(async move {
+            let limit = Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT.into());
+            let located = self.locate(topic, partition).await?;
+            let (stored, leader) = match self
+                .route_to_leader(&located, Forwarding::Allowed, Instant::now() + limit)
+                .await?
+            {
+                LeaderLocation::Here(_) => (
+                    produce_one(self, request, Origin::default()).await?,
+                    self.id,
+                ),
+                // A pipeline would first open a stream, which takes another round trip.
+                LeaderLocation::At(leader) => {
+                    let request = Origin::default().pass_on(request, self.peers.cluster(), limit);
+                    self.meters.forwarded.increment(1);
+                    let stored = ProduceClient::new(self.peers.channel(leader).await?)
+                        .produce(request)
+                        .await;
+                    (
+                        stored
+                            .map_err(|status| self.peers.failed(leader, &status))?
+                            .into_inner(),
+                        leader,
+                    )
+                }
+            };
+            Ok((
+                stored,
+                self.state()
+                    .node(leader)
+                    .map(|node| node.addresses.client.clone())
+                    .unwrap_or_default(),
+            ))
+        })
     }
 
     pub(crate) fn read_own(

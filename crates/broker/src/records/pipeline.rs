@@ -291,7 +291,7 @@ impl Pipeline {
             match timeout_at(deadline, taken.wait()).await {
                 Ok(Ok(stored)) => {
                     node.meters
-                        .on_stored(record_count, bytes, started.elapsed());
+                        .on_stored(&located.name, record_count, bytes, started.elapsed());
                     Outcome::Stored(stored)
                 }
                 Ok(Err(error)) => outcome_of(&node, &located, &error),

@@ -303,7 +303,9 @@ impl Reader {
         self.from_log_start = false;
         self.waited = Duration::ZERO;
         let batches: Pieces = read.batches.into_iter().collect();
-        self.node.meters.on_fetched(record_count, batches.len());
+        self.node
+            .meters
+            .on_fetched(&self.located.name, record_count, batches.len());
         // Many clients take only the first response.
         if self.answered && self.ahead.is_none() && batches.len() >= self.bytes_max / 2 {
             self.read_ahead(log_start);

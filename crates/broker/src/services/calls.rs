@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::services::{
-    ALL_INSTANCES, CORRELATION_HEADER, DEADLINE_HEADER, inbox_topic,
+    ALL_INSTANCES, CORRELATION_HEADER, DEADLINE_HEADER, inbox_topic, request_slot,
 };
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_state::access::{AccessAction, Resource};
@@ -34,7 +34,7 @@ pub(super) async fn call(
     node: &Arc<Node>,
     request: v1::CallServiceRequest,
     origin: &Origin,
-) -> Result<v1::ServiceReply, ApiError> {
+) -> Result<v1::CallServiceResponse, ApiError> {
     let timeout_ms = match request.timeout_ms {
         0 => SERVICE_CALL_MS_DEFAULT,
         ms if ms <= SERVICE_CALL_MS_MAX => ms,
@@ -69,7 +69,9 @@ pub(super) async fn call(
             ));
         }
     };
-    let has_failed = !replied.as_ref().is_ok_and(|reply| reply.error.is_none());
+    let has_failed = !replied
+        .as_ref()
+        .is_ok_and(|answer| answer.reply.iter().all(|reply| reply.error.is_none()));
     node.service_traffic.add(
         route.edge(v1::TrafficKind::Call),
         Counts::of_call(began.elapsed(), has_failed),
@@ -83,12 +85,12 @@ pub(super) async fn call(
 async fn exchange(
     node: &Arc<Node>,
     route: &Route,
-    mut message: v1::ServiceMessage,
+    message: v1::ServiceMessage,
     deadline_ms: i64,
-) -> Result<v1::ServiceReply, ApiError> {
+) -> Result<v1::CallServiceResponse, ApiError> {
     let correlation_id = route.unique_id(&message)?;
-    message.key.clone_from(&correlation_id);
-    let (partition, mut record) = route.record(message)?;
+    let slot = Some(request_slot(&message.id));
+    let (partition, mut record) = route.record(message, slot)?;
     let key = reply_key(&route.to, &correlation_id);
     record.headers.extend(
         [
@@ -99,7 +101,11 @@ async fn exchange(
     );
     let waiter = replies::expect(node, key.clone()).await?;
     let topic = inbox_topic(&route.to);
-    let stored = node.append_own((&topic, partition), vec![record]).await?;
+    let (stored, leader_address) = node.append_own((&topic, partition), vec![record]).await?;
+    let answer = |reply| v1::CallServiceResponse {
+        reply: Some(reply),
+        leader_address,
+    };
     if stored.duplicate {
         let offset = stored
             .records
@@ -107,10 +113,10 @@ async fn exchange(
             .map_or(stored.base_offset, |place| place.offset);
         let sent_at = sent_at(node, &route.to, (partition, Offset::new(offset))).await?;
         if let Some(reply) = replies::find(node, &key, sent_at).await? {
-            return Ok(reply);
+            return Ok(answer(reply));
         }
     }
-    Ok(waiter.reply().await)
+    Ok(answer(waiter.reply().await))
 }
 
 async fn sent_at(
@@ -146,11 +152,12 @@ async fn no_reply(node: &Arc<Node>, service: &ServiceType, instance: &str) -> Ap
     )
 }
 
+/// Returns the client address of the node that has stored the reply.
 pub(super) async fn reply(
     node: &Arc<Node>,
     request: v1::ReplyToCallRequest,
     origin: &Origin,
-) -> Result<(), ApiError> {
+) -> Result<String, ApiError> {
     let service = ServiceType::parse(&request.r#type)?;
     node.allow(
         origin,

@@ -45,8 +45,9 @@ impl ServiceMessages for MessageService {
         request: Request<v1::CallServiceRequest>,
     ) -> Result<Response<v1::CallServiceResponse>, Status> {
         let (request, origin) = self.accept(request).await?;
-        let reply = Some(calls::call(&self.node, request, &origin).await?);
-        Ok(Response::new(v1::CallServiceResponse { reply }))
+        Ok(Response::new(
+            calls::call(&self.node, request, &origin).await?,
+        ))
     }
 
     async fn open_inbox(
@@ -64,8 +65,8 @@ impl ServiceMessages for MessageService {
         request: Request<v1::ReplyToCallRequest>,
     ) -> Result<Response<v1::ReplyToCallResponse>, Status> {
         let (request, origin) = self.accept(request).await?;
-        calls::reply(&self.node, request, &origin).await?;
-        Ok(Response::new(v1::ReplyToCallResponse {}))
+        let leader_address = calls::reply(&self.node, request, &origin).await?;
+        Ok(Response::new(v1::ReplyToCallResponse { leader_address }))
     }
 
     async fn report_service_traffic(

@@ -72,10 +72,11 @@ impl Route {
         Ok(format!("{:032x}", u128::from_be_bytes(hash.to_bytes())))
     }
 
-    /// The record of a message, and its partition.
+    /// The record of a message, and its partition. Only a request has a slot.
     pub(super) fn record(
         &self,
         message: v1::ServiceMessage,
+        slot: Option<u32>,
     ) -> Result<(PartitionIndex, v1::Record), ApiError> {
         let message_id = Some(self.unique_id(&message)?);
         let lengths = 1..=SERVICE_MESSAGE_NAME_BYTES_MAX;
@@ -91,7 +92,12 @@ impl Route {
             message.key
         };
         let partition = match message.instance.as_str() {
-            "" => self.shared_partition(&key)?,
+            "" => self.shared_partition(|count| {
+                slot.map_or_else(
+                    || partition_of_key(key.as_bytes(), count).get(),
+                    |slot| slot % count,
+                )
+            })?,
             ALL_INSTANCES => INSTANCES_PARTITION,
             instance => InstanceId::parse(instance).map(|_| INSTANCES_PARTITION)?,
         };
@@ -114,7 +120,11 @@ impl Route {
         Ok((partition, record))
     }
 
-    fn shared_partition(&self, key: &str) -> Result<PartitionIndex, ApiError> {
+    /// `choose` gets the number of the shared partitions, and returns a smaller number.
+    fn shared_partition(
+        &self,
+        choose: impl FnOnce(u32) -> u32,
+    ) -> Result<PartitionIndex, ApiError> {
         // A user can create the topic in advance.
         if self.partitions < 2 {
             let topic = inbox_topic(&self.to);
@@ -122,9 +132,7 @@ impl Route {
                 "topic {topic} needs at least 2 partitions: add some"
             )));
         }
-        Ok(PartitionIndex::new(
-            1 + partition_of_key(key.as_bytes(), self.partitions - 1).get(),
-        ))
+        Ok(PartitionIndex::new(1 + choose(self.partitions - 1)))
     }
 }
 
@@ -155,7 +163,7 @@ pub(super) async fn send(
     let mut positions = vec![v1::InboxPosition::default(); messages.len()];
     let mut batches: BTreeMap<_, (Vec<_>, Vec<_>)> = BTreeMap::new();
     for (number, message) in messages.into_iter().enumerate() {
-        let (partition, record) = route.record(message)?;
+        let (partition, record) = route.record(message, None)?;
         batches
             .entry(partition)
             .or_default()
@@ -165,7 +173,7 @@ pub(super) async fn send(
     let appends = batches
         .into_iter()
         .map(|(partition, (numbers, records))| async move {
-            let stored = node.append_own((topic, partition), records).await?;
+            let (stored, _) = node.append_own((topic, partition), records).await?;
             Ok::<_, ApiError>((numbers, stored))
         });
     let mut failure = None;

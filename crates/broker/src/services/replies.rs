@@ -131,7 +131,7 @@ pub(super) async fn store(
     node: &Arc<Node>,
     key: String,
     reply: &v1::ServiceReply,
-) -> Result<(), ApiError> {
+) -> Result<String, ApiError> {
     require_topic(node).await?;
     let record = v1::Record {
         key: Some(key.into()),
@@ -140,7 +140,7 @@ pub(super) async fn store(
     };
     node.append_own((&replies_topic(), PARTITION), vec![record])
         .await
-        .map(drop)
+        .map(|(_, leader)| leader)
 }
 
 async fn follow(node: Arc<Node>, mut start: OffsetSpec) {

@@ -33,7 +33,7 @@ pub enum ClusterCommand {
 #[derive(Args, Clone, Debug)]
 pub struct StatusArgs {
     /// Maximum lag of a healthy replica behind its leader, in log entries
-    #[arg(long, value_name = "N", default_value_t = 1_000)]
+    #[arg(long, value_name = "N", default_value_t = flotilla_client::ClusterDescription::LAG_ENTRIES_MAX)]
     lag_max: u64,
     /// Exit with code 1 unless all nodes are alive, all partitions have leaders and all replicas are healthy
     #[arg(long)]

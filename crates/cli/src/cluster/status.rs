@@ -1,6 +1,6 @@
 //! The status of a cluster, computed from its description.
 
-use flotilla_client::{ClusterDescription, NodeId, PartitionDescription, ReplicaDescription};
+use flotilla_client::{ClusterDescription, NodeId, PartitionDescription};
 
 /// The load of all nodes, and the partitions that need attention.
 pub(super) struct Status<'a> {
@@ -81,31 +81,16 @@ fn load(cluster: &ClusterDescription, node: NodeId) -> NodeLoad {
     }
 }
 
-/// The replicas that are unavailable or lag behind. The leader itself never does, and a replica that is still being
-/// copied to a new node does not count.
-fn behind(
-    cluster: &ClusterDescription,
-    partition: &PartitionDescription,
+fn behind<'a>(
+    cluster: &'a ClusterDescription,
+    partition: &'a PartitionDescription,
     lag_entries_max: u64,
 ) -> impl Iterator<Item = Behind> {
-    let is_alive = |id| cluster.nodes.iter().any(|node| node.id == id && node.alive);
-    let leader = partition.leader.map(|leader| leader.node);
-    let keeps_up = move |replica: &ReplicaDescription| {
-        let is_copied =
-            partition.moving_to.contains(&replica.node) && replica.is_voter == Some(false);
-        is_copied
-            || Some(replica.node) == leader
-            || is_alive(replica.node)
-                && replica
-                    .lag_entries
-                    .is_some_and(|lag| lag <= lag_entries_max)
-    };
-    let replicas = partition.replicas.iter();
-    replicas
-        .filter(move |replica| !keeps_up(replica))
-        .map(move |replica| Behind {
+    cluster
+        .lagging_replicas(partition, lag_entries_max)
+        .map(|replica| Behind {
             node: replica.node,
-            is_alive: is_alive(replica.node),
+            is_alive: cluster.is_alive(replica.node),
             lag_entries: replica.lag_entries,
         })
 }
@@ -113,7 +98,8 @@ fn behind(
 #[cfg(test)]
 pub(super) mod tests {
     use flotilla_client::{
-        NodeDescription, NodeDuty, NodeHoldings, PartitionIndex, PartitionLeader, TopicName,
+        NodeDescription, NodeDuty, NodeHoldings, PartitionIndex, PartitionLeader,
+        ReplicaDescription, TopicName,
     };
     use flotilla_types::{ClusterId, LeaderEpoch, NodeAddresses, RaftGroupId};
 

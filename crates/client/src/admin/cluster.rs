@@ -34,6 +34,53 @@ pub struct ClusterDescription {
 }
 
 impl ClusterDescription {
+    /// By default, a replica may be this many log entries behind its leader.
+    pub const LAG_ENTRIES_MAX: u64 = 1_000;
+
+    pub fn is_alive(&self, node: NodeId) -> bool {
+        self.nodes
+            .iter()
+            .any(|known| known.id == node && known.alive)
+    }
+
+    /// The replicas that are unavailable or lag behind. The leader itself never does, and a replica that is still being
+    /// copied to a new node does not count.
+    pub fn lagging_replicas<'a>(
+        &'a self,
+        partition: &'a PartitionDescription,
+        lag_entries_max: u64,
+    ) -> impl Iterator<Item = &'a ReplicaDescription> {
+        let leader = partition.leader.map(|leader| leader.node);
+        partition.replicas.iter().filter(move |replica| {
+            let is_copied =
+                partition.moving_to.contains(&replica.node) && replica.is_voter == Some(false);
+            let keeps_up = self.is_alive(replica.node)
+                && replica
+                    .lag_entries
+                    .is_some_and(|lag| lag <= lag_entries_max);
+            !is_copied && Some(replica.node) != leader && !keeps_up
+        })
+    }
+
+    pub fn leaderless(&self) -> impl Iterator<Item = &PartitionDescription> {
+        self.partitions
+            .iter()
+            .filter(|partition| partition.leader.is_none())
+    }
+
+    /// The partitions with a leader and a replica that lags behind.
+    pub fn under_replicated(&self) -> impl Iterator<Item = &PartitionDescription> {
+        let led = self
+            .partitions
+            .iter()
+            .filter(|partition| partition.leader.is_some());
+        led.filter(|partition| {
+            self.lagging_replicas(partition, Self::LAG_ENTRIES_MAX)
+                .next()
+                .is_some()
+        })
+    }
+
     /// Whether all changes of the placement are completed: no replicas are being moved, and nodes that were told to
     /// drain can be stopped.
     pub fn is_settled(&self) -> bool {

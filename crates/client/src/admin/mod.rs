@@ -13,14 +13,17 @@ mod dead_letter;
 mod delivery_trace;
 mod group_lag;
 mod groups;
+mod history;
 mod manifests;
 mod message_search;
+mod nodes;
 mod offsets;
 mod placement;
 mod schemas;
 mod subscription_answers;
 mod subscription_state;
 mod subscriptions;
+mod survey;
 mod topics;
 mod trace;
 
@@ -51,13 +54,17 @@ pub use dead_letter::{
 pub use delivery_trace::{
     AttemptOutcome, DeliveryState, DeliveryStep, DeliveryStepKind, DeliveryTrace, MessagePosition,
 };
+#[doc(hidden)]
+pub use flotilla_protocol::topics::integration_of;
 pub use group_lag::PartitionLag;
 pub use groups::{GroupDescription, GroupMember, GroupSummary};
+pub use history::{History, HistoryQuery, HistorySeries, HistoryValues, Trend};
 pub use manifests::{
     AppliedManifest, ApplyOptions, ConnectorSpec, ExportedManifest, FieldChange, Manifest,
     SubscriptionSpec, TopicChange, TopicChangeKind, TopicSpec, WorkChange,
 };
 pub use message_search::{MessageSearch, Searched};
+pub use nodes::NodeReport;
 pub use offsets::{PartitionOffset, SizeDeletion};
 pub use placement::{
     DutyChange, MoveSubject, PlacementChange, PlacementGoal, PlacementMove, PlacementOptions,
@@ -69,6 +76,7 @@ pub use subscriptions::{
     NewSubscription, RedriveOptions, SubscriptionDescription, SubscriptionRequest,
     SubscriptionStart, SubscriptionsView,
 };
+pub use survey::{ClusterSurvey, DeadLetters, GroupLag, Surveyor, TopicSurvey};
 #[doc(hidden)]
 pub use topics::TopicSettings;
 pub use topics::{NewTopic, TopicDescription, TopicPartition, TopicSummary};

@@ -13,6 +13,7 @@ use flotilla_types::{
 };
 use tokio::time::Instant;
 
+use super::leaders::Destination;
 use super::messages::messages_client;
 use super::{ServiceMessage, ServiceMessages, ServiceReply};
 use crate::admin::{
@@ -124,11 +125,17 @@ impl Inbox {
             let request = within(limit, request.clone());
             async move { messages_client(channel).reply_to_call(request).await }
         };
-        self.messages
-            .core
-            .call_until(deadline, Repeat::Always, send)
+        let core = &self.messages.core;
+        let limit = crate::deadline::share_of(deadline, 2, core.config.attempt_timeout);
+        let answer = match core
+            .attempt_at_leader(&Destination::Replies, limit, &send)
             .await
-            .map(drop)
+        {
+            Some(Ok(answer)) => answer,
+            Some(Err(_)) | None => core.call_until(deadline, Repeat::Always, send).await?,
+        };
+        core.learn_leader(Destination::Replies, answer.leader_address);
+        Ok(())
     }
 
     /// Writes a message that cannot be handled to the dead-letter topic of the service.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::services::request_slot;
 use flotilla_protocol::v1::service_messages_client::ServiceMessagesClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::limits::{
@@ -12,6 +13,7 @@ use flotilla_types::limits::{
 use flotilla_types::{ErrorCode, Offset, PartitionIndex};
 use tokio::time::Instant;
 
+use super::leaders::Destination;
 use super::{ServiceMessage, ServiceReply};
 use crate::backoff::Backoff;
 use crate::client::{Core, Repeat, within};
@@ -110,7 +112,8 @@ impl ServiceMessages {
         if timeout > Duration::from_millis(SERVICE_CALL_MS_MAX.into()) {
             return Err(ClientError::invalid("a call can wait for at most 60 s"));
         }
-        let (began, message) = (Instant::now(), request.into_wire());
+        let (began, service, message) = (Instant::now(), request.to.clone(), request.into_wire());
+        let destination = Destination::Inbox(service, request_slot(&message.id));
         let left = || timeout.saturating_sub(began.elapsed());
         let doubts = Doubts::default();
         let send = |channel, _| {
@@ -133,8 +136,21 @@ impl ServiceMessages {
             } else {
                 share
             };
-            let last: ApiError = match self.core.attempt_nth(nth, limit, &send).await {
+            let at_leader = if nth == 0 {
+                self.core
+                    .attempt_at_leader(&destination, limit, &send)
+                    .await
+            } else {
+                None
+            };
+            let answer = match at_leader {
+                Some(answer) => answer,
+                None => self.core.attempt_nth(nth, limit, &send).await,
+            };
+            let last: ApiError = match answer {
                 Ok(answer) => {
+                    self.core
+                        .learn_leader(destination, answer.leader_address.clone());
                     self.core.metadata.keep_fresh();
                     return ServiceReply::from_wire(answer);
                 }

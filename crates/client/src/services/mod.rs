@@ -3,6 +3,7 @@
 mod description;
 mod graph;
 mod inbox;
+mod leaders;
 mod message;
 mod messages;
 mod registration;
@@ -21,6 +22,7 @@ pub use description::{
 };
 pub use graph::{ServiceGraph, ServiceTraffic, TrafficKind};
 pub use inbox::{Inbox, InboxMessage, InboxStatus};
+pub(crate) use leaders::ServiceLeaders;
 pub use message::{Recipient, ServiceError, ServiceMessage, ServiceReply};
 pub use messages::ServiceMessages;
 pub use registration::Registration;

@@ -1,18 +1,21 @@
 //! The metrics of HTTP requests. Each request is counted once, by its response.
 
-use axum::extract::Request;
+use axum::extract::{MatchedPath, Request};
 use axum::http::Method;
 use axum::middleware::Next;
 use axum::response::Response;
-use metrics::{counter, describe_counter};
+use metrics::{counter, describe_counter, describe_histogram, histogram};
+use tokio::time::Instant;
 
 const REQUESTS: &str = "flotilla_http_requests_total";
+const SECONDS: &str = "flotilla_http_request_seconds";
 
 /// The error code of a response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Outcome(pub(crate) &'static str);
 
 pub(crate) fn describe() {
+    describe_histogram!(SECONDS, "Time until the response to an HTTP request begins");
     describe_counter!(
         REQUESTS,
         "Completed HTTP requests by method, status, and outcome (ok or the error code)"
@@ -21,8 +24,16 @@ pub(crate) fn describe() {
 
 pub(crate) async fn count(request: Request, next: Next) -> Response {
     let method = name(request.method());
+    let route = request
+        .extensions()
+        .get()
+        .map_or("other", MatchedPath::as_str)
+        .to_owned();
+    let began = Instant::now();
     let response = next.run(request).await;
     let status = response.status().as_u16().to_string();
+    histogram!(SECONDS, "route" => route, "method" => method, "status" => status.clone())
+        .record(began.elapsed());
     let outcome = response
         .extensions()
         .get::<Outcome>()

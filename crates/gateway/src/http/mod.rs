@@ -24,6 +24,7 @@ mod from_object;
 pub mod fuzzing;
 mod groups;
 mod health;
+mod history;
 mod json_payload;
 mod meters;
 mod metrics;

@@ -83,6 +83,7 @@ pub struct HttpServer {
         (name = "subscriptions", description = "Delivery of messages to HTTP endpoints"),
         (name = "connectors", description = "Changes of PostgreSQL tables as records"),
         (name = "services", description = "The registry of services, their health, and messages and calls between them"),
+        (name = "history", description = "Lag, throughput and health of the last 24 hours"),
         (name = "node", description = "Status of the node; no authentication required"),
     ),
 )]
@@ -190,6 +191,7 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(connectors::copy_again))
         .routes(routes!(connectors::restart))
         .routes(routes!(connectors::diagnose))
+        .routes(routes!(super::history::read))
         .routes(routes!(services::list))
         .routes(routes!(services::describe, services::delete))
         .routes(routes!(services::register, services::deregister))

@@ -1,7 +1,10 @@
 //! Metrics of the text protocol. The recorder must be installed before the port opens.
 
 use flotilla_frontend::told_errors;
-use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
+use metrics::{
+    Counter, Gauge, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
+};
+use tokio::time::Instant;
 
 use super::answer::Answer;
 use super::command::Verb;
@@ -10,6 +13,7 @@ use super::error::TextCode;
 const CONNECTIONS: &str = "flotilla_text_connections";
 const CONNECTIONS_REFUSED: &str = "flotilla_text_connections_refused_total";
 const COMMANDS: &str = "flotilla_text_commands_total";
+const SECONDS: &str = "flotilla_text_command_seconds";
 
 pub(super) struct Meters {
     pub(super) connections: Gauge,
@@ -27,6 +31,10 @@ impl Meters {
             COMMANDS,
             "Completed commands of the text protocol by verb and outcome (ok or the error code)"
         );
+        describe_histogram!(
+            SECONDS,
+            "Time from reading a command of the text protocol until its result is known"
+        );
         Self {
             connections: gauge!(CONNECTIONS),
             connections_refused: counter!(CONNECTIONS_REFUSED),
@@ -43,4 +51,8 @@ pub(super) fn count(verb: Option<Verb>, answer: &Answer) {
     {
         told_errors::count(code);
     }
+}
+
+pub(super) fn time(verb: Verb, began: Instant) {
+    histogram!(SECONDS, "verb" => verb.as_str()).record(began.elapsed());
 }

@@ -63,6 +63,7 @@ enum Wanted {
 struct Beginning<'a, C> {
     verb: Verb,
     bytes: usize,
+    at: tokio::time::Instant,
     future: BoxFuture<'a, Begun<C>>,
 }
 
@@ -299,20 +300,26 @@ where
         self.beginning = Some(Beginning {
             verb,
             bytes,
+            at: tokio::time::Instant::now(),
             future,
         });
     }
 
     fn on_begun(&mut self, begun: Begun<B::Caller>) {
-        let Some(Beginning { verb, bytes, .. }) = self.beginning.take() else {
+        let Some(Beginning {
+            verb, bytes, at, ..
+        }) = self.beginning.take()
+        else {
             return;
         };
         let answer = match begun {
             Begun::Queued(queued) => {
                 let answered = async move {
+                    let answer = queued.stored().await;
+                    meters::time(verb, at);
                     Answered {
                         verb: Some(verb),
-                        answer: queued.stored().await,
+                        answer,
                         bytes,
                     }
                 };
@@ -329,6 +336,7 @@ where
                 Answer::Error(error)
             }
         };
+        meters::time(verb, at);
         let answered = Answered {
             verb: Some(verb),
             answer,

@@ -24,6 +24,7 @@ mod foreign_files;
 mod kafka;
 mod kind;
 mod listen;
+mod monitor;
 mod own_files;
 mod print;
 mod resolved;
@@ -38,7 +39,7 @@ mod config_test;
 pub(crate) use address::HostPort;
 pub(crate) use error::ConfigError;
 pub(crate) use listen::ListenConfig;
-pub(crate) use print::{to_json, to_toml};
+pub(crate) use print::{to_json, to_texts, to_toml};
 pub(crate) use resolved::{ConnectionLimits, LogConfig, LogFormat, ServerConfig, StopConfig};
 pub(crate) use written::{Origin, Value, Written};
 

@@ -41,6 +41,19 @@ pub(crate) fn to_json(config: &ServerConfig) -> serde_json::Value {
     toml::from_str(&to_toml(config)).expect("invariant: what is printed can be read")
 }
 
+/// The settings by key.
+pub(crate) fn to_texts(config: &ServerConfig) -> std::collections::BTreeMap<String, String> {
+    let text = |value: toml::Value| {
+        value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned)
+    };
+    settings::ALL
+        .iter()
+        .map(|setting| (setting.key().to_owned(), text(value(config, setting.key()))))
+        .collect()
+}
+
 /// Description, values and default of the setting, as comment lines.
 fn comment(setting: &dyn AnySetting) -> String {
     let mut words = format!("{} Values: {}.", setting.doc(), setting.takes());
@@ -161,6 +174,11 @@ fn value(config: &ServerConfig, key: &str) -> toml::Value {
         "text.connections_max" => number(text.connections_max as u64),
         "text.idle_limit_ms" => number(millis(text.idle_limit)),
         "text.payload_bytes_max" => number(text.payload_bytes_max as u64),
+        "monitor.interval_ms" => config
+            .monitor
+            .interval
+            .map_or_else(|| "off".into(), |interval| number(millis(interval))),
+        "monitor.history_step_ms" => number(millis(config.monitor.history_step)),
         "log.format" => match config.log.format {
             LogFormat::Text => "text".into(),
             LogFormat::Json => "json".into(),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use flotilla_broker::AuthConfig;
 use flotilla_gateway::HttpConfig;
 use flotilla_gateway::text::TextConfig;
+use flotilla_monitor::MonitorConfig;
 use flotilla_net::AllowedNetworks;
 use flotilla_raft::RaftConfig;
 use flotilla_secrets::SecretKeys;
@@ -62,6 +63,7 @@ pub(crate) struct ServerConfig {
     pub(crate) secret_keys: Option<SecretKeys>,
     /// Time limit for publishing a record over HTTP or the text protocol.
     pub(crate) publish_limit: Duration,
+    pub(crate) monitor: MonitorConfig,
     pub(crate) log: LogConfig,
 }
 
@@ -187,6 +189,7 @@ impl ServerConfig {
             secrets_key_file,
             outbound_networks: checked.get(&settings::OUTBOUND_ALLOWED_NETWORKS),
             publish_limit: duration(checked, &settings::GATEWAY_PUBLISH_LIMIT_MS),
+            monitor: super::monitor::resolve(checked),
             log: LogConfig::resolve(checked),
         })
     }

@@ -359,7 +359,7 @@ settings! {
         "Maximum number of open live tails (server-sent events). Further ones are refused with status 503.";
 
     OUTBOUND_ALLOWED_NETWORKS: NetworksOrOff = NetworksOrOff, "outbound.allowed_networks", default Some("off"),
-        "Networks that are not public and that the endpoints of subscriptions may be in, as in 10.0.0.0/8,192.168.1.7. \
+        "Networks that are not public and that the endpoints of subscriptions and the health checks of services may be in, as in 10.0.0.0/8,192.168.1.7. \
          Others are refused, so that a subscription cannot reach internal services.";
 
     SECRETS_DIRECTORY: FilePath = FilePath, "secrets.directory", default None,
@@ -385,6 +385,13 @@ settings! {
     TEXT_PAYLOAD_BYTES_MAX: Number = Number::bytes(1, 8 * MIB), "text.payload_bytes_max",
         default Some("1048576"),
         "Maximum size of a payload in the text protocol. The limit of a topic can be lower.";
+
+    MONITOR_INTERVAL_MS: NumberOrOff = NumberOrOff(Number::milliseconds(100, HOUR_MS)),
+        "monitor.interval_ms", default Some("10000"),
+        "Interval at which the leader of the metadata updates the metrics of the whole cluster, such as the lag of groups, while \
+         its metrics are scraped. \"off\" disables these metrics and the history.";
+    MONITOR_HISTORY_STEP_MS: Number = Number::milliseconds(100, HOUR_MS), "monitor.history_step_ms", default Some("60000"),
+        "Time between two steps of the history that the cluster keeps for 24 hours.";
 
     LOG_FORMAT: Choice = Choice(&["text", "json"]), "log.format", default Some("text"),
         "Format of the log on stderr: text, or one JSON object per line.";

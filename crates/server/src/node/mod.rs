@@ -14,6 +14,7 @@ mod connections;
 mod data_directory;
 mod error;
 mod grpc_port;
+mod observation;
 mod open_files;
 mod peer_links;
 mod ports;
@@ -34,6 +35,7 @@ use flotilla_frontend::Callers;
 use flotilla_gateway::HttpServer;
 use flotilla_gateway::text::{ClientBackend, TextServer};
 use flotilla_kafka::{KafkaConfig, KafkaListener, KafkaServer};
+use flotilla_monitor::Monitor;
 use flotilla_net::{Keyring, PortKind};
 use flotilla_push::PushConfig;
 use flotilla_schedule::ScheduleConfig;
@@ -44,6 +46,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::config::ServerConfig;
 use crate::telemetry::{MetricsRecorder, keep_metrics_small};
+use observation::{Monitored, Observation};
 use ports::{Ports, ReservedPort};
 use running::{RunningNode, security};
 use status::Status;
@@ -65,36 +68,32 @@ pub(crate) async fn run(
     let last = CancellationToken::new();
     let authenticator = Arc::new(callers::BrokerAuthenticator::default());
     let callers = Callers::new(authenticator.clone(), config.publish_limit);
+    let observation = Observation::new(config, status.clone(), &recorder);
+    let metrics = observation.metrics();
     let http = HttpServer::new(
         config.http.clone(),
         callers.clone(),
         status.clone(),
-        recorder.text(),
+        metrics,
     );
     let connect = http.kafka_connect(status.clone());
     let servers = [(http, Some(ports.http)), (connect, ports.connect)];
     open_http_ports(servers, keyring.as_ref(), (&tasks, &last))?;
     tasks.spawn(keep_metrics_small(recorder, last.clone()));
 
-    let reload = keyring.clone().map(|keyring| {
-        let look = Arc::default();
-        tasks.spawn(keyring.keep_fresh(
-            config.tls.reload_interval,
-            Arc::clone(&look),
-            last.clone(),
-        ));
-        look
-    });
-    tasks.spawn(
-        last.clone()
-            .run_until_cancelled_owned(reload_signal.reload_on_signal(reload)),
-    );
+    keep_certificates_fresh(config, (keyring.clone(), reload_signal), (&tasks, &last));
 
     let grpc_ports = (ports.client, ports.peer);
     let mut node = RunningNode::start(config, grpc_ports, keyring.as_ref(), &status).await?;
     authenticator.begin(node.broker());
+    observation.report_to(&node.broker(), config, keyring.clone());
     let serving = CancellationToken::new();
-    let delivering = start_inner(config, (callers.clone(), &node), serving.clone());
+    let delivering = start_inner(
+        config,
+        (callers.clone(), &node),
+        observation.monitor,
+        serving.clone(),
+    );
     let text_backend = Arc::new(ClientBackend::new(callers.clone()));
     let text = TextServer::new(config.text.clone(), text_backend);
     let text_security = security(keyring.as_ref(), PortKind::Text);
@@ -128,6 +127,27 @@ pub(crate) async fn run(
     tasks.wait().await;
     tracing::info!("stopped");
     Ok(())
+}
+
+/// Reloads the certificates periodically, and at a signal.
+fn keep_certificates_fresh(
+    config: &ServerConfig,
+    (keyring, signal): (Option<Arc<Keyring>>, ReloadSignal),
+    (tasks, stop): (&TaskTracker, &CancellationToken),
+) {
+    let reload = keyring.map(|keyring| {
+        let look = Arc::default();
+        tasks.spawn(keyring.keep_fresh(
+            config.tls.reload_interval,
+            Arc::clone(&look),
+            stop.clone(),
+        ));
+        look
+    });
+    tasks.spawn(
+        stop.clone()
+            .run_until_cancelled_owned(signal.reload_on_signal(reload)),
+    );
 }
 
 /// Opens those of the HTTP ports that are configured.
@@ -167,6 +187,7 @@ fn open_kafka_ports(
 fn start_inner(
     config: &ServerConfig,
     (callers, node): (Callers, &RunningNode),
+    monitor: Arc<Monitor>,
     stop: CancellationToken,
 ) -> JoinHandle<()> {
     let broker = node.broker();
@@ -177,18 +198,19 @@ fn start_inner(
         secrets_directory: config.secrets_directory.clone(),
         secret_keys: config.secret_keys.clone(),
     };
-    tokio::spawn(serve_inner((callers, broker), push, stop))
+    tokio::spawn(serve_inner((callers, broker), push, monitor, stop))
 }
 
 /// Serves what uses the broker as a client does: the HTTP port, the text port, push delivery, scheduled
-/// messages and change capture.
+/// messages, change capture and the monitor.
 async fn serve_inner(
     (callers, broker): (Callers, Broker),
     push: PushConfig,
+    monitor: Arc<Monitor>,
     stop: CancellationToken,
 ) {
     let partitions = broker.watch_schedule();
-    if let Some(client) = callers::connect(broker, &stop).await {
+    if let Some(client) = callers::connect(broker.clone(), &stop).await {
         callers.open(client.clone());
         let schedule = ScheduleConfig {
             node: push.node,
@@ -203,6 +225,7 @@ async fn serve_inner(
             secret_keys: push.secret_keys.clone(),
         };
         tokio::join!(
+            monitor.run(client.clone(), Monitored(broker), stop.clone()),
             flotilla_cdc::run(client.clone(), capture, stop.clone()),
             flotilla_push::run(client.clone(), push, stop.clone()),
             flotilla_schedule::run(client, schedule, stop),

@@ -65,6 +65,20 @@ impl Status {
         *self.phase.write() = Phase::Stopping;
     }
 
+    /// The other nodes, and whether this one is connected to each.
+    pub(super) fn peers(&self) -> Vec<(NodeId, bool)> {
+        let Phase::Running(parts) = &*self.phase.read() else {
+            return Vec::new();
+        };
+        let connected = parts.raft.connected_peers();
+        parts
+            .raft
+            .known_peers()
+            .into_iter()
+            .map(|peer| (peer, connected.contains(&peer)))
+            .collect()
+    }
+
     fn look(&self) -> (Vec<String>, Vec<Check>) {
         let parts = match &*self.phase.read() {
             Phase::Starting(step) => {

@@ -45,6 +45,7 @@ impl MetricsRecorder {
         let handle = recorder.handle();
         metrics::set_global_recorder(recorder)?;
         process_metrics::describe();
+        super::storage_metrics::describe();
         Ok(Self { handle })
     }
 

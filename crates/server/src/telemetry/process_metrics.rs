@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use flotilla_broker::{Clock, SystemClock};
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 
 /// Clock ticks per second in `/proc`. Linux reports the same value to programs on every architecture.
@@ -10,12 +11,15 @@ const TICKS_PER_SECOND: u64 = 100;
 const MEMORY: &str = "process_resident_memory_bytes";
 const PROCESSOR: &str = "process_cpu_seconds_total";
 const FILES: &str = "process_open_fds";
+const START: &str = "process_start_time_seconds";
 const BUILD: &str = "flotilla_build_info";
 
 pub(super) fn describe() {
     describe_gauge!(MEMORY, "Resident memory of the process in bytes");
     describe_counter!(PROCESSOR, "CPU time of the process in whole seconds");
     describe_gauge!(FILES, "Open file descriptors, including sockets");
+    describe_gauge!(START, "Start of the process in seconds since 1970");
+    gauge!(START).set(SystemClock.now().as_millis() as f64 / 1_000.0);
     describe_gauge!(BUILD, "Always 1; the label contains the version");
     gauge!(BUILD, "version" => env!("CARGO_PKG_VERSION")).set(1.0);
 }

@@ -71,6 +71,7 @@ impl DirectCalls for DirectServer {
         };
         Ok(Response::new(v1::CallServiceResponse {
             reply: Some(reply.into_wire()),
+            leader_address: String::new(),
         }))
     }
 }

@@ -1,0 +1,246 @@
+# promtool test rules alerts_test.yaml
+#
+# In each test but the last, the series together describe one problem, and exactly one alert fires.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: NodeDown
+    interval: 1m
+    input_series:
+      - {series: 'up{job="flotilla"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaNodeDown"}', value: 1}]
+  - name: NoMajority
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_ready', values: '0x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaNoMajority"}', value: 1}]
+  - name: PartitionsWithoutLeader
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_cluster_leaderless_partitions', values: '2x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaPartitionsWithoutLeader"}', value: 1}]
+  - name: DiskFull
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_storage_write_pressure', values: '2x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaDiskFull"}', value: 1}]
+  - name: ServiceDown
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_service_healthy_instances', values: '0x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaServiceDown"}', value: 1}]
+  - name: UnderReplicated
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_cluster_under_replicated_partitions', values: '3x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaUnderReplicated"}', value: 1}]
+  - name: NodesDisconnected
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_peer_up{peer="2"}', values: '0x60'}
+      - {series: 'flotilla_cluster_node_up', values: '1x60'}
+      - {series: 'up{job="flotilla"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaNodesDisconnected"}', value: 1}]
+  - name: LeadersUnstable
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_cluster_leader_changes_total', values: '0+10x60'}
+      - {series: 'flotilla_cluster_partitions', values: '12x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaLeadersUnstable"}', value: 1}]
+  - name: NodeRestarting
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="flotilla"}', values: '0+60x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaNodeRestarting"}', value: 1}]
+  - name: ClusterMetricsMissing
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_ready', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaClusterMetricsMissing"}', value: 1}]
+  - name: DiskFilling
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_storage_disk_free_bytes', values: '10x60'}
+      - {series: 'flotilla_storage_disk_bytes', values: '100x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaDiskFilling"}', value: 1}]
+  - name: DiskSlow
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_storage_slow_seconds', values: '5+60x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaDiskSlow"}', value: 1}]
+  - name: SealingFails
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_storage_sealing_failing_seconds', values: '0+60x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaSealingFails"}', value: 1}]
+  - name: DamagedData
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_storage_damage_found_total', values: '0x10 1x50'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaDamagedData"}', value: 1}]
+  - name: ProduceSlow
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_broker_produce_seconds_bucket{le="0.5"}', values: '0x60'}
+      - {series: 'flotilla_broker_produce_seconds_bucket{le="+Inf"}', values: '0+60x60'}
+      - {series: 'flotilla_broker_produce_seconds_bucket{le="1"}', values: '0+60x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaProduceSlow"}', value: 1}]
+  - name: ServerErrors
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_broker_errors_total{code="OVERLOADED"}', values: '0+600x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaServerErrors"}', value: 1}]
+  - name: CertificateExpires
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_tls_certificate_expires_timestamp_seconds', values: '86400x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaCertificateExpires"}', value: 1}]
+  - name: ConsumersStopped
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_group_lag_seconds{group="a"}', values: '100x60'}
+      - {series: 'flotilla_group_members{group="a"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaConsumersStopped"}', value: 1}]
+  - name: ConsumerLag
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_group_lag_seconds{group="a"}', values: '400x60'}
+      - {series: 'flotilla_group_members{group="a"}', values: '2x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaConsumerLag"}', value: 1}]
+  - name: RecordsMissed
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_broker_group_missed_records_total{group="a"}', values: '_x20 7x40'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaRecordsMissed"}', value: 1}]
+  - name: DeadLetters
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_dead_letters', values: '4x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaDeadLetters"}', value: 1}]
+  - name: SubscriptionFailing
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_push_phase{phase="breaker-open"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaSubscriptionFailing"}', value: 1}]
+  - name: SubscriptionLag
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_push_lag_seconds', values: '1000x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaSubscriptionLag"}', value: 1}]
+  - name: ConnectorFailing
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_connector_phase{phase="failing"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaConnectorFailing"}', value: 1}]
+  - name: SlotRetainsLog
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_connector_retained_wal_bytes', values: '2e9x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaSlotRetainsLog"}', value: 1}]
+  - name: ServiceErrors
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_service_errors_total', values: '0+30x60'}
+      - {series: 'flotilla_service_messages_total', values: '0+60x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaServiceErrors"}', value: 1}]
+  - name: a restart fires nothing
+    interval: 1m
+    input_series:
+      - {series: 'up{job="flotilla",instance="1"}', values: '1x38 0 1x20'}
+      - {series: 'flotilla_node_ready{instance="1"}', values: '1x38 0 1x20'}
+      - {series: 'flotilla_node_ready{instance="2"}', values: '1x60'}
+      - {series: 'process_start_time_seconds{job="flotilla"}', values: '0x38 2340x21'}
+      - {series: 'flotilla_cluster_survey_age_seconds', values: '5x60'}
+      - {series: 'flotilla_cluster_survey_failed', values: '0x60'}
+      - {series: 'flotilla_cluster_partitions', values: '12x60'}
+      - {series: 'flotilla_cluster_leader_changes_total', values: '0x38 24x21'}
+      - {series: 'flotilla_cluster_under_replicated_partitions', values: '0x37 12 12 12 0x20'}
+      - {series: 'flotilla_cluster_leaderless_partitions', values: '0x60'}
+      - {series: 'flotilla_storage_disk_free_bytes', values: '60x60'}
+      - {series: 'flotilla_storage_disk_bytes', values: '100x60'}
+      - {series: 'flotilla_group_lag_seconds{group="a"}', values: '5x60'}
+      - {series: 'flotilla_group_members{group="a"}', values: '0x60'}
+      - {series: 'flotilla_dead_letters', values: '0x60'}
+      - {series: 'flotilla_service_healthy_instances', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: []

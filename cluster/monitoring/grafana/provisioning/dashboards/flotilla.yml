@@ -1,0 +1,3 @@
+apiVersion: 1
+providers:
+  - {name: Flotilla, folder: Flotilla, type: file, options: {path: $FLOTILLA_DASHBOARDS}}

@@ -1,0 +1,68 @@
+//! Collects what the nodes know about themselves.
+
+use std::time::Duration;
+
+use flotilla_protocol::v1;
+use flotilla_protocol::v1::cluster_admin_client::ClusterAdminClient;
+use flotilla_types::NodeId;
+use flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX;
+use futures::future::join_all;
+
+use crate::node::Node;
+use crate::origin::Origin;
+
+/// Less than the time in which a client tries another node.
+const ASK_LIMIT: Duration = Duration::from_secs(1);
+
+/// Describes this node, with its metrics if the argument is true. The broker adds the id and the clock. It must not block.
+pub type NodeReporter = Box<dyn Fn(bool) -> v1::NodeReport + Send + Sync>;
+
+pub(super) async fn describe(
+    node: &Node,
+    request: v1::DescribeNodesRequest,
+    origin: &Origin,
+) -> Vec<v1::NodeReport> {
+    let peers = if origin.local_only() {
+        Vec::new()
+    } else {
+        node.raft.connected_peers().into_iter().collect()
+    };
+    let others = join_all(peers.into_iter().map(|peer| ask(node, peer, request))).await;
+    let own = node
+        .reporter
+        .get()
+        .map(|report| report(request.with_metrics));
+    let own = own.map(|own| v1::NodeReport {
+        node_id: node.id.get(),
+        clock_ms: node.own_time().as_millis(),
+        ..own
+    });
+    let mut reports: Vec<_> = others.into_iter().flatten().chain(own).collect();
+    reports.sort_by_key(|report| report.node_id);
+    reports
+}
+
+async fn ask(
+    node: &Node,
+    peer: NodeId,
+    request: v1::DescribeNodesRequest,
+) -> Option<v1::NodeReport> {
+    let mut client = ClusterAdminClient::new(node.peers.channel(peer).await.ok()?)
+        .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
+    let asked_at = node.own_time().as_millis();
+    let answer = client
+        .describe_nodes(Origin::ask_only(request, node.peers.cluster(), ASK_LIMIT))
+        .await;
+    let mut report = answer
+        .map_err(|status| node.peers.failed_to_read(peer, &status))
+        .ok()?
+        .into_inner()
+        .nodes
+        .pop()?;
+    let nearest = report
+        .clock_ms
+        .min(node.own_time().as_millis())
+        .max(asked_at);
+    report.clock_ahead_ms = report.clock_ms.saturating_sub(nearest);
+    Some(report)
+}

@@ -1,0 +1,283 @@
+//! Problems of nodes: availability, disks, clocks, certificates, versions and settings.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use flotilla_client::NodeDuty;
+use flotilla_client::admin::{ClusterSurvey, NodeReport};
+
+use super::findings::{Findings, Severity};
+use super::roughly;
+
+/// The nodes act on a difference of 10 seconds.
+const CLOCK_DIFFERENCE_MS: u64 = 2_000;
+const DISK_FREE_PERCENT_MIN: u64 = 15;
+const CERTIFICATE_WARNING: Duration = Duration::from_secs(14 * 86_400);
+const CERTIFICATE_CRITICAL: Duration = Duration::from_secs(86_400);
+/// Clients would be treated differently by each node if these differed.
+const SHARED_SETTINGS: [&str; 6] = [
+    "auth.",
+    "outbound.",
+    "broker.group_expiry_ms",
+    "http.allowed_origins",
+    "kafka.create_topics",
+    "text.create_topics",
+];
+
+pub(super) fn examine(findings: &mut Findings, survey: &ClusterSurvey, reports: &[NodeReport]) {
+    let cluster = &survey.cluster;
+    if cluster.metadata_leader.is_none() {
+        let problem = format!(
+            "node {} reaches no majority of the nodes: topics cannot be changed",
+            cluster.answered_by
+        );
+        findings
+            .add(Severity::Critical, "no-majority", problem)
+            .remedy(
+                "start the nodes that are down, or repair the network between them",
+                "",
+            );
+    }
+    for node in &cluster.nodes {
+        let id = node.id;
+        if !node.alive && !node.is_drained {
+            findings
+                .add(
+                    Severity::Critical,
+                    "node-down",
+                    format!("node {id} at {} does not answer", node.addresses.client),
+                )
+                .remedy(
+                    "start it on its machine; it catches up by itself",
+                    "sudo systemctl start flotilla",
+                )
+                .remedy(
+                    "only if its disk is lost, start a new node and let it take over",
+                    format!("flotilla cluster replace {id} --with NEW_ID --wait"),
+                );
+        } else if node.duty == NodeDuty::Spare {
+            let problem = format!("node {id} has joined, but has no replicas");
+            findings.add(Severity::Note, "node-spare", problem).remedy(
+                "give it its share",
+                format!("flotilla cluster add-node {id} --wait"),
+            );
+        } else if node.alive
+            && !reports.is_empty()
+            && reports.iter().all(|report| report.node != id)
+        {
+            let problem = format!(
+                "node {id} has not described itself: it is overloaded, or runs an earlier release"
+            );
+            findings
+                .add(Severity::Note, "node-not-examined", problem)
+                .remedy("see its port for HTTP", "curl http://HOST:7402/health");
+        }
+    }
+    for report in reports {
+        examine_disk(findings, survey, report);
+        examine_node(findings, survey, report);
+    }
+    compare(findings, reports);
+}
+
+fn examine_disk(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeReport) {
+    let (node, free_mib) = (report.node, report.disk_free_bytes >> 20);
+    let free_percent = report
+        .disk_free_bytes
+        .saturating_mul(100)
+        .checked_div(report.disk_bytes)
+        .unwrap_or(100);
+    let finding = match report.failed_checks.get("disk") {
+        Some(detail) => findings.add(
+            Severity::Critical,
+            "disk-full",
+            format!("node {node}: {detail}"),
+        ),
+        None if free_percent < DISK_FREE_PERCENT_MIN => findings.add(
+            Severity::Warning,
+            "disk-filling",
+            format!("the disk of node {node} has {free_percent} % free, {free_mib} MiB"),
+        ),
+        None => return,
+    };
+    let mut stored: BTreeMap<_, u64> = BTreeMap::new();
+    for partition in survey.cluster.partitions.iter().filter(|partition| {
+        partition
+            .replicas
+            .iter()
+            .any(|replica| replica.node == node)
+    }) {
+        *stored.entry(&partition.topic).or_default() += partition.stored_bytes.unwrap_or(0);
+    }
+    let (own, used) = (
+        stored.values().sum::<u64>(),
+        report.disk_bytes.saturating_sub(report.disk_free_bytes),
+    );
+    finding.remedy(
+        format!(
+            "enlarge the volume, or delete other files on it: topics have {} of the {} MiB in use",
+            own >> 20,
+            used >> 20
+        ),
+        "",
+    );
+    if let Some((topic, bytes)) = stored
+        .into_iter()
+        .max_by_key(|(_, bytes)| *bytes)
+        .filter(|(_, bytes)| *bytes >= 1 << 20)
+    {
+        let advice = format!(
+            "or delete the older half of the largest topic, which has {} MiB",
+            bytes >> 20
+        );
+        let age = survey
+            .topics
+            .get(topic)
+            .and_then(|topic| topic.age)
+            .unwrap_or(Duration::from_secs(2 * 86_400));
+        finding.remedy(
+            advice,
+            format!(
+                "flotilla topic alter {topic} --config retention_ms={}",
+                (age.as_millis() / 2).max(1_000)
+            ),
+        );
+    }
+}
+
+fn examine_node(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeReport) {
+    let node = report.node;
+    // The other checks have findings of their own.
+    for (check, advice) in [
+        (
+            "journal",
+            "check the disk and what else uses it; if it is failing, move the replicas away",
+        ),
+        (
+            "sealing",
+            "remove the cause; the node refuses records when its journal is full; if you cannot, move the replicas away",
+        ),
+        (
+            "replicas",
+            "the node repairs them; if this happens again, its disk is failing, so move the replicas away",
+        ),
+    ] {
+        if let Some(detail) = report.failed_checks.get(check) {
+            let finding = findings.add(
+                Severity::Warning,
+                "node-degraded",
+                format!("node {node}, {check}: {detail}"),
+            );
+            finding.remedy(advice, format!("flotilla cluster drain {node} --wait"));
+        }
+    }
+    let difference_ms = report.clock_ahead_ms.unsigned_abs();
+    if difference_ms >= CLOCK_DIFFERENCE_MS {
+        let (by, direction) = (
+            roughly(Duration::from_millis(difference_ms)),
+            if report.clock_ahead_ms > 0 {
+                "ahead of"
+            } else {
+                "behind"
+            },
+        );
+        let problem = format!("the clock of node {node} is {by} {direction} that of another node");
+        findings.add(Severity::Warning, "clock", problem).remedy(
+            "synchronize the clocks of all machines",
+            "sudo timedatectl set-ntp true",
+        );
+    }
+    examine_certificate(findings, survey, report);
+    let setting = |key| report.settings.get(key).map_or("", String::as_str);
+    let is_loopback = ["127.", "localhost", "[::1]"]
+        .iter()
+        .any(|host| setting("listen.client").starts_with(host));
+    if matches!(setting("auth.enabled"), "off" | "false") && !is_loopback {
+        let problem = format!(
+            "node {node} gives full access to everyone who can connect to {}",
+            setting("listen.client")
+        );
+        findings
+            .add(Severity::Note, "no-authentication", problem)
+            .remedy("set auth.enabled, as docs/security.md describes", "");
+    }
+}
+
+fn examine_certificate(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeReport) {
+    let node = report.node;
+    let left_ms = report
+        .certificate_expires_at
+        .map(|at| at.as_millis().saturating_sub(survey.taken_at.as_millis()));
+    let left = left_ms.map(|left_ms| Duration::from_millis(left_ms.try_into().unwrap_or(0)));
+    if let Some(left) = left.filter(|left| *left < CERTIFICATE_WARNING) {
+        let severity = if left < CERTIFICATE_CRITICAL {
+            Severity::Critical
+        } else {
+            Severity::Warning
+        };
+        let when = if left.is_zero() {
+            "has expired".to_owned()
+        } else {
+            format!("expires in {}", roughly(left))
+        };
+        let finding = findings.add(
+            severity,
+            "certificate",
+            format!("a certificate of node {node} {when}"),
+        );
+        finding.remedy(
+            "replace its files, and let the node read them",
+            "sudo systemctl reload flotilla",
+        );
+    }
+}
+
+fn compare(findings: &mut Findings, reports: &[NodeReport]) {
+    if let Some(versions) = differences(reports, |report| &report.version) {
+        let finding = findings.add(
+            Severity::Warning,
+            "versions-differ",
+            format!("the nodes have different versions: {versions}"),
+        );
+        finding.remedy(
+            "finish the upgrade, one node after another",
+            "sudo apt install ./flotilla_*.deb",
+        );
+    }
+    let keys = reports
+        .first()
+        .into_iter()
+        .flat_map(|report| report.settings.keys());
+    // Only the first node needs the key of the first administrator.
+    for key in keys.filter(|key| {
+        SHARED_SETTINGS.iter().any(|shared| key.starts_with(shared)) && !key.ends_with("_file")
+    }) {
+        if let Some(values) = differences(reports, |report| {
+            report.settings.get(key).map_or("", String::as_str)
+        }) {
+            let finding = findings.add(
+                Severity::Warning,
+                "settings-differ",
+                format!("the nodes have different values for {key}: {values}"),
+            );
+            finding.remedy(
+                "set the same value on all nodes, and restart them one after another",
+                "sudo systemctl restart flotilla",
+            );
+        }
+    }
+}
+
+/// The value of each node, if they are not all equal.
+fn differences(reports: &[NodeReport], value: impl Fn(&NodeReport) -> &str) -> Option<String> {
+    let differs = reports
+        .windows(2)
+        .any(|pair| value(&pair[0]) != value(&pair[1]));
+    differs.then(|| {
+        reports
+            .iter()
+            .map(|report| format!("{} on node {}", value(report), report.node))
+            .collect::<Vec<_>>()
+            .join("; ")
+    })
+}

@@ -1,0 +1,132 @@
+//! Problems of partitions and of the consumer groups that read them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use flotilla_client::PartitionDescription;
+use flotilla_client::admin::{ClusterSurvey, GroupLag};
+
+use super::findings::{Findings, Severity};
+use super::roughly;
+
+/// A group without members is reported after this time, and one with members after `LAG_MAX`.
+const STOPPED_AFTER: Duration = Duration::from_secs(60);
+pub(super) const LAG_MAX: Duration = Duration::from_secs(300);
+const NAMES_MAX: usize = 5;
+
+pub(super) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
+    let cluster = &survey.cluster;
+    if let Some(partitions) = described(cluster.leaderless()) {
+        let finding = findings.add(
+            Severity::Critical,
+            "leaderless",
+            format!("without a leader, and not writable: {partitions}"),
+        );
+        finding.remedy(
+            "start the nodes with their replicas, which this shows",
+            "flotilla cluster status",
+        );
+    }
+    if let Some(partitions) = described(cluster.under_replicated()) {
+        let finding = findings.add(
+            Severity::Warning,
+            "under-replicated",
+            format!("with a replica that is down or lags behind: {partitions}"),
+        );
+        finding.remedy(
+            "start the nodes that are down, and watch their replicas catch up",
+            "flotilla cluster status",
+        );
+    }
+    let single = cluster
+        .partitions
+        .iter()
+        .filter(|partition| partition.replicas.len() == 1 && cluster.nodes.len() >= 3);
+    if let Some(partitions) = described(single) {
+        let finding = findings.add(
+            Severity::Note,
+            "single-replica",
+            format!("with one replica, and lost with its disk: {partitions}"),
+        );
+        finding.remedy(
+            "keep important records in topics with three",
+            "flotilla topic create NAME --replication-factor 3",
+        );
+    }
+    for lag in survey
+        .lags
+        .iter()
+        .flatten()
+        .filter(|lag| lag.service().is_none())
+    {
+        examine_group(findings, lag);
+    }
+}
+
+fn examine_group(findings: &mut Findings, lag: &GroupLag) {
+    let GroupLag {
+        group,
+        topic,
+        members,
+        records: Some(records),
+        time: Some(time),
+        ..
+    } = lag
+    else {
+        return;
+    };
+    let behind = format!(
+        "{records} records behind in topic {topic}, the oldest since {}",
+        roughly(*time)
+    );
+    if *members == 0 && *time >= STOPPED_AFTER {
+        findings
+            .add(
+                Severity::Warning,
+                "group-stopped",
+                format!("consumer group {group} has no members, and is {behind}"),
+            )
+            .remedy("start its consumers", "")
+            .remedy(
+                "or, if it is no longer used, delete it",
+                format!("flotilla group delete {group}"),
+            );
+    } else if *time >= LAG_MAX {
+        findings
+            .add(
+                Severity::Warning,
+                "group-lagging",
+                format!("consumer group {group} is {behind}"),
+            )
+            .remedy(
+                "find the partitions that lag, and restart or add their consumers",
+                format!("flotilla group describe {group}"),
+            );
+    }
+}
+
+/// The number of the partitions, and the first of their topics. `None` if there are none.
+fn described<'a>(partitions: impl Iterator<Item = &'a PartitionDescription>) -> Option<String> {
+    let names: Vec<_> = partitions
+        .map(|partition| partition.topic.as_str())
+        .collect();
+    let mut topics: Vec<_> = names
+        .iter()
+        .copied()
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .collect();
+    topics.sort_by_key(|topic| topic.starts_with("_flotilla."));
+    let more = if topics.len() > NAMES_MAX {
+        format!(" and {} more topics", topics.len() - NAMES_MAX)
+    } else {
+        String::new()
+    };
+    topics.truncate(NAMES_MAX);
+    let noun = if names.len() == 1 {
+        "partition"
+    } else {
+        "partitions"
+    };
+    (!names.is_empty()).then(|| format!("{} {noun} of {}{more}", names.len(), topics.join(", ")))
+}

@@ -1,0 +1,219 @@
+//! Problems of subscriptions, connectors and services.
+
+use flotilla_client::admin::{
+    ClusterSurvey, ConnectorDescription, ConnectorPhase, SubscriptionDescription, SubscriptionPhase,
+};
+use flotilla_client::{ServiceDescription, ServiceHealth};
+
+use super::findings::{Findings, Severity};
+use super::roughly;
+use super::topics::LAG_MAX;
+
+const RETAINED_BYTES_MAX: u64 = 1 << 30;
+
+pub(super) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
+    survey
+        .subscriptions
+        .iter()
+        .flatten()
+        .for_each(|one| examine_subscription(findings, one));
+    survey
+        .connectors
+        .iter()
+        .flatten()
+        .for_each(|one| examine_connector(findings, one));
+    survey
+        .services
+        .iter()
+        .flat_map(|list| &list.services)
+        .for_each(|one| examine_service(findings, survey, one));
+    for letters in survey.dead_letters() {
+        let Some(count) = letters.stored.records.filter(|count| *count > 0) else {
+            continue;
+        };
+        let (kind, name, topic) = (letters.kind, letters.name, letters.topic);
+        let finding = findings.add(
+            Severity::Warning,
+            "dead-letters",
+            format!("dead letters in topic {topic}: {count}"),
+        );
+        finding.remedy(
+            "read their causes",
+            format!("flotilla consume {topic} --count 5 -o json"),
+        );
+        if kind != "scheduled" {
+            finding.remedy(
+                "when these are removed, deliver them again",
+                format!("flotilla {kind} redrive {name}"),
+            );
+        }
+    }
+}
+
+fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDescription) {
+    let name = &subscription.name;
+    let describe = format!("flotilla subscription describe {name}");
+    let Some(state) = &subscription.state else {
+        let finding = findings.add(
+            Severity::Warning,
+            "subscription-unassigned",
+            format!("no node delivers the messages of subscription {name}"),
+        );
+        finding.remedy(
+            "a node takes over within seconds if a majority is available",
+            describe,
+        );
+        return;
+    };
+    let waiting = format!(
+        "{} messages wait, the oldest since {}",
+        state.lag_messages,
+        roughly(state.lag)
+    );
+    let detail = if state.detail.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", state.detail)
+    };
+    match state.phase {
+        SubscriptionPhase::Failing | SubscriptionPhase::BreakerOpen => {
+            let finding = findings.add(
+                Severity::Warning,
+                "subscription-failing",
+                format!("subscription {name} cannot deliver{detail}; {waiting}"),
+            );
+            finding.remedy(
+                "repair its endpoint, and try it; delivery continues by itself",
+                format!("flotilla subscription test {name}"),
+            );
+        }
+        SubscriptionPhase::Paused => {
+            let finding = findings.add(
+                Severity::Warning,
+                "subscription-paused",
+                format!("subscription {name} is paused{detail}; {waiting}"),
+            );
+            finding.remedy(
+                "resume it before its messages expire",
+                format!("flotilla subscription resume {name}"),
+            );
+        }
+        SubscriptionPhase::Starting | SubscriptionPhase::Delivering if state.lag >= LAG_MAX => {
+            let finding = findings.add(
+                Severity::Warning,
+                "subscription-lagging",
+                format!("subscription {name} lags: {waiting}"),
+            );
+            finding.remedy("see the last answers of its endpoint", describe);
+        }
+        SubscriptionPhase::Starting | SubscriptionPhase::Delivering => {}
+    }
+}
+
+fn examine_connector(findings: &mut Findings, connector: &ConnectorDescription) {
+    let name = &connector.name;
+    let diagnose = (
+        "check its database; this also prints the SQL that helps",
+        format!("flotilla connector doctor {name}"),
+    );
+    let (code, problem, (advice, command)) = match &connector.state {
+        _ if connector.is_paused => {
+            let remedy = (
+                "resume it before the disk of the database is full",
+                format!("flotilla connector resume {name}"),
+            );
+            (
+                "connector-paused",
+                "is paused, and its replication slot keeps the log of the database".to_owned(),
+                remedy,
+            )
+        }
+        None => (
+            "connector-unassigned",
+            "runs on no node".to_owned(),
+            diagnose,
+        ),
+        Some(state)
+            if matches!(
+                state.phase,
+                ConnectorPhase::Failing | ConnectorPhase::Stopped
+            ) =>
+        {
+            (
+                "connector-failing",
+                format!(
+                    "is {}, and does not advance its replication slot: {}",
+                    state.phase.as_str(),
+                    state.detail
+                ),
+                diagnose,
+            )
+        }
+        Some(state) if state.retained_bytes >= RETAINED_BYTES_MAX => (
+            "slot-retains-log",
+            format!(
+                "makes the database keep {} MiB of its log for the slot {}",
+                state.retained_bytes >> 20,
+                state.slot
+            ),
+            diagnose,
+        ),
+        Some(state) if state.lag >= LAG_MAX => (
+            "connector-lagging",
+            format!("is {} behind its database", roughly(state.lag)),
+            diagnose,
+        ),
+        Some(_) => return,
+    };
+    findings
+        .add(
+            Severity::Warning,
+            code,
+            format!("connector {name} {problem}"),
+        )
+        .remedy(advice, command);
+}
+
+fn examine_service(findings: &mut Findings, survey: &ClusterSurvey, service: &ServiceDescription) {
+    let (name, why) = (&service.service, service.error().unwrap_or_default());
+    let info = format!("flotilla service info {name}");
+    let lag = survey
+        .lags
+        .iter()
+        .flatten()
+        .find(|lag| lag.service() == Some(name.as_str()));
+    match (
+        service.health(),
+        lag.and_then(|lag| lag.time).filter(|time| *time >= LAG_MAX),
+    ) {
+        (ServiceHealth::Down, _) => findings
+            .add(
+                Severity::Critical,
+                "service-down",
+                format!("service {name} is down: {why}"),
+            )
+            .remedy("start or repair an instance; its messages wait", info)
+            .remedy(
+                "or, if it is no longer used, delete it",
+                format!("flotilla service delete {name}"),
+            ),
+        (ServiceHealth::Degraded, _) => findings
+            .add(
+                Severity::Warning,
+                "service-degraded",
+                format!("service {name} is degraded: {why}"),
+            )
+            .remedy("see which instances are unhealthy", info),
+        (ServiceHealth::Ok, Some(time)) => findings
+            .add(
+                Severity::Warning,
+                "service-lagging",
+                format!(
+                    "a message has waited for service {name} since {}",
+                    roughly(time)
+                ),
+            )
+            .remedy("see the logs of its instances, or start more", info),
+        (ServiceHealth::Ok, None) => return,
+    };
+}

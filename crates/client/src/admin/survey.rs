@@ -1,0 +1,343 @@
+//! The state of everything in a cluster at one time, for monitoring and for finding problems.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_protocol::services::{service_of_dead_letters, service_of_group, service_of_inbox};
+use flotilla_protocol::{OffsetSpec, dead_letter_topic, schedule_dead_letter_topic};
+use flotilla_types::{ErrorCode, GroupId, Offset, RaftGroupId, Timestamp, TopicName};
+use futures::{StreamExt, TryStreamExt, stream};
+use tokio::time::{sleep, timeout};
+
+use super::{
+    Admin, ClusterDescription, ConnectorDescription, GroupDescription, PartitionDescription,
+    SubscriptionDescription,
+};
+use crate::fetch::fetch;
+use crate::{ApiError, ClientError, FetchOptions, ServiceList, ServiceQuery, ServiceRegistry};
+
+const CONCURRENT_MAX: usize = 16;
+/// Time limit for each list, so that one without a leader does not delay the others.
+const LIST_LIMIT: Duration = Duration::from_secs(5);
+/// Time limit for reading timestamps. Those that are missing then are read by a later survey.
+const READ_LIMIT: Duration = Duration::from_secs(3);
+
+/// Takes surveys. It remembers the timestamps of records between them, so that only positions that have moved are read.
+#[derive(Debug)]
+pub struct Surveyor {
+    admin: Admin,
+    timestamps: HashMap<(RaftGroupId, Offset), Timestamp>,
+}
+
+/// A part that could not be found out is an error or `None`.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ClusterSurvey {
+    pub taken_at: Timestamp,
+    pub cluster: ClusterDescription,
+    pub topics: BTreeMap<TopicName, TopicSurvey>,
+    /// Sorted by group and topic. The groups with which nodes track their own work are left out.
+    pub lags: Result<Vec<GroupLag>, ClientError>,
+    pub subscriptions: Result<Vec<SubscriptionDescription>, ClientError>,
+    pub connectors: Result<Vec<ConnectorDescription>, ClientError>,
+    pub services: Result<ServiceList, ClientError>,
+}
+
+/// Sums over the partitions of a topic. They are `None` if a partition has no leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TopicSurvey {
+    /// The offsets that can be read. A compacted topic has fewer records.
+    pub records: Option<u64>,
+    /// The records that were ever appended.
+    pub appended: Option<u64>,
+    /// On the leaders.
+    pub stored_bytes: Option<u64>,
+    /// Of the oldest record; zero if there is none.
+    pub age: Option<Duration>,
+}
+
+/// The lag of a consumer group in one topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupLag {
+    pub group: GroupId,
+    pub topic: TopicName,
+    /// Of the whole group.
+    pub members: usize,
+    pub records: Option<u64>,
+    /// The age of the oldest record that is not processed; zero if there is none.
+    pub time: Option<Duration>,
+}
+
+/// The dead letters of a subscription, of a service, or of scheduled messages.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeadLetters<'a> {
+    /// `subscription`, `service` or `scheduled`.
+    pub kind: &'static str,
+    pub name: &'a str,
+    pub topic: &'a TopicName,
+    pub stored: &'a TopicSurvey,
+}
+
+/// A partition, and an offset in it.
+type Position<'a> = (&'a PartitionDescription, Offset);
+
+impl Admin {
+    pub fn surveyor(&self) -> Surveyor {
+        Surveyor {
+            admin: self.clone(),
+            timestamps: HashMap::new(),
+        }
+    }
+}
+
+impl Surveyor {
+    /// Ages are relative to `now`. The caller must be allowed to describe the cluster, and gets ages of the topics that it may read.
+    pub async fn survey(&mut self, now: Timestamp) -> Result<ClusterSurvey, ClientError> {
+        let (admin, all) = (&self.admin, ServiceQuery::default());
+        let registry = ServiceRegistry::new(Arc::clone(&admin.core));
+        let (groups, subscriptions, connectors, services) = tokio::join!(
+            in_time("consumer groups", groups(admin)),
+            in_time("subscriptions", admin.list_subscriptions()),
+            in_time("connectors", admin.list_connectors()),
+            in_time("services", registry.list(&all)),
+        );
+        // After the groups, so that no committed offset is above its high watermark.
+        let cluster = admin.describe_cluster().await?;
+        let topics: BTreeMap<_, _> = (cluster
+            .partitions
+            .chunk_by(|one, next| one.topic == next.topic))
+        .map(|partitions| (&partitions[0].topic, partitions))
+        .collect();
+        let readers: Vec<_> = groups
+            .iter()
+            .flatten()
+            .flat_map(|group| positions(group, &topics))
+            .collect();
+        let starts: Vec<_> = topics
+            .iter()
+            .map(|(topic, partitions)| (*topic, starts(partitions)))
+            .collect();
+        let wanted = readers
+            .iter()
+            .map(|(.., positions)| positions)
+            .chain(starts.iter().map(|(_, starts)| starts));
+        self.read_timestamps(wanted.flatten().copied().collect())
+            .await;
+        let lags = readers.iter().map(|(group, topic, positions)| GroupLag {
+            group: group.group.clone(),
+            topic: (*topic).clone(),
+            members: group.members.len(),
+            records: above(positions),
+            time: self.age(positions, now),
+        });
+        let lags = groups
+            .as_ref()
+            .map(|_| lags.collect())
+            .map_err(Clone::clone);
+        let topics = starts.iter().map(|(topic, starts)| {
+            let sum = |value: fn(&PartitionDescription) -> Option<u64>| {
+                starts.iter().map(|(partition, _)| value(partition)).sum()
+            };
+            let (appended, stored_bytes) = (
+                sum(|one| one.high_watermark.map(Offset::get)),
+                sum(|one| one.stored_bytes),
+            );
+            (
+                (*topic).clone(),
+                TopicSurvey {
+                    records: above(starts),
+                    appended,
+                    stored_bytes,
+                    age: self.age(starts, now),
+                },
+            )
+        });
+        let topics = topics.collect();
+        Ok(ClusterSurvey {
+            taken_at: now,
+            cluster,
+            topics,
+            lags,
+            subscriptions,
+            connectors,
+            services,
+        })
+    }
+
+    async fn read_timestamps(&mut self, positions: Vec<Position<'_>>) {
+        let known = std::mem::take(&mut self.timestamps);
+        let mut missing = Vec::new();
+        for (partition, offset) in positions.into_iter().filter_map(first_record) {
+            let key = (partition.raft_group, offset);
+            let options = FetchOptions::new(
+                partition.topic.clone(),
+                partition.index,
+                OffsetSpec::Offset(offset),
+            );
+            match known.get(&key) {
+                Some(timestamp) => drop(self.timestamps.insert(key, *timestamp)),
+                None => missing.push((
+                    key,
+                    FetchOptions {
+                        records_max: 1,
+                        bytes_max: 1,
+                        ..options
+                    },
+                )),
+            }
+        }
+        let core = &self.admin.core;
+        let reads: Vec<_> = missing
+            .into_iter()
+            .map(|(key, options)| async move {
+                Some((
+                    key,
+                    fetch(core, options).await.ok()?.records.first()?.timestamp,
+                ))
+            })
+            .collect();
+        let read: Vec<_> = stream::iter(reads)
+            .buffer_unordered(CONCURRENT_MAX)
+            .take_until(sleep(READ_LIMIT))
+            .collect()
+            .await;
+        self.timestamps.extend(read.into_iter().flatten());
+    }
+
+    /// The age of the oldest record at these positions.
+    fn age(&self, positions: &[Position<'_>], now: Timestamp) -> Option<Duration> {
+        above(positions)?;
+        let mut records = positions.iter().copied().filter_map(first_record);
+        let oldest = records.try_fold(now, |oldest, (partition, offset)| {
+            Some(oldest.min(*self.timestamps.get(&(partition.raft_group, offset))?))
+        })?;
+        Some(Duration::from_millis(
+            now.as_millis().abs_diff(oldest.as_millis()),
+        ))
+    }
+}
+
+impl ClusterSurvey {
+    /// All dead-letter topics that exist, also the empty ones.
+    pub fn dead_letters(&self) -> Vec<DeadLetters<'_>> {
+        let subscriptions = self.subscriptions.iter().flatten();
+        let subscriptions: HashMap<_, _> = subscriptions
+            .map(|one| (dead_letter_topic(&one.name), one.name.as_str()))
+            .collect();
+        let scheduled = schedule_dead_letter_topic();
+        let found = self.topics.iter().filter_map(|(topic, stored)| {
+            let (kind, name) = match (
+                subscriptions.get(topic),
+                service_of_dead_letters(topic.as_str()),
+            ) {
+                (Some(name), _) => ("subscription", *name),
+                (None, Some(name)) => ("service", name),
+                (None, None) => (*topic == scheduled).then_some(("scheduled", "scheduled"))?,
+            };
+            Some(DeadLetters {
+                kind,
+                name,
+                topic,
+                stored,
+            })
+        });
+        found.collect()
+    }
+}
+
+impl GroupLag {
+    /// The service whose inbox this is, if any.
+    pub fn service(&self) -> Option<&str> {
+        service_of_inbox(self.topic.as_str())
+            .filter(|_| service_of_group(self.group.as_str()).is_some())
+    }
+}
+
+async fn in_time<T>(
+    what: &str,
+    list: impl Future<Output = Result<T, ClientError>>,
+) -> Result<T, ClientError> {
+    let late = |_| {
+        Err(ApiError::new(
+            ErrorCode::Timeout,
+            format!(
+                "the {what} were not listed within {} s",
+                LIST_LIMIT.as_secs()
+            ),
+        )
+        .into())
+    };
+    timeout(LIST_LIMIT, list).await.unwrap_or_else(late)
+}
+
+async fn groups(admin: &Admin) -> Result<Vec<GroupDescription>, ClientError> {
+    // Of the groups of the cluster itself, only those that share an inbox have a lag that means something.
+    let is_shown =
+        |group: &str| !group.starts_with("_flotilla.") || service_of_inbox(group).is_some();
+    let listed = admin
+        .list_groups()
+        .await?
+        .into_iter()
+        .filter(|summary| is_shown(summary.group.as_str()));
+    let described: Vec<_> = listed
+        .map(|summary| async move {
+            match admin.describe_group(&summary.group).await {
+                Err(error) if error.code() == ErrorCode::UnknownGroup => Ok(None),
+                described => described.map(Some),
+            }
+        })
+        .collect();
+    let groups: Vec<_> = stream::iter(described)
+        .buffered(CONCURRENT_MAX)
+        .try_collect()
+        .await?;
+    Ok(groups.into_iter().flatten().collect())
+}
+
+/// The committed offsets of a group, by topic.
+fn positions<'a>(
+    group: &'a GroupDescription,
+    topics: &BTreeMap<&'a TopicName, &'a [PartitionDescription]>,
+) -> Vec<(&'a GroupDescription, &'a TopicName, Vec<Position<'a>>)> {
+    let by_topic = group
+        .offsets
+        .chunk_by(|one, next| one.name.topic == next.name.topic)
+        .filter_map(|offsets| {
+            let (topic, partitions) = topics.get_key_value(&offsets[0].name.topic)?;
+            let positions = offsets.iter().filter_map(|one| {
+                Some((
+                    partitions.get(one.name.partition.get() as usize)?,
+                    one.offset,
+                ))
+            });
+            Some((group, *topic, positions.collect()))
+        });
+    by_topic.collect()
+}
+
+fn starts(partitions: &[PartitionDescription]) -> Vec<Position<'_>> {
+    partitions
+        .iter()
+        .map(|partition| (partition, partition.log_start.unwrap_or(Offset::ZERO)))
+        .collect()
+}
+
+/// The number of offsets from these positions to the ends of their partitions.
+fn above(positions: &[Position<'_>]) -> Option<u64> {
+    positions
+        .iter()
+        .map(|(partition, offset)| {
+            Some(partition.high_watermark?.get().saturating_sub(offset.get()))
+        })
+        .sum()
+}
+
+/// The first record at or after a position, if there is one.
+fn first_record((partition, offset): Position<'_>) -> Option<Position<'_>> {
+    let offset = offset.max(partition.log_start?);
+    (offset < partition.high_watermark?).then_some((partition, offset))
+}

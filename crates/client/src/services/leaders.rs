@@ -1,0 +1,60 @@
+//! The nodes to which requests and replies are sent without being forwarded. Each response names one.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use flotilla_protocol::ApiError;
+use flotilla_types::ServiceType;
+use parking_lot::Mutex;
+use tonic::{Response, Status};
+
+use crate::client::Core;
+use crate::{NodeChannel, Routing};
+
+/// With more, all are forgotten.
+const LEADERS_MAX: usize = 65_536;
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Destination {
+    /// The requests of one slot.
+    Inbox(ServiceType, u32),
+    Replies,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct ServiceLeaders(Mutex<HashMap<Destination, String>>);
+
+impl Core {
+    pub(super) fn learn_leader(&self, destination: Destination, address: String) {
+        let mut leaders = self.service_leaders.0.lock();
+        if leaders.len() >= LEADERS_MAX {
+            leaders.clear();
+        }
+        if self.config.routing == Routing::ToLeaders && !address.is_empty() {
+            leaders.insert(destination, address);
+        }
+    }
+
+    /// Sends a call to the last known leader. `None` if there is none.
+    pub(super) async fn attempt_at_leader<T, F, Fut>(
+        &self,
+        destination: &Destination,
+        limit: Duration,
+        send: &F,
+    ) -> Option<Result<T, ApiError>>
+    where
+        F: Fn(NodeChannel, Duration) -> Fut,
+        Fut: Future<Output = Result<Response<T>, Status>>,
+    {
+        let address = self.service_leaders.0.lock().get(destination).cloned();
+        let address = address.filter(|address| !self.metadata.is_unreachable(address))?;
+        let answer = self.attempt(&address, limit, send).await;
+        if answer
+            .as_ref()
+            .is_err_and(|error| error.code.is_retryable())
+        {
+            self.metadata.note_unreachable(&address);
+        }
+        Some(answer)
+    }
+}

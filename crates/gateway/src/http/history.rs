@@ -1,0 +1,115 @@
+//! `GET /v1/history`: the lag, the throughput and the health of the last 24 hours.
+
+use std::time::Duration;
+
+use axum::Json;
+use flotilla_client::ErrorCode;
+use flotilla_client::admin::{AccessQuestion, HistoryQuery};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::extract::{Caller, InQuery};
+use super::problem::{Problem, ProblemBody};
+
+const PERIOD_MS_DEFAULT: u32 = 3_600_000;
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SeriesQuery {
+    /// Only this metric, such as `group_lag_records`.
+    metric: Option<String>,
+    /// Only this name, such as `billing/orders` for a group and a topic.
+    name: Option<String>,
+    /// How far back. By default one hour.
+    #[param(minimum = 1, maximum = 86_400_000)]
+    period_ms: Option<u32>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct HistoryBody {
+    /// The time of each step, in milliseconds since 1970 UTC.
+    times_ms: Vec<i64>,
+    /// Sorted by metric and name. A series that was always zero is absent.
+    series: Vec<SeriesBody>,
+    /// True if there are more than 2,000 series: select a metric or a name.
+    truncated: bool,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct SeriesBody {
+    metric: String,
+    /// Empty for a value of the whole cluster.
+    name: String,
+    /// One for each step; null if it could not be measured.
+    values: Vec<Option<f64>>,
+    /// The change per second in the last five steps.
+    trend_per_second: Option<f64>,
+    /// For a lag that falls: the time until it is zero at this rate.
+    #[schema(minimum = 0)]
+    caught_up_in_ms: Option<u64>,
+}
+
+/// Read the history of the cluster.
+///
+/// It has one step a minute. The caller must be allowed to describe the cluster.
+#[utoipa::path(
+    get,
+    operation_id = "read_history",
+    path = "/v1/history",
+    tag = "history",
+    params(
+        SeriesQuery,
+    ),
+    responses(
+        (status = 200, description = "The series", body = HistoryBody),
+        (status = "default", description = "Error", body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn read(
+    Caller(caller): Caller,
+    InQuery(query): InQuery<SeriesQuery>,
+) -> Result<Json<HistoryBody>, Problem> {
+    let question = AccessQuestion {
+        action: "describe".to_owned(),
+        resource: "cluster".to_owned(),
+        ..AccessQuestion::default()
+    };
+    let access = caller.client.admin().test_access(question).await?;
+    if !access.allowed {
+        let detail = format!(
+            "{} is not allowed to describe cluster: {}",
+            access.principal, access.reason
+        );
+        return Err(Problem::of_code(ErrorCode::PermissionDenied, detail));
+    }
+    let period = Duration::from_millis(query.period_ms.unwrap_or(PERIOD_MS_DEFAULT).into());
+    let history = caller
+        .node
+        .admin()
+        .history(&HistoryQuery {
+            period,
+            metric: query.metric,
+            name: query.name,
+        })
+        .await?;
+    let series = history.series.iter().map(|series| {
+        let trend = history.trend(series);
+        let caught_up_in = trend
+            .and_then(|trend| trend.zero_in)
+            .filter(|_| series.metric.contains("_lag_"));
+        SeriesBody {
+            metric: series.metric.clone(),
+            name: series.name.clone(),
+            values: series.values.clone(),
+            trend_per_second: trend.map(|trend| trend.per_second),
+            caught_up_in_ms: caught_up_in.and_then(|time| time.as_millis().try_into().ok()),
+        }
+    });
+    let times_ms = history.times.iter().map(|time| time.as_millis()).collect();
+    Ok(Json(HistoryBody {
+        times_ms,
+        series: series.collect(),
+        truncated: history.is_truncated,
+    }))
+}

@@ -1,0 +1,306 @@
+//! A survey in the text format of Prometheus. A value that is unknown has no series.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use flotilla_client::admin::{ClusterSurvey, ConnectorPhase, SubscriptionPhase, integration_of};
+use prometheus::{GaugeVec, IntCounter, Opts, Registry, TextEncoder};
+
+/// Maximum number of series of one metric. The largest topics and the largest lags are kept.
+pub(crate) const SERIES_MAX: usize = 2_000;
+
+const VALID: &str = "invariant: the names and labels in this file are valid and unique";
+
+#[derive(Default)]
+struct Exposition(Registry);
+
+/// Whether this node has the metrics of the cluster, and how old they are.
+pub(crate) fn of_monitor(age: Option<Duration>, leader_changes: u64) -> String {
+    let text = Exposition::default();
+    text.single(
+        "cluster_survey_age_seconds",
+        "Age of the metrics of the cluster, on the one node that has them",
+        age.map(|age| age.as_secs_f64()),
+    );
+    let help = "Partitions whose leader or leader epoch differed between two surveys of this node";
+    let changes = IntCounter::new("flotilla_cluster_leader_changes_total", help).expect(VALID);
+    changes.inc_by(leader_changes);
+    text.0.register(Box::new(changes)).expect(VALID);
+    text.finish()
+}
+
+pub(crate) fn of_cluster(survey: &ClusterSurvey) -> String {
+    let text = Exposition::default();
+    add_partitions(&text, survey);
+    add_topics(&text, survey);
+    add_lags(&text, survey);
+    add_work(&text, survey);
+    let pairs = survey.lags.as_ref().map_or(0, Vec::len);
+    let omitted = [("topics", survey.topics.len()), ("groups", pairs)];
+    let omitted = omitted.map(|(part, count)| ([part], number(count.saturating_sub(SERIES_MAX))));
+    text.gauges(
+        "cluster_survey_omitted",
+        "Topics, and pairs of a group and a topic, beyond the limit of series",
+        ["part"],
+        omitted,
+    );
+    let parts = [
+        ("groups", survey.lags.is_err()),
+        ("subscriptions", survey.subscriptions.is_err()),
+        ("connectors", survey.connectors.is_err()),
+        ("services", survey.services.is_err()),
+    ];
+    text.gauges(
+        "cluster_survey_failed",
+        "1 if the last survey lacks this part",
+        ["part"],
+        parts.map(|(part, failed)| ([part], flag(failed))),
+    );
+    text.finish()
+}
+
+fn add_partitions(text: &Exposition, ClusterSurvey { cluster, .. }: &ClusterSurvey) {
+    text.single(
+        "cluster_partitions",
+        "Partitions, including those of internal topics",
+        number(cluster.partitions.len()),
+    );
+    text.single(
+        "cluster_leaderless_partitions",
+        "Partitions without a leader",
+        number(cluster.leaderless().count()),
+    );
+    let help = "Partitions with a replica that is unavailable or lags behind";
+    text.single(
+        "cluster_under_replicated_partitions",
+        help,
+        number(cluster.under_replicated().count()),
+    );
+    text.single(
+        "cluster_moving_partitions",
+        "Partitions and coordinators whose replicas are being moved",
+        number(cluster.moves.len()),
+    );
+    let nodes = cluster.nodes.iter().filter(|node| !node.is_drained);
+    let nodes: Vec<_> = nodes
+        .map(|node| (node.id.to_string(), node.alive))
+        .collect();
+    let up = nodes
+        .iter()
+        .map(|(node, is_alive)| ([node.as_str()], flag(*is_alive)));
+    text.gauges(
+        "cluster_node_up",
+        "1 if the leader of the metadata receives messages from the node",
+        ["node"],
+        up,
+    );
+}
+
+fn add_topics(text: &Exposition, survey: &ClusterSurvey) {
+    let mut topics: Vec<_> = survey.topics.iter().collect();
+    topics.sort_by_key(|(_, topic)| Reverse(topic.stored_bytes));
+    let topics = || {
+        let shown = topics.iter().take(SERIES_MAX);
+        shown.map(|(name, topic)| {
+            (
+                [
+                    name.as_str(),
+                    integration_of(name.as_str()).unwrap_or_default(),
+                ],
+                topic,
+            )
+        })
+    };
+    let labels = ["topic", "integration"];
+    text.gauges(
+        "topic_records",
+        "Offsets that can be read",
+        labels,
+        topics().map(|(name, topic)| (name, count(topic.records))),
+    );
+    text.gauges(
+        "topic_stored_bytes",
+        "Disk space of one replica",
+        labels,
+        topics().map(|(name, topic)| (name, count(topic.stored_bytes))),
+    );
+    text.gauges(
+        "topic_age_seconds",
+        "Age of the oldest record",
+        labels,
+        topics().map(|(name, topic)| (name, seconds(topic.age))),
+    );
+    let letters = survey.dead_letters();
+    let letters = || {
+        letters
+            .iter()
+            .map(|letters| ([letters.kind, letters.name], letters.stored))
+    };
+    let labels = ["kind", "name"];
+    text.gauges(
+        "dead_letters",
+        "Records in a dead-letter topic",
+        labels,
+        letters().map(|(name, topic)| (name, count(topic.records))),
+    );
+    text.gauges(
+        "dead_letters_age_seconds",
+        "Age of the oldest dead letter",
+        labels,
+        letters().map(|(name, topic)| (name, seconds(topic.age))),
+    );
+}
+
+fn add_lags(text: &Exposition, survey: &ClusterSurvey) {
+    let mut lags: Vec<_> = survey.lags.iter().flatten().collect();
+    lags.sort_by_key(|lag| Reverse(lag.records));
+    lags.truncate(SERIES_MAX);
+    let pairs = || {
+        lags.iter().map(|lag| {
+            (
+                [
+                    lag.group.as_str(),
+                    lag.topic.as_str(),
+                    integration_of(lag.topic.as_str()).unwrap_or_default(),
+                ],
+                lag,
+            )
+        })
+    };
+    let labels = ["group", "topic", "integration"];
+    let help = "Records above the committed offsets";
+    text.gauges(
+        "group_lag_records",
+        help,
+        labels,
+        pairs().map(|(names, lag)| (names, count(lag.records))),
+    );
+    let help = "Age of the oldest record above the committed offsets";
+    text.gauges(
+        "group_lag_seconds",
+        help,
+        labels,
+        pairs().map(|(names, lag)| (names, seconds(lag.time))),
+    );
+    text.gauges(
+        "group_members",
+        "Members of a consumer group",
+        ["group"],
+        lags.iter()
+            .map(|lag| ([lag.group.as_str()], number(lag.members))),
+    );
+    let inboxes = lags
+        .iter()
+        .filter_map(|lag| Some(([lag.service()?], count(lag.records))));
+    text.gauges(
+        "service_waiting_messages",
+        "Messages and requests in the inbox of a service that are not handled",
+        ["service"],
+        inboxes,
+    );
+}
+
+fn add_work(text: &Exposition, survey: &ClusterSurvey) {
+    let subscriptions = survey.subscriptions.iter().flatten();
+    let phases = subscriptions.map(|one| {
+        (
+            [
+                one.name.as_str(),
+                one.state
+                    .as_ref()
+                    .map_or("unassigned", |state| SubscriptionPhase::as_str(state.phase)),
+            ],
+            flag(true),
+        )
+    });
+    text.gauges(
+        "push_phase",
+        "1 for the current phase of a subscription",
+        ["subscription", "phase"],
+        phases,
+    );
+    let connectors = survey.connectors.iter().flatten();
+    let phases = connectors.map(|one| {
+        (
+            [
+                one.name.as_str(),
+                one.state
+                    .as_ref()
+                    .map_or("unassigned", |state| ConnectorPhase::as_str(state.phase)),
+            ],
+            flag(true),
+        )
+    });
+    text.gauges(
+        "connector_phase",
+        "1 for the current phase of a connector",
+        ["connector", "phase"],
+        phases,
+    );
+    let services = || {
+        survey
+            .services
+            .iter()
+            .flat_map(|list| &list.services)
+            .take(SERIES_MAX)
+            .map(|one| ([one.service.as_str()], one))
+    };
+    text.gauges(
+        "service_instances",
+        "Registered instances",
+        ["service"],
+        services().map(|(name, one)| (name, number(one.instances.len()))),
+    );
+    let healthy = services().map(|(name, one)| (name, number(one.healthy().count())));
+    text.gauges(
+        "service_healthy_instances",
+        "Registered instances that are healthy",
+        ["service"],
+        healthy,
+    );
+}
+
+impl Exposition {
+    fn gauges<'a, const N: usize>(
+        &self,
+        name: &str,
+        help: &str,
+        labels: [&str; N],
+        series: impl IntoIterator<Item = ([&'a str; N], Option<f64>)>,
+    ) {
+        let gauges =
+            GaugeVec::new(Opts::new(name, help).namespace("flotilla"), &labels).expect(VALID);
+        for (values, value) in series {
+            if let Some(value) = value {
+                gauges.with_label_values(&values).set(value);
+            }
+        }
+        self.0.register(Box::new(gauges)).expect(VALID);
+    }
+
+    fn single(&self, name: &str, help: &str, value: Option<f64>) {
+        self.gauges(name, help, [], [([], value)]);
+    }
+
+    fn finish(self) -> String {
+        TextEncoder::new()
+            .encode_to_string(&self.0.gather())
+            .expect("invariant: gathered metrics have a name and a series")
+    }
+}
+
+pub(crate) fn number(count: usize) -> Option<f64> {
+    Some(count as f64)
+}
+
+pub(crate) fn count(count: Option<u64>) -> Option<f64> {
+    count.map(|count| count as f64)
+}
+
+pub(crate) fn seconds(time: Option<Duration>) -> Option<f64> {
+    time.map(|time| time.as_secs_f64())
+}
+
+fn flag(is_set: bool) -> Option<f64> {
+    Some(u8::from(is_set).into())
+}

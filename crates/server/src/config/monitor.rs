@@ -1,0 +1,18 @@
+//! The section `monitor`.
+
+use std::time::Duration;
+
+use flotilla_monitor::MonitorConfig;
+
+use super::checked::Checked;
+use super::resolved::duration;
+use super::settings;
+
+pub(super) fn resolve(checked: &Checked) -> MonitorConfig {
+    MonitorConfig {
+        interval: checked
+            .get(&settings::MONITOR_INTERVAL_MS)
+            .map(Duration::from_millis),
+        history_step: duration(checked, &settings::MONITOR_HISTORY_STEP_MS),
+    }
+}
