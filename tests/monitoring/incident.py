@@ -144,8 +144,8 @@ def start_everything(service_runs):
         os.mkdir(f"volume-{node}")
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256m", "tmpfs", f"volume-{node}"], check=True)
         start_node(node)
-    wait_until_well()
-    for topic in [f"{TOPIC} --partitions 3", "logs", "single --partitions 3 --replication-factor 1"]:
+    until("all nodes have joined", 60, lambda: flotilla("topic create logs --replication-factor 3", check=False))
+    for topic in [f"{TOPIC} --partitions 3", "single --partitions 3 --replication-factor 1"]:
         flotilla(f"topic create {topic}")
     threading.Thread(target=http.server.ThreadingHTTPServer(("127.0.0.1", ENDPOINT), Endpoint).serve_forever, daemon=True).start()
     flotilla(f"subscription create hook --topic {TOPIC} --endpoint http://127.0.0.1:{ENDPOINT}/")
