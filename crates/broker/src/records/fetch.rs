@@ -15,8 +15,8 @@ use flotilla_raft::Partition;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_types::{ErrorCode, NodeId, Offset, TopicName};
-use futures::{Stream, StreamExt};
-use tokio::time::{Instant, timeout_at};
+use futures::{Stream, StreamExt, TryStreamExt};
+use tokio::time::{Instant, sleep, timeout_at};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::fetch_request::FetchOptions;
@@ -26,10 +26,11 @@ use crate::errors;
 use crate::node::{Node, shutting_down};
 use crate::origin::Origin;
 use crate::peers::FetchChannel;
-use crate::router::{Forwarding, Located};
+use crate::router::{Forwarding, LeaderLocation, Located};
 
 /// Maximum time that a fetch waits for a leader, or for this node to open the partition.
 const LEADER_LIMIT: Duration = Duration::from_secs(5);
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct FetchService {
     node: Arc<Node>,
@@ -84,6 +85,34 @@ impl FetchService {
         })
     }
 
+    /// Reads plain records for this node at the leader, because a follower can learn some milliseconds later that they are
+    /// committed. The stream ends when there is another leader, or none.
+    pub(super) async fn answer_at_leader(
+        self,
+        request: v1::FetchRequest,
+    ) -> Result<Messages, ApiError> {
+        let options = FetchOptions::read(&request)?;
+        let (node, located) = (self.node.clone(), self.locate(&options).await?);
+        let leader = leader_of(&node, &located).await?;
+        let opened = async move {
+            let origin = Origin::default();
+            if leader == self.node.id {
+                return self.answer(request, &origin).await;
+            }
+            let answers = self.pass_to(leader, request, &options, &origin).await?;
+            Ok::<Messages, _>(PlainAnswers::new(answers, &options).into_stream().boxed())
+        };
+        let is_replaced = async move {
+            while leader_of(&node, &located).await.ok() == Some(leader) {
+                sleep(LEADER_CHECK_INTERVAL).await;
+            }
+        };
+        let answers = futures::stream::once(opened)
+            .map_err(Status::from)
+            .try_flatten();
+        Ok(answers.take_until(is_replaced).boxed())
+    }
+
     /// Ends the stream when the caller loses access, because the rules change or its credentials expire.
     fn while_allowed(
         &self,
@@ -124,13 +153,23 @@ impl FetchService {
 
     async fn pass_on(
         &self,
-        mut request: v1::FetchRequest,
+        request: v1::FetchRequest,
         located: &Located,
         options: &FetchOptions,
         origin: &Origin,
     ) -> Result<Messages, ApiError> {
         let forwarding = Forwarding::of(origin, options.no_forward);
         let peer = self.node.route_to_replica(located, forwarding).await?;
+        self.pass_to(peer, request, options, origin).await
+    }
+
+    async fn pass_to(
+        &self,
+        peer: NodeId,
+        mut request: v1::FetchRequest,
+        options: &FetchOptions,
+        origin: &Origin,
+    ) -> Result<Messages, ApiError> {
         let channel = self.node.peers.channel_for_fetch(peer).await?;
         request.max_bytes = options.bytes_max as u32;
         request.plain_records = false;
@@ -215,6 +254,19 @@ impl Fetch for FetchService {
             .await?;
         Ok(Response::new(v1::ListOffsetsResponse { offsets }))
     }
+}
+
+async fn leader_of(node: &Node, located: &Located) -> Result<NodeId, ApiError> {
+    let deadline = Instant::now() + LEADER_LIMIT;
+    Ok(
+        match node
+            .route_to_leader(located, Forwarding::Allowed, deadline)
+            .await?
+        {
+            LeaderLocation::Here(_) => node.id,
+            LeaderLocation::At(leader) => leader,
+        },
+    )
 }
 
 /// Relays the responses of another node until that node ends the stream, an error occurs, or this node stops.

@@ -23,8 +23,8 @@ use crate::router::{Forwarding, LeaderLocation};
 pub(crate) enum ReadUntil {
     FirstRecord,
     HighWatermark,
-    /// Until the node stops.
-    Forever,
+    /// Follows the leader, until the partition has another one.
+    NewLeader,
 }
 
 impl Node {
@@ -86,7 +86,7 @@ impl Node {
             topic: topic.to_string(),
             partition: partition.get(),
             start: Some(start.into()),
-            follow: until == ReadUntil::Forever,
+            follow: until == ReadUntil::NewLeader,
             max_records: (until == ReadUntil::FirstRecord).then_some(1),
             plain_records: true,
             accepts_gaps: true,
@@ -94,7 +94,12 @@ impl Node {
         };
         let service = FetchService::new(Arc::clone(self));
         let answers = stream::once(async move {
-            let answers = service.answer(request, &Origin::default()).await?;
+            let answers = match until {
+                ReadUntil::NewLeader => service.answer_at_leader(request).await?,
+                ReadUntil::FirstRecord | ReadUntil::HighWatermark => {
+                    service.answer(request, &Origin::default()).await?
+                }
+            };
             Ok::<_, ApiError>(answers.map_err(ApiError::from))
         });
         let records = answers

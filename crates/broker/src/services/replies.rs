@@ -145,7 +145,7 @@ pub(super) async fn store(
 
 async fn follow(node: Arc<Node>, mut start: OffsetSpec) {
     loop {
-        let mut records = node.read_own((&replies_topic(), PARTITION), start, ReadUntil::Forever);
+        let mut records = node.read_own((&replies_topic(), PARTITION), start, ReadUntil::NewLeader);
         while let Some(record) = records.next().await {
             match record {
                 Ok(record) => {
