@@ -80,6 +80,8 @@ pub enum Command {
     Registry(RegistryArgs),
     /// Cost of monitoring with a thousand topics and groups: time and size of a scrape, and the produce rate
     Monitoring(MonitoringArgs),
+    /// Backup and restore of 3 GB on one node, compared with cp and sync
+    Backup(BackupArgs),
     /// Latency of request and reply between two processes, through the cluster and directly, compared with NATS
     ServiceCalls(ServiceCallsArgs),
     /// Throughput and latency of change capture from PostgreSQL, compared with pg_recvlogical and Debezium
@@ -271,6 +273,13 @@ pub struct MonitoringArgs {
     /// Number of topics, each with one group [default: 1000]
     #[arg(long, value_name = "N")]
     pub topics: Option<usize>,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub struct BackupArgs {
+    /// Number of runs [default: 3]
+    #[arg(long, value_name = "N")]
+    pub runs: Option<usize>,
 }
 
 #[derive(Args, Clone, Debug, Default)]

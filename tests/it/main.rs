@@ -12,6 +12,7 @@
 mod access;
 mod all_nodes_killed_at_once;
 mod any_node_serves;
+mod backup;
 mod bad_batches;
 mod broken_requests;
 mod capture_starts;

@@ -1,5 +1,6 @@
 //! The scenarios. Each file measures one row of results.
 
+mod backup;
 mod capture;
 mod cold_start;
 mod compaction;
@@ -26,10 +27,10 @@ use anyhow::Result;
 use flotilla_tests::phase::phase;
 
 use crate::arguments::{
-    CaptureArgs, CaptureCopyArgs, CaptureIdleArgs, ColdStartArgs, Command, Common, CompactionArgs,
-    DemoArgs, EngineArgs, FailoverArgs, GrowArgs, IdleArgs, LeadershipMoveArgs, MonitoringArgs,
-    PartitionsArgs, PushArgs, RegistryArgs, ScheduledArgs, TailArgs, ThroughputArgs, Volume,
-    WriteAmplificationArgs,
+    BackupArgs, CaptureArgs, CaptureCopyArgs, CaptureIdleArgs, ColdStartArgs, Command, Common,
+    CompactionArgs, DemoArgs, EngineArgs, FailoverArgs, GrowArgs, IdleArgs, LeadershipMoveArgs,
+    MonitoringArgs, PartitionsArgs, PushArgs, RegistryArgs, ScheduledArgs, TailArgs,
+    ThroughputArgs, Volume, WriteAmplificationArgs,
 };
 use crate::compare;
 use crate::engine::Shape;
@@ -82,6 +83,7 @@ async fn run_one(context: &Context, command: &Command) -> Result<Report> {
         Command::Scheduled(args) => scheduled::run(context, args).await,
         Command::Registry(args) => registry::run(context, args).await,
         Command::Monitoring(args) => monitoring::run(context, args).await,
+        Command::Backup(args) => backup::run(context, args).await,
         Command::ServiceCalls(args) => compare::service_calls::run(context, args).await,
         Command::Demo(args) => demo::run(context, args).await,
         Command::All
@@ -123,6 +125,7 @@ fn everything() -> Vec<Command> {
         Command::Scheduled(ScheduledArgs::default()),
         Command::Registry(RegistryArgs::default()),
         Command::Monitoring(MonitoringArgs::default()),
+        Command::Backup(BackupArgs::default()),
         Command::Capture(CaptureArgs::default()),
         Command::CaptureCopy(CaptureCopyArgs::default()),
         Command::CaptureIdle(CaptureIdleArgs::default()),

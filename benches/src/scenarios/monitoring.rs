@@ -38,6 +38,9 @@ pub(super) async fn run(context: &Context, args: &MonitoringArgs) -> Result<Repo
         let (mut on, mut off) = (0.0, 0.0);
         for is_on in [pair % 2 == 0, pair % 2 == 1] {
             let cluster = start(is_on, topics).await?;
+            scrape(&cluster).await?;
+            // Both kinds of runs rest equally long after the topics were created, which is enough for a survey.
+            sleep(INTERVAL + INTERVAL / 2).await;
             if is_on {
                 let has_all = async || (scrape(&cluster).await.ok()?.lags == topics).then_some(());
                 until("the metrics have the lag of every group", LIMIT, has_all).await;

@@ -4,6 +4,7 @@ use clap::Subcommand;
 use futures::future::BoxFuture;
 
 use crate::access::{self, AclCommand, AuthCommand, KeyCommand};
+use crate::backup;
 use crate::bench::{self, BenchCommand};
 use crate::certificates::{self, CertificateCommand};
 use crate::cluster::{self, ClusterCommand};
@@ -83,6 +84,12 @@ pub enum ClientCommand {
     /// Write the state, the settings and the metrics of the cluster to one file, without records and secrets
     #[command(after_help = Exit::HELP)]
     SupportBundle(BundleArgs),
+    /// Copy topics with their records, schemas and groups, and the access rules, to a directory, while the cluster works
+    #[command(after_help = Exit::HELP)]
+    Backup(backup::BackupArgs),
+    /// Create the topics of a backup; their records get new offsets from 0, and groups continue with the same record
+    #[command(after_help = Exit::HELP)]
+    Restore(backup::RestoreArgs),
     /// Print alert rules, dashboards, and configurations for Prometheus, Docker Compose and systemd
     #[command(subcommand, after_help = Exit::HELP)]
     Generate(GenerateCommand),
@@ -157,6 +164,8 @@ async fn dispatch(
         ClientCommand::Cluster(command) => cluster::run(command, global, io).await,
         ClientCommand::Doctor => doctor::run(global, io).await,
         ClientCommand::SupportBundle(args) => doctor::write_bundle(args, global, io).await,
+        ClientCommand::Backup(args) => backup::save(args, global, io).await,
+        ClientCommand::Restore(args) => backup::restore(args, global, io).await,
         ClientCommand::Generate(command) => generate::run(command, global, io).await,
         ClientCommand::Acl(command) => access::run_acl(command, global, io).await,
         ClientCommand::Auth(command) => access::run_auth(command, global, io).await,

@@ -9,6 +9,7 @@
 //! [`Exit`] code.
 
 mod access;
+mod backup;
 mod bench;
 mod certificates;
 mod cluster;

@@ -55,7 +55,7 @@ pub(super) fn save(path: &Path, text: &str, overwrite: bool) -> Result<(), Failu
     })
 }
 
-fn write_yaml(exported: &ExportedManifest) -> String {
+pub(crate) fn write_yaml(exported: &ExportedManifest) -> String {
     let mut text = String::new();
     let written = write_file(exported, &mut text);
     written.expect("invariant: a string takes all text");

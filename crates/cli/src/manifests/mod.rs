@@ -29,6 +29,8 @@ pub(crate) use arguments::{ApplyArgs, DiffArgs, ExportArgs, ValidateArgs};
 use plan::Counts;
 use topics_file::{Surroundings, TopicsFile};
 
+pub(crate) use export::write_yaml;
+
 use crate::failure::Failure;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;

@@ -1,0 +1,89 @@
+//! `backup` and `restore`: copy topics, records, groups and access rules to a directory and back.
+//!
+//! The directory has a file of records for each partition, and the catalog, which is written last.
+
+mod catalog;
+mod record_file;
+mod restore;
+mod save;
+
+use std::io;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+pub(crate) use restore::RestoreArgs;
+pub(crate) use restore::run as restore;
+pub(crate) use save::BackupArgs;
+pub(crate) use save::run as save;
+
+use flotilla_client::TopicName;
+
+use crate::failure::Failure;
+use crate::output::{Output, OutputFormat};
+
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+
+/// What has been copied so far.
+struct Progress<'a> {
+    output: &'a mut Output,
+    topics: usize,
+    records: u64,
+    shown_at: Instant,
+}
+
+impl<'a> Progress<'a> {
+    fn new(output: &'a mut Output) -> Self {
+        Self {
+            output,
+            topics: 0,
+            records: 0,
+            shown_at: Instant::now(),
+        }
+    }
+
+    fn add(&mut self, topic: &TopicName, records: usize) {
+        self.records += records as u64;
+        if self.output.can_show_progress(false) && self.shown_at.elapsed() >= PROGRESS_INTERVAL {
+            self.shown_at = Instant::now();
+            self.output.progress(format_args!(
+                "{} records, now of topic {topic}",
+                self.records
+            ));
+        }
+    }
+
+    fn finish(self, result: &str, format: OutputFormat) -> Result<(), Failure> {
+        let Self {
+            output,
+            topics,
+            records,
+            ..
+        } = self;
+        output.clear_progress();
+        match format {
+            OutputFormat::Table => output.line(format_args!(
+                "{result}: topics: {topics}, records: {records}"
+            )),
+            OutputFormat::Json => output.json(
+                &serde_json::json!({ "result": result, "topics": topics, "records": records }),
+            ),
+        }
+    }
+}
+
+fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> Failure {
+    let name = path.display().to_string();
+    |source| Failure::Save { name, source }
+}
+
+fn cannot_read(path: &Path) -> impl FnOnce(io::Error) -> Failure {
+    let name = path.display().to_string();
+    |source| Failure::Read { name, source }
+}
+
+/// Runs file operations while the client continues to send and receive.
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    tokio::task::spawn_blocking(work)
+        .await
+        .expect("invariant: file operations do not panic")
+}

@@ -1,0 +1,194 @@
+//! `backup`: reads a running cluster.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fs::{DirBuilder, File};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use flotilla_client::{
+    Admin, Client, ClientError, ConsumerConfig, ErrorCode, ExportedManifest, Offset, OffsetSpec,
+    OutOfRange, PartitionIndex, PartitionName, TopicName, TopicSpec, Until,
+};
+
+use super::catalog::{Catalog, FORMAT, SavedPartition, SavedTopic};
+use super::record_file::RecordWriter;
+use super::{Progress, blocking, cannot_write};
+use crate::failure::Failure;
+use crate::output::time_text;
+use crate::{Exit, GlobalOptions, Io, manifests};
+
+const POLL_MAX: usize = 4_096;
+
+#[derive(Args, Clone, Debug)]
+pub struct BackupArgs {
+    /// The directory to write; it must not exist
+    directory: PathBuf,
+    /// Save only this topic; can be repeated [default: all topics]
+    #[arg(long = "topic", value_name = "TOPIC", value_parser = TopicName::parse)]
+    topics: Vec<TopicName>,
+}
+
+/// The committed offset of each group.
+type Offsets = BTreeMap<String, Offset>;
+
+pub(crate) async fn run(
+    args: BackupArgs,
+    global: &GlobalOptions,
+    io: &mut Io,
+) -> Result<Exit, Failure> {
+    let Io {
+        output, interrupt, ..
+    } = io;
+    let work = async {
+        let (client, began_at) = (global.connect().await?, time_text(global.now()));
+        let admin = client.admin();
+        // Offsets are read before records. After a restore, a group then repeats records and skips none.
+        let mut offsets = committed_offsets(&admin)
+            .await
+            .map_err(Failure::cluster("read the offsets of the groups"))?;
+        let exported = admin
+            .export_manifest()
+            .await
+            .map_err(Failure::cluster("read the configuration"))?;
+        let specs = choose(&exported.manifest.topics, &args.topics)?;
+        let access_rules = admin
+            .list_access_rules()
+            .await
+            .map_err(Failure::cluster("read the access rules"))?;
+        begin(&args.directory, &exported)?;
+        let (mut progress, mut topics) = (Progress::new(output), Vec::new());
+        for (number, spec) in specs.into_iter().enumerate() {
+            let schemas = admin
+                .list_schemas(&spec.name)
+                .await
+                .map_err(Failure::cluster(format!(
+                    "read the schemas of topic {}",
+                    spec.name
+                )))?;
+            let mut topic = SavedTopic {
+                name: spec.name.to_string(),
+                number,
+                replication_factor: spec.replication_factor,
+                config: spec.config.clone(),
+                schemas: schemas.into_iter().map(|version| version.schema).collect(),
+                partitions: Vec::new(),
+            };
+            for index in 0..spec.partitions.unwrap_or(1) {
+                let name = PartitionName::new(spec.name.clone(), PartitionIndex::new(index));
+                let (offsets, path) = (
+                    offsets.remove(&name).unwrap_or_default(),
+                    topic.file(&args.directory, index),
+                );
+                topic
+                    .partitions
+                    .push(save_partition(&client, (&name, &offsets), &path, &mut progress).await?);
+            }
+            topics.push(topic);
+            progress.topics += 1;
+        }
+        Catalog {
+            format: FORMAT,
+            cluster_id: exported.cluster_id,
+            began_at,
+            topics,
+            access_rules,
+        }
+        .write(&args.directory)?;
+        progress.output.note("a backup has no scheduled messages, messages of services, progress of subscriptions and connectors, keys or secrets");
+        progress.finish("saved", global.output)?;
+        Ok(Exit::Done)
+    };
+    interrupt.unless_raised(work).await
+}
+
+fn choose<'a>(all: &'a [TopicSpec], names: &[TopicName]) -> Result<Vec<&'a TopicSpec>, Failure> {
+    match names
+        .iter()
+        .find(|name| all.iter().all(|spec| spec.name != **name))
+    {
+        Some(name) => Err(Failure::usage(format!(
+            "topic {name} does not exist, or is internal"
+        ))),
+        None => Ok(all
+            .iter()
+            .filter(|spec| names.is_empty() || names.contains(&spec.name))
+            .collect()),
+    }
+}
+
+/// Creates the directory, which only its owner can read, and the topics file with the subscriptions and connectors.
+fn begin(directory: &Path, exported: &ExportedManifest) -> Result<(), Failure> {
+    DirBuilder::new()
+        .mode(0o700)
+        .create(directory)
+        .map_err(|error| match error.kind() {
+            ErrorKind::AlreadyExists => Failure::Exists {
+                name: directory.display().to_string(),
+            },
+            _ => cannot_write(directory)(error),
+        })?;
+    let path = directory.join("topics.yaml");
+    let written = File::create_new(&path).and_then(|mut file| {
+        file.write_all(manifests::write_yaml(exported).as_bytes())?;
+        file.sync_all()
+    });
+    written.map_err(cannot_write(&path))
+}
+
+async fn committed_offsets(admin: &Admin) -> Result<HashMap<PartitionName, Offsets>, ClientError> {
+    let mut offsets: HashMap<_, Offsets> = HashMap::new();
+    for summary in admin.list_groups().await? {
+        let committed = match admin.committed_offsets(&summary.group, &[]).await {
+            Err(error) if error.code() == ErrorCode::UnknownGroup => continue,
+            committed => committed?,
+        };
+        for one in committed {
+            offsets
+                .entry(one.name)
+                .or_default()
+                .insert(summary.group.to_string(), one.offset);
+        }
+    }
+    Ok(offsets)
+}
+
+async fn save_partition(
+    client: &Client,
+    (name, offsets): (&PartitionName, &Offsets),
+    path: &Path,
+    progress: &mut Progress<'_>,
+) -> Result<SavedPartition, Failure> {
+    let failed = || Failure::cluster(format!("read partition {name}"));
+    // Retention can delete records while they are read.
+    let config = ConsumerConfig {
+        until: Until::HighWatermark,
+        out_of_range: OutOfRange::Earliest,
+        ..ConsumerConfig::default()
+    };
+    let mut consumer = client.consumer(config).map_err(failed())?;
+    consumer.assign(&name.topic, name.partition, OffsetSpec::Earliest);
+    let mut writer = RecordWriter::create(path).map_err(cannot_write(path))?;
+    let mut saved = SavedPartition {
+        records: 0,
+        groups: offsets.keys().map(|group| (group.clone(), 0)).collect(),
+    };
+    loop {
+        let records = consumer.poll(POLL_MAX).await.map_err(failed())?;
+        if records.is_empty() {
+            blocking(|| writer.finish())
+                .await
+                .map_err(cannot_write(path))?;
+            return Ok(saved);
+        }
+        saved.records += records.len() as u64;
+        for (below, offset) in saved.groups.values_mut().zip(offsets.values()) {
+            *below += records.partition_point(|record| record.offset < *offset) as u64;
+        }
+        progress.add(&name.topic, records.len());
+        writer = blocking(move || writer.write(&records).map(|()| writer))
+            .await
+            .map_err(cannot_write(path))?;
+    }
+}
