@@ -41,7 +41,7 @@ const ARRIVALS_MAX: usize = 10_000;
 /// An incoming connection or call.
 pub(crate) enum Arrival {
     Connection(SimStream),
-    Call(Call),
+    Call(Box<Call>),
 }
 
 #[derive(Clone)]
@@ -85,7 +85,7 @@ enum Content {
     Bytes(Ends, Vec<u8>),
     Close(Ends),
     Reset(Ends),
-    Call(Call),
+    Call(Box<Call>),
     Answered(oneshot::Sender<Answer>, Answer),
 }
 
@@ -291,7 +291,7 @@ impl Network {
                 None => call.refuse(),
                 Some(door) => {
                     if let Err(TrySendError::Full(arrival) | TrySendError::Closed(arrival)) =
-                        door.try_send(Arrival::Call(call))
+                        door.try_send(Arrival::Call(Box::new(call)))
                         && let Arrival::Call(call) = arrival
                     {
                         call.refuse();
