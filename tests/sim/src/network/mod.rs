@@ -188,7 +188,7 @@ impl Network {
         self.send(Packet {
             from: CLIENTS,
             to,
-            content: Content::Call(call),
+            content: Content::Call(Box::new(call)),
         });
         match answer.await {
             Ok(answer) => answer,
@@ -291,7 +291,7 @@ impl Network {
                 None => call.refuse(),
                 Some(door) => {
                     if let Err(TrySendError::Full(arrival) | TrySendError::Closed(arrival)) =
-                        door.try_send(Arrival::Call(Box::new(call)))
+                        door.try_send(Arrival::Call(call))
                         && let Arrival::Call(call) = arrival
                     {
                         call.refuse();
