@@ -178,7 +178,7 @@ compare: deps ## Compare the performance with NATS JetStream and RabbitMQ, in ab
 	@$(CARGO_TARGET_DIR)/release/flotilla-benches compare $(COMPARE_ARGS)
 
 .PHONY: compare-services
-compare-services: deps ## Compare request and reply between two services with NATS, in about 3 minutes
+compare-services: deps ## Compare request and reply between two services with NATS, in about 4 minutes
 	@.ci/servers nats-server
 	@.ci/timed "build" $(BUILD) --bin flotilla --bin flotilla-benches
 	@$(CARGO_TARGET_DIR)/release/flotilla-benches service-calls
