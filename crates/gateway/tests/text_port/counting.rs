@@ -86,6 +86,7 @@ async fn commands_are_counted_by_what_came_of_them() {
     let mut described = remembered.described.lock().clone();
     described.sort();
     let expected = [
+        "flotilla_text_command_seconds",
         "flotilla_text_commands_total",
         "flotilla_text_connections",
         "flotilla_text_connections_refused_total",
