@@ -1,6 +1,7 @@
 //! Errors of commands, and their output as text and JSON.
 
 use std::io;
+use std::path::Path;
 
 use flotilla_client::ClientError;
 use flotilla_types::{ErrorChain, ErrorCode};
@@ -94,6 +95,32 @@ impl Failure {
             hint: (source.code() == code).then_some(hint),
             doing,
             source: Box::new(source),
+        }
+    }
+
+    /// For `map_err`.
+    pub(crate) fn cannot_read(path: &Path) -> impl FnOnce(io::Error) -> Self {
+        |source| Self::Read {
+            name: path.display().to_string(),
+            source,
+        }
+    }
+
+    /// For `map_err`.
+    pub(crate) fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> Self {
+        |source| Self::Save {
+            name: path.display().to_string(),
+            source,
+        }
+    }
+
+    /// Like [`Self::cannot_write`], for a file that must not exist.
+    pub(crate) fn cannot_create(path: &Path) -> impl FnOnce(io::Error) -> Self {
+        |source| match source.kind() {
+            io::ErrorKind::AlreadyExists => Self::Exists {
+                name: path.display().to_string(),
+            },
+            _ => Self::cannot_write(path)(source),
         }
     }
 

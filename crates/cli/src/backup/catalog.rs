@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use flotilla_client::TopicName;
 use serde::{Deserialize, Serialize};
 
-use super::{cannot_read, cannot_write};
 use crate::failure::Failure;
 
 const FILE_NAME: &str = "backup.json";
@@ -37,7 +36,7 @@ pub(super) struct SavedTopic {
     pub partitions: Vec<SavedPartition>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(super) struct SavedPartition {
     pub records: u64,
     /// For each group, the number of saved records below its committed offset.
@@ -66,7 +65,7 @@ impl Catalog {
             fs::rename(&temporary, &path)?;
             File::open(directory)?.sync_all()
         };
-        write().map_err(cannot_write(&path))
+        write().map_err(Failure::cannot_write(&path))
     }
 
     pub(super) fn read(directory: &Path) -> Result<Self, Failure> {
@@ -81,7 +80,7 @@ impl Catalog {
                 "{} is not a complete backup: it has no {FILE_NAME}",
                 directory.display()
             )),
-            _ => cannot_read(&path)(error),
+            _ => Failure::cannot_read(&path)(error),
         })?;
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
         let damaged = |error| Failure::file(format!("{} is damaged: {error}", path.display()));

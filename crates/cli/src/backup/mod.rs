@@ -7,9 +7,7 @@ mod record_file;
 mod restore;
 mod save;
 
-use std::io;
-use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 pub(crate) use restore::RestoreArgs;
 pub(crate) use restore::run as restore;
@@ -20,8 +18,6 @@ use flotilla_client::TopicName;
 
 use crate::failure::Failure;
 use crate::output::{Output, OutputFormat};
-
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What has been copied so far.
 struct Progress<'a> {
@@ -43,7 +39,9 @@ impl<'a> Progress<'a> {
 
     fn add(&mut self, topic: &TopicName, records: usize) {
         self.records += records as u64;
-        if self.output.can_show_progress(false) && self.shown_at.elapsed() >= PROGRESS_INTERVAL {
+        if self.output.can_show_progress(false)
+            && self.shown_at.elapsed() >= Output::PROGRESS_INTERVAL
+        {
             self.shown_at = Instant::now();
             self.output.progress(format_args!(
                 "{} records, now of topic {topic}",
@@ -69,16 +67,6 @@ impl<'a> Progress<'a> {
             ),
         }
     }
-}
-
-fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> Failure {
-    let name = path.display().to_string();
-    |source| Failure::Save { name, source }
-}
-
-fn cannot_read(path: &Path) -> impl FnOnce(io::Error) -> Failure {
-    let name = path.display().to_string();
-    |source| Failure::Read { name, source }
 }
 
 /// Runs file operations while the client continues to send and receive.

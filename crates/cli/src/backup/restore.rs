@@ -11,7 +11,7 @@ use flotilla_client::{
 
 use super::catalog::{Catalog, SavedTopic};
 use super::record_file::RecordReader;
-use super::{Progress, blocking, cannot_read};
+use super::{Progress, blocking};
 use crate::failure::Failure;
 use crate::{Exit, GlobalOptions, Io};
 
@@ -154,12 +154,12 @@ async fn read_topic(
     for (index, partition) in (0..).zip(&topic.partitions) {
         let (path, mut count) = (topic.file(directory, index), 0);
         let mut reader = RecordReader::open(&path, name.clone(), PartitionIndex::new(index))
-            .map_err(cannot_read(&path))?;
+            .map_err(Failure::cannot_read(&path))?;
         loop {
             let records;
             (records, reader) = blocking(move || reader.read().map(|records| (records, reader)))
                 .await
-                .map_err(cannot_read(&path))?;
+                .map_err(Failure::cannot_read(&path))?;
             let length = records.len();
             if length == 0 {
                 break;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{DirBuilder, File};
-use std::io::{ErrorKind, Write};
+use std::io::Write;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,7 @@ use flotilla_client::{
 
 use super::catalog::{Catalog, FORMAT, SavedPartition, SavedTopic};
 use super::record_file::RecordWriter;
-use super::{Progress, blocking, cannot_write};
+use super::{Progress, blocking};
 use crate::failure::Failure;
 use crate::output::time_text;
 use crate::{Exit, GlobalOptions, Io, manifests};
@@ -123,18 +123,13 @@ fn begin(directory: &Path, exported: &ExportedManifest) -> Result<(), Failure> {
     DirBuilder::new()
         .mode(0o700)
         .create(directory)
-        .map_err(|error| match error.kind() {
-            ErrorKind::AlreadyExists => Failure::Exists {
-                name: directory.display().to_string(),
-            },
-            _ => cannot_write(directory)(error),
-        })?;
+        .map_err(Failure::cannot_create(directory))?;
     let path = directory.join("topics.yaml");
     let written = File::create_new(&path).and_then(|mut file| {
         file.write_all(manifests::write_yaml(exported).as_bytes())?;
         file.sync_all()
     });
-    written.map_err(cannot_write(&path))
+    written.map_err(Failure::cannot_write(&path))
 }
 
 async fn committed_offsets(admin: &Admin) -> Result<HashMap<PartitionName, Offsets>, ClientError> {
@@ -169,7 +164,7 @@ async fn save_partition(
     };
     let mut consumer = client.consumer(config).map_err(failed())?;
     consumer.assign(&name.topic, name.partition, OffsetSpec::Earliest);
-    let mut writer = RecordWriter::create(path).map_err(cannot_write(path))?;
+    let mut writer = RecordWriter::create(path).map_err(Failure::cannot_write(path))?;
     let mut saved = SavedPartition {
         records: 0,
         groups: offsets.keys().map(|group| (group.clone(), 0)).collect(),
@@ -179,7 +174,7 @@ async fn save_partition(
         if records.is_empty() {
             blocking(|| writer.finish())
                 .await
-                .map_err(cannot_write(path))?;
+                .map_err(Failure::cannot_write(path))?;
             return Ok(saved);
         }
         saved.records += records.len() as u64;
@@ -189,6 +184,6 @@ async fn save_partition(
         progress.add(&name.topic, records.len());
         writer = blocking(move || writer.write(&records).map(|()| writer))
             .await
-            .map_err(cannot_write(path))?;
+            .map_err(Failure::cannot_write(path))?;
     }
 }

@@ -3,7 +3,6 @@
 use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -11,8 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Io;
 use crate::failure::Failure;
-
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+use crate::output::Output;
 
 /// The running clients of a benchmark. They end when this value is dropped.
 pub(super) struct Clients<T> {
@@ -45,7 +43,7 @@ impl<T: Send + 'static> Clients<T> {
         } = io;
         let started = Instant::now();
         let shows_progress = output.can_show_progress(false);
-        let mut progress = interval(PROGRESS_INTERVAL);
+        let mut progress = interval(Output::PROGRESS_INTERVAL);
         progress.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut results = Vec::new();
         loop {

@@ -62,13 +62,7 @@ pub(crate) async fn write(
         let name = path.display().to_string();
         let written = File::create_new(&path)
             .and_then(|mut file| file.write_all(format!("{bundle:#}\n").as_bytes()));
-        written.map_err(|source| match source.kind() {
-            std::io::ErrorKind::AlreadyExists => Failure::Exists { name: name.clone() },
-            _ => Failure::Save {
-                name: name.clone(),
-                source,
-            },
-        })?;
+        written.map_err(Failure::cannot_create(&path))?;
         output.note("the file has names, addresses and error messages, but no records and no logs: read it before you share it");
         output.result(("file", &name), "written", global.output)?;
         Ok(Exit::Done)

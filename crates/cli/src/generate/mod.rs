@@ -164,9 +164,6 @@ fn write_files(directory: &Path, files: Vec<(String, String)>) -> Result<(), Fai
         let path = directory.join(name);
         let written = fs::create_dir_all(path.parent().unwrap_or(directory))
             .and_then(|()| fs::write(&path, text));
-        written.map_err(|source| Failure::Save {
-            name: path.display().to_string(),
-            source,
-        })
+        written.map_err(Failure::cannot_write(&path))
     })
 }

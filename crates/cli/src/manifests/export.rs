@@ -44,15 +44,7 @@ pub(super) fn save(path: &Path, text: &str, overwrite: bool) -> Result<(), Failu
     let saved = options
         .open(path)
         .and_then(|mut file| file.write_all(text.as_bytes()));
-    saved.map_err(|source| match source.kind() {
-        std::io::ErrorKind::AlreadyExists => Failure::Exists {
-            name: path.display().to_string(),
-        },
-        _ => Failure::Save {
-            name: path.display().to_string(),
-            source,
-        },
-    })
+    saved.map_err(Failure::cannot_create(path))
 }
 
 pub(crate) fn write_yaml(exported: &ExportedManifest) -> String {

@@ -44,6 +44,9 @@ pub struct Output {
 }
 
 impl Output {
+    /// Time between two updates of the progress line.
+    pub(crate) const PROGRESS_INTERVAL: std::time::Duration = std::time::Duration::from_millis(500);
+
     /// stdout and stderr.
     pub fn process() -> Self {
         let (stdout, stderr) = (io::stdout(), io::stderr());

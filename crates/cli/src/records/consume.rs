@@ -6,7 +6,7 @@ use flotilla_client::{
     ClientError, Consumer, ConsumerConfig, ConsumerRecord, GroupConsumer, MissedRecords, TopicName,
     Until,
 };
-use tokio::time::{Duration, Instant};
+use tokio::time::Instant;
 
 use super::consume_arguments::ConsumeArgs;
 use super::consume_group::consume_group;
@@ -18,7 +18,6 @@ use crate::{Exit, GlobalOptions, Io, Output};
 
 /// Maximum number of records in one poll. They are already in memory; this limits the memory for the decoded records.
 const POLL_RECORDS_MAX: usize = 4_096;
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) async fn consume(
     args: ConsumeArgs,
@@ -211,7 +210,7 @@ impl Progress {
 
     fn show(&mut self, records: usize, output: &mut Output) {
         self.records += records as u64;
-        if self.is_shown && self.shown_at.elapsed() >= PROGRESS_INTERVAL {
+        if self.is_shown && self.shown_at.elapsed() >= Output::PROGRESS_INTERVAL {
             self.shown_at = Instant::now();
             output.progress(format_args!("{} records read", self.records));
         }

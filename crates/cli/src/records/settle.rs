@@ -1,7 +1,5 @@
 //! The second half of `produce`: waits for acknowledgements and counts them.
 
-use std::time::Duration;
-
 use flotilla_client::{ClientError, Delivered};
 use futures::FutureExt;
 use tokio::sync::mpsc;
@@ -18,7 +16,6 @@ use crate::{Exit, Io, Output};
 const FAILURES_TOLD_MAX: u64 = 10;
 /// Maximum number of records that are processed between two checks for interruptions.
 const BURST_MAX: usize = 1_024;
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The results of all lines of the input.
 #[derive(Debug, Default)]
@@ -94,7 +91,7 @@ where
             output, interrupt, ..
         } = io;
         let started = Instant::now();
-        let mut progress = interval(PROGRESS_INTERVAL);
+        let mut progress = interval(Output::PROGRESS_INTERVAL);
         progress.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let shows_progress = output.can_show_progress(self.print_offsets);
         loop {
