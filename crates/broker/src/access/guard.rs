@@ -2,7 +2,7 @@
 
 use flotilla_protocol::ApiError;
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_types::{ErrorCode, Principal, PrincipalKind};
+use flotilla_types::{ErrorCode, Principal, PrincipalKind, ServiceType};
 use tonic::Request;
 
 use crate::node::Node;
@@ -67,6 +67,15 @@ impl Node {
             || (self.missing_scope(caller, action).is_none()
                 && self.state().access_rules().allows(caller, action, resource))
             || self.owned_service(caller, action, resource).is_some()
+    }
+
+    /// Fails unless the caller may act as an instance of the service.
+    pub(crate) fn allow_own(&self, origin: &Origin, service: &ServiceType) -> Result<(), ApiError> {
+        self.allow(
+            origin,
+            AccessAction::Own,
+            Resource::Service(service.as_str()),
+        )
     }
 
     /// The caller's own service, if its instances need this access for their inbox.

@@ -7,7 +7,6 @@ use flotilla_protocol::services::{
     ALL_INSTANCES, CORRELATION_HEADER, DEADLINE_HEADER, inbox_topic, request_slot,
 };
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
-use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::limits::{
     SERVICE_CALL_MS_DEFAULT, SERVICE_CALL_MS_MAX, SERVICE_ERROR_BYTES_MAX,
     SERVICE_MESSAGE_NAME_BYTES_MAX,
@@ -88,9 +87,12 @@ async fn exchange(
     message: v1::ServiceMessage,
     deadline_ms: i64,
 ) -> Result<v1::CallServiceResponse, ApiError> {
-    let correlation_id = route.unique_id(&message)?;
     let slot = Some(request_slot(&message.id));
     let (partition, mut record) = route.record(message, slot)?;
+    let correlation_id = record
+        .message_id
+        .clone()
+        .expect("invariant: the record of a message has an id");
     let key = reply_key(&route.to, &correlation_id);
     record.headers.extend(
         [
@@ -159,11 +161,7 @@ pub(super) async fn reply(
     origin: &Origin,
 ) -> Result<String, ApiError> {
     let service = ServiceType::parse(&request.r#type)?;
-    node.allow(
-        origin,
-        AccessAction::Own,
-        Resource::Service(service.as_str()),
-    )?;
+    node.allow_own(origin, &service)?;
     MessageId::check(&request.correlation_id)
         .map_err(|_| errors::invalid("correlation_id must be that of the request"))?;
     let mut reply = request.reply.unwrap_or_default();

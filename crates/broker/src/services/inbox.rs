@@ -92,11 +92,7 @@ pub(super) async fn open(
         ServiceType::parse(&request.r#type)?,
         InstanceId::parse(&request.instance)?,
     );
-    node.allow(
-        origin,
-        AccessAction::Own,
-        Resource::Service(service.as_str()),
-    )?;
+    node.allow_own(origin, &service)?;
     require(node, &service).await?;
     let (topic, group) = (inbox_topic(&service), inbox_group(&service));
     let instance_group = instance_group(&service, &instance);

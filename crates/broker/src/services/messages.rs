@@ -43,7 +43,7 @@ impl Route {
         )?;
         let scope = match &from {
             Some(from) => {
-                node.allow(origin, AccessAction::Own, Resource::Service(from.as_str()))?;
+                node.allow_own(origin, from)?;
                 from.to_string()
             }
             None => format!(":{}", origin.caller()),
@@ -66,7 +66,7 @@ impl Route {
     }
 
     /// The id of a message among those of all senders.
-    pub(super) fn unique_id(&self, message: &v1::ServiceMessage) -> Result<String, ApiError> {
+    fn unique_id(&self, message: &v1::ServiceMessage) -> Result<String, ApiError> {
         MessageId::check(&message.id).map_err(|error| errors::invalid(error.to_string()))?;
         let hash = MessageId::of_parts(&[&self.scope, &message.id]);
         Ok(format!("{:032x}", u128::from_be_bytes(hash.to_bytes())))

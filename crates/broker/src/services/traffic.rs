@@ -10,7 +10,7 @@ use std::time::Duration;
 use flotilla_protocol::services::traffic_topic;
 use flotilla_protocol::v1::TrafficKind;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
-use flotilla_state::access::{AccessAction, Resource};
+use flotilla_state::access::Resource;
 use flotilla_types::limits::{
     RECORD_BYTES_MAX, SERVICE_GRAPH_EDGES_MAX, SERVICE_GRAPH_PERIOD_MS_MAX,
 };
@@ -203,11 +203,7 @@ pub(super) fn report(
     origin: &Origin,
 ) -> Result<(), ApiError> {
     let service = ServiceType::parse(&request.r#type)?;
-    node.allow(
-        origin,
-        AccessAction::Own,
-        Resource::Service(service.as_str()),
-    )?;
+    node.allow_own(origin, &service)?;
     let is_own = |(edge, _): &(Edge, Counts)| match edge.kind {
         TrafficKind::Direct => edge.from.as_ref() == Some(&service),
         TrafficKind::Message => edge.to == service,
