@@ -45,8 +45,8 @@ pub use connectors::{
     ConnectorChange, ConnectorDescription, ConnectorFinding, ConnectorRequest, ConnectorsView,
     FindingLevel,
 };
-#[doc(hidden)]
 pub(crate) use dead_letter::text_header;
+#[doc(hidden)]
 pub use dead_letter::{
     DEAD_LETTER_ATTEMPTS_HEADER, DEAD_LETTER_OFFSET_HEADER, DEAD_LETTER_PARTITION_HEADER,
     DEAD_LETTER_PUBLISH_TIME_HEADER, DEAD_LETTER_REASON_HEADER, DEAD_LETTER_TOPIC_HEADER,
