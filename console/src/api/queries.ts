@@ -1,0 +1,51 @@
+import { QueryClient, queryOptions } from '@tanstack/preact-query';
+import { type Call, get } from './call';
+import { isRetryable } from './problem';
+import { send } from './send';
+
+/** How often a visible page asks again. A hidden page sends no requests. */
+export const POLL_MS = { detail: 5_000, cluster: 10_000, list: 30_000, history: 60_000 };
+
+const PAGE_SIZE = 1_000;
+
+export const queryClient = new QueryClient({
+  defaultOptions: {
+    queries: {
+      staleTime: 2_000,
+      retry: (failures, error) => failures < 1 && isRetryable(error),
+      // A browser that is "offline" can still reach a node on its own machine or network.
+      networkMode: 'always',
+    },
+    mutations: { networkMode: 'always' },
+  },
+});
+
+export function polled<Result>(call: Call<Result>, intervalMs: number | false) {
+  return queryOptions({
+    queryKey: [call.url, call.body],
+    queryFn: ({ signal }) => send(call, signal),
+    refetchInterval: intervalMs,
+  });
+}
+
+/** Reads all pages of a list. */
+export function polledList<Page extends { next?: string | null }, Item>(
+  path: string,
+  itemsOf: (page: Page) => Item[],
+  intervalMs: number,
+) {
+  return queryOptions({
+    queryKey: [path],
+    queryFn: async ({ signal }) => {
+      const items: Item[] = [];
+      let after: Page['next'];
+      do {
+        const page = await send(get<Page>(path, { limit: PAGE_SIZE, after }), signal);
+        items.push(...itemsOf(page));
+        after = page.next;
+      } while (after);
+      return items;
+    },
+    refetchInterval: intervalMs,
+  });
+}
