@@ -1,26 +1,26 @@
-import { QueryClientProvider, useQuery } from '@tanstack/preact-query';
+import { QueryClientProvider } from '@tanstack/preact-query';
 import { render } from 'preact';
 import { queryClient } from './api/queries';
-import { topicsQuery } from './api/topics';
+import { links } from './routing/links';
+import { address, followLinks } from './routing/location';
+import { SignInPage } from './session/SignInPage';
+import { refusal } from './session/token';
+import { applyTheme } from './shell/preferences';
+import { Shell } from './shell/Shell';
+import { useStore } from './store';
 
-function Topics() {
-  const { data, error } = useQuery(topicsQuery);
-  return (
-    <main>
-      <h1>Topics</h1>
-      {error?.message}
-      <ul>
-        {data?.map((topic) => (
-          <li key={topic.name}>{topic.name}</li>
-        ))}
-      </ul>
-    </main>
-  );
+function Console() {
+  const isRefused = useStore(refusal) !== null;
+  const isBackFromIssuer = useStore(address).pathname === links.signedIn;
+  // The pages are shown until a request is refused. Asking first would delay each of them.
+  return isRefused || isBackFromIssuer ? <SignInPage /> : <Shell />;
 }
 
+applyTheme();
+followLinks();
 render(
   <QueryClientProvider client={queryClient}>
-    <Topics />
+    <Console />
   </QueryClientProvider>,
   document.getElementById('console')!,
 );

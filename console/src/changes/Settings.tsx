@@ -1,0 +1,119 @@
+import type { ComponentChildren } from 'preact';
+import type { Right } from '../api/access';
+import type { Call } from '../api/call';
+import { send } from '../api/send';
+import { bytes, duration } from '../format/numbers';
+import { visible } from '../format/text';
+import type { Column } from '../table/column';
+import { Table } from '../table/Table';
+import { Empty } from '../ui/Empty';
+import { Facts } from '../ui/Facts';
+import { Field } from '../ui/Field';
+import { Notice } from '../ui/Notice';
+import type { Change } from './change';
+import { ChangeButton } from './ChangeButton';
+
+type Config = Record<string, string>;
+
+/** A topic, subscription or connector. */
+export interface Configurable {
+  name: string;
+  right: Right;
+  describe: Call<{ config: Config }>;
+  /** A null value restores the default. */
+  change: (config: Record<string, string | null>) => Call;
+  /** Warns of a consequence that the name of a setting does not show. */
+  warning?: (key: string) => string | undefined;
+}
+
+export function Settings({
+  owner,
+  config,
+  tools,
+}: {
+  owner: Configurable;
+  config: Config;
+  tools?: ComponentChildren;
+}) {
+  const columns: Column<[string, string]>[] = [
+    { title: 'Setting', value: ([key]) => key, cell: ([key]) => <code>{visible(key)}</code>, layout: 'wrap' },
+    {
+      title: 'Value',
+      value: ([, value]) => value,
+      cell: ([key, value]) => <Value name={key} value={value} />,
+      layout: 'wrap',
+    },
+    {
+      title: 'Actions',
+      cell: ([key, value]) => <ChangeButton look="small" change={settingChange(owner, { key, value })} />,
+      layout: 'number',
+    },
+  ];
+  return (
+    <Table
+      label="Settings"
+      rows={Object.entries(config)}
+      columns={columns}
+      rowKey={([key]) => key}
+      tools={tools}
+      empty={<Empty title="No settings" />}
+    />
+  );
+}
+
+/** Changes the given setting, or asks for the name of one. */
+export function settingChange(owner: Configurable, shown?: { key: string; value: string }): Change {
+  return {
+    verb: shown ? 'Change' : 'Add setting',
+    title: shown ? `Change ${shown.key} of ${owner.name}` : `Add a setting to ${owner.name}`,
+    right: owner.right,
+    fields: (
+      <>
+        {!shown && <Field label="Setting" name="key" required />}
+        <Field
+          label="Value"
+          name="value"
+          initial={shown?.value}
+          hint="An empty value restores the default."
+        />
+      </>
+    ),
+    async plan(form) {
+      const key = shown?.key ?? form.text('key');
+      const value = form.text('value') || null;
+      const present = (await send(owner.describe)).config[key] ?? null;
+      const warning = owner.warning?.(key);
+      return {
+        effect: (
+          <>
+            {shown && present !== shown.value && (
+              <Notice tone="warning">The value has changed since you opened this form.</Notice>
+            )}
+            <Facts
+              facts={{
+                Setting: <code>{visible(key)}</code>,
+                Now: <Value name={key} value={present} />,
+                Afterwards: <Value name={key} value={value} />,
+              }}
+            />
+            {warning && <Notice tone="warning">{warning}</Notice>}
+          </>
+        ),
+        basis: present,
+        call: owner.change({ [key]: value }),
+        report: () => `Changed ${key} of ${owner.name}.`,
+      };
+    },
+  };
+}
+
+function Value({ name, value }: { name: string; value: string | null }) {
+  if (value === null) return <span class="muted">the default</span>;
+  const format = /[._]ms$/.test(name) ? duration : /[._]bytes$/.test(name) ? bytes : null;
+  return (
+    <>
+      <code>{visible(value)}</code>{' '}
+      {format && Number(value) >= 1_000 && <span class="muted">{format(Number(value))}</span>}
+    </>
+  );
+}

@@ -1,0 +1,32 @@
+export interface JsonToken {
+  kind: 'key' | 'string' | 'literal' | 'layout';
+  text: string;
+}
+
+const TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|\{\s*\}|\[\s*\]|[{}[\],]|[^\s{}[\],]+/g;
+
+/** Without a limit, the indentation of deeply nested values grows with the square of their size. */
+const INDENT_LEVELS_MAX = 32;
+
+export function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Indents valid JSON. Unlike `JSON.parse`, it keeps large numbers, repeated keys and escapes as they are. */
+export function indentJson(json: string): JsonToken[] {
+  let depth = 0;
+  const newLine = () => `\n${'  '.repeat(Math.min(depth, INDENT_LEVELS_MAX))}`;
+  return Array.from(json.matchAll(TOKEN), ([text, string, colon]): JsonToken => {
+    if (string) return colon ? { kind: 'key', text: `${string}: ` } : { kind: 'string', text };
+    if (text === '{' || text === '[') depth += 1;
+    if (text === '{' || text === '[' || text === ',') return { kind: 'layout', text: text + newLine() };
+    if (text !== '}' && text !== ']') return { kind: 'literal', text };
+    depth -= 1;
+    return { kind: 'layout', text: newLine() + text };
+  });
+}

@@ -1,0 +1,82 @@
+import { changeRules, listRules, type Right } from '../../api/access';
+import { send } from '../../api/send';
+import type { Change } from '../../changes/change';
+import { visible } from '../../format/text';
+import { Field, SelectField } from '../../ui/Field';
+import { Notice } from '../../ui/Notice';
+
+export const ACTIONS = ['consume', 'publish', 'describe', 'create', 'alter', 'delete', 'own'];
+
+const RIGHT: Right = { action: 'alter', resource: 'access' };
+
+export const grant: Change = {
+  verb: 'Grant',
+  title: 'Grant a right',
+  right: RIGHT,
+  fields: (
+    <>
+      <Field
+        label="Principal"
+        name="principal"
+        hint="key:NAME, token:NAME, certificate:NAME, scope:SCOPE, anonymous or *"
+        required
+      />
+      <SelectField
+        label="Action"
+        name="action"
+        options={[...ACTIONS, 'all'].map((action) => [action, action])}
+        initial={ACTIONS[0]}
+      />
+      <Field
+        label="Resource"
+        name="resource"
+        hint="topic:NAME, group:NAME, job:NAME, service:TYPE, cluster or access. In a name, * matches anything."
+        required
+      />
+    </>
+  ),
+  async plan(form) {
+    const rule = ['principal', 'action', 'resource'].map((field) => form.text(field)).join(' ');
+    if (await exists(rule)) throw new Error('this rule exists already');
+    return {
+      effect: (
+        <>
+          <p>
+            The rule <code>{visible(rule)}</code> applies at once, on all nodes and in all interfaces.
+          </p>
+          {rule.includes('*') && (
+            <Notice tone="warning">The * also matches names that do not exist yet.</Notice>
+          )}
+        </>
+      ),
+      call: changeRules({ grant: [rule] }),
+      report: () => `Granted ${rule}.`,
+    };
+  },
+};
+
+export function revocation(rule: string): Change {
+  return {
+    verb: 'Revoke',
+    title: `Revoke ${rule}`,
+    right: RIGHT,
+    isDestructive: true,
+    async plan() {
+      if (!(await exists(rule))) throw new Error('someone else has revoked this rule already');
+      return {
+        effect: (
+          <p>
+            Requests that only <code>{visible(rule)}</code> allows are refused from now on. This can include
+            your own.
+          </p>
+        ),
+        call: changeRules({ revoke: [rule] }),
+        report: () => `Revoked ${rule}.`,
+      };
+    },
+  };
+}
+
+async function exists(rule: string): Promise<boolean> {
+  return (await send(listRules)).rules.includes(rule);
+}

@@ -1,0 +1,55 @@
+import { useQuery } from '@tanstack/preact-query';
+import type { Bodies } from '../../api/call';
+import { clusterQuery, type GroupLag } from '../../api/cluster';
+import { groupsQuery } from '../../api/groups';
+import { count, duration, largest, sum } from '../../format/numbers';
+import { links } from '../../routing/links';
+import { type Column, linkColumn, numberColumn, secondary, stateColumn } from '../../table/column';
+import { Table } from '../../table/Table';
+import { Empty } from '../../ui/Empty';
+import { Loaded } from '../../ui/Loaded';
+import { Page } from '../../ui/Page';
+
+type Row = Bodies['GroupLine'] & { lags?: GroupLag[] };
+
+export const groupState = (members: number) => (members > 0 ? 'consuming' : 'no-members');
+
+const COLUMNS: Column<Row>[] = [
+  linkColumn('Group', (row) => row.group, links.group),
+  stateColumn((row) => groupState(row.members)),
+  secondary({
+    title: 'Topics',
+    value: (row) => row.lags?.map((lag) => lag.topic).join(', '),
+    layout: 'wrap',
+  }),
+  secondary(numberColumn('Members', (row) => row.members, count)),
+  numberColumn('Lag', (row) => row.lags && sum(row.lags.map((lag) => lag.records)), count),
+  secondary(
+    numberColumn('Oldest unread', (row) => row.lags && largest(row.lags.map((lag) => lag.lag_ms)), duration),
+  ),
+];
+
+export function GroupsPage() {
+  const query = useQuery(groupsQuery);
+  const lags = Map.groupBy(useQuery(clusterQuery).data?.lags ?? [], (lag) => lag.group);
+  return (
+    <Page title="Consumer groups">
+      <Loaded query={query}>
+        {(groups) => (
+          <Table
+            label="Groups"
+            rows={groups.map((group): Row => ({ ...group, lags: lags.get(group.group) }))}
+            columns={COLUMNS}
+            rowKey={(row) => row.group}
+            defaultSort="-lag"
+            empty={
+              <Empty title="No consumer groups" command="flotilla consume orders --group billing">
+                A group appears when its first member joins:
+              </Empty>
+            }
+          />
+        )}
+      </Loaded>
+    </Page>
+  );
+}

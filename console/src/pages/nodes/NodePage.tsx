@@ -1,0 +1,58 @@
+import { useQuery } from '@tanstack/preact-query';
+import { type ClusterNode, clusterQuery } from '../../api/cluster';
+import { bytes, count, duration, UNKNOWN } from '../../format/numbers';
+import { links } from '../../routing/links';
+import type { Route } from '../../routing/route';
+import { StateBadge } from '../../ui/Badge';
+import { Empty } from '../../ui/Empty';
+import { Loaded } from '../../ui/Loaded';
+import { Page } from '../../ui/Page';
+import { Section } from '../../ui/Section';
+import { Stat, Stats } from '../../ui/Stats';
+import { FindingsAbout } from '../overview/Findings';
+import { nodeState } from './nodeColumns';
+import { Partitions } from './Partitions';
+
+export function NodePage({ name }: Route) {
+  const query = useQuery(clusterQuery);
+  const node = query.data?.nodes.find(({ id }) => String(id) === name);
+  return (
+    <Page
+      title={`Node ${name}`}
+      parent={{ title: 'Nodes', href: links.nodes }}
+      status={node && <StateBadge state={nodeState(node)} />}
+    >
+      <Loaded query={query}>
+        {() =>
+          node ? (
+            <NodeDetails node={node} />
+          ) : (
+            <Empty title="No such node">The list of nodes has all that have joined.</Empty>
+          )
+        }
+      </Loaded>
+    </Page>
+  );
+}
+
+function NodeDetails({ node }: { node: ClusterNode }) {
+  return (
+    <>
+      <FindingsAbout kind="node" name={String(node.id)} />
+      <Stats>
+        <Stat label="Version" value={node.version ?? UNKNOWN} note={node.address} />
+        <Stat label="Uptime" value={duration(node.uptime_ms)} />
+        <Stat
+          label="Free disk space"
+          value={bytes(node.disk_free_bytes)}
+          note={`of ${bytes(node.disk_bytes)}`}
+        />
+        <Stat label="Leaders" value={count(node.leaders)} />
+        <Stat label="Replicas" value={count(node.replicas)} />
+      </Stats>
+      <Section title="Partitions">
+        <Partitions node={String(node.id)} />
+      </Section>
+    </>
+  );
+}

@@ -1,0 +1,100 @@
+import type { Subscription } from '../../api/subscriptions';
+import { Charts, HistoryChart } from '../../charts/HistoryChart';
+import { count, duration, seconds } from '../../format/numbers';
+import { oneLine, sentence, visible } from '../../format/text';
+import { links } from '../../routing/links';
+import { type Column, numberColumn, secondary, timeColumn } from '../../table/column';
+import { Grid } from '../../table/Grid';
+import { StatusBadge } from '../../ui/Badge';
+import { Empty } from '../../ui/Empty';
+import { Facts } from '../../ui/Facts';
+import { Notice } from '../../ui/Notice';
+import { Section } from '../../ui/Section';
+import { Stat, Stats } from '../../ui/Stats';
+import { FindingsAbout } from '../overview/Findings';
+
+type Attempt = Subscription['last_attempts'][number];
+
+export function Delivery({ subscription }: { subscription: Subscription }) {
+  const {
+    name,
+    topic,
+    detail,
+    config,
+    last_attempts: attempts,
+    caught_up_in_seconds: caughtUp,
+  } = subscription;
+  return (
+    <>
+      <FindingsAbout kind="subscription" name={name} />
+      {detail && <Notice tone="neutral">{sentence(detail)}</Notice>}
+      <Facts
+        facts={{
+          Topic: <a href={links.topic(topic)}>{topic}</a>,
+          Endpoint: <code>{visible(config.endpoint ?? '')}</code>,
+          Filter: config.filter !== 'off' && <code>{visible(config.filter ?? '')}</code>,
+          'Delivered by': subscription.node != null && (
+            <a href={links.node(subscription.node)}>Node {subscription.node}</a>
+          ),
+        }}
+      />
+      <Stats>
+        <Stat
+          label="Lag"
+          value={count(subscription.lag_messages)}
+          note={
+            caughtUp ? `caught up in ${seconds(caughtUp)}` : `oldest: ${seconds(subscription.lag_seconds)}`
+          }
+        />
+        <Stat
+          label="In flight"
+          value={count(subscription.in_flight)}
+          note={`${count(subscription.waiting_for_retry)} wait for a retry`}
+        />
+        <Stat label="Delivered" value={count(subscription.delivered)} note="since the node took over" />
+        <Stat label="Refused attempts" value={count(subscription.refused)} note="since the node took over" />
+        <Stat
+          label="Dead-lettered"
+          value={count(subscription.dead_lettered)}
+          note={<a href={links.subscription(name, 'dead-letters')}>Show causes</a>}
+        />
+      </Stats>
+      <Charts>
+        <HistoryChart title="Lag in messages" metric="subscription_lag_messages" name={name} unit="count" />
+        <HistoryChart title="Dead letters" metric="dead_letters" name={`subscription/${name}`} unit="count" />
+      </Charts>
+      <Section title="Latest attempts">
+        {attempts.length > 0 ? (
+          <Grid
+            label="Latest attempts"
+            rows={attempts}
+            columns={attemptColumns(topic)}
+            rowKey={({ partition, offset, at, attempt }) => `${partition}/${offset}/${attempt}/${at}`}
+          />
+        ) : (
+          <Empty title="No attempts yet">
+            Publish a record to <a href={links.topic(topic)}>{topic}</a>, or select “Test endpoint”.
+          </Empty>
+        )}
+      </Section>
+    </>
+  );
+}
+
+function attemptColumns(topic: string): Column<Attempt>[] {
+  return [
+    {
+      title: 'Message',
+      cell: ({ partition, offset }) => (
+        <a href={links.record(topic, partition, offset)}>
+          {partition}/{offset}
+        </a>
+      ),
+    },
+    secondary(timeColumn('Time', (attempt) => attempt.at)),
+    { title: 'Status', cell: (attempt) => <StatusBadge status={attempt.status} /> },
+    { title: 'Response', cell: (attempt) => <code>{oneLine(attempt.detail)}</code>, layout: 'wide' },
+    secondary(numberColumn('Attempt', (attempt) => attempt.attempt, count)),
+    secondary(numberColumn('Duration', (attempt) => attempt.duration_ms, duration)),
+  ];
+}

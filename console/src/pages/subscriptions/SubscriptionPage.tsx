@@ -1,0 +1,57 @@
+import { useQuery } from '@tanstack/preact-query';
+import { subscriptionQuery } from '../../api/subscriptions';
+import { ChangeButton } from '../../changes/ChangeButton';
+import { Settings } from '../../changes/Settings';
+import { links } from '../../routing/links';
+import type { Route } from '../../routing/route';
+import { StateBadge } from '../../ui/Badge';
+import { Loaded } from '../../ui/Loaded';
+import { Page } from '../../ui/Page';
+import { Tabs } from '../../ui/Tabs';
+import { endpointTest, pause, resumption, subscriptionDeletion, subscriptionSettings } from './changes';
+import { DeadLetters } from './DeadLetters';
+import { Delivery } from './Delivery';
+import { rewind } from './rewind';
+
+export function SubscriptionPage({ name, tab }: Route) {
+  const query = useQuery(subscriptionQuery(name));
+  const { data } = query;
+  const actions = data && (
+    <>
+      <ChangeButton change={subscriptionDeletion(data)} />
+      <ChangeButton change={rewind(data)} />
+      <ChangeButton change={endpointTest(data)} />
+      <ChangeButton change={data.config.paused === 'true' ? resumption(data) : pause(data)} />
+    </>
+  );
+  return (
+    <Page
+      title={name}
+      parent={{ title: 'Subscriptions', href: links.subscriptions }}
+      status={data && <StateBadge state={data.state} />}
+      actions={actions}
+    >
+      <Loaded query={query}>
+        {(subscription) => (
+          <Tabs
+            base={links.subscription(name)}
+            current={tab}
+            tabs={[
+              { id: '', title: 'Delivery', content: <Delivery subscription={subscription} /> },
+              {
+                id: 'dead-letters',
+                title: 'Dead letters',
+                content: <DeadLetters subscription={subscription} />,
+              },
+              {
+                id: 'settings',
+                title: 'Settings',
+                content: <Settings owner={subscriptionSettings(name)} config={subscription.config} />,
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Page>
+  );
+}

@@ -1,0 +1,156 @@
+import type { Right } from '../../api/access';
+import type { Bodies } from '../../api/call';
+import { send } from '../../api/send';
+import {
+  changeSubscription,
+  createSubscription,
+  deadLetterTopic,
+  deleteSubscription,
+  describeSubscription,
+  pauseSubscription,
+  resumeSubscription,
+  type Subscription,
+  testSubscription,
+} from '../../api/subscriptions';
+import { describeTopic } from '../../api/topics';
+import type { Change } from '../../changes/change';
+import type { Configurable } from '../../changes/Settings';
+import { counted, duration } from '../../format/numbers';
+import { oneLine, visible } from '../../format/text';
+import { links } from '../../routing/links';
+import { Facts } from '../../ui/Facts';
+import { Field, SelectField, TextField } from '../../ui/Field';
+
+/** Access rules name a subscription as a group. */
+export const alterRight = (name: string): Right => ({ action: 'alter', resource: `group:${name}` });
+
+export const subscriptionCreation: Change = {
+  verb: 'Create subscription',
+  title: 'Create a subscription',
+  fields: (
+    <>
+      <Field label="Name" name="name" required />
+      <Field label="Topic" name="topic" required />
+      <Field label="Endpoint" name="endpoint" placeholder="https://example.com/hook" required />
+      <SelectField
+        label="Start"
+        name="start"
+        options={[
+          ['latest', 'With the next message'],
+          ['earliest', 'With the oldest message'],
+        ]}
+        initial="latest"
+      />
+      <TextField
+        label="Settings"
+        name="config"
+        rows={3}
+        placeholder="max_attempts=5"
+        hint="One name=value a line."
+      />
+    </>
+  ),
+  async plan(form) {
+    const [name, endpoint, start] = [form.text('name'), form.text('endpoint'), form.text('start')];
+    const config = Object.fromEntries(form.pairs('config'));
+    const topic = (await send(describeTopic(form.text('topic')))).name;
+    return {
+      effect: (
+        <>
+          <p>
+            The cluster posts {start === 'earliest' ? 'all stored and new' : 'new'} messages of {topic} to the
+            endpoint, with your right to read them.
+          </p>
+          <Facts facts={{ Name: visible(name), Endpoint: <code>{visible(endpoint)}</code>, ...config }} />
+        </>
+      ),
+      call: createSubscription({ name, topic, endpoint, start, config }),
+      report: () => `Created the subscription ${name}.`,
+      destination: links.subscription(name),
+    };
+  },
+};
+
+export function pause({ name }: Subscription): Change {
+  return {
+    verb: 'Pause',
+    title: `Pause ${name}`,
+    right: alterRight(name),
+    plan: () => ({
+      effect: (
+        <p>
+          Delivery stops, and the subscription keeps its position. Messages that reach the retention limit of
+          the topic meanwhile become dead letters.
+        </p>
+      ),
+      call: pauseSubscription(name),
+      report: () => `Paused ${name}.`,
+    }),
+  };
+}
+
+export function resumption({ name, lag_messages: lag }: Subscription): Change {
+  return {
+    verb: 'Resume',
+    title: `Resume ${name}`,
+    right: alterRight(name),
+    plan: () => ({
+      effect: <p>Delivery continues{lag != null && ` with ${counted(lag, 'waiting message')}`}.</p>,
+      call: resumeSubscription(name),
+      report: () => `Resumed ${name}.`,
+    }),
+  };
+}
+
+export function endpointTest({ name, config }: Subscription): Change<Bodies['TestBody']> {
+  return {
+    verb: 'Test endpoint',
+    title: `Test the endpoint of ${name}`,
+    right: alterRight(name),
+    plan: () => ({
+      effect: (
+        <p>
+          This posts <code>{'{"test":true}'}</code> to <code>{visible(config.endpoint ?? '')}</code>. The
+          position of the subscription does not change.
+        </p>
+      ),
+      call: testSubscription(name),
+      report({ accepted, status, duration_ms: ms, detail }) {
+        const answer =
+          status == null ? 'did not answer' : `answered with status ${status} after ${duration(ms)}`;
+        if (!accepted) throw new Error(`the endpoint ${answer}: ${oneLine(detail)}`);
+        return `The endpoint ${answer}.`;
+      },
+    }),
+  };
+}
+
+export function subscriptionDeletion({ name, lag_messages: lag }: Subscription): Change {
+  return {
+    verb: 'Delete',
+    title: `Delete the subscription ${name}`,
+    right: { action: 'delete', resource: `group:${name}` },
+    isDestructive: true,
+    typedName: name,
+    plan: () => ({
+      effect: (
+        <p>
+          Delivery ends{lag ? `, and ${counted(lag, 'waiting message')} will not be delivered` : ''}. The dead
+          letters stay in the topic {deadLetterTopic(name)}.
+        </p>
+      ),
+      call: deleteSubscription(name),
+      report: () => `Deleted the subscription ${name}.`,
+      destination: links.subscriptions,
+    }),
+  };
+}
+
+export function subscriptionSettings(name: string): Configurable {
+  return {
+    name,
+    right: alterRight(name),
+    describe: describeSubscription(name),
+    change: (config) => changeSubscription(name, { config }),
+  };
+}

@@ -1,0 +1,96 @@
+import type { Bodies } from '../../api/call';
+import { Problem } from '../../api/problem';
+import { publishRecord, type TopicRecord } from '../../api/records';
+import type { Change, Plan } from '../../changes/change';
+import { isJson } from '../../format/json';
+import { bytes } from '../../format/numbers';
+import { oneLine } from '../../format/text';
+import { bytesOf, keyOf, valueOf } from '../../records/payload';
+import { Preview } from '../../records/RecordGrid';
+import { links } from '../../routing/links';
+import { Facts } from '../../ui/Facts';
+import { Field, TextField } from '../../ui/Field';
+
+type NewRecord = Omit<TopicRecord, 'partition' | 'offset' | 'timestamp_ms'> & { partition?: number };
+
+/** Publishes a record that the user types. */
+export function publication(topic: string): Change<Bodies['OutcomesBody']> {
+  return {
+    verb: 'Publish record',
+    title: `Publish a record to ${topic}`,
+    right: { action: 'publish', resource: `topic:${topic}` },
+    fields: (
+      <>
+        <Field label="Key" name="key" hint="Records with the same key keep their order." />
+        <TextField label="Value" name="value" rows={7} placeholder='{"order_id": 101}' />
+        <TextField
+          label="Headers"
+          name="headers"
+          rows={2}
+          placeholder="region=eu"
+          hint="One name=value a line."
+        />
+        <Field
+          label="Partition"
+          name="partition"
+          type="number"
+          min={0}
+          hint="By default the key selects it."
+        />
+      </>
+    ),
+    plan: (form) =>
+      plan(topic, {
+        key: form.exact('key') || undefined,
+        value: form.exact('value'),
+        headers: form.pairs('headers').map(([key, value]) => ({ key, value })),
+        partition: form.number('partition'),
+      }),
+  };
+}
+
+/** Publishes the key, value and headers of a record again, byte for byte. */
+export function republication(topic: string, record: TopicRecord): Change<Bodies['OutcomesBody']> {
+  const { key, key_base64, value, value_base64 } = record;
+  // With the old message id, receivers would ignore the copy as a repetition.
+  const headers = record.headers.filter((header) => header.key !== 'message-id');
+  return {
+    ...publication(topic),
+    fields: undefined,
+    plan: () => plan(topic, { key, key_base64, value, value_base64, headers }),
+  };
+}
+
+function plan(topic: string, record: NewRecord): Plan<Bodies['OutcomesBody']> {
+  const value = valueOf(record);
+  const format = !value ? null : 'base64' in value ? 'bytes' : isJson(value.text) ? 'JSON' : 'text, not JSON';
+  return {
+    effect: (
+      <>
+        <p>All consumers and subscriptions of {topic} receive this record. It cannot be taken back.</p>
+        <Facts
+          facts={{
+            Key: <Preview payload={keyOf(record)} absent="none" />,
+            Value: <Preview payload={value} absent="tombstone" />,
+            Size: value && `${bytes(bytesOf(value).length)} of ${format}`,
+            Headers: oneLine(record.headers.map((header) => header.key).join(', ')),
+            Partition: record.partition,
+          }}
+        />
+      </>
+    ),
+    // With a message id, a confirmation that is repeated after a failure stores the record once.
+    call: publishRecord(topic, { ...record, message_id: newMessageId() }),
+    report({ outcomes }) {
+      const outcome = outcomes[0]!;
+      if ('code' in outcome) throw new Problem(outcome);
+      return `Published to partition ${outcome.partition} at offset ${outcome.offset}.`;
+    },
+    destination: links.topic(topic),
+  };
+}
+
+/** `crypto.randomUUID` is missing on pages without TLS. */
+function newMessageId(): string {
+  return `console-${Array.from(crypto.getRandomValues(new BigUint64Array(2)), (part) => part.toString(36)).join('')}`;
+}

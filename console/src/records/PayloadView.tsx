@@ -1,0 +1,67 @@
+import { Download } from 'lucide-preact';
+import { useMemo, useState } from 'preact/hooks';
+import { indentJson, isJson } from '../format/json';
+import { bytes } from '../format/numbers';
+import { visible } from '../format/text';
+import { Choice } from '../ui/Choice';
+import { CopyButton } from '../ui/CopyButton';
+import { download } from './export';
+import { bytesOf, hexDump, type Payload } from './payload';
+
+/** Laying out megabytes of text would freeze the page. The download has everything. */
+const SHOWN_BYTES_MAX = 64 << 10;
+
+type View = 'JSON' | 'Text' | 'Bytes';
+
+export function PayloadView({ payload, fileName }: { payload: Payload; fileName: string }) {
+  const content = useMemo(() => bytesOf(payload), [payload]);
+  const shown = content.subarray(0, SHOWN_BYTES_MAX);
+  const isCut = shown.length < content.length;
+  const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(shown);
+
+  const views: [View, ...View[]] =
+    'base64' in payload
+      ? ['Bytes', 'Text']
+      : !isCut && isJson(text)
+        ? ['JSON', 'Text', 'Bytes']
+        : ['Text', 'Bytes'];
+  const [view, setView] = useState(views[0]);
+  return (
+    <>
+      <div class="row spread">
+        <Choice label="Format" options={views.map((view) => [view, view])} value={view} onChange={setView} />
+        <div class="row">
+          <span class="muted">
+            {isCut && `First ${bytes(shown.length)} of `}
+            {bytes(content.length)}
+          </span>
+          <CopyButton
+            label={'text' in payload ? 'Copy' : 'Copy as base64'}
+            text={() => ('text' in payload ? payload.text : payload.base64)}
+          />
+          <button type="button" class="button" onClick={() => download(fileName, content)}>
+            <Download /> Download
+          </button>
+        </div>
+      </div>
+      <pre
+        class={view === 'Bytes' ? 'payload' : 'payload wrapped'}
+        role="group"
+        aria-label="Value"
+        tabIndex={0}
+      >
+        {view === 'JSON' ? <Json text={text} /> : view === 'Text' ? visible(text) : hexDump(shown)}
+      </pre>
+    </>
+  );
+}
+
+export function Json({ text }: { text: string }) {
+  return (
+    <>
+      {indentJson(text).map(({ kind, text }) =>
+        kind === 'layout' ? text : <span class={`json-${kind}`}>{visible(text)}</span>,
+      )}
+    </>
+  );
+}

@@ -1,0 +1,66 @@
+import type { TopicRecord } from '../api/records';
+import { bytes } from '../format/numbers';
+import { withParameters } from '../routing/location';
+import { type Column, numberColumn, secondary } from '../table/column';
+import { Grid } from '../table/Grid';
+import { Badge } from '../ui/Badge';
+import { Time } from '../ui/Time';
+import { keyOf, type Payload, preview, valueOf } from './payload';
+
+export type RecordColumn = Column<TopicRecord>;
+
+const positionOf = (record: TopicRecord) => `${record.partition}-${record.offset}`;
+
+interface Props {
+  records: TopicRecord[];
+  extraColumns?: RecordColumn[];
+}
+
+export function RecordGrid({ records, extraColumns = [] }: Props) {
+  const columns: RecordColumn[] = [
+    {
+      title: 'Position',
+      cell: (record) => (
+        <a
+          href={withParameters({ record: positionOf(record) })}
+          title={`Partition ${record.partition}, offset ${record.offset}`}
+        >
+          {record.partition}/{record.offset}
+        </a>
+      ),
+    },
+    secondary({
+      title: 'Time',
+      cell: (record) => <Time at={record.timestamp_ms} precision="milliseconds" />,
+    }),
+    ...extraColumns,
+    secondary({
+      title: 'Key',
+      cell: (record) => (
+        <span class="clipped">
+          <Preview payload={keyOf(record)} absent="none" />
+        </span>
+      ),
+    }),
+    {
+      title: 'Value',
+      cell: (record) => <Preview payload={valueOf(record)} absent="tombstone" />,
+      layout: 'wide',
+    },
+  ];
+  const hasSizes = records[0]?.size_bytes !== undefined;
+  if (hasSizes) columns.push(secondary(numberColumn('Size', (record) => record.size_bytes, bytes)));
+  return <Grid label="Records" rows={records} columns={columns} rowKey={positionOf} />;
+}
+
+export function Preview({ payload, absent }: { payload: Payload | null; absent: string }) {
+  if (!payload) return <span class="muted">{absent}</span>;
+  return (
+    <>
+      {'base64' in payload && <Badge tone="neutral">bytes</Badge>}{' '}
+      <code>
+        <bdi>{preview(payload)}</bdi>
+      </code>
+    </>
+  );
+}

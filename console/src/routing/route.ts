@@ -1,0 +1,16 @@
+/** The parts of `/console/SECTION/NAME/TAB`. A missing part is empty. */
+export interface Route {
+  section: string;
+  name: string;
+  tab: string;
+}
+
+/** Returns null for a path that no page can have. */
+export function parseRoute(pathname: string): Route | null {
+  try {
+    const [section = '', name = '', tab = '', ...rest] = pathname.split('/').slice(2).map(decodeURIComponent);
+    return rest.length === 0 ? { section, name, tab } : null;
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,50 @@
+import type { ComponentChildren } from 'preact';
+import { UNKNOWN } from '../format/numbers';
+import { oneLine } from '../format/text';
+import type { Column } from './column';
+
+export interface GridProps<Row> {
+  label: string;
+  rows: Row[];
+  columns: Column<Row>[];
+  rowKey: (row: Row) => string | number;
+}
+
+interface Props<Row> extends GridProps<Row> {
+  heading?: (column: Column<Row>) => { content: ComponentChildren; sort?: 'ascending' | 'descending' };
+}
+
+/** Shows all rows in the given order. `Table` adds sorting, a filter and pages. */
+export function Grid<Row>({ label, rows, columns, rowKey, heading }: Props<Row>) {
+  const classOf = (column: Column<Row>) => `${column.layout ?? ''} ${column.secondary ? 'secondary' : ''}`;
+  return (
+    // The table scrolls sideways on narrow screens, so the keyboard must be able to reach it.
+    <div class="grid" role="group" aria-label={label} tabIndex={0}>
+      <table aria-label={label}>
+        <thead>
+          <tr>
+            {columns.map((column) => {
+              const { content, sort } = heading?.(column) ?? { content: column.title };
+              return (
+                <th key={column.title} scope="col" class={classOf(column)} aria-sort={sort}>
+                  {content}
+                </th>
+              );
+            })}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map((row) => (
+            <tr key={rowKey(row)}>
+              {columns.map((column) => (
+                <td key={column.title} class={classOf(column)}>
+                  {column.cell ? column.cell(row) : oneLine(String(column.value?.(row) ?? UNKNOWN))}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}

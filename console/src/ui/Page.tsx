@@ -1,0 +1,36 @@
+import type { ComponentChildren } from 'preact';
+import { useEffect } from 'preact/hooks';
+import { oneLine, visible } from '../format/text';
+
+interface Props {
+  title: string;
+  /** The list that this page is an item of. */
+  parent?: { title: string; href: string };
+  status?: ComponentChildren;
+  actions?: ComponentChildren;
+  children: ComponentChildren;
+}
+
+export function Page({ title, parent, status, actions, children }: Props) {
+  useEffect(() => {
+    document.title = [oneLine(title), parent?.title, 'Flotilla'].filter(Boolean).join(' · ');
+  }, [title, parent?.title]);
+
+  return (
+    <>
+      <div class="page-head">
+        <div class="page-title">
+          {parent && (
+            <a class="page-parent" href={parent.href}>
+              {parent.title}
+            </a>
+          )}
+          <h1>{visible(title)}</h1>
+          {status}
+        </div>
+        {actions && <div class="row">{actions}</div>}
+      </div>
+      {children}
+    </>
+  );
+}

@@ -1,0 +1,29 @@
+export async function createManyTopics(cluster, topics, partitions) {
+  const names = Array.from({ length: topics }, (_, index) => `events-${index}`);
+  const creators = Array.from({ length: 8 }, async () => {
+    while (names.length > 0) await cluster.createTopic(names.pop(), partitions);
+  });
+  await Promise.all(creators);
+}
+
+const BATCH_RECORDS = 10_000;
+
+/** Creates a topic with six partitions. Record N has the key `key-N` and a JSON value of about 100 bytes. */
+export async function publishDistinctKeys(cluster, topic, records) {
+  await cluster.createTopic(topic, 6);
+  for (let start = 0; start < records; start += BATCH_RECORDS) {
+    const ids = Array.from({ length: BATCH_RECORDS }, (_, index) => start + index);
+    await cluster.publish(
+      topic,
+      ids.map((id) => ({
+        key: `key-${id}`,
+        value: {
+          id,
+          total: id % 997,
+          status: 'paid',
+          note: `order ${id} of customer ${id % 5_003}, sent by parcel`,
+        },
+      })),
+    );
+  }
+}

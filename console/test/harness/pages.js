@@ -1,0 +1,61 @@
+/** Each page of the shop's console, with a text that shows that its data has arrived. */
+export const SHOP_PAGES = [
+  ['', /billing has no members/],
+  ['/nodes', 'Partition 2'],
+  ['/nodes/2', 'Partition 2'],
+  ['/topics', 'payments'],
+  ['/topics/orders', 'order_id'],
+  ['/topics/orders?record=0-0', 'dead lettered'],
+  ['/topics/orders?from=live', 'Waiting for records'],
+  ['/topics/orders/traffic', 'invoicing'],
+  ['/topics/orders/partitions', 'Partition 2'],
+  ['/topics/payments/schema', '"number"'],
+  ['/topics/orders/settings', 'retention_ms'],
+  ['/groups', 'billing'],
+  ['/groups/billing', 'Committed offset'],
+  ['/subscriptions', 'invoicing'],
+  ['/subscriptions/invoicing', 'Latest attempts'],
+  ['/subscriptions/invoicing/dead-letters', 'order_id'],
+  ['/subscriptions/invoicing/settings', 'max_attempts'],
+  ['/scheduled', 'clicks'],
+  ['/connectors', 'No connectors'],
+  ['/services', 'other clients'],
+  ['/services/mail', 'mail-2'],
+  ['/services/mail/traffic', 'stock'],
+  ['/services/mail/dead-letters', 'No dead letters'],
+  ['/trace?message=order-10', 'dead lettered'],
+  ['/access', 'key:billing'],
+  ['/access/test?principal=key:billing&action=consume&resource=topic:orders', 'Allowed.'],
+  ['/access/keys', 'No API keys'],
+  ['/audit', 'CreateTopic'],
+  ['/topics/missing', 'UNKNOWN_TOPIC'],
+  ['/missing', 'No page has this address'],
+];
+
+/** The same for a new cluster. */
+export const EMPTY_PAGES = [
+  ['', 'No topics yet'],
+  ['/nodes', 'No partitions'],
+  ['/topics', 'No topics'],
+  ['/groups', 'No consumer groups'],
+  ['/subscriptions', 'No subscriptions'],
+  ['/scheduled', 'No scheduled messages'],
+  ['/connectors', 'No connectors'],
+  ['/services', 'No services'],
+  ['/trace', 'What happened to a message?'],
+  ['/access', 'No rules'],
+  ['/audit', 'No entries'],
+];
+
+/** The same for the cluster of `createManyTopics`. */
+export const LARGE_PAGES = [
+  ['', 'Nodes up'],
+  ['/nodes', 'Partition 0'],
+  ['/nodes/1', 'Partition 0'],
+  ['/topics', 'events-49'],
+  ['/topics?q=events-99&sort=-size', 'events-999'],
+  ['/topics/events-500', 'No records'],
+  ['/topics/events-500/partitions', 'Partition 0'],
+  ['/groups', 'No consumer groups'],
+  ['/audit', 'CreateTopic'],
+];

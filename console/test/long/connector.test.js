@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { assertAccessible, button, confirm, link, preview, shows } from '../harness/browser.js';
+import { startDatabase } from '../harness/database.js';
+import { useCluster } from '../harness/suite.js';
+import { until } from '../harness/until.js';
+
+describe('a connector', () => {
+  const suite = useCluster(() => ({ nodes: 1 }));
+
+  test('the SQL of the diagnosis repairs a connector that lacks rights', async (t) => {
+    const database = await startDatabase();
+    t.after(() => database.stop());
+    database.sql(
+      'CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders SELECT generate_series(1, 1234); CREATE ROLE app LOGIN',
+    );
+    const connector = () => suite.cluster.get('/v1/connectors/shop');
+
+    const page = await suite.open(t, '/connectors');
+    await confirm(
+      await preview(page, 'Create connector', {
+        Name: 'shop',
+        Database: database.urlOf('app'),
+        Tables: 'public.orders',
+      }),
+    );
+    await link(page, 'diagnosis').click();
+    await shows(page, /ALTER (ROLE|USER)/);
+    await assertAccessible(page);
+    for (const statement of await page.locator('.command code').allInnerTexts()) database.sql(statement);
+
+    await confirm(await preview(page, 'Restart'));
+    await link(page, 'Progress').click();
+    await shows(page, 'streaming');
+    await shows(page, '1,234');
+    await assertAccessible(page);
+    await page.emulateMedia({ colorScheme: 'dark' });
+    await assertAccessible(page);
+
+    await confirm(await preview(page, 'Copy again', {}));
+    await until('the table is copied again', async () => (await connector()).changes.copied_rows === 2_468);
+    await confirm(await preview(page, 'Pause'));
+    await button(page, 'Resume').waitFor();
+    await confirm(await preview(page, 'Delete', {}), 'shop');
+    await assert.rejects(connector(), /UNKNOWN_CONNECTOR/);
+  });
+});
