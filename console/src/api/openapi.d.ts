@@ -4,6 +4,17 @@ export type paths = Record<string, never>;
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
+        AccessAnswerBody: {
+            allowed: boolean;
+            principal: string;
+            reason: string;
+            rule?: string | null;
+        };
+        AccessTestBody: {
+            action: string;
+            principal?: string | null;
+            resource: string;
+        };
         AttemptBody: {
             at?: string | null;
             /** Format: int32 */
@@ -17,6 +28,21 @@ export interface components {
             partition: number;
             /** Format: int32 */
             status?: number | null;
+        };
+        CaptureTraceBody: {
+            connectors: string[];
+            lsn?: string | null;
+            operation?: string | null;
+            outbox_id?: string | null;
+            table?: string | null;
+            /** Format: int64 */
+            transaction?: number | null;
+        };
+        ChangedRulesBody: {
+            /** Format: int32 */
+            granted: number;
+            /** Format: int32 */
+            revoked: number;
         };
         ChangesBody: {
             /** Format: int64 */
@@ -33,6 +59,28 @@ export interface components {
             truncates: number;
             /** Format: int64 */
             updates: number;
+        };
+        ClusterBody: {
+            /** Format: int64 */
+            answered_by: number;
+            cluster_id: string;
+            dead_letters: components["schemas"]["DeadLettersBody"][];
+            findings: components["schemas"]["ClusterFindingBody"][];
+            lags: components["schemas"]["GroupLagBody"][];
+            /** Format: int64 */
+            metadata_leader?: number | null;
+            nodes: components["schemas"]["NodeBody"][];
+            partitions: components["schemas"]["PartitionCountsBody"];
+            /** Format: int64 */
+            taken_at_ms: number;
+            topics: components["schemas"]["TopicSizeBody"][];
+        };
+        ClusterFindingBody: {
+            code: string;
+            problem: string;
+            remedies: components["schemas"]["RemedyBody"][];
+            severity: string;
+            subject?: components["schemas"]["SubjectBody"] | null;
         };
         ConnectorBody: {
             changes?: components["schemas"]["ChangesBody"] | null;
@@ -79,6 +127,13 @@ export interface components {
         CopyAgainBody: {
             tables?: string[];
         };
+        DeadLettersBody: {
+            kind: string;
+            name: string;
+            topic: string;
+            /** Format: int64 */
+            waiting?: number | null;
+        };
         DiagnosisBody: {
             findings: components["schemas"]["FindingBody"][];
         };
@@ -113,6 +168,10 @@ export interface components {
             message: string;
             sql: string;
         };
+        FoundRecordBody: components["schemas"]["RecordBody"] & {
+            size_bytes: number;
+            truncated: boolean;
+        };
         GraphBody: {
             edges: components["schemas"]["EdgeBody"][];
         };
@@ -122,6 +181,15 @@ export interface components {
             group: string;
             members: components["schemas"]["MemberBody"][];
             partitions: components["schemas"]["LagBody"][];
+        };
+        GroupLagBody: {
+            group: string;
+            /** Format: int64 */
+            lag_ms?: number | null;
+            members: number;
+            /** Format: int64 */
+            records?: number | null;
+            topic: string;
         };
         GroupLine: {
             /** Format: int64 */
@@ -159,6 +227,15 @@ export interface components {
             registered_at?: string | null;
             version: string;
         };
+        KeyBody: {
+            /** Format: int64 */
+            created_at_ms: number;
+            id: string;
+            name: string;
+        };
+        KeysBody: {
+            keys: components["schemas"]["KeyBody"][];
+        };
         LagBody: {
             /** Format: int64 */
             committed_offset?: number | null;
@@ -184,6 +261,7 @@ export interface components {
         };
         MessageTraceBody: {
             bytes?: number | null;
+            capture?: components["schemas"]["CaptureTraceBody"] | null;
             message_id?: string | null;
             /** Format: int64 */
             offset: number;
@@ -192,6 +270,7 @@ export interface components {
             published_at?: string | null;
             remarks: string[];
             scheduled_id?: string | null;
+            service?: components["schemas"]["ServiceTraceBody"] | null;
             stored: boolean;
             subscriptions: components["schemas"]["SubscriptionTraceBody"][];
             timeline: components["schemas"]["TimelineEventBody"][];
@@ -255,6 +334,26 @@ export interface components {
             /** Format: int32 */
             replication_factor?: number | null;
         };
+        NodeBody: {
+            address: string;
+            /** Format: int64 */
+            disk_bytes?: number | null;
+            /** Format: int64 */
+            disk_free_bytes?: number | null;
+            duty: string;
+            failed_checks: {
+                [key: string]: string;
+            };
+            /** Format: int64 */
+            id: number;
+            leaders: number;
+            /** Format: int32 */
+            replicas: number;
+            up: boolean;
+            /** Format: int64 */
+            uptime_ms?: number | null;
+            version?: string | null;
+        };
         OffsetBody: {
             /** Format: int64 */
             offset: number;
@@ -277,11 +376,36 @@ export interface components {
             partition: number;
             replicas: number[];
         };
+        PartitionCountsBody: {
+            leaderless: number;
+            moving: number;
+            total: number;
+            under_replicated: number;
+        };
         PartitionOffsetBody: {
             /** Format: int64 */
             offset: number;
             /** Format: int32 */
             partition: number;
+        };
+        PartitionStatusBody: {
+            /** Format: int64 */
+            high_watermark?: number | null;
+            /** Format: int64 */
+            leader?: number | null;
+            /** Format: int64 */
+            log_start_offset?: number | null;
+            moving_to: number[];
+            /** Format: int32 */
+            partition: number;
+            replicas: components["schemas"]["ReplicaBody"][];
+            /** Format: int64 */
+            stored_bytes?: number | null;
+            topic: string;
+            under_replicated: boolean;
+        };
+        PartitionsBody: {
+            partitions: components["schemas"]["PartitionStatusBody"][];
         };
         /** Format: binary */
         Payload: string;
@@ -337,9 +461,19 @@ export interface components {
             version: number;
             warnings?: string[];
         };
+        RemedyBody: {
+            advice: string;
+            command: string;
+        };
         RenewalBody: {
             error?: string | null;
             registration_id: string;
+        };
+        ReplicaBody: {
+            /** Format: int64 */
+            lag_entries?: number | null;
+            /** Format: int64 */
+            node: number;
         };
         ResultBody: {
             /** Format: int64 */
@@ -354,6 +488,15 @@ export interface components {
             hours?: number | null;
             offsets?: components["schemas"]["PartitionOffsetBody"][] | null;
             timestamp?: string | null;
+        };
+        RuleChangesBody: {
+            /** @default [] */
+            grant?: string[];
+            /** @default [] */
+            revoke?: string[];
+        };
+        RulesBody: {
+            rules: string[];
         };
         ScheduledBody: {
             due?: string | null;
@@ -373,6 +516,14 @@ export interface components {
         };
         SchemasBody: {
             versions: components["schemas"]["SchemaBody"][];
+        };
+        SearchBody: {
+            next?: string | null;
+            records: components["schemas"]["FoundRecordBody"][];
+            /** Format: int64 */
+            remaining: number;
+            /** Format: int64 */
+            scanned: number;
         };
         SearchedBody: {
             incomplete_topics: string[];
@@ -411,6 +562,12 @@ export interface components {
             since?: string | null;
             status: string;
         };
+        ServiceTraceBody: {
+            from?: string | null;
+            state: string;
+            to: string;
+            type?: string | null;
+        };
         ServicesBody: {
             etag: string;
             services: components["schemas"]["ServiceBody"][];
@@ -420,6 +577,10 @@ export interface components {
                 [key: string]: components["schemas"]["ServiceHealthBody"];
             };
             status: string;
+        };
+        SubjectBody: {
+            kind: string;
+            name: string;
         };
         SubscriptionBody: {
             /** Format: double */
@@ -527,6 +688,16 @@ export interface components {
             partitions: number;
             /** Format: int32 */
             replication_factor: number;
+        };
+        TopicSizeBody: {
+            /** Format: int64 */
+            age_ms?: number | null;
+            name: string;
+            partitions: number;
+            /** Format: int64 */
+            records?: number | null;
+            /** Format: int64 */
+            stored_bytes?: number | null;
         };
         TopicsBody: {
             next?: string | null;

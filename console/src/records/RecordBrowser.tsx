@@ -14,7 +14,7 @@ import { ExportButtons } from './ExportButtons';
 import { OpenRecord } from './RecordDialog';
 import { type RecordColumn, RecordGrid } from './RecordGrid';
 import { SearchProgress } from './SearchProgress';
-import { isFiltered, searchParameters, type Selection, useSelection } from './selection';
+import { isFiltered, matches, searchParameters, type Selection, useSelection } from './selection';
 import { SelectionForm } from './SelectionForm';
 import { useSearch } from './useSearch';
 import { TAIL_RECORDS_MAX, useTail } from './useTail';
@@ -84,9 +84,10 @@ function FoundRecords({ topic, selection, empty, extraColumns }: ResultProps) {
 }
 
 function LiveRecords({ topic, selection, extraColumns }: ResultProps) {
-  const { partition, key, text, filter } = selection;
-  const call = tailRecords(topic, { partition, key, text, filter });
-  const { records, connection, hasSkipped, error, isPaused, setPaused } = useTail(call, () => true);
+  const call = tailRecords(topic, { partition: selection.partition });
+  const { records, connection, hasSkipped, error, isPaused, setPaused } = useTail(call, (record) =>
+    matches(selection, record),
+  );
   const state = isPaused ? 'paused' : connection;
   return (
     <>

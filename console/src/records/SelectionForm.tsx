@@ -64,13 +64,15 @@ export function SelectionForm({ selection, partitions, onSearch }: Props) {
       {from === 'time' && <TimeField name="time" initial={selection.time} />}
       <Field label="Contains" name="text" initial={selection.text} placeholder="Any text" />
       <Field label="Key" name="key" initial={selection.key} placeholder="Exact key" />
-      <Field
-        label="Filter (CEL)"
-        name="filter"
-        initial={selection.filter}
-        placeholder="message.total > 100 && headers.region == 'eu'"
-      />
-      <button class="button primary">Search</button>
+      {from !== 'live' && (
+        <Field
+          label="Filter (CEL)"
+          name="filter"
+          initial={selection.filter}
+          placeholder="message.total > 100 && headers.region == 'eu'"
+        />
+      )}
+      <button class="button primary">{from === 'live' ? 'Follow' : 'Search'}</button>
     </Form>
   );
 }

@@ -1,4 +1,5 @@
 import type { QueryParameters } from '../api/call';
+import type { TopicRecord } from '../api/records';
 import { address } from '../routing/location';
 import { useStore } from '../store';
 
@@ -34,3 +35,9 @@ export function searchParameters({
 }
 
 export const isFiltered = ({ key, text, filter }: Selection) => Boolean(key || text || filter);
+
+/** Applies the key and the text to a record of a tail. The nodes filter only searches. */
+export function matches({ key, text }: Selection, record: TopicRecord): boolean {
+  const parts = [record.key, record.value, ...record.headers.map((header) => header.value)];
+  return (!key || record.key === key) && (!text || parts.some((part) => part?.includes(text)));
+}

@@ -55,6 +55,14 @@ export async function watchedTab(test, browser, cluster, { otherOrigin, ...optio
   return page;
 }
 
+/** Opens another page as a link does, which is much faster than loading the document again. */
+export function goTo(page, path) {
+  return page.evaluate((path) => {
+    history.pushState(null, '', `/console${path}`);
+    dispatchEvent(new PopStateEvent('popstate'));
+  }, path);
+}
+
 /** Waits until the page has its data and shows `text`. */
 export async function shows(page, text) {
   await page.locator('main, dialog').getByText(text).filter({ visible: true }).first().waitFor();
@@ -63,7 +71,7 @@ export async function shows(page, text) {
 
 /** Checks the page against all rules of axe for WCAG 2.2 AA, and its best practices. */
 export async function assertAccessible(page, rules) {
-  await page.evaluate(`globalThis.axe ?? (0, eval)(${JSON.stringify(AXE)}), null`);
+  if (!(await page.evaluate(() => 'axe' in globalThis))) await page.evaluate(AXE);
   const runOnly = rules ?? ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa', 'best-practice'];
   const violations = await page.evaluate(async (runOnly) => {
     const result = await axe.run({ runOnly, resultTypes: ['violations'], preload: false });
@@ -94,6 +102,7 @@ export async function preview(page, verb, values) {
 
 /** Confirms a preview, and waits until the change is made. */
 export async function confirm(dialog, typedName) {
+  assert.deepEqual(await dialog.getByRole('alert').allInnerTexts(), []);
   if (typedName) await dialog.getByLabel('to confirm').fill(typedName);
   await dialog.locator('form:not([hidden]) button').last().click();
   await dialog.waitFor({ state: 'detached' });

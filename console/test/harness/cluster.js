@@ -26,11 +26,11 @@ export class Cluster {
   static async start({ nodes = 3, settings = {}, key } = {}) {
     const cluster = new Cluster();
     cluster.key = key;
-    cluster.#directory = await mkdtemp(join(tmpdir(), 'flotilla-console-'));
+
     const options = Object.entries({ 'monitor.history_step_ms': 1_000, ...settings }).flatMap(
       ([name, value]) => ['--set', `${name}=${value}`],
     );
-    await cluster.#launch(['--nodes', nodes, '--data-dir', cluster.#directory, ...options]);
+    await cluster.#launch(['--nodes', nodes, ...options]);
 
     cluster.url = cluster.origin = cluster.#urlOf(1);
     if (process.env.CONSOLE_FROM_DIST) {
@@ -119,10 +119,15 @@ export class Cluster {
     let log;
     // Another program may have one of the ports.
     for (let attempt = 0; attempt < 5; attempt++) {
-      this.#port = 21_000 + randomInt(30) * 10;
-      const child = this.#spawn(['dev', '--base-port', this.#port, ...options], ['ignore', 'pipe', 'pipe']);
+      this.#port = 21_000 + randomInt(10) * 30;
+      this.#directory = await mkdtemp(join(tmpdir(), 'flotilla-console-'));
+      const child = this.#spawn(
+        ['dev', '--base-port', this.#port, '--data-dir', this.#directory, ...options],
+        ['ignore', 'pipe', 'pipe'],
+      );
       log = text(child.stderr);
       if (await Promise.race([once(child.stdout, 'data'), once(child, 'exit').then(() => false)])) return;
+      await rm(this.#directory, { recursive: true });
     }
     throw new Error(`no cluster started: ${await log}`);
   }

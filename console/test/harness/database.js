@@ -37,7 +37,8 @@ export async function startDatabase() {
   const database = {
     urlOf: (user) => `postgres://${user}@127.0.0.1:${port}/postgres`,
     sql: (statements) =>
-      execFileSync(join(programs, 'psql'), [database.urlOf('postgres'), '--command', statements], {
+      execFileSync(join(programs, 'psql'), [database.urlOf('postgres'), '--set', 'ON_ERROR_STOP=on'], {
+        input: statements,
         stdio: 'pipe',
       }),
     async stop() {

@@ -42,7 +42,7 @@ export class Issuer {
       findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub }) }),
       ttl: { AccessToken: () => this.tokenSeconds, Grant: 600, IdToken: 600, Interaction: 600, Session: 600 },
       formats: {
-        customizers: { jwt: (_context, _token, { payload }) => void (payload.exp -= LEEWAY_SECONDS) },
+        customizers: { jwt: (_context, _token, { payload }) => adjustClaims(payload) },
       },
       features: {
         devInteractions: { enabled: false },
@@ -79,4 +79,10 @@ export class Issuer {
       consent: { grantId: await grant.save() },
     });
   }
+}
+
+function adjustClaims(claims) {
+  claims.exp -= LEEWAY_SECONDS;
+  // The principal is then the user. `flotilla dev --set` cannot set the `principal_claim` of an issuer.
+  delete claims.client_id;
 }

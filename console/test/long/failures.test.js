@@ -22,7 +22,7 @@ describe('failures while a page is open', () => {
 
   test('another node dies: the overview says so, and recovers', async (t) => {
     const page = await suite.open(t, '');
-    await shows(page, 'All is well');
+    await shows(page, '3 of 3');
     await suite.cluster.killNode(3);
     await shows(page, /Node 3 at .* does not answer/);
     await shows(page, '2 of 3');
@@ -36,7 +36,8 @@ describe('failures while a page is open', () => {
       .waitFor();
     await page.goBack();
     suite.cluster.restartNode(3);
-    await shows(page, 'All is well');
+    await shows(page, 'all replicated');
+    assert.doesNotMatch(await page.getByLabel('Problems').innerText(), /does not answer/);
   });
 
   test('the node of the page dies: data stays, a change is not reported as made, and the tail misses nothing', async (t) => {
@@ -88,6 +89,22 @@ describe('failures while a page is open', () => {
     await shows(page, 'morning');
     await shows(page, '4 partitions');
     assert.deepEqual(await values(page), ['evening', 'night', 'morning']);
+  });
+
+  test('a tail shows only the records with its key and text', async (t) => {
+    const page = await suite.open(t, '/topics/orders?from=live&key=a&text=paid');
+    await page.getByText('live', { exact: true }).waitFor();
+    const records = [
+      ['b', 'paid 1'],
+      ['a', 'open 2'],
+      ['a', 'paid 3'],
+    ];
+    await suite.cluster.publish(
+      'orders',
+      records.map(([key, value]) => ({ key, value, partition: 0 })),
+    );
+    await shows(page, 'paid 3');
+    assert.equal(await rowsOf(page, 'Records').count(), 1);
   });
 
   test('a tail of a busy topic stays small, and says that it skips', async (t) => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { describe, test } from 'node:test';
-import { button, confirm, field, preview, rowsOf, shows } from '../harness/browser.js';
+import { button, confirm, field, goTo, preview, rowsOf, shows } from '../harness/browser.js';
 import { useCluster } from '../harness/suite.js';
 
 const MARKUP = '<img src=x onerror=alert(1)><script>alert(2)</script>';
@@ -68,21 +68,22 @@ describe('bad input', () => {
     );
   });
 
-  test('a group with markup and the characters of URLs in its name has a page', async (t) => {
-    const name = `<b>a/../b?c#d%2F'"\u202e`;
+  test('markup in a name, an error and a message id stays text', async (t) => {
     await suite.cluster.createTopic('named');
-    await suite.cluster.call('PUT', `/v1/groups/${encodeURIComponent(name)}/offsets`, {
-      offsets: [{ topic: 'named', partition: 0, offset: 0 }],
+    await suite.cluster.publish('named', [{ value: 'x', message_id: `a/b?${MARKUP}` }]);
+    await suite.cluster.call('PUT', '/broker/services/mail/instances/mail-1', {
+      version: '1.0.0',
+      error: MARKUP,
+      lease_ms: 600_000,
     });
-    const page = await suite.open(t, '/groups');
-    await rowsOf(page, 'Groups').getByRole('link').click();
-    await page.reload();
-    await shows(page, 'Committed offset');
-    const shown = await page.getByRole('heading', { level: 1 }).innerText();
-    assert.equal(shown, `<b>a/../b?c#d%2F'"\\u202e`);
+    const page = await suite.open(t, `/groups/${encodeURIComponent(MARKUP + CONTROLS)}`);
+    await shows(page, 'INVALID_GROUP_ID');
+    assert.equal(await page.getByRole('heading', { level: 1 }).innerText(), MARKUP + ESCAPED_CONTROLS);
 
-    await confirm(await preview(page, 'Delete'), shown);
-    await shows(page, 'No consumer groups');
+    await goTo(page, '/services/mail');
+    await rowsOf(page, 'Instances').filter({ hasText: MARKUP }).waitFor();
+    await goTo(page, `/trace?message=${encodeURIComponent(`a/b?${MARKUP}`)}`);
+    await shows(page, 'named/0/0');
   });
 
   test('a record of 8 MiB is shown in part and downloaded in full', async (t) => {

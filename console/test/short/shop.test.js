@@ -7,6 +7,7 @@ import {
   button,
   confirm,
   field,
+  goTo,
   link,
   preview,
   rowsOf,
@@ -25,7 +26,7 @@ describe('a shop', () => {
   test('every page shows its data and is accessible, in light and dark', async (t) => {
     const page = await suite.open(t, '/trace');
     for (const [path, text] of SHOP_PAGES) {
-      await page.goto(`/console${path}`);
+      await goTo(page, path);
       await shows(page, text);
       await page.emulateMedia({ colorScheme: 'light' });
       await assertAccessible(page);
@@ -110,12 +111,11 @@ describe('a shop', () => {
     await confirm(reset);
     assert.deepEqual(await committed(), [40, 40, 40]);
 
-    await page.getByRole('link', { name: 'Overview' }).click();
-    await shows(page, 'Service mail is degraded');
-    await until(
-      'both problems are gone',
-      async () => !/billing|dead letters/i.test(await page.getByLabel('Problems').innerText()),
-    );
+    await until('both problems are gone', async () => {
+      await page.goto('/console');
+      await shows(page, 'Service mail is degraded');
+      return !/billing|dead letters/i.test(await page.getByLabel('Problems').innerText());
+    });
 
     await page.goto('/console/audit');
     await shows(page, 'CreateTopic');

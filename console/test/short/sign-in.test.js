@@ -20,7 +20,7 @@ describe('a cluster with authentication', () => {
     const settings = {
       'auth.enabled': 'on',
       'auth.bootstrap_key_file': keyFile,
-      'auth.issuers': `[{issuer = "${issuer.url}", principal_claim = "sub"}]`,
+      'auth.issuers': issuer.url,
 
       'console.oidc_issuer': issuer.url,
       'console.oidc_client_id': CLIENT_ID,

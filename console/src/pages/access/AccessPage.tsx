@@ -1,5 +1,6 @@
 import { useQuery } from '@tanstack/preact-query';
 import { keysQuery, rulesQuery } from '../../api/access';
+import type { Bodies } from '../../api/call';
 import { settingsQuery } from '../../api/settings';
 import { ChangeButton } from '../../changes/ChangeButton';
 import { links } from '../../routing/links';
@@ -81,7 +82,7 @@ function Keys() {
           columns={[
             { title: 'Principal', value: (key) => `key:${key.name}` },
             { title: 'Id', value: (key) => key.id },
-            timeColumn('Created', (key) => key.created_at_ms),
+            timeColumn('Created', (key: Bodies['KeyBody']) => key.created_at_ms),
           ]}
           empty={
             <Empty title="No API keys" command="flotilla key create billing">
