@@ -20,6 +20,7 @@ const HOUSE: &Rows<'_> = &[
     ("receiver", &["identity", "kavak", "types"]),
     ("secrets", &["types"]),
     ("postgres", &["net", "types"]),
+    ("spans", &["net", "protocol", "types"]),
     ("raft", &["net", "storage", "state", "protocol", "types"]),
     (
         "broker",
@@ -31,6 +32,7 @@ const HOUSE: &Rows<'_> = &[
             "raft",
             "schema",
             "secrets",
+            "spans",
             "state",
             "protocol",
             "types",
@@ -40,15 +42,26 @@ const HOUSE: &Rows<'_> = &[
     ("frontend", &["client", "identity", "net", "types"]),
     (
         "gateway",
-        &["client", "connector", "frontend", "net", "types"],
+        &[
+            "client",
+            "connector",
+            "doctor",
+            "filter",
+            "frontend",
+            "net",
+            "types",
+        ],
     ),
     ("kafka", &["client", "frontend", "identity", "net", "types"]),
     ("worker", &["client", "types"]),
     ("monitor", &["client"]),
+    ("doctor", &["client", "types"]),
     ("services", &["client", "protocol", "types"]),
     (
         "push",
-        &["worker", "client", "filter", "net", "secrets", "types"],
+        &[
+            "worker", "client", "filter", "net", "secrets", "spans", "types",
+        ],
     ),
     (
         "cdc",
@@ -66,13 +79,21 @@ const HOUSE: &Rows<'_> = &[
     ("schedule", &["worker", "client", "protocol", "types"]),
     (
         "cli",
-        &["client", "connector", "identity", "net", "schema", "types"],
+        &[
+            "client",
+            "connector",
+            "doctor",
+            "identity",
+            "net",
+            "schema",
+            "types",
+        ],
     ),
     (
         "server",
         &[
             "broker", "cdc", "cli", "client", "frontend", "gateway", "kafka", "monitor", "net",
-            "push", "raft", "schedule", "secrets", "storage", "types",
+            "push", "raft", "schedule", "secrets", "spans", "storage", "types",
         ],
     ),
 ];
@@ -93,9 +114,10 @@ const OWNERS: &Rows<'_> = &[
     ("openraft-macros", &["raft"]),
     ("openraft-rt", &["raft"]),
     ("openraft-rt-tokio", &["raft"]),
+    ("opentelemetry-proto", &["spans"]),
     ("postgres-protocol", &["postgres"]),
     ("prometheus", &["monitor", "services"]),
-    ("prost", &["protocol"]),
+    ("prost", &["protocol", "spans"]),
     ("prost-types", &["protocol"]),
     ("protox", &["protocol"]),
     ("rcgen", &["identity", "net"]),

@@ -19,8 +19,8 @@ use crate::parts::BrokerParts;
 use crate::serving::{self, Health};
 use crate::topics::InternalTopic;
 use crate::{
-    agreed_time, compaction, coordinators, joining, leader_balance, metadata, moves, reconcile,
-    retention, services,
+    agreed_time, audit, compaction, coordinators, joining, leader_balance, metadata, moves,
+    reconcile, retention, services,
 };
 
 /// The broker of one node. Clones are handles to the same broker.
@@ -60,6 +60,7 @@ impl Broker {
         tasks.spawn(coordinators::run_maintenance(node.clone()));
         tasks.spawn(services::run_checks(node.clone()));
         tasks.spawn(services::store_traffic(node.clone()));
+        tasks.spawn(audit::write(node.clone()));
         tasks.spawn(serving::report_health(node.clone(), health.clone()));
         Ok(Self { node, health })
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use flotilla_net::OutboundClient;
 use flotilla_secrets::SecretKeys;
+use flotilla_spans::Tracer;
 use flotilla_types::limits::{GROUP_EXPIRY_MS, NODE_PRODUCE_BYTES_IN_FLIGHT_MAX};
 use flotilla_types::{ClusterId, NodeAddresses};
 
@@ -21,6 +22,10 @@ pub struct BrokerConfig {
     pub secret_keys: Option<SecretKeys>,
     /// Sends the health checks of instances. Without it, there are none.
     pub outbound: Option<OutboundClient>,
+    /// Whether administrative changes are recorded in a topic. Default: false.
+    pub has_audit_log: bool,
+    /// Records the spans of produced and consumed records. `None` turns this off.
+    pub tracer: Option<Tracer>,
     /// Id of the cluster that the data directory belongs to.
     pub cluster: ClusterId,
     /// The addresses that this node advertises to clients and other nodes.
@@ -61,6 +66,8 @@ impl BrokerConfig {
             auth: None,
             secret_keys: None,
             outbound: None,
+            has_audit_log: false,
+            tracer: None,
             cluster,
             addresses,
             kafka_address: None,

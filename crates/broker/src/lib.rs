@@ -18,7 +18,7 @@
 //! Any node accepts any call. If it cannot answer a call itself, it forwards it to another node. A call is
 //! forwarded at most twice. If the client has disabled forwarding, the error names the leader instead.
 //!
-//! This crate does not know how records are stored, how Raft works, or what HTTP and JSON are. It is told
+//! This crate does not know how records are stored, how Raft works, or what HTTP is. It is told
 //! whether there is disk space for writes, and gets the time from a [`Clock`].
 //!
 //! Functions that many calls await return boxed futures, and [`Opaque`](flotilla_raft::Opaque) holds the state of the
@@ -26,6 +26,7 @@
 
 mod access;
 mod agreed_time;
+mod audit;
 mod broker;
 mod clock;
 mod cluster;

@@ -16,6 +16,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::access::Authenticator;
 use crate::agreed_time::AgreedTime;
+use crate::audit::AuditLog;
 use crate::cluster::NodeReporter;
 use crate::config::BrokerConfig;
 use crate::coordinators::Sessions;
@@ -61,6 +62,7 @@ pub(crate) struct NodeParts {
     /// Authenticates callers. `None` if authentication is off.
     pub(crate) authenticator: Option<Authenticator>,
     pub(crate) agreed_time: AgreedTime,
+    pub(crate) audit: Option<AuditLog>,
     pub(crate) service_list: SharedList,
     pub(crate) service_replies: Replies,
     pub(crate) service_traffic: Traffic,
@@ -118,6 +120,7 @@ impl Node {
             round_robin: Mutex::new(0),
             authenticator,
             agreed_time: AgreedTime::default(),
+            audit: config.has_audit_log.then(AuditLog::new),
             reporter: OnceLock::new(),
             service_list: SharedList::default(),
             service_replies: Replies::default(),

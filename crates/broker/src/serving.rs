@@ -34,6 +34,7 @@ use tonic_health::pb::health_server::HealthServer;
 use tonic_health::server::{HealthReporter, HealthService};
 
 use crate::access::{self, AccessService};
+use crate::audit;
 use crate::cluster::ClusterService;
 use crate::connectors::ConnectorService;
 use crate::groups::{GroupService, KafkaGroupService};
@@ -82,7 +83,7 @@ pub(crate) fn public_routes(node: &Arc<Node>, health: &Health) -> Routes {
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
     let invariant = "invariant: the descriptors were generated with this program";
-    let services = client_services(node);
+    let services = audit::through(client_services(node), node);
     let services = match &node.authenticator {
         Some(authenticator) => access::authenticate_clients(services, authenticator),
         None => services,
@@ -96,7 +97,8 @@ pub(crate) fn public_routes(node: &Arc<Node>, health: &Health) -> Routes {
 }
 
 pub(crate) fn local_routes(node: &Arc<Node>) -> Routes {
-    status_layer::through(interface_services(node), Callers::Gateway).prepare()
+    let services = audit::through(interface_services(node), node);
+    status_layer::through(services, Callers::Gateway).prepare()
 }
 
 pub(crate) fn peer_routes(node: &Arc<Node>) -> Routes {

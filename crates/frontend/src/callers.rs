@@ -51,6 +51,7 @@ struct Shared {
 
 /// The clients of one caller.
 pub struct CallerClient {
+    pub principal: Principal,
     pub client: Client,
     /// Acts on behalf of the node itself, which has full access. Data that it reads must not be returned to the caller.
     pub node: Client,
@@ -158,6 +159,7 @@ impl Callers {
         let client = client.on_behalf_of(principal.clone());
         let publisher = Publisher::new(client.clone(), self.shared.publish_limit);
         let caller = Arc::new(CallerClient {
+            principal: principal.clone(),
             publisher: publisher.map_err(Refusal::Refused)?,
             client,
             node,

@@ -14,6 +14,6 @@ pub mod text;
 #[doc(hidden)]
 pub use http::fuzzing;
 pub use http::{
-    AllowedOrigins, Check, CheckOutcome, HttpConfig, HttpServer, MetricsText, NodeStatus,
-    StatusReport,
+    AllowedOrigins, Check, CheckOutcome, ConsoleConfig, ConsoleOidc, HttpConfig, HttpServer,
+    MetricsText, NodeStatus, StatusReport,
 };

@@ -134,20 +134,20 @@ fn add_topics(text: &Exposition, survey: &ClusterSurvey) {
     let letters = || {
         letters
             .iter()
-            .map(|letters| ([letters.kind, letters.name], letters.stored))
+            .map(|letters| ([letters.kind, letters.name], letters))
     };
     let labels = ["kind", "name"];
     text.gauges(
         "dead_letters",
-        "Records in a dead-letter topic",
+        "Dead letters that were not redriven",
         labels,
-        letters().map(|(name, topic)| (name, count(topic.records))),
+        letters().map(|(name, letters)| (name, count(letters.waiting))),
     );
     text.gauges(
         "dead_letters_age_seconds",
-        "Age of the oldest dead letter",
+        "Age of the oldest stored dead letter",
         labels,
-        letters().map(|(name, topic)| (name, seconds(topic.age))),
+        letters().map(|(name, letters)| (name, seconds(letters.stored.age))),
     );
 }
 

@@ -85,12 +85,7 @@ fn add_work(values: &mut HistoryValues, now: &ClusterSurvey) {
         let letters = now.dead_letters().into_iter();
         values.insert(
             "dead_letters",
-            series(letters.map(|one| {
-                (
-                    format!("{}/{}", one.kind, one.name),
-                    count(one.stored.records),
-                )
-            })),
+            series(letters.map(|one| (format!("{}/{}", one.kind, one.name), count(one.waiting)))),
         );
     }
     if let Ok(connectors) = &now.connectors {

@@ -10,6 +10,7 @@
 //! yet. It reads those again.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use flotilla_types::{Offset, PartitionIndex, TopicId};
 
@@ -186,6 +187,13 @@ impl Ledger {
     pub(crate) fn held_count(&self) -> u64 {
         let letters = self.letters.values();
         letters.map(|letters| letters.held.count()).sum()
+    }
+
+    /// The dead letters that redrives have taken.
+    pub(crate) fn redriven_letters(&self) -> impl Iterator<Item = (PartitionIndex, Range<Offset>)> {
+        self.letters
+            .iter()
+            .flat_map(|(partition, letters)| letters.taken().map(|offsets| (*partition, offsets)))
     }
 
     /// Records that the next message was read.

@@ -145,6 +145,19 @@ impl Default for Letters {
 }
 
 impl Letters {
+    /// The offsets that redrives have seen, and have neither left nor held.
+    pub(crate) fn taken(&self) -> impl Iterator<Item = Range<Offset>> + use<> {
+        let mut kept: Vec<_> = self.left.iter().chain(self.held.iter()).collect();
+        kept.sort_by_key(|range| range.start);
+        kept.push(self.seen..self.seen);
+        let mut start = Offset::ZERO;
+        kept.into_iter().filter_map(move |kept| {
+            let taken = start..kept.start;
+            start = start.max(kept.end);
+            (!taken.is_empty()).then_some(taken)
+        })
+    }
+
     /// The dead letters from `start` to `end` that a redrive can deliver.
     pub(crate) fn open(&self, start: Offset, end: Offset, is_forced: bool) -> Ranges {
         let mut open = self.left.clone();

@@ -39,6 +39,7 @@ mod signature;
 mod subscriptions;
 mod survey;
 mod trace;
+mod traced_attempt;
 mod window;
 
 pub use subscriptions::{PushConfig, run};

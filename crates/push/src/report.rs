@@ -18,6 +18,8 @@ use crate::lag::{Lag, LagHistory};
 use crate::ledger::{Ledger, MessagePlace};
 use crate::window::Window;
 
+/// The state of a job is small. With more ranges, some redriven dead letters still count as waiting.
+const REDRIVEN_RANGES_MAX: usize = 32;
 const ATTEMPTS_KEPT: usize = 20;
 const ANSWERS_KEPT: usize = 8;
 const ATTEMPTS: &str = "flotilla_push_attempts_total";
@@ -286,6 +288,10 @@ impl Report {
             held_dead_letters: ledger.held_count(),
             answers: self.answers.iter().cloned().collect(),
             saved_before,
+            redriven: ledger
+                .redriven_letters()
+                .take(REDRIVEN_RANGES_MAX)
+                .collect(),
         };
         self.ownership.report(state.to_report());
     }

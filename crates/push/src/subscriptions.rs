@@ -11,6 +11,7 @@ use flotilla_client::{
 };
 use flotilla_net::OutboundClient;
 use flotilla_secrets::SecretKeys;
+use flotilla_spans::Tracer;
 use flotilla_types::WorkName;
 use flotilla_worker::{Assignment, Clock, Incarnation, Journal, JournalPlace, Supervisor, Work};
 use tokio::sync::{mpsc, watch};
@@ -32,6 +33,7 @@ pub struct PushConfig {
     pub node: NodeId,
     pub outbound: OutboundClient,
     pub clock: Clock,
+    pub tracer: Option<Tracer>,
     /// Where files with secrets of subscriptions are.
     pub secrets_directory: PathBuf,
     /// For secrets that are stored encrypted.
@@ -116,6 +118,7 @@ impl Push {
             node_client: self.client.clone(),
             client: self.client.on_behalf_of(creator),
             outbound: self.config.outbound.clone(),
+            tracer: self.config.tracer.clone(),
             clock: Arc::clone(&self.config.clock),
             secrets: Secrets {
                 subscription: name.clone(),

@@ -158,9 +158,11 @@ impl Node {
                 command.env_remove(name);
             }
         }
-        // Tests count the partitions and requests of a cluster, and the monitor would add its own. It is not in the first release.
+        // Tests count the partitions and requests of a cluster, and the monitor and the audit log would add their own. They are not
+        // in the first release.
         if self.binary.is_none() {
             command.env("FLOTILLA_MONITOR_INTERVAL_MS", "off");
+            command.env("FLOTILLA_AUDIT_ENABLED", "off");
         }
         for (name, value) in &self.environment {
             command.env(name, value);

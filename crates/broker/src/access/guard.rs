@@ -5,6 +5,7 @@ use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, Principal, PrincipalKind, ServiceType};
 use tonic::Request;
 
+use crate::audit;
 use crate::node::Node;
 use crate::origin::Origin;
 use crate::services::owner_of;
@@ -19,12 +20,34 @@ impl Node {
     ) -> Result<(), ApiError> {
         let caller = origin.caller();
         self.require_proof(origin)?;
+        self.protect_audit_log(origin, action, resource)?;
         if self.may(caller, action, resource) {
             return Ok(());
         }
         let why = self.why_not(caller, action);
         let message = format!("{caller} is not allowed to {action} {resource}: {why}");
         Err(ApiError::new(ErrorCode::PermissionDenied, message))
+    }
+
+    /// A rule for all topics must not allow anyone to add entries to the audit log, or to remove them.
+    fn protect_audit_log(
+        &self,
+        origin: &Origin,
+        action: AccessAction,
+        resource: Resource<'_>,
+    ) -> Result<(), ApiError> {
+        let is_log = matches!(resource, Resource::Topic(audit::TOPIC));
+        if !is_log || origin.caller().kind() == PrincipalKind::Node {
+            return Ok(());
+        }
+        match action {
+            AccessAction::Consume | AccessAction::Describe => Ok(()),
+            AccessAction::Publish => Err(ApiError::new(
+                ErrorCode::PermissionDenied,
+                format!("only nodes can publish to topic {}", audit::TOPIC),
+            )),
+            _ => self.allow(origin, AccessAction::Alter, Resource::Access),
+        }
     }
 
     /// A call may last longer than the token, certificate or API key with which it was started.

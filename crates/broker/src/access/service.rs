@@ -15,6 +15,7 @@ use flotilla_types::{CallerCredentials, ErrorCode, KeyName, Principal};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
+use crate::audit;
 use crate::metadata::Accepted;
 use crate::node::Node;
 use crate::origin::Origin;
@@ -191,6 +192,7 @@ impl Access for AccessService {
         &self,
         request: Request<v1::ChangeRulesRequest>,
     ) -> Result<Response<v1::ChangeRulesResponse>, Status> {
+        audit::note(&request);
         let node = &self.node;
         let origin = node.admit(&request, AccessAction::Alter, Resource::Access)?;
         let request = request.into_inner();
@@ -232,6 +234,7 @@ impl Access for AccessService {
         &self,
         request: Request<v1::CreateKeyRequest>,
     ) -> Result<Response<v1::CreateKeyResponse>, Status> {
+        audit::note(&request);
         let node = &self.node;
         node.admit(&request, AccessAction::Alter, Resource::Access)?;
         let key = self.create_key(&request.into_inner().name).await?;
@@ -261,6 +264,7 @@ impl Access for AccessService {
         &self,
         request: Request<v1::DeleteKeyRequest>,
     ) -> Result<Response<v1::DeleteKeyResponse>, Status> {
+        audit::note(&request);
         let node = &self.node;
         node.admit(&request, AccessAction::Alter, Resource::Access)?;
         let name = KeyName::parse(&request.into_inner().name).map_err(ApiError::from)?;

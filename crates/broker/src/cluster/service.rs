@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::{Request, Response, Status};
 
 use super::messages::{write_moves_under_way, write_node_statuses};
+use crate::audit;
 use crate::metadata::node_messages;
 use crate::node::Node;
 use crate::origin::Origin;
@@ -132,6 +133,7 @@ impl ClusterAdmin for ClusterService {
         &self,
         request: Request<v1::TransferLeaderRequest>,
     ) -> Result<Response<v1::TransferLeaderResponse>, Status> {
+        audit::note(&request);
         let node = &self.node;
         let origin = node.admit(&request, AccessAction::Alter, Resource::Cluster)?;
         let leader = Some(self.transfer(request.into_inner(), &origin).await?);
@@ -142,6 +144,7 @@ impl ClusterAdmin for ClusterService {
         &self,
         request: Request<v1::ChangePlacementRequest>,
     ) -> Result<Response<v1::ChangePlacementResponse>, Status> {
+        audit::note(&request);
         let node = &self.node;
         node.admit(&request, AccessAction::Alter, Resource::Cluster)?;
         let changed = node.change_placement(request.into_inner()).await?;

@@ -11,6 +11,7 @@ use tonic::{Request, Response, Status};
 
 use super::change::unknown;
 use super::{messages, questions, topics, work_id};
+use crate::audit;
 use crate::node::Node;
 use crate::origin::Origin;
 
@@ -68,6 +69,7 @@ impl Connectors for ConnectorService {
         &self,
         request: Request<v1::CreateConnectorRequest>,
     ) -> Result<Response<v1::CreateConnectorResponse>, Status> {
+        audit::note(&request);
         let job = Resource::Job(&request.get_ref().name);
         let origin = self.node.admit(&request, AccessAction::Create, job)?;
         let request = request.into_inner();
@@ -89,6 +91,7 @@ impl Connectors for ConnectorService {
         &self,
         request: Request<v1::AlterConnectorRequest>,
     ) -> Result<Response<v1::AlterConnectorResponse>, Status> {
+        audit::note(&request);
         let job = Resource::Job(&request.get_ref().name);
         self.node.admit(&request, AccessAction::Alter, job)?;
         let name = messages::read_name(&request.get_ref().name)?;
@@ -103,6 +106,7 @@ impl Connectors for ConnectorService {
         &self,
         request: Request<v1::DeleteConnectorRequest>,
     ) -> Result<Response<v1::DeleteConnectorResponse>, Status> {
+        audit::note(&request);
         let job = Resource::Job(&request.get_ref().name);
         let origin = self.node.admit(&request, AccessAction::Delete, job)?;
         let name = messages::read_name(&request.get_ref().name)?;
@@ -139,6 +143,7 @@ impl Connectors for ConnectorService {
         &self,
         request: Request<v1::RequestConnectorRequest>,
     ) -> Result<Response<v1::RequestConnectorResponse>, Status> {
+        audit::note(&request);
         let job = Resource::Job(&request.get_ref().name);
         let origin = self.node.admit(&request, AccessAction::Alter, job)?;
         let request = request.into_inner();

@@ -8,6 +8,7 @@ use flotilla_state::access::Resource;
 use tonic::{Request, Response, Status};
 
 use super::describe::list_message;
+use crate::audit;
 use crate::coordinators::serve;
 use crate::node::Node;
 use crate::origin::Origin;
@@ -49,7 +50,11 @@ impl ConsumerGroups for GroupService {
         &self,
         request: Request<v1::CommitOffsetsRequest>,
     ) -> Result<Response<v1::CommitOffsetsResponse>, Status> {
-        serve(&self.node, request).await
+        let noted = audit::note(&request);
+        let response = serve(&self.node, request).await?;
+        let outcomes = &response.get_ref().outcomes;
+        noted.discard_if(outcomes.iter().all(|outcome| outcome.error.is_some()));
+        Ok(response)
     }
 
     async fn get_committed_offsets(
@@ -83,6 +88,7 @@ impl ConsumerGroups for GroupService {
         &self,
         request: Request<v1::DeleteGroupRequest>,
     ) -> Result<Response<v1::DeleteGroupResponse>, Status> {
+        audit::note(&request);
         serve(&self.node, request).await
     }
 }

@@ -18,6 +18,7 @@ use super::messages::{Versions, all_work, write_manifest, write_plan};
 use super::plan::{ChangeKind, Plan, Rules};
 use super::subscriptions::TopicEnds;
 use super::wanted::{Wanted, invalid};
+use crate::audit;
 use crate::node::Node;
 use crate::origin::Origin;
 use crate::subscriptions::work_id;
@@ -248,6 +249,7 @@ impl Manifests for ManifestService {
         &self,
         request: Request<v1::ApplyManifestRequest>,
     ) -> Result<Response<v1::ApplyManifestResponse>, Status> {
+        let noted = audit::note(&request);
         // A manifest can contain any topic.
         let action = if request.get_ref().dry_run {
             AccessAction::Describe
@@ -256,6 +258,7 @@ impl Manifests for ManifestService {
         };
         let origin = self.node.admit(&request, action, Resource::Cluster)?;
         let applied = self.apply(request.into_inner(), &origin).await?;
+        noted.amend(|change| audit::applied_changes(change, &applied));
         Ok(Response::new(applied))
     }
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::{AppendError, Partition, ProposeError};
+use flotilla_spans::Produced;
 use flotilla_types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicName};
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
@@ -272,6 +273,7 @@ impl Pipeline {
             Ok(submission) => submission.map_err(Outcome::Failed)?,
             Err(_) => return Err(Outcome::Failed(not_checked_in_time())),
         };
+        let submitted = Instant::now();
         let mut submitting = Box::pin(submission.submit(partition, now));
         let taken = match timeout_at(arrival.deadline, &mut submitting).await {
             Ok(Ok(taken)) => taken,
@@ -286,12 +288,25 @@ impl Pipeline {
         };
         let (node, located) = (self.node.clone(), located.clone());
         let (started, deadline) = (arrival.started, arrival.deadline);
-        let (record_count, bytes) = (taken.record_count, taken.bytes);
+        let batch = taken.batch.as_ref();
+        let (record_count, bytes) =
+            batch.map_or((0, 0), |batch| (batch.record_count(), batch.len()));
+        let traced = node.config.tracer.as_ref().and(batch).cloned();
         let outcome = async move {
             match timeout_at(deadline, taken.wait()).await {
                 Ok(Ok(stored)) => {
                     node.meters
                         .on_stored(&located.name, record_count, bytes, started.elapsed());
+                    if let (Some(tracer), Some(batch)) = (&node.config.tracer, traced)
+                        && !stored.duplicate
+                    {
+                        let produced = Produced {
+                            base_offset: stored.base_offset,
+                            received: started,
+                            submitted,
+                        };
+                        tracer.on_produced((&located.name, located.index), batch, produced);
+                    }
                     Outcome::Stored(stored)
                 }
                 Ok(Err(error)) => outcome_of(&node, &located, &error),

@@ -15,7 +15,7 @@ use flotilla_types::limits::GRPC_RECEIVED_BYTES_DEFAULT;
 use flotilla_types::{ErrorCode, Offset, RecordBatch};
 use futures::Stream;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
@@ -271,6 +271,7 @@ impl Reader {
         if self.partition.high_watermark() <= self.position || self.is_complete() {
             return Ok((Pieces::new(), false));
         }
+        let began = Instant::now();
         let mut read = match self.take_ahead(log_start).await {
             Some(read) => read,
             None => {
@@ -298,6 +299,13 @@ impl Reader {
         self.records_left = self
             .records_left
             .map(|left| left.saturating_sub(record_count));
+        if let Some(tracer) = &self.node.config.tracer {
+            let (source, offsets) = (
+                (&self.located.name, self.located.index),
+                self.position..read.next_offset,
+            );
+            tracer.on_consumed(source, &read.batches, offsets, began);
+        }
         self.position = read.next_offset;
         self.cursor = read.cursor;
         self.from_log_start = false;

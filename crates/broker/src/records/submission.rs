@@ -52,10 +52,9 @@ enum Slot {
 pub(crate) struct Taken {
     ticket: Option<Ticket>,
     slots: Vec<Slot>,
-    pub(crate) record_count: u32,
-    pub(crate) bytes: usize,
+    /// `None` if all records were already stored.
+    pub(crate) batch: Option<RecordBatch>,
     term: Term,
-    append_time: Option<Timestamp>,
 }
 
 /// Why a submission has failed.
@@ -136,10 +135,8 @@ impl Submission {
         Ok(Taken {
             ticket: Some(ticket.map_err(Fault::Append)?),
             slots: Vec::new(),
-            record_count: batch.record_count(),
-            bytes: batch.len(),
+            batch: Some(batch),
             term: partition.leadership().epoch.to_term(),
-            append_time: batch.append_time(),
         })
     }
 }
@@ -218,10 +215,8 @@ impl IdentifiedRecords {
                     return Ok(Taken {
                         ticket: Some(ticket),
                         slots: self.slots,
-                        record_count: batch.record_count(),
-                        bytes: batch.len(),
+                        batch: Some(batch),
                         term,
-                        append_time: batch.append_time(),
                     });
                 }
                 Submitted::Known(known) => {
@@ -235,10 +230,8 @@ impl IdentifiedRecords {
                         return Ok(Taken {
                             ticket: None,
                             slots: self.slots,
-                            record_count: 0,
-                            bytes: 0,
+                            batch: None,
                             term,
-                            append_time: None,
                         });
                     }
                     batch = self.pack(now).map_err(Fault::Refused)?;
@@ -251,13 +244,14 @@ impl IdentifiedRecords {
 impl Taken {
     /// Waits until the records are stored on a majority of the replicas, and returns their positions.
     pub(crate) async fn wait(self) -> Result<Stored, AppendError> {
+        let append_time = self.batch.and_then(|batch| batch.append_time());
         let mut stored = match self.ticket {
             Some(ticket) => Stored::from(ticket.wait().await?),
             None => all_known(&self.slots, self.term),
         };
         stored.records = places(&self.slots, stored.base_offset);
         // The earlier request has stored another time.
-        stored.append_time = self.append_time.filter(|_| !stored.duplicate);
+        stored.append_time = append_time.filter(|_| !stored.duplicate);
         Ok(stored)
     }
 }

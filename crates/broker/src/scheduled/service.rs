@@ -21,6 +21,7 @@ use tonic::{Request, Response, Status};
 
 use super::answers::{ANSWER_LIMIT_MS, ask};
 use super::place::{Place, unknown};
+use crate::audit;
 use crate::errors;
 use crate::node::Node;
 use crate::origin::Origin;
@@ -310,6 +311,7 @@ impl ScheduledMessages for ScheduledService {
         &self,
         request: Request<v1::CancelScheduledMessageRequest>,
     ) -> Result<Response<v1::CancelScheduledMessageResponse>, Status> {
+        audit::note(&request);
         let origin = Origin::of(&request, self.node.peers.cluster())?;
         self.cancel(&request.get_ref().scheduled_id, &origin)
             .await?;

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 use super::{Judgement, judge};
+use crate::audit;
 use crate::errors;
 use crate::metadata::Proposed;
 use crate::node::Node;
@@ -125,6 +126,7 @@ impl SchemaAdmin for SchemaService {
         &self,
         request: Request<v1::RegisterSchemaRequest>,
     ) -> Result<Response<v1::RegisterSchemaResponse>, Status> {
+        audit::note(&request);
         let topic = Resource::Topic(&request.get_ref().topic);
         self.node.admit(&request, AccessAction::Alter, topic)?;
         Ok(Response::new(self.register(request.into_inner()).await?))

@@ -7,6 +7,7 @@ use flotilla_protocol::v1::services_server::Services;
 use tonic::{Request, Response, Status};
 
 use super::list::list;
+use crate::audit;
 use crate::coordinators::{CoordinatorCall, serve};
 use crate::node::Node;
 use crate::origin::Origin;
@@ -65,6 +66,7 @@ impl Services for RegistryService {
         &self,
         request: Request<v1::DeleteServiceRequest>,
     ) -> Result<Response<v1::DeleteServiceResponse>, Status> {
+        audit::note(&request);
         self.serve(request).await
     }
 

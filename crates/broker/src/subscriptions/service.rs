@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 use super::{check_endpoint, checked, messages, seal, trace, work_id};
+use crate::audit;
 use crate::errors;
 use crate::node::Node;
 use crate::origin::Origin;
@@ -113,6 +114,7 @@ impl Subscriptions for SubscriptionService {
         &self,
         request: Request<v1::CreateSubscriptionRequest>,
     ) -> Result<Response<v1::CreateSubscriptionResponse>, Status> {
+        audit::note(&request);
         let origin = Origin::of(&request, self.node.peers.cluster())?;
         let name = self
             .node
@@ -128,6 +130,7 @@ impl Subscriptions for SubscriptionService {
         &self,
         request: Request<v1::AlterSubscriptionRequest>,
     ) -> Result<Response<v1::AlterSubscriptionResponse>, Status> {
+        audit::note(&request);
         let subscription = Resource::Group(&request.get_ref().name);
         self.node
             .admit(&request, AccessAction::Alter, subscription)?;
@@ -141,6 +144,7 @@ impl Subscriptions for SubscriptionService {
         &self,
         request: Request<v1::DeleteSubscriptionRequest>,
     ) -> Result<Response<v1::DeleteSubscriptionResponse>, Status> {
+        audit::note(&request);
         let subscription = Resource::Group(&request.get_ref().name);
         let origin = self
             .node
@@ -178,6 +182,7 @@ impl Subscriptions for SubscriptionService {
         &self,
         request: Request<v1::RequestSubscriptionRequest>,
     ) -> Result<Response<v1::RequestSubscriptionResponse>, Status> {
+        audit::note(&request);
         let subscription = Resource::Group(&request.get_ref().name);
         let origin = self
             .node

@@ -14,6 +14,7 @@ use flotilla_types::{ErrorCode, TopicName};
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
+use crate::audit;
 use crate::metadata::{Accepted, Leaders};
 use crate::node::Node;
 use crate::origin::Origin;
@@ -159,6 +160,7 @@ impl TopicAdmin for TopicService {
         &self,
         request: Request<v1::CreateTopicRequest>,
     ) -> Result<Response<v1::CreateTopicResponse>, Status> {
+        audit::note(&request);
         let topic = Resource::Topic(&request.get_ref().name);
         self.node.admit(&request, AccessAction::Create, topic)?;
         let topic = Some(self.create(request.into_inner()).await?);
@@ -225,6 +227,7 @@ impl TopicAdmin for TopicService {
         &self,
         request: Request<v1::AlterTopicRequest>,
     ) -> Result<Response<v1::AlterTopicResponse>, Status> {
+        audit::note(&request);
         let topic = Resource::Topic(&request.get_ref().name);
         self.node.admit(&request, AccessAction::Alter, topic)?;
         let topic = Some(self.alter(request.into_inner()).await?);
@@ -235,6 +238,7 @@ impl TopicAdmin for TopicService {
         &self,
         request: Request<v1::AddPartitionsRequest>,
     ) -> Result<Response<v1::AddPartitionsResponse>, Status> {
+        audit::note(&request);
         let topic = Resource::Topic(&request.get_ref().name);
         self.node.admit(&request, AccessAction::Alter, topic)?;
         let topic = Some(self.add_partitions(request.into_inner()).await?);
@@ -245,6 +249,7 @@ impl TopicAdmin for TopicService {
         &self,
         request: Request<v1::DeleteTopicRequest>,
     ) -> Result<Response<v1::DeleteTopicResponse>, Status> {
+        audit::note(&request);
         let topic = Resource::Topic(&request.get_ref().name);
         self.node.admit(&request, AccessAction::Delete, topic)?;
         self.delete(request.into_inner()).await?;
@@ -255,6 +260,7 @@ impl TopicAdmin for TopicService {
         &self,
         request: Request<v1::DeleteRecordsRequest>,
     ) -> Result<Response<v1::DeleteRecordsResponse>, Status> {
+        audit::note(&request);
         let origin = Origin::of(&request, self.node.peers.cluster())?;
         let deleted = self.node.call_leader(request.into_inner(), &origin);
         Ok(Response::new(deleted.await?))

@@ -10,7 +10,8 @@ use clap::Args;
 use flotilla_client::admin::{ClusterSurvey, NodeReport};
 use serde_json::{Value, json};
 
-use super::Examination;
+use super::examine;
+use super::render::findings_json;
 use crate::failure::Failure;
 use crate::output::time_text;
 use crate::{Exit, GlobalOptions, Io};
@@ -32,8 +33,7 @@ pub(crate) async fn write(
     } = io;
     let work = async {
         let admin = global.admin().await?;
-        let examination =
-            Examination::take(&admin, admin.describe_nodes_with_metrics(), global).await?;
+        let examination = examine(&admin, admin.describe_nodes_with_metrics(), global).await?;
         let survey = &examination.survey;
         let topics = admin
             .describe_topics(&[])
@@ -47,7 +47,7 @@ pub(crate) async fn write(
             "version": env!("CARGO_PKG_VERSION"),
             "cluster_id": survey.cluster.cluster_id.to_string(),
             "metadata_leader": survey.cluster.metadata_leader.map(|leader| leader.node.get()),
-            "findings": examination.findings(),
+            "findings": findings_json(&examination.findings()),
             "nodes": examination.nodes.iter().flatten().map(node).collect::<Vec<_>>(),
             "topic_configs": configs.collect::<serde_json::Map<_, _>>(),
             "partitions": partitions(survey),

@@ -1,9 +1,11 @@
 //! Traces as tables and as JSON.
 
 use flotilla_client::admin::{
-    DeliveryTrace, MessageTrace, Searched, SubscriptionTrace, TimelineEvent,
+    CaptureTrace, DeliveryTrace, MessageTrace, Searched, ServiceTrace, SubscriptionTrace,
+    TimelineEvent,
 };
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use crate::Output;
 use crate::failure::Failure;
@@ -34,6 +36,8 @@ struct MessageJson<'a> {
     bytes: Option<usize>,
     scheduled_id: Option<&'a str>,
     subscriptions: Vec<SubscriptionJson<'a>>,
+    capture: Option<Value>,
+    service: Option<Value>,
     timeline: Vec<EventJson>,
     remarks: Vec<String>,
 }
@@ -94,6 +98,9 @@ fn message(message: &MessageTrace, output: &mut Output) -> Result<(), Failure> {
         }
     }
     output.line(heading)?;
+    if let Some(service) = &message.service {
+        output.line(one_line(&service.to_string()))?;
+    }
     if !message.subscriptions.is_empty() {
         let mut table = Table::new(["SUBSCRIPTION", "STATE", "NEXT ATTEMPT"]);
         for subscription in &message.subscriptions {
@@ -161,9 +168,31 @@ fn message_json(message: &MessageTrace) -> MessageJson<'_> {
             .iter()
             .map(subscription_json)
             .collect(),
+        capture: message.capture.as_ref().map(capture_json),
+        service: message.service.as_ref().map(service_json),
         timeline: message.timeline().into_iter().map(event_json).collect(),
         remarks: message.remarks(),
     }
+}
+
+fn capture_json(capture: &CaptureTrace) -> Value {
+    json!({
+        "connectors": capture.connectors,
+        "table": capture.table,
+        "operation": capture.operation,
+        "transaction": capture.transaction,
+        "lsn": capture.lsn,
+        "outbox_id": capture.outbox_id,
+    })
+}
+
+fn service_json(service: &ServiceTrace) -> Value {
+    json!({
+        "to": service.to.as_str(),
+        "from": service.from,
+        "type": service.message_type,
+        "state": service.state.as_str(),
+    })
 }
 
 fn subscription_json(subscription: &SubscriptionTrace) -> SubscriptionJson<'_> {

@@ -9,6 +9,7 @@ use futures::StreamExt;
 use futures::stream;
 use tokio::time::{Instant, timeout_at};
 
+use super::capture_trace::OUTBOX_ID_HEADER;
 use super::{Admin, MessagePosition};
 use crate::client::Core;
 use crate::fetch::fetch;
@@ -137,7 +138,7 @@ impl Admin {
             None => {
                 let listed = self.list_topics().await?.into_iter();
                 let sizes = listed.map(|topic| (topic.name, topic.partitions as usize));
-                sizes.collect()
+                sizes.chain(self.service_topics().await).collect()
             }
         };
         let (mut likely, mut others) = (Vec::new(), Vec::new());
@@ -214,7 +215,8 @@ async fn scan(core: &Core, scan: &Scan, message_id: &str) -> Result<Scanned, Cli
 fn has_id(record: &ConsumerRecord, message_id: &str) -> bool {
     let mut headers = record.headers.iter();
     headers.any(|header| {
-        header.key == MESSAGE_ID_HEADER && header.value.as_deref() == Some(message_id.as_bytes())
+        [MESSAGE_ID_HEADER, OUTBOX_ID_HEADER].contains(&header.key.as_str())
+            && header.value.as_deref() == Some(message_id.as_bytes())
     })
 }
 

@@ -5,6 +5,7 @@
 //! changes are retried only after errors that are definite (the request was not applied).
 
 mod access;
+mod capture_trace;
 mod cluster;
 mod compaction;
 mod connector_state;
@@ -20,10 +21,12 @@ mod nodes;
 mod offsets;
 mod placement;
 mod schemas;
+mod service_trace;
 mod subscription_answers;
 mod subscription_state;
 mod subscriptions;
 mod survey;
+mod timeline;
 mod topics;
 mod trace;
 
@@ -33,6 +36,7 @@ use std::time::Duration;
 pub use access::{
     AccessAnswer, AccessQuestion, ChangedRules, KeySummary, TokenExplanation, TokenFinding,
 };
+pub use capture_trace::CaptureTrace;
 #[doc(hidden)]
 pub use cluster::KafkaNode;
 pub use cluster::{
@@ -70,6 +74,7 @@ pub use placement::{
     DutyChange, MoveSubject, PlacementChange, PlacementGoal, PlacementMove, PlacementOptions,
 };
 pub use schemas::{CheckedSchema, RegisteredSchema, SchemaVersion};
+pub use service_trace::{ServiceDeadLetter, ServiceMessageState, ServiceTrace};
 pub use subscription_answers::{SubscriptionAnswer, SubscriptionResult, TestResult};
 pub use subscription_state::{DeliveryAttempt, SubscriptionPhase, SubscriptionState};
 pub use subscriptions::{
@@ -77,13 +82,11 @@ pub use subscriptions::{
     SubscriptionStart, SubscriptionsView,
 };
 pub use survey::{ClusterSurvey, DeadLetters, GroupLag, Surveyor, TopicSurvey};
+pub use timeline::{TimelineEvent, TimelineEventKind};
 #[doc(hidden)]
 pub use topics::TopicSettings;
 pub use topics::{NewTopic, TopicDescription, TopicPartition, TopicSummary};
-pub use trace::{
-    FoundTraces, MessageTrace, ScheduledOrigin, StoredMessage, SubscriptionTrace, TimelineEvent,
-    TimelineEventKind,
-};
+pub use trace::{FoundTraces, MessageTrace, ScheduledOrigin, StoredMessage, SubscriptionTrace};
 
 use crate::client::Core;
 

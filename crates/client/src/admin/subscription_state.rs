@@ -1,6 +1,7 @@
 //! The state of a subscription, as reported by the node that delivers its messages.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -46,6 +47,8 @@ pub struct SubscriptionState {
     /// For partitions with more than `retention_bytes` of records: every message before this offset is delivered or in
     /// the dead-letter topic, so the records can be deleted.
     pub saved_before: BTreeMap<PartitionIndex, Offset>,
+    /// Dead letters that redrives have taken. They stay in the dead-letter topic until they expire. Only the first 32 ranges.
+    pub redriven: Vec<(PartitionIndex, Range<Offset>)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,6 +137,7 @@ impl SubscriptionState {
             held_dead_letters: self.held_dead_letters,
             answers: self.answers.iter().map(SubscriptionAnswer::write).collect(),
             saved_before: saved.collect(),
+            redriven: self.redriven.iter().map(write_range).collect(),
         };
         state.to_bytes()
     }
@@ -169,8 +173,22 @@ impl SubscriptionState {
                 .filter_map(SubscriptionAnswer::read)
                 .collect(),
             saved_before: saved.collect(),
+            redriven: state.redriven.iter().map(read_range).collect(),
         }
     }
+}
+
+fn write_range((partition, offsets): &(PartitionIndex, Range<Offset>)) -> v1::DeadLetterRange {
+    v1::DeadLetterRange {
+        partition: partition.get(),
+        start_offset: offsets.start.get(),
+        end_offset: offsets.end.get(),
+    }
+}
+
+fn read_range(range: &v1::DeadLetterRange) -> (PartitionIndex, Range<Offset>) {
+    let offsets = Offset::new(range.start_offset)..Offset::new(range.end_offset);
+    (PartitionIndex::new(range.partition), offsets)
 }
 
 impl DeliveryAttempt {

@@ -80,6 +80,8 @@ pub struct DeadLetters<'a> {
     pub name: &'a str,
     pub topic: &'a TopicName,
     pub stored: &'a TopicSurvey,
+    /// Those that were not redriven.
+    pub waiting: Option<u64>,
 }
 
 /// A partition, and an offset in it.
@@ -226,7 +228,7 @@ impl ClusterSurvey {
     pub fn dead_letters(&self) -> Vec<DeadLetters<'_>> {
         let subscriptions = self.subscriptions.iter().flatten();
         let subscriptions: HashMap<_, _> = subscriptions
-            .map(|one| (dead_letter_topic(&one.name), one.name.as_str()))
+            .map(|one| (dead_letter_topic(&one.name), one))
             .collect();
         let scheduled = schedule_dead_letter_topic();
         let found = self.topics.iter().filter_map(|(topic, stored)| {
@@ -234,11 +236,18 @@ impl ClusterSurvey {
                 subscriptions.get(topic),
                 service_of_dead_letters(topic.as_str()),
             ) {
-                (Some(name), _) => ("subscription", *name),
+                (Some(one), _) => ("subscription", one.name.as_str()),
                 (None, Some(name)) => ("service", name),
                 (None, None) => (*topic == scheduled).then_some(("scheduled", "scheduled"))?,
             };
+            let redriven = subscriptions
+                .get(topic)
+                .map_or(Some(0), |one| self.redriven(one, topic));
             Some(DeadLetters {
+                waiting: stored
+                    .records
+                    .zip(redriven)
+                    .map(|(all, redriven)| all.saturating_sub(redriven)),
                 kind,
                 name,
                 topic,
@@ -246,6 +255,18 @@ impl ClusterSurvey {
             })
         });
         found.collect()
+    }
+
+    /// The number of the stored dead letters that were redriven. `None` while no node delivers.
+    fn redriven(&self, subscription: &SubscriptionDescription, topic: &TopicName) -> Option<u64> {
+        let ranges = subscription.state.as_ref()?.redriven.iter();
+        let counts = ranges.map(|(index, offsets)| {
+            let mut partitions = self.cluster.partitions.iter();
+            let partition = partitions.find(|one| one.index == *index && one.topic == *topic)?;
+            let start = offsets.start.max(partition.log_start?);
+            Some(offsets.end.get().saturating_sub(start.get()))
+        });
+        counts.sum()
     }
 }
 

@@ -1,19 +1,17 @@
-//! The history of a message: published, delivered, dead-lettered and redriven.
-
-use std::time::Duration;
+//! The history of a message: captured, published, delivered, dead-lettered and redriven.
 
 use flotilla_protocol::{MESSAGE_ID_HEADER, OffsetSpec, scheduled_topic};
-use flotilla_types::{ErrorCode, NodeId, Offset, PartitionIndex, Timestamp, TopicName, WorkName};
+use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName, WorkName};
 use futures::{StreamExt, stream};
 
 use super::dead_letter::text_header;
 use super::message_search::origins;
 use super::{
-    Admin, DeliveryState, DeliveryStep, DeliveryStepKind, DeliveryTrace, MessagePosition,
-    MessageSearch, Searched,
+    Admin, CaptureTrace, DeliveryState, DeliveryTrace, MessagePosition, MessageSearch, Searched,
+    ServiceTrace,
 };
 use crate::fetch::fetch;
-use crate::{ClientError, ConsumerRecord, FetchOptions, PartitionName, dead_letter_topic};
+use crate::{ClientError, ConsumerRecord, FetchOptions, PartitionName};
 
 /// Number of subscriptions that are asked concurrently.
 const CONCURRENT_MAX: usize = 16;
@@ -27,6 +25,10 @@ pub struct MessageTrace {
     pub stored: Option<StoredMessage>,
     /// The subscriptions to the topic that the caller may see, by name.
     pub subscriptions: Vec<SubscriptionTrace>,
+    /// Present if change capture has written the message.
+    pub capture: Option<CaptureTrace>,
+    /// Present if the message was sent to a service.
+    pub service: Option<ServiceTrace>,
 }
 
 /// What the record of a message says.
@@ -74,57 +76,6 @@ pub struct FoundTraces {
     /// Empty if no message was found. Several messages can have the same id, for example in different topics.
     pub messages: Vec<MessageTrace>,
     pub searched: Searched,
-}
-
-/// An event in the history of a message. Fields that do not apply to the event are `None`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TimelineEvent {
-    pub at: Timestamp,
-    pub kind: TimelineEventKind,
-    pub subscription: Option<WorkName>,
-    pub node: Option<NodeId>,
-    pub attempt: Option<u32>,
-    pub duration: Option<Duration>,
-    /// HTTP status of the endpoint.
-    pub status: Option<u16>,
-    /// Why an attempt failed or a message became a dead letter. Can be empty.
-    pub detail: String,
-    /// Where the message or its dead letter is stored.
-    pub position: Option<(PartitionName, Offset)>,
-}
-
-impl TimelineEvent {
-    /// As in `orders/0/17`.
-    pub fn place(&self) -> Option<String> {
-        let (source, offset) = self.position.as_ref()?;
-        Some(format!("{source}/{offset}"))
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TimelineEventKind {
-    Scheduled,
-    Published,
-    /// A request to the endpoint.
-    Attempt,
-    DeadLettered,
-    /// A redrive began to deliver the dead letter.
-    Redriven,
-    /// The next attempt is due. The only event that can be in the future.
-    NextAttempt,
-}
-
-impl TimelineEventKind {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Scheduled => "scheduled",
-            Self::Published => "published",
-            Self::Attempt => "attempt",
-            Self::DeadLettered => "dead-lettered",
-            Self::Redriven => "redriven",
-            Self::NextAttempt => "next-attempt",
-        }
-    }
 }
 
 impl MessagePosition {
@@ -236,14 +187,20 @@ impl Admin {
             .buffered(CONCURRENT_MAX)
             .collect()
             .await;
-        let stored = match record {
-            Some(record) => Some(self.describe_message(&record).await),
-            None => None,
+        let service = self.trace_service(&position, record.as_ref()).await;
+        let (stored, capture) = match &record {
+            Some(record) => (
+                Some(self.describe_message(record).await),
+                self.trace_capture(record).await,
+            ),
+            None => (None, None),
         };
         Ok(MessageTrace {
             position,
             stored,
             subscriptions,
+            capture,
+            service,
         })
     }
 
@@ -273,173 +230,6 @@ impl Admin {
         };
         let record = self.find_record(&position).await.ok()??;
         Some(record.timestamp)
-    }
-}
-
-impl MessageTrace {
-    /// All events in the order of time.
-    pub fn timeline(&self) -> Vec<TimelineEvent> {
-        let position = (self.position.source.clone(), self.position.offset);
-        let scheduled = self
-            .stored
-            .as_ref()
-            .and_then(|stored| stored.scheduled.as_ref());
-        let scheduled = scheduled.and_then(|scheduled| {
-            let event = TimelineEvent::new(scheduled.at?, TimelineEventKind::Scheduled);
-            Some(TimelineEvent {
-                detail: scheduled.scheduled_id.clone(),
-                ..event
-            })
-        });
-        let published = self.position.published_at.map(|at| TimelineEvent {
-            position: Some(position),
-            ..TimelineEvent::new(at, TimelineEventKind::Published)
-        });
-        let deliveries = self.subscriptions.iter();
-        let mut deliveries: Vec<_> = deliveries.flat_map(SubscriptionTrace::timeline).collect();
-        deliveries.sort_by_key(|event| event.at);
-        // The clock of the publisher can be ahead.
-        let first = scheduled.into_iter().chain(published);
-        first.chain(deliveries).collect()
-    }
-}
-
-impl MessageTrace {
-    /// Says what is missing from the history, and why.
-    pub fn remarks(&self) -> Vec<String> {
-        let mut remarks = Vec::new();
-        let topic = &self.position.source.topic;
-        if self.stored.is_none() {
-            remarks.push(format!(
-                "topic {topic} has deleted the message: it is past its retention, or a newer message has its key"
-            ));
-        }
-        if self.subscriptions.is_empty() {
-            remarks.push(format!(
-                "there is no subscription to topic {topic} that you may see"
-            ));
-        }
-        remarks.extend(
-            self.subscriptions
-                .iter()
-                .flat_map(SubscriptionTrace::remarks),
-        );
-        remarks
-    }
-}
-
-impl SubscriptionTrace {
-    fn remarks(&self) -> Vec<String> {
-        let name = &self.subscription;
-        let trace = match &self.trace {
-            Ok(trace) => trace,
-            Err(error) => return vec![format!("subscription {name}: {error}")],
-        };
-        let mut remarks = Vec::new();
-        match trace.state {
-            DeliveryState::NotSubscribed => {
-                remarks.push("the message was published before the subscription started");
-            }
-            DeliveryState::Filtered => remarks.push("the filter does not select the message"),
-            _ => {}
-        }
-        if trace.expired_before.is_some() {
-            remarks.push("older attempts have expired: they are recorded for a day at most");
-        }
-        let mut remarks: Vec<_> = remarks.into_iter().map(str::to_owned).collect();
-        if trace.unrecorded_steps > 0 {
-            remarks.push(format!(
-                "{} attempts of this message and of those next to it were not recorded, because there were too many at a time",
-                trace.unrecorded_steps
-            ));
-        }
-        let remarks = remarks.into_iter();
-        remarks
-            .map(|remark| format!("subscription {name}: {remark}"))
-            .collect()
-    }
-
-    fn timeline(&self) -> Vec<TimelineEvent> {
-        let Ok(trace) = &self.trace else {
-            return Vec::new();
-        };
-        let mut events = Vec::new();
-        let mut redriven = None;
-        for step in &trace.steps {
-            if step.redriven != redriven
-                && let Some(letter) = step.redriven
-            {
-                events.push(TimelineEvent {
-                    position: Some(self.letter(letter)),
-                    ..self.event(step.at, TimelineEventKind::Redriven)
-                });
-            }
-            redriven = step.redriven;
-            events.push(self.step(step));
-        }
-        if let DeliveryState::WaitingForRetry { next_attempt_at } = trace.state {
-            events.push(self.event(next_attempt_at, TimelineEventKind::NextAttempt));
-        }
-        events
-    }
-
-    fn step(&self, step: &DeliveryStep) -> TimelineEvent {
-        let event = |kind| TimelineEvent {
-            node: Some(step.node),
-            ..self.event(step.at, kind)
-        };
-        match &step.kind {
-            DeliveryStepKind::Attempt {
-                number,
-                duration,
-                status,
-                detail,
-                outcome: _,
-            } => TimelineEvent {
-                attempt: Some(*number),
-                duration: Some(*duration),
-                status: *status,
-                detail: detail.clone(),
-                ..event(TimelineEventKind::Attempt)
-            },
-            DeliveryStepKind::DeadLetter {
-                partition,
-                offset,
-                reason,
-            } => TimelineEvent {
-                detail: reason.clone(),
-                position: Some(self.letter((*partition, *offset))),
-                ..event(TimelineEventKind::DeadLettered)
-            },
-        }
-    }
-
-    fn event(&self, at: Timestamp, kind: TimelineEventKind) -> TimelineEvent {
-        TimelineEvent {
-            subscription: Some(self.subscription.clone()),
-            ..TimelineEvent::new(at, kind)
-        }
-    }
-
-    fn letter(&self, (partition, offset): (PartitionIndex, Offset)) -> (PartitionName, Offset) {
-        let topic = dead_letter_topic(&self.subscription);
-        (PartitionName::new(topic, partition), offset)
-    }
-}
-
-impl TimelineEvent {
-    fn new(at: Timestamp, kind: TimelineEventKind) -> Self {
-        Self {
-            at,
-            kind,
-            subscription: None,
-            node: None,
-            attempt: None,
-            duration: None,
-            status: None,
-            detail: String::new(),
-            position: None,
-        }
     }
 }
 

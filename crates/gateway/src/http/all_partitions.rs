@@ -139,7 +139,7 @@ impl Reading<'_> {
     }
 }
 
-fn record_bytes(record: &ConsumerRecord) -> usize {
+pub(super) fn record_bytes(record: &ConsumerRecord) -> usize {
     let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
     let headers = record
         .headers

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use axum::Json;
-use flotilla_client::ErrorCode;
-use flotilla_client::admin::{AccessQuestion, HistoryQuery};
+use flotilla_client::admin::{HistoryQuery, HistorySeries};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use super::access::require_describe_cluster;
 use super::extract::{Caller, InQuery};
 use super::problem::{Problem, ProblemBody};
 
@@ -24,13 +24,16 @@ pub(crate) struct SeriesQuery {
     /// How far back. By default one hour.
     #[param(minimum = 1, maximum = 86_400_000)]
     period_ms: Option<u32>,
+    /// Only this many series, those with the largest sums. The others are added up as the name `_other`. Requires `metric`.
+    #[param(minimum = 0)]
+    top: Option<usize>,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct HistoryBody {
     /// The time of each step, in milliseconds since 1970 UTC.
     times_ms: Vec<i64>,
-    /// Sorted by metric and name. A series that was always zero is absent.
+    /// Sorted by metric and name, or with `top` the largest first. A series that was always zero is absent.
     series: Vec<SeriesBody>,
     /// True if there are more than 2,000 series: select a metric or a name.
     truncated: bool,
@@ -70,21 +73,12 @@ pub(crate) async fn read(
     Caller(caller): Caller,
     InQuery(query): InQuery<SeriesQuery>,
 ) -> Result<Json<HistoryBody>, Problem> {
-    let question = AccessQuestion {
-        action: "describe".to_owned(),
-        resource: "cluster".to_owned(),
-        ..AccessQuestion::default()
-    };
-    let access = caller.client.admin().test_access(question).await?;
-    if !access.allowed {
-        let detail = format!(
-            "{} is not allowed to describe cluster: {}",
-            access.principal, access.reason
-        );
-        return Err(Problem::of_code(ErrorCode::PermissionDenied, detail));
-    }
+    require_describe_cluster(&caller).await?;
     let period = Duration::from_millis(query.period_ms.unwrap_or(PERIOD_MS_DEFAULT).into());
-    let history = caller
+    if query.top.is_some() && query.metric.is_none() {
+        return Err(Problem::invalid("top requires metric"));
+    }
+    let mut history = caller
         .node
         .admin()
         .history(&HistoryQuery {
@@ -93,6 +87,9 @@ pub(crate) async fn read(
             name: query.name,
         })
         .await?;
+    if let Some(count) = query.top {
+        keep_largest(&mut history.series, count);
+    }
     let series = history.series.iter().map(|series| {
         let trend = history.trend(series);
         let caught_up_in = trend
@@ -112,4 +109,18 @@ pub(crate) async fn read(
         series: series.collect(),
         truncated: history.is_truncated,
     }))
+}
+
+fn keep_largest(series: &mut Vec<HistorySeries>, count: usize) {
+    let sum = |series: &HistorySeries| series.values.iter().flatten().sum::<f64>();
+    // The bits of numbers that are not negative have the order of the numbers.
+    series.sort_by_cached_key(|series| std::cmp::Reverse(sum(series).abs().to_bits()));
+    let others = series.split_off(count.min(series.len())).into_iter();
+    series.extend(others.reduce(|mut total, next| {
+        "_other".clone_into(&mut total.name);
+        for (total, next) in total.values.iter_mut().zip(next.values) {
+            *total = total.zip(next).map(|(total, next)| total + next);
+        }
+        total
+    }));
 }

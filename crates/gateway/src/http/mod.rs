@@ -3,22 +3,28 @@
 //! ```text
 //!   curl ──► accept ──► routes ──┬── /publish, /v1/…, /broker/…   requests of authenticated callers, over the client
 //!            limits              ├── /openapi.json                description of the API
+//!                                ├── /console                     the web console
 //!                                ├── /metrics                     metrics of the process
 //!                                ├── /livez /readyz /health       status of the node
 //!                                └── anything else                ROUTE_NOT_FOUND
 //! ```
 
+mod access;
 mod activity;
 mod all_partitions;
 mod answer_body;
 mod at_most;
 mod body;
+mod cluster;
+mod cluster_bodies;
 mod connect;
 mod connection;
 mod connections;
 mod connector_body;
 mod connectors;
+mod console;
 mod encoding;
+mod examinations;
 mod extract;
 mod from_object;
 pub mod fuzzing;
@@ -37,6 +43,7 @@ mod record;
 mod records;
 mod scheduled;
 mod schemas;
+mod search;
 mod service_bodies;
 mod service_messages;
 mod services;
@@ -51,6 +58,7 @@ mod tail;
 mod topics;
 mod trace;
 
+pub use console::{ConsoleConfig, ConsoleOidc};
 pub use origins::AllowedOrigins;
 pub use port::{HttpConfig, HttpServer, MetricsText};
 pub use status::{Check, CheckOutcome, NodeStatus, StatusReport};

@@ -19,6 +19,7 @@ use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::console::ConsoleConfig;
 use super::health::{health, livez, readyz};
 use super::metrics::metrics;
 use super::origins::{AllowedOrigins, check_origin};
@@ -26,8 +27,9 @@ use super::problem::{method_not_allowed, route_not_found};
 use super::state::HttpState;
 use super::status::NodeStatus;
 use super::{
-    connect, connections, connectors, groups, meters, publish, records, scheduled, schemas,
-    service_messages, services, subscription_answers, subscriptions, tail, topics, trace,
+    access, cluster, connect, connections, connectors, console, groups, history, meters, publish,
+    records, scheduled, schemas, search, service_messages, services, subscription_answers,
+    subscriptions, tail, topics, trace,
 };
 
 /// Renders the metrics of the process in the text format of Prometheus.
@@ -38,6 +40,7 @@ pub type MetricsText = Arc<dyn Fn() -> String + Send + Sync>;
 pub struct HttpConfig {
     /// Origins of web pages that can call the node.
     pub allowed_origins: AllowedOrigins,
+    pub console: ConsoleConfig,
     /// Maximum size of a request body in bytes. Larger requests are refused with 413.
     pub body_bytes_max: usize,
     /// Maximum size of the bodies of all requests in progress, in bytes. Further requests are refused with 503.
@@ -83,6 +86,8 @@ pub struct HttpServer {
         (name = "subscriptions", description = "Delivery of messages to HTTP endpoints"),
         (name = "connectors", description = "Changes of PostgreSQL tables as records"),
         (name = "services", description = "The registry of services, their health, and messages and calls between them"),
+        (name = "cluster", description = "Nodes, partitions, and problems with their remedies"),
+        (name = "access", description = "Access rules and API keys"),
         (name = "history", description = "Lag, throughput and health of the last 24 hours"),
         (name = "node", description = "Status of the node; no authentication required"),
     ),
@@ -113,6 +118,7 @@ impl HttpServer {
             .route("/metrics", get(metrics))
             .with_state(text)
             .merge(about_the_node)
+            .merge(console::routes(&config.console))
             .route("/openapi.json", get(move || ready(openapi(&document))))
             .merge(routes.with_state(state.clone()))
             .fallback(route_not_found)
@@ -159,6 +165,7 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(scheduled::list))
         .routes(routes!(scheduled::cancel))
         .routes(routes!(records::fetch, records::publish_many))
+        .routes(routes!(search::search))
         .routes(routes!(tail::tail))
         .routes(routes!(trace::by_id))
         .routes(routes!(trace::by_position))
@@ -191,7 +198,12 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(connectors::copy_again))
         .routes(routes!(connectors::restart))
         .routes(routes!(connectors::diagnose))
-        .routes(routes!(super::history::read))
+        .routes(routes!(cluster::examine))
+        .routes(routes!(cluster::partitions))
+        .routes(routes!(history::read))
+        .routes(routes!(access::list_rules, access::change_rules))
+        .routes(routes!(access::list_keys))
+        .routes(routes!(access::test))
         .routes(routes!(services::list))
         .routes(routes!(services::describe, services::delete))
         .routes(routes!(services::register, services::deregister))

@@ -6,7 +6,11 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 use super::body::Bodies;
+use super::examinations::Examinations;
 use super::port::HttpConfig;
+
+/// Further searches wait, so that they leave CPU time for producers.
+const SEARCHES_MAX: usize = 2;
 
 #[derive(Clone)]
 pub(crate) struct HttpState {
@@ -15,6 +19,9 @@ pub(crate) struct HttpState {
     pub(crate) bodies: Bodies,
     /// One permit for each live tail.
     pub(crate) tails: Arc<Semaphore>,
+    /// One permit for each request that searches a topic.
+    pub(crate) searches: Arc<Semaphore>,
+    pub(crate) examinations: Arc<Examinations>,
 }
 
 impl HttpState {
@@ -24,6 +31,8 @@ impl HttpState {
             callers,
             bodies: Bodies::new(config.body_limit, config.bodies_bytes_max),
             tails: Arc::new(Semaphore::new(config.tails_max)),
+            searches: Arc::new(Semaphore::new(SEARCHES_MAX)),
+            examinations: Arc::new(Examinations::new()),
         }
     }
 }

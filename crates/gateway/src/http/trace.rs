@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use axum::Json;
 use flotilla_client::admin::{
-    MessagePosition, MessageSearch, MessageTrace, Searched, SubscriptionTrace, TimelineEvent,
+    CaptureTrace, MessagePosition, MessageSearch, MessageTrace, Searched, ServiceTrace,
+    SubscriptionTrace, TimelineEvent,
 };
 use flotilla_client::{Offset, PartitionIndex, PartitionName};
 use serde::{Deserialize, Serialize};
@@ -63,10 +64,42 @@ pub(crate) struct MessageTraceBody {
     scheduled_id: Option<String>,
     /// The subscriptions to the topic that you may see.
     subscriptions: Vec<SubscriptionTraceBody>,
+    /// Null unless change capture has written the message.
+    capture: Option<CaptureTraceBody>,
+    /// Null unless the message was sent to a service.
+    service: Option<ServiceTraceBody>,
     /// All events in the order of time.
     timeline: Vec<TimelineEventBody>,
     /// What is missing from the history, and why.
     remarks: Vec<String>,
+}
+
+/// The change in a database that a message describes, as far as its record says.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct CaptureTraceBody {
+    /// The connectors that can have written the message.
+    connectors: Vec<String>,
+    /// As `database.schema.table`.
+    table: Option<String>,
+    /// `insert`, `update`, `delete`, `truncate` or `copy`.
+    operation: Option<&'static str>,
+    #[schema(minimum = 0)]
+    transaction: Option<u64>,
+    /// The position in the log of the database, as in `16/B374D848`.
+    lsn: Option<String>,
+    /// The id of the row in the outbox.
+    outbox_id: Option<String>,
+}
+
+/// The state of a message in the inbox of a service.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ServiceTraceBody {
+    to: String,
+    from: Option<String>,
+    #[serde(rename = "type")]
+    message_type: Option<String>,
+    /// `waiting`, `finished`, `dead-lettered` or `unknown`.
+    state: &'static str,
 }
 
 /// The state of a message in a subscription.
@@ -88,7 +121,7 @@ pub(crate) struct SubscriptionTraceBody {
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct TimelineEventBody {
     at: Option<String>,
-    /// `scheduled`, `published`, `attempt`, `dead-lettered`, `redriven` or `next-attempt`.
+    /// `scheduled`, `captured`, `published`, `attempt`, `dead-lettered`, `redriven` or `next-attempt`.
     event: &'static str,
     subscription: Option<String>,
     /// The node that delivered.
@@ -217,8 +250,30 @@ fn message_body(message: &MessageTrace) -> MessageTraceBody {
             .iter()
             .map(subscription_body)
             .collect(),
+        capture: message.capture.as_ref().map(capture_body),
+        service: message.service.as_ref().map(service_body),
         timeline: message.timeline().into_iter().map(event_body).collect(),
         remarks: message.remarks(),
+    }
+}
+
+fn capture_body(capture: &CaptureTrace) -> CaptureTraceBody {
+    CaptureTraceBody {
+        connectors: capture.connectors.clone(),
+        table: capture.table.clone(),
+        operation: capture.operation,
+        transaction: capture.transaction,
+        lsn: capture.lsn.clone(),
+        outbox_id: capture.outbox_id.clone(),
+    }
+}
+
+fn service_body(service: &ServiceTrace) -> ServiceTraceBody {
+    ServiceTraceBody {
+        to: service.to.to_string(),
+        from: service.from.clone(),
+        message_type: service.message_type.clone(),
+        state: service.state.as_str(),
     }
 }
 

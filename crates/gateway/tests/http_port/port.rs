@@ -10,7 +10,8 @@ use flotilla_client::{
 };
 use flotilla_frontend::{Authenticator, Callers};
 use flotilla_gateway::{
-    AllowedOrigins, Check, CheckOutcome, HttpConfig, HttpServer, NodeStatus, StatusReport,
+    AllowedOrigins, Check, CheckOutcome, ConsoleConfig, HttpConfig, HttpServer, NodeStatus,
+    StatusReport,
 };
 use flotilla_net::Security;
 use flotilla_protocol::v1;
@@ -162,6 +163,10 @@ impl Answer {
 
 pub(crate) const CONFIG: HttpConfig = HttpConfig {
     allowed_origins: AllowedOrigins::none(),
+    console: ConsoleConfig {
+        has_authentication: false,
+        oidc: None,
+    },
     body_bytes_max: 1_000,
     bodies_bytes_max: 100_000,
     body_limit: Duration::from_secs(10),

@@ -12,6 +12,7 @@ use crate::attempt::{Ended, Verdict};
 use crate::delay::retry_delay;
 use crate::ledger::{Event, MessagePlace, OpenMessage};
 use crate::messages::Message;
+use crate::traced_attempt::TracedAttempt;
 
 pub(super) struct Attempted {
     number: u64,
@@ -76,10 +77,19 @@ impl Delivery {
         let number = self.begin(place);
         let (recipient, outbound) = (Arc::clone(&self.recipient), self.tools.outbound.clone());
         let started_at = (self.tools.clock)();
+        let attempt = open.attempts + 1;
+        let traced = self.tools.tracer.as_ref().and_then(|tracer| {
+            TracedAttempt::begin(tracer, &message.record, &self.subscription.name, attempt)
+        });
         self.attempts.spawn(async move {
             let started = Instant::now();
-            let attempt = open.attempts + 1;
-            let ended = recipient.deliver(&outbound, &message.record, attempt).await;
+            let record = traced
+                .as_ref()
+                .map_or(&*message.record, |traced| &traced.record);
+            let ended = recipient.deliver(&outbound, record, attempt).await;
+            if let Some(traced) = traced {
+                traced.finish(&ended);
+            }
             Attempted {
                 number,
                 place,

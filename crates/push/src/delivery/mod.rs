@@ -27,6 +27,7 @@ use flotilla_client::admin::{SubscriptionDescription, SubscriptionResult};
 use flotilla_client::{Client, ClientError, PartitionIndex, TopicName};
 use flotilla_filter::{Filter, FilterError};
 use flotilla_net::OutboundClient;
+use flotilla_spans::Tracer;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
@@ -69,6 +70,7 @@ pub(crate) struct Tools {
     /// Client with the identity of the subscription's creator.
     pub(crate) client: Client,
     pub(crate) outbound: OutboundClient,
+    pub(crate) tracer: Option<Tracer>,
     pub(crate) clock: Clock,
     pub(crate) dead_letters: TopicName,
     pub(crate) secrets: Secrets,

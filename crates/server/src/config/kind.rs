@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use flotilla_cli::notation::whole_number;
 use flotilla_gateway::AllowedOrigins;
-use flotilla_net::AllowedNetworks;
+use flotilla_net::{AllowedNetworks, check_url};
 
 use super::address::{HostPort, PartialAddress};
 use super::written::Value;
@@ -71,6 +71,9 @@ pub(crate) struct OriginsOrOff;
 
 /// Addresses and ranges of addresses, or `"off"` for none.
 pub(crate) struct NetworksOrOff;
+
+/// The URL of an HTTP endpoint, or `off`.
+pub(crate) struct UrlOrOff;
 
 /// The nodes of a cluster.
 pub(crate) struct Nodes;
@@ -301,6 +304,25 @@ impl Kind for HostPortsOrOff {
     fn takes(&self) -> String {
         "one or more of \"host:port\", separated by commas, or \"off\"; the default port is 7401"
             .to_owned()
+    }
+}
+
+impl Kind for UrlOrOff {
+    type Value = Option<String>;
+
+    fn read(&self, value: &Value) -> Option<Option<String>> {
+        match value {
+            Value::Text(text) if is_off(text) => Some(None),
+            // Settings are shown to operators, so they must not contain passwords.
+            Value::Text(text) if !text.contains('@') => {
+                check_url(text).ok().map(|()| Some(text.clone()))
+            }
+            _ => None,
+        }
+    }
+
+    fn takes(&self) -> String {
+        "a URL with http or https and without a password, or \"off\"".to_owned()
     }
 }
 

@@ -17,6 +17,7 @@ mod address;
 mod auth;
 mod broker_limits;
 mod checked;
+mod console;
 mod environment;
 mod error;
 mod files;

@@ -1,8 +1,9 @@
-//! The section `monitor`.
+//! The sections `monitor` and `tracing`.
 
 use std::time::Duration;
 
 use flotilla_monitor::MonitorConfig;
+use flotilla_spans::TracingConfig;
 
 use super::checked::Checked;
 use super::resolved::duration;
@@ -15,4 +16,9 @@ pub(super) fn resolve(checked: &Checked) -> MonitorConfig {
             .map(Duration::from_millis),
         history_step: duration(checked, &settings::MONITOR_HISTORY_STEP_MS),
     }
+}
+
+pub(super) fn tracing(checked: &Checked) -> Option<TracingConfig> {
+    let endpoint = checked.get(&settings::TRACING_OTLP_ENDPOINT)?;
+    Some(TracingConfig { endpoint })
 }

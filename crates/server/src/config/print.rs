@@ -179,6 +179,8 @@ fn value(config: &ServerConfig, key: &str) -> toml::Value {
             .interval
             .map_or_else(|| "off".into(), |interval| number(millis(interval))),
         "monitor.history_step_ms" => number(millis(config.monitor.history_step)),
+        "audit.enabled" => switch(config.has_audit_log),
+        "tracing.otlp_endpoint" => or_off(config.tracing.as_ref().map(|one| &one.endpoint)).into(),
         "log.format" => match config.log.format {
             LogFormat::Text => "text".into(),
             LogFormat::Json => "json".into(),
@@ -187,6 +189,9 @@ fn value(config: &ServerConfig, key: &str) -> toml::Value {
         other => {
             let value = match other.split_once('.') {
                 Some(("auth", name)) => config.written_auth.to_toml(name),
+                Some(("console", name)) => {
+                    super::console::to_toml(http.console.oidc.as_ref(), name)
+                }
                 Some(("tls", name)) => config.tls.to_toml(name),
                 _ => None,
             };

@@ -11,6 +11,7 @@ use flotilla_monitor::MonitorConfig;
 use flotilla_net::AllowedNetworks;
 use flotilla_raft::RaftConfig;
 use flotilla_secrets::SecretKeys;
+use flotilla_spans::TracingConfig;
 use flotilla_storage::StorageConfig;
 use flotilla_types::{ClusterId, NodeAddresses, NodeId};
 
@@ -64,6 +65,8 @@ pub(crate) struct ServerConfig {
     /// Time limit for publishing a record over HTTP or the text protocol.
     pub(crate) publish_limit: Duration,
     pub(crate) monitor: MonitorConfig,
+    pub(crate) has_audit_log: bool,
+    pub(crate) tracing: Option<TracingConfig>,
     pub(crate) log: LogConfig,
 }
 
@@ -165,10 +168,7 @@ impl ServerConfig {
                 peer: addresses.peer.to_string(),
             },
             runtime: RuntimeConfig::resolve(checked),
-            stop: StopConfig {
-                drain_limit: duration(checked, &settings::NODE_DRAIN_LIMIT_MS),
-                handover_limit: duration(checked, &settings::NODE_HANDOVER_LIMIT_MS),
-            },
+            stop: StopConfig::resolve(checked),
             storage: storage(checked)?,
             raft: raft(checked)?,
             broker: BrokerLimits::resolve(checked),
@@ -190,6 +190,8 @@ impl ServerConfig {
             outbound_networks: checked.get(&settings::OUTBOUND_ALLOWED_NETWORKS),
             publish_limit: duration(checked, &settings::GATEWAY_PUBLISH_LIMIT_MS),
             monitor: super::monitor::resolve(checked),
+            has_audit_log: checked.get(&settings::AUDIT_ENABLED),
+            tracing: super::monitor::tracing(checked),
             log: LogConfig::resolve(checked),
         })
     }
@@ -393,6 +395,15 @@ impl ConnectionLimits {
     }
 }
 
+impl StopConfig {
+    fn resolve(checked: &Checked) -> Self {
+        Self {
+            drain_limit: duration(checked, &settings::NODE_DRAIN_LIMIT_MS),
+            handover_limit: duration(checked, &settings::NODE_HANDOVER_LIMIT_MS),
+        }
+    }
+}
+
 fn http(checked: &Checked) -> HttpConfig {
     let header_timeout = duration(checked, &settings::HTTP_HEADER_TIMEOUT_MS);
     let idle_limit = checked.optional(&settings::HTTP_IDLE_LIMIT_MS);
@@ -404,6 +415,7 @@ fn http(checked: &Checked) -> HttpConfig {
     };
     HttpConfig {
         allowed_origins: checked.get(&settings::HTTP_ALLOWED_ORIGINS),
+        console: super::console::resolve(checked),
         body_bytes_max: to_usize(checked.get(&settings::HTTP_BODY_BYTES_MAX)),
         bodies_bytes_max: to_usize(checked.get(&settings::HTTP_BODIES_BYTES_MAX)),
         body_limit: duration(checked, &settings::HTTP_BODY_LIMIT_MS),

@@ -4,9 +4,11 @@
 //! `FLOTILLA_SECTION_NAME`. On the command line, `--set key=value` sets any key.
 
 use super::auth::Issuers;
+use super::console;
 use super::kind::{
     Address, AddressOrOff, Choice, FilePath, FilePathOrOff, HostPortsOrOff, LogFilter,
     NODE_ID as NODE_ID_KIND, NetworksOrOff, Nodes, Number, NumberOrOff, OriginsOrOff, Switch, Text,
+    UrlOrOff,
 };
 use super::setting::{AnySetting, Setting, variable};
 
@@ -392,6 +394,21 @@ settings! {
          its metrics are scraped. \"off\" disables these metrics and the history.";
     MONITOR_HISTORY_STEP_MS: Number = Number::milliseconds(100, HOUR_MS), "monitor.history_step_ms", default Some("60000"),
         "Time between two steps of the history that the cluster keeps for 24 hours.";
+
+    AUDIT_ENABLED: Switch = Switch, "audit.enabled", default Some("on"),
+        "Whether the administrative changes that clients make through this node are recorded in the topic _flotilla.audit.";
+
+    TRACING_OTLP_ENDPOINT: UrlOrOff = UrlOrOff, "tracing.otlp_endpoint", default Some("off"),
+        "OpenTelemetry collector for the spans of records that have a sampled traceparent header: its URL for OTLP over HTTP, \
+         as in http://collector:4318.";
+
+    CONSOLE_OIDC_ISSUER: UrlOrOff = UrlOrOff, "console.oidc_issuer", default Some("off"),
+        "OpenID Connect issuer at which users sign in to the console. It must also be in auth.issuers. Without it, users enter a key \
+         or a token.";
+    CONSOLE_OIDC_CLIENT_ID: Text = Text { what: "a client id" }, "console.oidc_client_id", default Some(console::CLIENT_ID),
+        "The console at that issuer: a public client with the redirect URI /console/signed-in of each node.";
+    CONSOLE_OIDC_SCOPE: Text = Text { what: "scopes separated by spaces" }, "console.oidc_scope", default Some(console::SCOPE),
+        "The scopes that the console requests.";
 
     LOG_FORMAT: Choice = Choice(&["text", "json"]), "log.format", default Some("text"),
         "Format of the log on stderr: text, or one JSON object per line.";

@@ -39,6 +39,7 @@ use flotilla_monitor::Monitor;
 use flotilla_net::{Keyring, PortKind};
 use flotilla_push::PushConfig;
 use flotilla_schedule::ScheduleConfig;
+use flotilla_spans::{Exporter, Tracer};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -84,7 +85,9 @@ pub(crate) async fn run(
     keep_certificates_fresh(config, (keyring.clone(), reload_signal), (&tasks, &last));
 
     let grpc_ports = (ports.client, ports.peer);
-    let mut node = RunningNode::start(config, grpc_ports, keyring.as_ref(), &status).await?;
+    let tracer = start_tracing(config, (&tasks, &last))?;
+    let mut node =
+        RunningNode::start(config, grpc_ports, keyring.as_ref(), tracer, &status).await?;
     authenticator.begin(node.broker());
     observation.report_to(&node.broker(), config, keyring.clone());
     let serving = CancellationToken::new();
@@ -127,6 +130,20 @@ pub(crate) async fn run(
     tasks.wait().await;
     tracing::info!("stopped");
     Ok(())
+}
+
+/// `None` if tracing is off.
+fn start_tracing(
+    config: &ServerConfig,
+    (tasks, stop): (&TaskTracker, &CancellationToken),
+) -> Result<Option<Tracer>, NodeError> {
+    let Some(tracing) = &config.tracing else {
+        return Ok(None);
+    };
+    let exporter = Exporter::new(tracing, config.node)?;
+    let tracer = exporter.tracer();
+    tasks.spawn(exporter.run(stop.clone()));
+    Ok(Some(tracer))
 }
 
 /// Reloads the certificates periodically, and at a signal.
@@ -194,6 +211,7 @@ fn start_inner(
     let push = PushConfig {
         node: config.node,
         outbound: node.outbound(),
+        tracer: node.tracer(),
         clock: Arc::new(broker.clock()),
         secrets_directory: config.secrets_directory.clone(),
         secret_keys: config.secret_keys.clone(),

@@ -9,7 +9,9 @@ use flotilla_broker::{
 };
 use flotilla_net::{Keyring, OutboundClient, PortKind, Security, Source};
 use flotilla_raft::{RaftNode, TcpConnector};
+use flotilla_spans::Tracer;
 use flotilla_storage::{Storage, WritePressure};
+use flotilla_types::NodeId;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
@@ -32,6 +34,7 @@ pub(super) struct RunningNode {
     raft: Arc<RaftNode>,
     broker: Broker,
     outbound: OutboundClient,
+    tracer: Option<Tracer>,
     client_port: GrpcPort,
     peer_port: GrpcPort,
 }
@@ -42,6 +45,7 @@ impl RunningNode {
         config: &ServerConfig,
         (client_port, peer_port): (ReservedPort, ReservedPort),
         keyring: Option<&Arc<Keyring>>,
+        tracer: Option<Tracer>,
         status: &Status,
     ) -> Result<Self, NodeError> {
         let outbound = OutboundClient::new(config.outbound_networks.clone())?;
@@ -54,13 +58,7 @@ impl RunningNode {
             identity,
             Arc::new(TcpConnector::new(peer_source(config), keyring.cloned())),
         );
-        let founders = config.cluster.nodes.iter().map(|node| node.id);
-        let voters = match config.cluster.join.is_empty() {
-            true => founders.collect(),
-            // The metadata group of the running cluster already has voters.
-            false => Vec::new(),
-        };
-        let metadata = raft.open_metadata(voters).await?;
+        let metadata = raft.open_metadata(first_voters(config)).await?;
         // This must follow `open_metadata`, because the node sends the identity of its cluster to the peers.
         for node in &config.cluster.nodes {
             if node.id != config.node {
@@ -78,7 +76,7 @@ impl RunningNode {
             clock: Arc::new(SystemClock),
         };
         let broker = Broker::start(
-            broker_config(config, outbound.clone()),
+            broker_config(config, outbound.clone(), tracer.clone()),
             parts,
             CancellationToken::new(),
         )?;
@@ -113,6 +111,7 @@ impl RunningNode {
             raft,
             broker,
             outbound,
+            tracer,
         })
     }
 
@@ -123,6 +122,10 @@ impl RunningNode {
     /// Sends the requests to addresses that users configure.
     pub(super) fn outbound(&self) -> OutboundClient {
         self.outbound.clone()
+    }
+
+    pub(super) fn tracer(&self) -> Option<Tracer> {
+        self.tracer.clone()
     }
 
     /// The parts from which the status of the running node is computed.
@@ -164,6 +167,14 @@ impl RunningNode {
     }
 }
 
+/// The voters with which the metadata group is created. That of a running cluster already has some.
+fn first_voters(config: &ServerConfig) -> Vec<NodeId> {
+    let founders = config.cluster.nodes.iter().map(|node| node.id);
+    founders
+        .filter(|_| config.cluster.join.is_empty())
+        .collect()
+}
+
 /// The source address of connections to other nodes. It is the listen address, so that firewall rules can contain it.
 fn peer_source(config: &ServerConfig) -> Source {
     let host = config
@@ -181,7 +192,11 @@ pub(super) fn security(keyring: Option<&Arc<Keyring>>, port: PortKind) -> Securi
     keyring.map_or_else(Security::default, |keyring| Security::of(keyring, port))
 }
 
-fn broker_config(config: &ServerConfig, outbound: OutboundClient) -> BrokerConfig {
+fn broker_config(
+    config: &ServerConfig,
+    outbound: OutboundClient,
+    tracer: Option<Tracer>,
+) -> BrokerConfig {
     let limits = config.broker;
     let shutdown_limit_ms = config.stop.drain_limit.as_millis();
     BrokerConfig {
@@ -195,6 +210,8 @@ fn broker_config(config: &ServerConfig, outbound: OutboundClient) -> BrokerConfi
         shutdown_limit_ms: u64::try_from(shutdown_limit_ms).unwrap_or(u64::MAX),
         join: join(config),
         outbound: Some(outbound),
+        has_audit_log: config.has_audit_log,
+        tracer,
         auth: config.auth.clone(),
         secret_keys: config.secret_keys.clone(),
         kafka_address: config

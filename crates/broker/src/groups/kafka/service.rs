@@ -16,6 +16,7 @@ use tonic::{Request, Response, Status};
 
 use super::led_group::{Failure, LedGroup};
 use super::messages::refusal_message;
+use crate::audit;
 use crate::coordinators::{Coordinated, CoordinatorCall, serve};
 use crate::node::Node;
 
@@ -41,7 +42,10 @@ macro_rules! calls {
                 &self,
                 request: Request<internal::$request>,
             ) -> Result<Response<internal::$response>, Status> {
-                serve(&self.node, request).await
+                let noted = audit::note(&request);
+                let response = serve(&self.node, request).await?;
+                noted.discard_if(response.get_ref().refusal() != internal::Refusal::default());
+                Ok(response)
             })*
         }
 

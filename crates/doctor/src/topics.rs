@@ -6,15 +6,15 @@ use std::time::Duration;
 use flotilla_client::PartitionDescription;
 use flotilla_client::admin::{ClusterSurvey, GroupLag};
 
-use super::findings::{Findings, Severity};
-use super::roughly;
+use crate::examination::roughly;
+use crate::findings::{Findings, Severity};
 
 /// A group without members is reported after this time, and one with members after `LAG_MAX`.
 const STOPPED_AFTER: Duration = Duration::from_secs(60);
-pub(super) const LAG_MAX: Duration = Duration::from_secs(300);
+pub(crate) const LAG_MAX: Duration = Duration::from_secs(300);
 const NAMES_MAX: usize = 5;
 
-pub(super) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
+pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
     let cluster = &survey.cluster;
     if let Some(partitions) = described(cluster.leaderless()) {
         let finding = findings.add(
@@ -59,7 +59,7 @@ pub(super) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
         .flatten()
         .filter(|lag| lag.service().is_none())
     {
-        examine_group(findings, lag);
+        findings.about("group", &lag.group, |findings| examine_group(findings, lag));
     }
 }
 

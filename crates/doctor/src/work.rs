@@ -1,52 +1,63 @@
 //! Problems of subscriptions, connectors and services.
 
 use flotilla_client::admin::{
-    ClusterSurvey, ConnectorDescription, ConnectorPhase, SubscriptionDescription, SubscriptionPhase,
+    ClusterSurvey, ConnectorDescription, ConnectorPhase, DeadLetters, SubscriptionDescription,
+    SubscriptionPhase,
 };
 use flotilla_client::{ServiceDescription, ServiceHealth};
 
-use super::findings::{Findings, Severity};
-use super::roughly;
-use super::topics::LAG_MAX;
+use crate::examination::roughly;
+use crate::findings::{Findings, Severity};
+use crate::topics::LAG_MAX;
 
 const RETAINED_BYTES_MAX: u64 = 1 << 30;
 
-pub(super) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
-    survey
-        .subscriptions
-        .iter()
-        .flatten()
-        .for_each(|one| examine_subscription(findings, one));
-    survey
-        .connectors
-        .iter()
-        .flatten()
-        .for_each(|one| examine_connector(findings, one));
-    survey
-        .services
-        .iter()
-        .flat_map(|list| &list.services)
-        .for_each(|one| examine_service(findings, survey, one));
+pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
+    for one in survey.subscriptions.iter().flatten() {
+        findings.about("subscription", &one.name, |findings| {
+            examine_subscription(findings, one)
+        });
+    }
+    for one in survey.connectors.iter().flatten() {
+        findings.about("connector", &one.name, |findings| {
+            examine_connector(findings, one)
+        });
+    }
+    for one in survey.services.iter().flat_map(|list| &list.services) {
+        findings.about("service", &one.service, |findings| {
+            examine_service(findings, survey, one)
+        });
+    }
     for letters in survey.dead_letters() {
-        let Some(count) = letters.stored.records.filter(|count| *count > 0) else {
-            continue;
+        let (kind, name) = match letters.kind {
+            "scheduled" => ("topic", letters.topic.as_str()),
+            kind => (kind, letters.name),
         };
-        let (kind, name, topic) = (letters.kind, letters.name, letters.topic);
-        let finding = findings.add(
-            Severity::Warning,
-            "dead-letters",
-            format!("dead letters in topic {topic}: {count}"),
-        );
+        findings.about(kind, name, |findings| {
+            examine_dead_letters(findings, &letters)
+        });
+    }
+}
+
+fn examine_dead_letters(findings: &mut Findings, letters: &DeadLetters<'_>) {
+    let Some(count) = letters.waiting.filter(|count| *count > 0) else {
+        return;
+    };
+    let (kind, name, topic) = (letters.kind, letters.name, letters.topic);
+    let finding = findings.add(
+        Severity::Warning,
+        "dead-letters",
+        format!("dead letters in topic {topic}: {count}"),
+    );
+    finding.remedy(
+        "read their causes",
+        format!("flotilla consume {topic} --count 5 -o json"),
+    );
+    if kind != "scheduled" {
         finding.remedy(
-            "read their causes",
-            format!("flotilla consume {topic} --count 5 -o json"),
+            "when these are removed, deliver them again",
+            format!("flotilla {kind} redrive {name}"),
         );
-        if kind != "scheduled" {
-            finding.remedy(
-                "when these are removed, deliver them again",
-                format!("flotilla {kind} redrive {name}"),
-            );
-        }
     }
 }
 

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_client::NodeDuty;
-use flotilla_client::admin::{ClusterSurvey, NodeReport};
+use flotilla_client::admin::{ClusterSurvey, NodeDescription, NodeReport};
 
-use super::findings::{Findings, Severity};
-use super::roughly;
+use crate::examination::roughly;
+use crate::findings::{Findings, Severity};
 
 /// The nodes act on a difference of 10 seconds.
 const CLOCK_DIFFERENCE_MS: u64 = 2_000;
@@ -15,7 +15,9 @@ const DISK_FREE_PERCENT_MIN: u64 = 15;
 const CERTIFICATE_WARNING: Duration = Duration::from_secs(14 * 86_400);
 const CERTIFICATE_CRITICAL: Duration = Duration::from_secs(86_400);
 /// Clients would be treated differently by each node if these differed.
-const SHARED_SETTINGS: [&str; 6] = [
+const SHARED_SETTINGS: [&str; 8] = [
+    "audit.",
+    "console.",
     "auth.",
     "outbound.",
     "broker.group_expiry_ms",
@@ -24,7 +26,7 @@ const SHARED_SETTINGS: [&str; 6] = [
     "text.create_topics",
 ];
 
-pub(super) fn examine(findings: &mut Findings, survey: &ClusterSurvey, reports: &[NodeReport]) {
+pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey, reports: &[NodeReport]) {
     let cluster = &survey.cluster;
     if cluster.metadata_leader.is_none() {
         let problem = format!(
@@ -39,45 +41,50 @@ pub(super) fn examine(findings: &mut Findings, survey: &ClusterSurvey, reports: 
             );
     }
     for node in &cluster.nodes {
-        let id = node.id;
-        if !node.alive && !node.is_drained {
-            findings
-                .add(
-                    Severity::Critical,
-                    "node-down",
-                    format!("node {id} at {} does not answer", node.addresses.client),
-                )
-                .remedy(
-                    "start it on its machine; it catches up by itself",
-                    "sudo systemctl start flotilla",
-                )
-                .remedy(
-                    "only if its disk is lost, start a new node and let it take over",
-                    format!("flotilla cluster replace {id} --with NEW_ID --wait"),
-                );
-        } else if node.duty == NodeDuty::Spare {
-            let problem = format!("node {id} has joined, but has no replicas");
-            findings.add(Severity::Note, "node-spare", problem).remedy(
-                "give it its share",
-                format!("flotilla cluster add-node {id} --wait"),
-            );
-        } else if node.alive
-            && !reports.is_empty()
-            && reports.iter().all(|report| report.node != id)
-        {
-            let problem = format!(
-                "node {id} has not described itself: it is overloaded, or runs an earlier release"
-            );
-            findings
-                .add(Severity::Note, "node-not-examined", problem)
-                .remedy("see its port for HTTP", "curl http://HOST:7402/health");
-        }
+        findings.about("node", node.id, |findings| {
+            examine_membership(findings, node, reports)
+        });
     }
     for report in reports {
-        examine_disk(findings, survey, report);
-        examine_node(findings, survey, report);
+        findings.about("node", report.node, |findings| {
+            examine_disk(findings, survey, report);
+            examine_node(findings, survey, report);
+        });
     }
     compare(findings, reports);
+}
+
+fn examine_membership(findings: &mut Findings, node: &NodeDescription, reports: &[NodeReport]) {
+    let id = node.id;
+    if !node.alive && !node.is_drained {
+        findings
+            .add(
+                Severity::Critical,
+                "node-down",
+                format!("node {id} at {} does not answer", node.addresses.client),
+            )
+            .remedy(
+                "start it on its machine; it catches up by itself",
+                "sudo systemctl start flotilla",
+            )
+            .remedy(
+                "only if its disk is lost, start a new node and let it take over",
+                format!("flotilla cluster replace {id} --with NEW_ID --wait"),
+            );
+    } else if node.duty == NodeDuty::Spare {
+        let problem = format!("node {id} has joined, but has no replicas");
+        findings.add(Severity::Note, "node-spare", problem).remedy(
+            "give it its share",
+            format!("flotilla cluster add-node {id} --wait"),
+        );
+    } else if node.alive && !reports.is_empty() && reports.iter().all(|report| report.node != id) {
+        let problem = format!(
+            "node {id} has not described itself: it is overloaded, or runs an earlier release"
+        );
+        findings
+            .add(Severity::Note, "node-not-examined", problem)
+            .remedy("see its port for HTTP", "curl http://HOST:7402/health");
+    }
 }
 
 fn examine_disk(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeReport) {

@@ -1,0 +1,129 @@
+//! Middleware that records the change which a handler has noted, with the outcome of the call.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use flotilla_protocol::ApiError;
+use flotilla_types::{ErrorCode, Principal, PrincipalKind};
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tonic::codegen::{Service, http};
+use tonic::service::Routes;
+use tonic::{Code, Request, Status};
+use tower::layer::layer_fn;
+
+use super::change::Change;
+use super::changes::Audited;
+use crate::node::Node;
+use crate::status_layer::Callers;
+
+/// The change of one call, and its caller. The layer and the handler share it.
+#[derive(Clone, Default)]
+pub(crate) struct Noted(Arc<Mutex<Option<(Principal, Change)>>>);
+
+/// A call in progress. If it is cancelled, its change may still be made.
+struct Call {
+    node: Arc<Node>,
+    noted: Noted,
+}
+
+#[derive(Clone)]
+struct Auditing<S> {
+    node: Arc<Node>,
+    inner: S,
+}
+
+pub(crate) fn through(routes: Routes, node: &Arc<Node>) -> Routes {
+    if node.audit.is_none() {
+        return routes;
+    }
+    let node = Arc::clone(node);
+    let layer = layer_fn(move |inner| Auditing {
+        node: Arc::clone(&node),
+        inner,
+    });
+    Routes::from(routes.into_axum_router().layer(layer))
+}
+
+/// Has the request recorded when its outcome is known. Call it before access is checked, so that refusals are recorded too.
+pub(crate) fn note(request: &Request<impl Audited>) -> Noted {
+    let extensions = request.extensions();
+    let Some(noted) = extensions.get::<Noted>() else {
+        return Noted::default();
+    };
+    let caller = match extensions.get::<Principal>() {
+        Some(caller) => Some(caller.clone()).filter(|one| one.kind() != PrincipalKind::Node),
+        // Authentication is off, or the node does its own work.
+        None => (extensions.get() == Some(&Callers::Clients)).then(Principal::anonymous),
+    };
+    *noted.0.lock() = caller.zip(request.get_ref().change());
+    noted.clone()
+}
+
+impl Noted {
+    /// Replaces the description. `None` means that the call has changed nothing.
+    pub(crate) fn amend(&self, amend: impl FnOnce(Change) -> Option<Change>) {
+        let mut noted = self.0.lock();
+        *noted = noted
+            .take()
+            .and_then(|(caller, change)| Some((caller, amend(change)?)));
+    }
+
+    pub(crate) fn discard_if(&self, is_refused: bool) {
+        self.amend(|change| (!is_refused).then_some(change));
+    }
+}
+
+impl Call {
+    /// The future completes when the entry is stored, or when that takes too long.
+    fn record(&self, error: Option<ErrorCode>) -> Option<impl Future<Output = ()> + use<>> {
+        let (caller, change) = self.noted.0.lock().take()?;
+        // Clients repeat many calls that have changed nothing.
+        if error.is_some_and(|code| code.is_definite() && code != ErrorCode::PermissionDenied) {
+            return None;
+        }
+        let log = self.node.audit.as_ref()?;
+        log.record(&self.node, &caller, change, error)
+    }
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        drop(self.record(Some(ErrorCode::ResultUnknown)));
+    }
+}
+
+impl<S, B, R> Service<http::Request<B>> for Auditing<S>
+where
+    S: Service<http::Request<B>, Response = http::Response<R>, Error = Infallible>,
+    S::Future: Send + 'static,
+    R: Send,
+{
+    type Response = http::Response<R>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, mut request: http::Request<B>) -> Self::Future {
+        let call = Call {
+            node: Arc::clone(&self.node),
+            noted: Noted::default(),
+        };
+        request.extensions_mut().insert(call.noted.clone());
+        let answer = self.inner.call(request);
+        Box::pin(async move {
+            let response = answer.await?;
+            let status = Status::from_header_map(response.headers());
+            let failure = status.filter(|status| status.code() != Code::Ok);
+            let error = failure.map(|status| ApiError::from_status(&status).code);
+            if let Some(stored) = call.record(error) {
+                stored.await;
+            }
+            Ok(response)
+        })
+    }
+}

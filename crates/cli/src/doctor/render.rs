@@ -1,0 +1,53 @@
+//! Findings as text and as JSON.
+
+use flotilla_client::admin::ClusterSurvey;
+use flotilla_doctor::{Finding, Remedy, Severity};
+use serde_json::{Value, json};
+
+use crate::Output;
+use crate::failure::Failure;
+use crate::output::{OutputFormat, one_line};
+
+pub(super) fn findings(
+    findings: &[Finding],
+    survey: &ClusterSurvey,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    if format == OutputFormat::Json {
+        return output.json(&json!({ "findings": findings_json(findings) }));
+    }
+    for finding in findings {
+        let severity = finding.severity.as_str().to_uppercase();
+        output.line(format_args!("{severity:<9} {}", one_line(&finding.problem)))?;
+        for Remedy { advice, command } in &finding.remedies {
+            match command.as_str() {
+                "" => output.line(format_args!("{:10}{advice}", ""))?,
+                command => output.line(format_args!("{:10}{advice}:\n{:12}{command}", "", ""))?,
+            }
+        }
+    }
+    let [critical, warnings, notes] =
+        [Severity::Critical, Severity::Warning, Severity::Note].map(|severity| {
+            findings
+                .iter()
+                .filter(|one| one.severity == severity)
+                .count()
+        });
+    let (nodes, partitions) = (survey.cluster.nodes.len(), survey.cluster.partitions.len());
+    output.line(format_args!("nodes: {nodes}, partitions: {partitions}; critical: {critical}, warnings: {warnings}, notes: {notes}"))
+}
+
+pub(super) fn findings_json(findings: &[Finding]) -> Value {
+    let findings = findings.iter().map(|finding| {
+        let remedies = finding.remedies.iter();
+        let remedies = remedies.map(|one| json!({ "advice": one.advice, "command": one.command }));
+        json!({
+            "severity": finding.severity.as_str(),
+            "code": finding.code,
+            "problem": finding.problem,
+            "remedies": remedies.collect::<Value>(),
+        })
+    });
+    findings.collect()
+}

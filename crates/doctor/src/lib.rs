@@ -1,0 +1,12 @@
+//! Examines a cluster, and finds its problems and their remedies, for `flotilla doctor` and for the console.
+//!
+//! It uses the public client, so it sees what its caller may see. It does not know how findings are shown.
+
+mod examination;
+mod findings;
+mod nodes;
+mod topics;
+mod work;
+
+pub use examination::Examination;
+pub use findings::{Finding, Remedy, Severity, Subject};

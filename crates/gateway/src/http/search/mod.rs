@@ -1,0 +1,172 @@
+//! `GET /v1/topics/{topic}/search`: the records of a topic that match conditions, in the order of time.
+//!
+//! There is no index, so the partitions are read. A request does a limited amount of work and returns its position, so that the
+//! client can show progress, and the node keeps no state.
+
+mod conditions;
+mod merge;
+mod scan;
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use flotilla_client::{Admin, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicName};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use self::conditions::{Conditions, FoundRecordBody};
+use self::scan::{Order, Scan, Source};
+use super::extract::{Caller, InPath, InQuery};
+use super::positions::Positions;
+use super::problem::{Problem, ProblemBody};
+use super::publish::topic_name;
+use super::record::read_time;
+use super::state::HttpState;
+
+const RECORDS_MAX: usize = 1_000;
+const RECORDS_DEFAULT: usize = 50;
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SearchQuery {
+    /// Which records come first. By default `newest`.
+    #[serde(default)]
+    #[param(inline)]
+    order: Order,
+    /// Number of the partition. By default all partitions.
+    #[param(minimum = 0)]
+    partition: Option<u32>,
+    /// Start with the record at this offset. Requires `partition`.
+    #[param(minimum = 0)]
+    offset: Option<u64>,
+    /// Start at this time: RFC 3339, or milliseconds since 1970.
+    time: Option<String>,
+    /// Continue a search: `next` of its last response. `offset` and `time` are ignored then.
+    next: Option<String>,
+    /// Only records with this key.
+    key: Option<String>,
+    /// Only records with this text in their key, their value or the value of a header. Case matters.
+    text: Option<String>,
+    /// Only records for which this CEL expression is true, as in the filter of a subscription.
+    filter: Option<String>,
+    /// Maximum number of records, from 1 to 1,000. By default 50.
+    #[param(minimum = 1, maximum = 1_000)]
+    limit: Option<usize>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct SearchBody {
+    /// Can be empty although later requests find some.
+    records: Vec<FoundRecordBody>,
+    /// Number of offsets that this request has searched.
+    scanned: u64,
+    /// Number of offsets that are left.
+    remaining: u64,
+    /// Null if the search is complete.
+    next: Option<String>,
+}
+
+/// Search a topic.
+///
+/// A request searches for about half a second. Repeat it with `next` until you have enough records or `next` is null.
+#[utoipa::path(
+    get,
+    operation_id = "search",
+    path = "/v1/topics/{topic}/search",
+    tag = "records",
+    params(
+        ("topic" = String, Path, description = "Name of the topic", max_length = 249, pattern = "^[A-Za-z0-9._-]+$"),
+        SearchQuery,
+    ),
+    responses(
+        (status = 200, description = "The records that were found, possibly none", body = SearchBody),
+        (status = "default", description = "Error", body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn search(
+    State(state): State<HttpState>,
+    Caller(caller): Caller,
+    InPath(topic): InPath<String>,
+    InQuery(query): InQuery<SearchQuery>,
+) -> Result<Json<SearchBody>, Problem> {
+    let limit = query.limit.unwrap_or(RECORDS_DEFAULT);
+    if !(1..=RECORDS_MAX).contains(&limit) {
+        let detail = format!("limit must be a number from 1 to {RECORDS_MAX}");
+        return Err(Problem::invalid(detail));
+    }
+    let source = Source {
+        client: caller.client.clone(),
+        topic: topic_name(&topic)?,
+        order: query.order,
+        conditions: Arc::new(Conditions::read(&query)?),
+        limit,
+    };
+    let mut scans = query.scans(&caller.client.admin(), &source.topic).await?;
+    let remaining = |scans: &[Scan]| scans.iter().map(Scan::remaining).sum::<u64>();
+    let before = remaining(&scans);
+    // The semaphore is never closed.
+    let _turn = state.searches.acquire().await;
+    let records = merge::find(&source, &mut scans).await?;
+    let positions = scans.iter().map(|scan| (scan.partition, scan.position()));
+    let remaining = remaining(&scans);
+    Ok(Json(SearchBody {
+        records,
+        scanned: before - remaining,
+        remaining,
+        next: (remaining > 0).then(|| Positions(positions.collect()).to_text()),
+    }))
+}
+
+impl SearchQuery {
+    /// What is left to search in each partition.
+    async fn scans(&self, admin: &Admin, topic: &TopicName) -> Result<Vec<Scan>, Problem> {
+        let partitions = Vec::from_iter(self.partition.map(PartitionIndex::new));
+        let list = async |spec| {
+            let listed = admin.list_offsets(topic, &partitions, spec).await?;
+            let listed = listed
+                .into_iter()
+                .map(|one| Ok((one.partition, one.offset?)));
+            listed.collect::<Result<_, Problem>>().map(Positions)
+        };
+        // A position lies between two records.
+        let after = u64::from(self.order == Order::Newest);
+        let positions = match (&self.next, self.offset, &self.time) {
+            (Some(next), ..) => Some(Positions::parse(next).ok_or_else(|| {
+                Problem::invalid("next must be the value that the last response has")
+            })?),
+            (None, Some(_), Some(_)) => {
+                return Err(Problem::invalid("offset and time cannot be combined"));
+            }
+            (None, Some(offset), None) => {
+                let partition = partitions
+                    .first()
+                    .ok_or_else(|| Problem::invalid("offset requires partition"))?;
+                Some(Positions(
+                    [(*partition, Offset::new(offset.saturating_add(after)))].into(),
+                ))
+            }
+            (None, None, Some(time)) => {
+                let time = read_time(time)?.as_millis().saturating_add_unsigned(after);
+                Some(list(OffsetSpec::Timestamp(Timestamp::from_millis(time))).await?)
+            }
+            (None, None, None) => None,
+        };
+        let (starts, ends) =
+            tokio::try_join!(list(OffsetSpec::Earliest), list(OffsetSpec::Latest))?;
+        let scans = starts.0.into_iter().filter_map(|(partition, start)| {
+            let (start, end) = (start.get(), ends.0.get(&partition)?.max(&start).get());
+            let position = match &positions {
+                Some(positions) => Some(positions.0.get(&partition)?.get().clamp(start, end)),
+                None => None,
+            };
+            let offsets = match self.order {
+                Order::Newest => start..position.unwrap_or(end),
+                Order::Oldest => position.unwrap_or(start)..end,
+            };
+            Some(Scan::new(partition, offsets, self.order))
+        });
+        Ok(scans.collect())
+    }
+}
