@@ -140,6 +140,7 @@ chaos-docker: image ## Inject faults into three containers for 3 minutes, and ch
 .PHONY: chaos-figures
 chaos-figures: deps ## Measure the figures of the guarantees under faults, in about an hour (FIGURES="power-cuts soak"; needs root)
 	@.ci/deps e2fsprogs xfsprogs
+	@.ci/servers prometheus
 	@.ci/timed "build" $(BUILD) --bin flotilla --bin chaos
 	@FLOTILLA_BIN=$(BINARY) $(CARGO_TARGET_DIR)/release/chaos figure $(or $(FIGURES),all) \
 		--out $(CHAOS_OUT)/figures $(CHAOS_ARGS)

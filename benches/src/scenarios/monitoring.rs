@@ -1,16 +1,17 @@
 //! Measures the cost of monitoring a cluster with many topics and groups: of a scrape, and for producers.
 //!
-//! Every run has a new cluster. Runs with and without surveys alternate.
+//! Every run has a new cluster. Runs with and without surveys, the audit log and tracing alternate.
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use flotilla_client::{
     Client, GroupId, NewTopic, Offset, PartitionIndex, PartitionName, ProducerRecord, Publication,
-    TopicName,
+    TopicName, TraceParent,
 };
 use flotilla_tests::cluster::{Cluster, ClusterOptions};
 use flotilla_tests::condition::until;
+use flotilla_tests::endpoint::Endpoint;
 use flotilla_tests::http::get;
 use flotilla_tests::phase::phase;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -24,6 +25,8 @@ use crate::scratch::settle_disk;
 
 /// The default of `monitor.interval_ms`, and the interval of the generated configuration of Prometheus.
 const INTERVAL: Duration = Duration::from_secs(10);
+const TRACED_INTERVAL: Duration = Duration::from_millis(100);
+const TRACE_PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-00ad6b7169203331-01";
 const SCRAPES: usize = 7;
 const LIMIT: Duration = Duration::from_secs(120);
 
@@ -34,10 +37,11 @@ pub(super) async fn run(context: &Context, args: &MonitoringArgs) -> Result<Repo
     context.scratch.ensure_room(12 << 30)?;
     let mut report = context.begin("monitoring").await?;
     let (mut ratios, mut times, mut sizes) = (Vec::new(), Vec::new(), Vec::new());
+    let collector = Endpoint::accepting().await;
     for pair in 0..pairs {
         let (mut on, mut off) = (0.0, 0.0);
         for is_on in [pair % 2 == 0, pair % 2 == 1] {
-            let cluster = start(is_on, topics).await?;
+            let cluster = start(is_on.then_some(&collector), topics).await?;
             scrape(&cluster).await?;
             // Both kinds of runs rest equally long after the topics were created, which is enough for a survey.
             sleep(INTERVAL + INTERVAL / 2).await;
@@ -52,9 +56,13 @@ pub(super) async fn run(context: &Context, args: &MonitoringArgs) -> Result<Repo
                 on = tokio::select! {
                     rate = produce(&cluster, records) => rate?,
                     failed = keep_scraping(&cluster) => failed?,
+                    failed = keep_tracing(&cluster) => failed?,
                 };
             } else {
-                off = produce(&cluster, records).await?;
+                off = tokio::select! {
+                    rate = produce(&cluster, records) => rate?,
+                    failed = keep_tracing(&cluster) => failed?,
+                };
             }
         }
         phase(format_args!(
@@ -63,6 +71,7 @@ pub(super) async fn run(context: &Context, args: &MonitoringArgs) -> Result<Repo
         ));
         ratios.push(on / off);
     }
+    ensure!(collector.received_count() > 0, "no span was exported");
     let goal = Goal {
         better: Better::Higher,
         judged: Judged::Median,
@@ -76,24 +85,29 @@ pub(super) async fn run(context: &Context, args: &MonitoringArgs) -> Result<Repo
     ];
     report.notes.push(format!(
         "{topics} topics with a group each; scrape: of the node with the most metrics; rate: {records} records of 128 bytes, with \
-         surveys and a scrape of each node every {} s, compared with neither. The counters of each node cannot be turned off",
+         surveys and a scrape of each node every {} s, the audit log, and tracing of up to 100 more records per second, compared with none of these. \
+         The counters of each node cannot be turned off",
         INTERVAL.as_secs()
     ));
     Ok(report)
 }
 
-async fn start(is_on: bool, topics: usize) -> Result<Cluster> {
+/// Without a collector, all monitoring is off.
+async fn start(collector: Option<&Endpoint>, topics: usize) -> Result<Cluster> {
     settle_disk();
-    let interval = if is_on {
-        INTERVAL.as_millis().to_string()
-    } else {
-        "off".to_owned()
-    };
+    let interval = INTERVAL.as_millis().to_string();
+    let on = collector.map(|collector| {
+        [
+            ("FLOTILLA_MONITOR_INTERVAL_MS", interval.as_str()),
+            ("FLOTILLA_AUDIT_ENABLED", "on"),
+            ("FLOTILLA_TRACING_OTLP_ENDPOINT", collector.url()),
+        ]
+    });
     let options = ClusterOptions {
         node_count: 3,
         settings: Vec::new(),
     };
-    let cluster = Cluster::start_in(options, &[("FLOTILLA_MONITOR_INTERVAL_MS", &interval)]).await;
+    let cluster = Cluster::start_in(options, on.as_slice().as_flattened()).await;
     let client = cluster.client().await;
     let load = NewTopic::new(TopicName::parse("load")?).partitions(12);
     client.admin().create_topic(load).await?;
@@ -174,5 +188,19 @@ async fn keep_scraping(cluster: &Cluster) -> Result<f64> {
         scrape(cluster).await?;
         // As often as Prometheus.
         sleep(INTERVAL).await;
+    }
+}
+
+/// Publishes records with a sampled trace. Returns only with an error.
+async fn keep_tracing(cluster: &Cluster) -> Result<f64> {
+    let client = cluster.client().await;
+    let record = ProducerRecord::new(TopicName::parse("load")?, "traced");
+    let traced = Publication::new(record.header(TraceParent::HEADER, TRACE_PARENT));
+    loop {
+        for published in client.publish(vec![traced.clone(); 10]).await {
+            published?;
+        }
+        // Sets the rate of traced records.
+        sleep(TRACED_INTERVAL).await;
     }
 }

@@ -10,6 +10,7 @@
 //! Times are taken from the history that the checker has verified. If a run is aborted, its limits count as missed.
 
 mod acknowledged;
+mod alerts;
 mod corruption_live;
 mod corruption_offline;
 mod corruption_single;
@@ -19,6 +20,7 @@ mod measured;
 mod one_way;
 mod planned_move;
 mod power_cuts;
+mod prometheus;
 mod repair;
 mod slow_leader_disk;
 mod soak;
@@ -40,6 +42,7 @@ pub enum Figure {
     PlannedMove,
     OneWay,
     SlowLeaderDisk,
+    Alerts,
     PowerCuts,
     LeaderKills,
     CorruptionLive,
@@ -54,7 +57,7 @@ pub struct FigureOptions {
     /// Seed of all random decisions.
     pub seed: u64,
     /// Number of times that the fault is injected; for `one-way`, `slow-leader-disk` and `soak`, the duration in
-    /// seconds. `None`: the number that the figure requires.
+    /// seconds; for `alerts`, the seconds without faults. `None`: the number that the figure requires.
     pub rounds: Option<u32>,
     /// Directory for the history, the node logs and `figure.json`, with one subdirectory per figure.
     pub out: PathBuf,
@@ -69,10 +72,11 @@ pub struct UnknownFigure {
 }
 
 impl Figure {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::PlannedMove,
         Self::OneWay,
         Self::SlowLeaderDisk,
+        Self::Alerts,
         Self::PowerCuts,
         Self::LeaderKills,
         Self::CorruptionLive,
@@ -87,6 +91,7 @@ impl Figure {
             Self::PlannedMove => "planned-move",
             Self::OneWay => "one-way",
             Self::SlowLeaderDisk => "slow-leader-disk",
+            Self::Alerts => "alerts",
             Self::PowerCuts => "power-cuts",
             Self::LeaderKills => "leader-kills",
             Self::CorruptionLive => "corruption-live",
@@ -113,6 +118,7 @@ impl Figure {
             Self::PlannedMove => Box::pin(planned_move::measure(&options, say)).await,
             Self::OneWay => Box::pin(one_way::measure(&options, say)).await,
             Self::SlowLeaderDisk => Box::pin(slow_leader_disk::measure(&options, say)).await,
+            Self::Alerts => Box::pin(alerts::measure(&options, say)).await,
             Self::PowerCuts => Box::pin(power_cuts::measure(&options, say)).await,
             Self::LeaderKills => Box::pin(leader_kills::measure(&options, say)).await,
             Self::CorruptionLive => Box::pin(corruption_live::measure(&options, say)).await,
