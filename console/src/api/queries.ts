@@ -1,6 +1,6 @@
 import { QueryClient, queryOptions } from '@tanstack/preact-query';
 import { type Call, get } from './call';
-import { isRetryable } from './problem';
+import { hasCode, isRetryable } from './problem';
 import { send } from './send';
 
 /** How often a visible page asks again. A hidden page sends no requests. */
@@ -16,7 +16,6 @@ export const queryClient = new QueryClient({
       // A browser that is "offline" can still reach a node on its own machine or network.
       networkMode: 'always',
     },
-    mutations: { networkMode: 'always' },
   },
 });
 
@@ -24,7 +23,7 @@ export function polled<Result>(call: Call<Result>, intervalMs: number | false) {
   return queryOptions({
     queryKey: [call.url, call.body],
     queryFn: ({ signal }) => send(call, signal),
-    refetchInterval: intervalMs,
+    refetchInterval: ({ state }) => (hasCode(state.error, 'PERMISSION_DENIED') ? false : intervalMs),
   });
 }
 

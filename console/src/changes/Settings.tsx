@@ -113,7 +113,7 @@ function Value({ name, value }: { name: string; value: string | null }) {
   return (
     <>
       <code>{visible(value)}</code>{' '}
-      {format && Number(value) >= 1_000 && <span class="muted">{format(Number(value))}</span>}
+      {format && Number(value) >= 1_000 && <span class="muted">({format(Number(value))})</span>}
     </>
   );
 }

@@ -15,6 +15,7 @@ export function highest(lines: Line[], count = LINES_MAX): Line[] {
     .filter((line) => line.name !== OTHER_SERIES)
     .map((line) => ({ line, peak: largest(line.values) ?? 0 }));
   return peaks
+    .filter(({ peak }) => peak > 0)
     .sort((a, b) => b.peak - a.peak)
     .slice(0, count)
     .map(({ line }) => line);

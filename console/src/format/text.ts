@@ -15,6 +15,7 @@ export function oneLine(text: string, lengthMax = 200): string {
 
 /** The messages of the nodes begin in lower case and have no full stop. */
 export function sentence(message: string): string {
-  const text = visible(message.charAt(0).toUpperCase() + message.slice(1));
+  // A first word such as `auth.enabled` is a name, whose case must stay.
+  const text = visible(message.replace(/^[a-z](?=[a-z]*([,:]? |$))/, (letter) => letter.toUpperCase()));
   return /[.?!]$/.test(text) ? text : `${text}.`;
 }

@@ -4,7 +4,7 @@ import { isJson } from '../format/json';
 import { oneLine } from '../format/text';
 import { ExportButtons } from '../records/ExportButtons';
 import { OpenRecord } from '../records/RecordDialog';
-import { SearchProgress } from '../records/SearchProgress';
+import { LoadMore, SearchProgress } from '../records/SearchProgress';
 import { useSearch } from '../records/useSearch';
 import { navigate, useParameter, withParameters } from '../routing/location';
 import { type Column, secondary } from '../table/column';
@@ -30,12 +30,12 @@ const COLUMNS: Column<Entry>[] = [
   {
     title: 'Time',
     cell: ({ record }) => (
-      <a href={withParameters({ record: `${record.partition}-${record.offset}` })}>
+      <a class="row-link" href={withParameters({ record: `${record.partition}-${record.offset}` })}>
         <Time at={record.timestamp_ms} />
       </a>
     ),
   },
-  { title: 'Principal', value: (entry) => entry.principal },
+  secondary({ title: 'Principal', value: (entry) => entry.principal }),
   { title: 'Action', value: (entry) => entry.action },
   { title: 'Resource', cell: ({ record }) => <span class="clipped">{oneLine(record.key ?? '')}</span> },
   secondary({
@@ -104,6 +104,7 @@ function Entries({ text, resource }: { text: string; resource: string }) {
           rowKey={({ record }) => `${record.partition}-${record.offset}`}
         />
       )}
+      <LoadMore search={search} />
     </>
   );
 }

@@ -13,7 +13,7 @@ import { Loaded } from '../ui/Loaded';
 import { ExportButtons } from './ExportButtons';
 import { OpenRecord } from './RecordDialog';
 import { type RecordColumn, RecordGrid } from './RecordGrid';
-import { SearchProgress } from './SearchProgress';
+import { LoadMore, SearchProgress } from './SearchProgress';
 import { isFiltered, matches, searchParameters, type Selection, useSelection } from './selection';
 import { SelectionForm } from './SelectionForm';
 import { useSearch } from './useSearch';
@@ -79,6 +79,7 @@ function FoundRecords({ topic, selection, empty, extraColumns }: ResultProps) {
         <ExportButtons topic={topic} records={records} call={search.call} />
       </div>
       {records.length > 0 && <RecordGrid records={records} extraColumns={extraColumns} />}
+      <LoadMore search={search} />
     </>
   );
 }

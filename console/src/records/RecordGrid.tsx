@@ -22,6 +22,7 @@ export function RecordGrid({ records, extraColumns = [] }: Props) {
       title: 'Position',
       cell: (record) => (
         <a
+          class="row-link"
           href={withParameters({ record: positionOf(record) })}
           title={`Partition ${record.partition}, offset ${record.offset}`}
         >

@@ -3,7 +3,7 @@ import { Failure } from '../ui/Failure';
 import { Meter } from '../ui/Meter';
 import { type Search, SHOWN_RECORDS_MAX } from './useSearch';
 
-/** Says how far a search has come, and lets the user stop or continue it. */
+/** Says how far a search has come, and lets the user stop it. */
 export function SearchProgress({ search }: { search: Search }) {
   const { records, scanned, remaining, isRunning, hasMore, error } = search;
   if (error) return <Failure error={error} onRetry={search.more} />;
@@ -19,18 +19,31 @@ export function SearchProgress({ search }: { search: Search }) {
   const label = hasMore
     ? `${found} shown, ${count(scanned)} read, ${count(remaining)} left`
     : `${found} shown, all ${count(scanned)} read`;
-  const isFull = records.length >= SHOWN_RECORDS_MAX;
+
   return (
     <div class="row">
       <span class="muted" role="status">
         {isRunning ? <Meter share={scanned / (scanned + remaining)} label={label} /> : label}
       </span>
-      {hasMore && !isFull && (
-        <button type="button" class="button" onClick={isRunning ? search.stop : search.more}>
-          {isRunning ? 'Stop' : 'Load more'}
+      {isRunning && (
+        <button type="button" class="button" onClick={search.stop}>
+          Stop
         </button>
       )}
-      {hasMore && isFull && <span>Narrow the search, or start at a time, to see other records.</span>}
     </div>
+  );
+}
+
+/** Continues a search. It stands below the records. */
+export function LoadMore({ search: { records, isRunning, hasMore, error, more } }: { search: Search }) {
+  if (!hasMore || error) return null;
+  if (records.length >= SHOWN_RECORDS_MAX)
+    return <p class="muted">Narrow the search, or start at a time, to see other records.</p>;
+  return (
+    <p>
+      <button type="button" class="button" aria-disabled={isRunning} onClick={more}>
+        Load more
+      </button>
+    </p>
   );
 }

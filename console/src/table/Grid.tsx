@@ -35,7 +35,7 @@ export function Grid<Row>({ label, rows, columns, rowKey, heading }: Props<Row>)
         </thead>
         <tbody>
           {rows.map((row) => (
-            <tr key={rowKey(row)}>
+            <tr key={rowKey(row)} onClick={followRowLink}>
               {columns.map((column) => (
                 <td key={column.title} class={classOf(column)}>
                   {column.cell ? column.cell(row) : oneLine(String(column.value?.(row) ?? UNKNOWN))}
@@ -47,4 +47,10 @@ export function Grid<Row>({ label, rows, columns, rowKey, heading }: Props<Row>)
       </table>
     </div>
   );
+}
+
+/** A click anywhere in a row follows its link with the class `row-link`, unless the user is selecting text. */
+function followRowLink({ target, currentTarget }: MouseEvent): void {
+  if ((target as Element).closest('a, button') || !getSelection()?.isCollapsed) return;
+  (currentTarget as Element).querySelector<HTMLElement>('.row-link')?.click();
 }

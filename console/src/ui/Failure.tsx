@@ -23,7 +23,7 @@ export function Failure({ error, onRetry }: { error: Error; onRetry?: () => void
 
 function advice(problem: Problem): string {
   if (problem.status === 403) return 'Ask an administrator for an access rule.';
-  if (problem.status === 404) return 'It may have been deleted.';
+
   if (problem.status >= 500) return 'The overview shows whether nodes are down.';
   return '';
 }

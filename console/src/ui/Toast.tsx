@@ -1,4 +1,4 @@
-import { useEffect } from 'preact/hooks';
+import { useEffect, useRef } from 'preact/hooks';
 import { visible } from '../format/text';
 import { Store, useStore } from '../store';
 
@@ -13,9 +13,20 @@ export function announce(text: string): void {
 
 export function Toast() {
   const current = useStore(message);
+  const toast = useRef<HTMLDivElement>(null);
   useEffect(() => {
+    // Only a popover is visible above a modal dialog.
+    toast.current?.showPopover();
     const timer = setTimeout(() => message.set(null), SHOWN_MS);
     return () => clearTimeout(timer);
   }, [current]);
-  return <div role="status">{current && <div class="toast">{visible(current.text)}</div>}</div>;
+  return (
+    <div role="status">
+      {current && (
+        <div key={current} ref={toast} class="toast" popover="manual">
+          {visible(current.text)}
+        </div>
+      )}
+    </div>
+  );
 }

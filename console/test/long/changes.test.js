@@ -81,6 +81,12 @@ describe('changes', () => {
     await page.goto('/console/groups/billing');
     await link(page, '10').first().click();
     await shows(page, '30 records shown');
+
+    await page.goto('/console/topics/orders');
+    await button(page, 'Load more').click();
+    await shows(page, '100 records shown');
+    await rowsOf(page, 'Records').last().getByText('"order_id":20,').click();
+    await shows(page, 'order-20');
   });
 
   test('a group is reset to a time, but not while it has members', async (t) => {

@@ -23,6 +23,14 @@ describe('a small cluster', () => {
     await visit(await suite.open(t, ''), EMPTY_PAGES, assertAccessible);
   });
 
+  test('the overview says that all is well unless the doctor finds a problem, such as a full disk', async (t) => {
+    const { findings } = JSON.parse(await suite.cluster.run('doctor', '--output', 'json'));
+    const problem = findings.find(({ severity }) => severity !== 'note');
+    const page = await suite.open(t, '');
+    await shows(page, 'Nodes up');
+    assert.equal(await page.getByText('All is well').count(), problem ? 0 : 1);
+  });
+
   test('each page fits a phone', async (t) => {
     await openShop(suite.cluster);
     const page = await suite.open(t, '/trace', { viewport: NARROW, colorScheme: 'dark' });

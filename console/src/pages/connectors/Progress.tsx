@@ -13,18 +13,19 @@ import { Stat, Stats } from '../../ui/Stats';
 
 type Copy = Connector['copies'][number];
 
+// The estimate comes from the statistics of the database, which can be missing or old.
 const COPY_COLUMNS: Column<Copy>[] = [
   { title: 'Table', value: (copy) => copy.table, layout: 'wrap' },
   {
     title: 'Rows',
-    cell: ({ rows, rows_estimated: estimate }) => (
-      <Meter
-        share={rows / Math.max(estimate, rows, 1)}
-        label={`${count(rows)} of about ${count(estimate)}`}
-      />
-    ),
+    cell: ({ rows, rows_estimated: estimate }) =>
+      rows < estimate ? (
+        <Meter share={rows / estimate} label={`${count(rows)} of about ${count(estimate)}`} />
+      ) : (
+        count(rows)
+      ),
   },
-  numberColumn('Done in', (copy) => copy.done_in_seconds, seconds),
+  numberColumn('Done in', (copy) => (copy.rows < copy.rows_estimated ? copy.done_in_seconds : null), seconds),
 ];
 
 export function Progress({ connector }: { connector: Connector }) {

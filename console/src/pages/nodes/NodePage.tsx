@@ -1,11 +1,13 @@
 import { useQuery } from '@tanstack/preact-query';
 import { type ClusterNode, clusterQuery } from '../../api/cluster';
 import { bytes, count, duration, UNKNOWN } from '../../format/numbers';
+import { sentence } from '../../format/text';
 import { links } from '../../routing/links';
 import type { Route } from '../../routing/route';
 import { StateBadge } from '../../ui/Badge';
 import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
+import { Notice } from '../../ui/Notice';
 import { Page } from '../../ui/Page';
 import { Section } from '../../ui/Section';
 import { Stat, Stats } from '../../ui/Stats';
@@ -39,6 +41,11 @@ function NodeDetails({ node }: { node: ClusterNode }) {
   return (
     <>
       <FindingsAbout kind="node" name={String(node.id)} />
+      {Object.entries(node.failed_checks).map(([check, detail]) => (
+        <Notice key={check} tone="warning">
+          The health check <code>{check}</code> fails. {sentence(detail)}
+        </Notice>
+      ))}
       <Stats>
         <Stat label="Version" value={node.version ?? UNKNOWN} note={node.address} />
         <Stat label="Uptime" value={duration(node.uptime_ms)} />

@@ -23,7 +23,7 @@ export function NodesPage() {
                 value={leader == null ? 'none' : `Node ${leader}`}
                 tone={leader == null && 'critical'}
               />
-              <Stat label="Partitions" value={count(partitions.total)} />
+              <Stat label="Partitions" value={count(partitions.total)} note="with internal ones" />
               <Stat
                 label="Without a leader"
                 value={count(partitions.leaderless)}
@@ -44,6 +44,9 @@ export function NodesPage() {
               rowKey={(node) => node.id}
               empty={null}
             />
+            <Section title="Partitions">
+              <Partitions />
+            </Section>
             <Charts>
               <HistoryChart
                 title="Nodes down"
@@ -58,9 +61,6 @@ export function NodesPage() {
                 select={(history) => [total(history, history.series, 'Partitions')]}
               />
             </Charts>
-            <Section title="Partitions">
-              <Partitions />
-            </Section>
           </>
         )}
       </Loaded>

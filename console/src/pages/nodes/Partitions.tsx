@@ -1,5 +1,6 @@
 import { useQuery } from '@tanstack/preact-query';
-import { type Partition, partitionsQuery } from '../../api/cluster';
+import { clusterQuery, type Partition, partitionsQuery } from '../../api/cluster';
+import { queryClient } from '../../api/queries';
 import { isInternal } from '../../api/topics';
 import { bytes, count } from '../../format/numbers';
 import { links } from '../../routing/links';
@@ -22,11 +23,12 @@ const COLUMNS: Column<Partition>[] = [
     ),
   },
   stateColumn(partitionState),
-  {
+  secondary({ title: 'Leader', value: (partition) => partition.leader }),
+  secondary({
     title: 'Replicas',
-    value: (partition) => partition.leader,
+    value: (partition) => partition.replicas.map(({ node }) => node).join(' '),
     cell: (partition) => <Replicas partition={partition} />,
-  },
+  }),
   secondary(numberColumn('Log start offset', (partition) => partition.log_start_offset, count)),
   secondary(numberColumn('High watermark', (partition) => partition.high_watermark, count)),
   secondary(numberColumn('Size', (partition) => partition.stored_bytes, bytes)),
@@ -86,11 +88,14 @@ function partitionState(partition: Partition): string {
 }
 
 function Replicas({ partition }: { partition: Partition }) {
+  // An idle replica has no lag even if its node is down.
+  const nodes = queryClient.getQueryData(clusterQuery.queryKey)?.nodes;
+  const isDown = (id: number) => nodes?.some((node) => node.id === id && !node.up);
   return (
     <span class="replicas">
       {partition.replicas.map(({ node, lag_entries: lag }) => {
-        if (node === partition.leader) return <strong>{node} leads</strong>;
-        if (!partition.under_replicated || lag === 0) return <span>{node}</span>;
+        if (isDown(node)) return <Badge tone="critical">{node}: down</Badge>;
+        if (!partition.under_replicated || node === partition.leader || lag === 0) return <span>{node}</span>;
         return (
           <Badge tone="warning">
             {node}: {lag == null ? 'no contact' : `${count(lag)} entries behind`}

@@ -80,6 +80,8 @@ function Overview({ cluster }: { cluster: Cluster }) {
 function Figures({ cluster: { nodes, topics, partitions, lags } }: { cluster: Cluster }) {
   const up = nodes.filter((node) => node.up).length;
   const ownTopics = topics.filter((topic) => !isInternal(topic.name));
+  // Only the leader of a partition knows its size.
+  const isComplete = topics.every((topic) => topic.records != null) && partitions.leaderless === 0;
   const { total, leaderless, under_replicated: underReplicated } = partitions;
   return (
     <Stats>
@@ -87,10 +89,10 @@ function Figures({ cluster: { nodes, topics, partitions, lags } }: { cluster: Cl
       <Stat
         label="Topics"
         value={count(ownTopics.length)}
-        note={counted(sum(ownTopics.map((topic) => topic.records)), 'record')}
+        note={`${isComplete ? '' : 'at least '}${counted(sum(ownTopics.map((topic) => topic.records)), 'record')}`}
       />
       <Stat
-        label="Partitions"
+        label="All partitions"
         value={count(total)}
         tone={leaderless > 0 ? 'critical' : underReplicated > 0 && 'warning'}
         note={
@@ -103,13 +105,13 @@ function Figures({ cluster: { nodes, topics, partitions, lags } }: { cluster: Cl
       />
       <Stat
         label="Stored"
-        value={bytes(sum(topics.map((topic) => topic.stored_bytes)))}
+        value={`${isComplete ? '' : '≥ '}${bytes(sum(topics.map((topic) => topic.stored_bytes)))}`}
         note="in one replica"
       />
       <Stat
         label="Oldest unread record"
         value={duration(largest(lags.map((lag) => lag.lag_ms)))}
-        note={`${counted(sum(lags.map((lag) => lag.records)), 'record')} of lag`}
+        note={lags.length > 0 && `${counted(sum(lags.map((lag) => lag.records)), 'record')} of lag`}
       />
     </Stats>
   );

@@ -9,6 +9,8 @@ const BOX = { width: 150, height: 46 };
 const PITCH = { x: 270, y: 84 };
 const MARGIN = 44;
 const BEND = 56;
+/** A map shrinks to fit until its text would be too small. Then it scrolls. */
+const SCALE_MIN = 0.65;
 
 interface Point {
   x: number;
@@ -29,6 +31,8 @@ export function ServiceMap({ edges }: { edges: Edge[] }) {
       ]),
     ),
   );
+  const width = 2 * MARGIN + BOX.width + (columns.length - 1) * PITCH.x;
+  const height = 2 * MARGIN + BOX.height + (rows - 1) * PITCH.y;
   const pairs = Map.groupBy(
     edges.filter((edge) => edge.from !== edge.to),
     (edge) => `${edge.from} ${edge.to}`,
@@ -36,8 +40,8 @@ export function ServiceMap({ edges }: { edges: Edge[] }) {
   return (
     <div class="map" role="group" aria-label="Map of the services" tabIndex={0}>
       <svg
-        width={2 * MARGIN + BOX.width + (columns.length - 1) * PITCH.x}
-        height={2 * MARGIN + BOX.height + (rows - 1) * PITCH.y}
+        viewBox={`0 0 ${width} ${height}`}
+        style={{ minWidth: `${width * SCALE_MIN}px`, maxWidth: `${width}px` }}
       >
         <marker id="arrow" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="6" markerHeight="6" orient="auto">
           <path d="M0 0l8 4-8 4z" />

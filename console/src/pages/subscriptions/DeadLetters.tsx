@@ -1,4 +1,5 @@
 import { useQuery } from '@tanstack/preact-query';
+import { clusterQuery } from '../../api/cluster';
 import { hasCode } from '../../api/problem';
 import { POLL_MS, polled } from '../../api/queries';
 import { searchRecords, type TopicRecord } from '../../api/records';
@@ -38,6 +39,9 @@ export function DeadLetters({ subscription }: { subscription: Subscription }) {
   const { name, open_requests: requests, held_dead_letters: held } = subscription;
   const topic = deadLetterTopic(name);
   const sample = useQuery(polled(searchRecords(topic, { limit: SAMPLE_RECORDS }), POLL_MS.list));
+  const waiting = useQuery(clusterQuery).data?.dead_letters.find(
+    (letters) => letters.topic === topic,
+  )?.waiting;
   if (hasCode(sample.error, 'UNKNOWN_TOPIC')) return NO_DEAD_LETTERS;
   return (
     <Loaded query={sample}>
@@ -49,12 +53,18 @@ export function DeadLetters({ subscription }: { subscription: Subscription }) {
             {requests.length > 0 && <Notice tone="neutral">A redrive or rewind is in progress.</Notice>}
             {!!held && (
               <Notice tone="warning">
-                Redrives leave out {counted(held, 'message')} that failed after too many redrives.
+                Redrives leave out {counted(held, 'message')} that failed after too many redrives.{' '}
+                <code>flotilla subscription redrive {name} --force</code> includes them.
               </Notice>
             )}
             <Section
               title={`Causes of the newest ${counted(records.length, 'dead letter')}`}
-              actions={<ChangeButton look="primary" change={redrive(subscription)} />}
+              actions={
+                <>
+                  {waiting != null && <span class="muted">{count(waiting)} not redriven yet</span>}
+                  <ChangeButton look="primary" change={redrive(subscription)} />
+                </>
+              }
             >
               <Grid
                 label="Causes"

@@ -5,7 +5,7 @@ import { redriveSubscription, type Subscription } from '../../api/subscriptions'
 import type { Change, Plan } from '../../changes/change';
 import { count, counted } from '../../format/numbers';
 import { visible } from '../../format/text';
-import { CheckField, Field } from '../../ui/Field';
+import { Field } from '../../ui/Field';
 import { Notice } from '../../ui/Notice';
 import { alterRight } from './changes';
 
@@ -30,7 +30,6 @@ export function redrive(subscription: Subscription, filter = ''): Change {
           min={1}
           hint="By default there is no limit."
         />
-        <CheckField label="Include messages that were redriven too often" name="force" />
       </>
     ),
     plan: (form) =>
@@ -38,7 +37,6 @@ export function redrive(subscription: Subscription, filter = ''): Change {
         filter: form.text('filter') || undefined,
         max_messages: form.number('max'),
         rate: form.number('rate'),
-        force: form.isChecked('force') || undefined,
       }),
   };
 }
@@ -48,8 +46,7 @@ export function redriveOne(subscription: Subscription, { partition, offset }: To
     verb: 'Redrive',
     title: `Redrive the dead letter ${partition}/${offset}`,
     right: alterRight(subscription.name),
-    plan: () =>
-      plan(subscription, { filter: `partition == ${partition} && offset == ${offset}`, force: true }),
+    plan: () => plan(subscription, { filter: `partition == ${partition} && offset == ${offset}` }),
   };
 }
 
@@ -57,7 +54,7 @@ async function plan({ name, config }: Subscription, request: Bodies['RedriveBody
   const { messages } = await send(redriveSubscription(name, { ...request, dry_run: true }));
   if (!messages)
     throw new Error(
-      'there is nothing to redrive: no dead letter matches, or all that match were redriven already',
+      'there is nothing to redrive: no dead letter matches, or all that match were redriven already, or too often',
     );
   return {
     effect: (

@@ -61,7 +61,7 @@ function columns(cluster: Cluster | undefined): Column<Row>[] {
     linkColumn('Topic', (topic) => topic.name, links.topic),
     numberColumn('Records', (topic) => sizes.get(topic.name)?.records, count),
     numberColumn('Size', (topic) => sizes.get(topic.name)?.stored_bytes, bytes),
-    secondary(numberColumn('Oldest record', (topic) => sizes.get(topic.name)?.age_ms, duration)),
+    secondary(numberColumn('Oldest record', (topic) => sizes.get(topic.name)?.age_ms || null, duration)),
     secondary(numberColumn('Partitions', (topic) => topic.partitions, count)),
     secondary(numberColumn('Replicas', (topic) => topic.replication_factor, count)),
   ];
