@@ -1,5 +1,6 @@
 import { QueryClientProvider } from '@tanstack/preact-query';
 import { render } from 'preact';
+import { clusterQuery } from './api/cluster';
 import { queryClient } from './api/queries';
 import { links } from './routing/links';
 import { address, followLinks } from './routing/location';
@@ -16,6 +17,8 @@ function Console() {
   return isRefused || isBackFromIssuer ? <SignInPage /> : <Shell />;
 }
 
+// Almost every page needs this, and the node can work on it while the page is rendered.
+void queryClient.prefetchQuery(clusterQuery);
 applyTheme();
 followLinks();
 render(

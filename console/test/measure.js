@@ -106,7 +106,8 @@ const PARTS = {
   },
 
   async large(cluster) {
-    await createManyTopics(cluster, 1_000, 10);
+    // A node has at most 4,000 replicas.
+    await createManyTopics(cluster, 1_000, { partitions: 10, replication_factor: 1 });
     await until('all partitions have a leader', async () => {
       const { partitions } = await cluster.get('/v1/cluster');
       return partitions.total >= 10_000 && partitions.leaderless === 0;

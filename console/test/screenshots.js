@@ -38,7 +38,7 @@ try {
     await photograph(cluster, 'shop', SHOP_PAGES);
   });
   await withCluster(async (cluster) => {
-    await createManyTopics(cluster, 1_000, 1);
+    await createManyTopics(cluster, 1_000);
     await photograph(cluster, 'large', LARGE_PAGES);
   });
 } finally {

@@ -1,7 +1,7 @@
 import { clusterNow } from '../api/clock';
 import { duration } from './numbers';
 
-export const LOCAL_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
+export const localZone = () => Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /** Formats like `2026-01-31 12:00:00.000`. Producers choose timestamps, so a time can be outside of all calendars. */
 export function utcTime(ms: number): string {

@@ -3,9 +3,10 @@ import type { ComponentChildren } from 'preact';
 import { count } from '../format/numbers';
 import { redirect, useParameter, withParameters } from '../routing/location';
 import { Empty } from '../ui/Empty';
-import { arrange, type Order, orderText, parseOrder } from './arrange';
+
 import { type Column, columnId } from './column';
 import { Grid, type GridProps } from './Grid';
+import { type Order, orderText, parseOrder, useArrangement } from './useArrangement';
 
 const PAGE_ROWS = 50;
 /** A shorter table is read faster than a filter is typed. */
@@ -26,7 +27,7 @@ export function Table<Row>({ id, defaultSort = '', empty, tools, ...grid }: Prop
   const named = (parameter: string) => (id ? `${id}.${parameter}` : parameter);
   const filter = useParameter(named('q'));
   const order = parseOrder(useParameter(named('sort')) || defaultSort);
-  const rows = arrange(grid.rows, grid.columns, filter, order);
+  const rows = useArrangement(grid.rows, grid.columns, filter, order);
   const pages = Math.ceil(rows.length / PAGE_ROWS);
   const page = Math.max(1, Math.min(parseInt(useParameter(named('page'))) || 1, pages));
   const set = (parameter: string, value: string | number) =>

@@ -1,5 +1,5 @@
 import { UNKNOWN } from '../format/numbers';
-import { age, LOCAL_ZONE, localTime, utcTime, withoutMilliseconds } from '../format/times';
+import { age, localZone, localTime, utcTime, withoutMilliseconds } from '../format/times';
 import { zone } from '../shell/preferences';
 import { useStore } from '../store';
 
@@ -16,7 +16,7 @@ export function Time({ at, precision = 'seconds' }: Props) {
   const ms = typeof at === 'string' ? Date.parse(at) : at;
   const text = isUtc ? utcTime(ms) : localTime(ms);
   return (
-    <span class="time" title={`${localTime(ms)} ${LOCAL_ZONE}\n${utcTime(ms)} UTC\n${age(ms)}`}>
+    <span class="time" onPointerEnter={(event) => (event.currentTarget.title = tooltip(ms))}>
       {precision === 'seconds' ? withoutMilliseconds(text) : text}
       {isUtc && 'Z'}
     </span>
@@ -28,7 +28,7 @@ export function TimeInBothZones({ at }: { at: number }) {
     <>
       {localTime(at)}{' '}
       <span class="muted">
-        {LOCAL_ZONE}, {age(at)}
+        {localZone()}, {age(at)}
       </span>
       {localTime(at) !== utcTime(at) && (
         <div>
@@ -37,4 +37,9 @@ export function TimeInBothZones({ at }: { at: number }) {
       )}
     </>
   );
+}
+
+/** It is written when the pointer arrives, so that its age is never old. */
+function tooltip(ms: number): string {
+  return `${localTime(ms)} ${localZone()}\n${utcTime(ms)} UTC\n${age(ms)}`;
 }

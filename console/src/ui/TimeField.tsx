@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import { clusterNow } from '../api/clock';
-import { LOCAL_ZONE, localTime, utcTime, withoutMilliseconds } from '../format/times';
+import { localZone, localTime, utcTime, withoutMilliseconds } from '../format/times';
 import { zone } from '../shell/preferences';
 import { useStore } from '../store';
 import { Field } from './Field';
@@ -14,7 +14,7 @@ export function TimeField({ name, initial }: { name: string; initial?: string })
   const text = withoutMilliseconds(isUtc ? utcTime(ms) : localTime(ms)).replace(' ', 'T');
   return (
     <Field
-      label={`Time (${isUtc ? 'UTC' : LOCAL_ZONE})`}
+      label={`Time (${isUtc ? 'UTC' : localZone()})`}
       name={name}
       type="datetime-local"
       initial={text}

@@ -1,7 +1,8 @@
-export async function createManyTopics(cluster, topics, partitions) {
+/** `shape` has further fields of the request that creates each topic. */
+export async function createManyTopics(cluster, topics, shape) {
   const names = Array.from({ length: topics }, (_, index) => `events-${index}`);
   const creators = Array.from({ length: 8 }, async () => {
-    while (names.length > 0) await cluster.createTopic(names.pop(), partitions);
+    while (names.length > 0) await cluster.call('POST', '/v1/topics', { name: names.pop(), ...shape });
   });
   await Promise.all(creators);
 }

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 
 /** Generous, because the tests also run on busy machines. It matters only if a test fails. */
-export const LIMIT_MS = Number(process.env.CONSOLE_TEST_LIMIT_MS ?? 60_000);
+export const LIMIT_MS = 60_000;
 
 /** Polls until `probe` returns a truthy value, and returns it. An error of the probe counts as "not yet". */
 export async function until(description, probe) {

@@ -71,7 +71,17 @@ describe('changes', () => {
 
   test('records are read from a time and from an offset, in the zone of the reader', async (t) => {
     const page = await suite.open(t, '/topics/orders');
+    const time = rowsOf(page, 'Records').locator('.time').first();
+    const utc = new Date(shop.firstOrderMs + (ORDERS - 1) * 1_000).toISOString().replace('T', ' ');
+    await time.hover();
+    assert.ok(
+      (await time.getAttribute('title')).startsWith(
+        `${await time.innerText()} Europe/Berlin\n${utc.slice(0, -1)} UTC`,
+      ),
+    );
+    assert.notEqual(await time.innerText(), utc.slice(0, -1));
     await button(page, 'UTC').click();
+    assert.equal(await time.innerText(), utc);
     await field(page, 'Start').selectOption('time');
     await field(page, 'Time (UTC)').fill(fieldTime(secondAfter(99)));
     await button(page, 'Search').click();

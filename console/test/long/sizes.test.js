@@ -55,7 +55,7 @@ describe('a large cluster', () => {
   });
 
   test('1,000 topics are listed in pages, sorted and filtered', async (t) => {
-    await createManyTopics(suite.cluster, 1_000, 1);
+    await createManyTopics(suite.cluster, 1_000);
     const page = await suite.open(t, '/topics');
     await button(page, 'Next page').click();
     await shows(page, '51–100 of 1,001');

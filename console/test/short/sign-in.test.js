@@ -8,6 +8,7 @@ import { assertAccessible, button, confirm, field, preview, rowsOf, shows } from
 import { BINARY } from '../harness/cluster.js';
 import { CLIENT_ID, Issuer } from '../harness/issuer.js';
 import { useCluster } from '../harness/suite.js';
+import { until } from '../harness/until.js';
 
 describe('a cluster with authentication', () => {
   let issuer;
@@ -94,10 +95,14 @@ describe('a cluster with authentication', () => {
   });
 
   test('a token that expires leads to the sign-in, and back to the page', async (t) => {
-    issuer.tokenSeconds = 4;
+    issuer.tokenSeconds = 8;
     const page = await suite.open(t, '/topics/orders?from=live', { otherOrigin: issuer.url });
     await singleSignOn(page);
-    await shows(page, 'Your session has ended');
+    await shows(page, 'Waiting for records');
+    await until('the tail is refused', async () => {
+      await suite.cluster.publish('orders', [{ value: 'x' }]);
+      return page.getByText('Your session has ended').isVisible();
+    });
 
     issuer.tokenSeconds = 600;
     await singleSignOn(page);

@@ -33,6 +33,11 @@ export function NodePage({ name }: Route) {
           )
         }
       </Loaded>
+      {(node || query.isPending) && (
+        <Section title="Partitions">
+          <Partitions node={name} />
+        </Section>
+      )}
     </Page>
   );
 }
@@ -57,9 +62,6 @@ function NodeDetails({ node }: { node: ClusterNode }) {
         <Stat label="Leaders" value={count(node.leaders)} />
         <Stat label="Replicas" value={count(node.replicas)} />
       </Stats>
-      <Section title="Partitions">
-        <Partitions node={String(node.id)} />
-      </Section>
     </>
   );
 }

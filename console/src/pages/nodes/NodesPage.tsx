@@ -44,26 +44,26 @@ export function NodesPage() {
               rowKey={(node) => node.id}
               empty={null}
             />
-            <Section title="Partitions">
-              <Partitions />
-            </Section>
-            <Charts>
-              <HistoryChart
-                title="Nodes down"
-                metric="nodes_down"
-                unit="count"
-                select={(history) => [total(history, history.series, 'Nodes')]}
-              />
-              <HistoryChart
-                title="Under-replicated partitions"
-                metric="under_replicated_partitions"
-                unit="count"
-                select={(history) => [total(history, history.series, 'Partitions')]}
-              />
-            </Charts>
           </>
         )}
       </Loaded>
+      <Section title="Partitions">
+        <Partitions />
+      </Section>
+      <Charts>
+        <HistoryChart
+          title="Nodes down"
+          metric="nodes_down"
+          unit="count"
+          select={(history) => [total(history, history.series, 'Nodes')]}
+        />
+        <HistoryChart
+          title="Under-replicated partitions"
+          metric="under_replicated_partitions"
+          unit="count"
+          select={(history) => [total(history, history.series, 'Partitions')]}
+        />
+      </Charts>
     </Page>
   );
 }

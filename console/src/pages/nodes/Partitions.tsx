@@ -1,4 +1,5 @@
 import { useQuery } from '@tanstack/preact-query';
+import { useMemo } from 'preact/hooks';
 import { clusterQuery, type Partition, partitionsQuery } from '../../api/cluster';
 import { queryClient } from '../../api/queries';
 import { isInternal } from '../../api/topics';
@@ -11,8 +12,6 @@ import { Badge } from '../../ui/Badge';
 import { Choice } from '../../ui/Choice';
 import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
-
-const TOPIC_COLUMN = linkColumn<Partition>('Topic', (partition) => partition.topic, links.topic);
 
 const COLUMNS: Column<Partition>[] = [
   {
@@ -32,6 +31,11 @@ const COLUMNS: Column<Partition>[] = [
   secondary(numberColumn('Log start offset', (partition) => partition.log_start_offset, count)),
   secondary(numberColumn('High watermark', (partition) => partition.high_watermark, count)),
   secondary(numberColumn('Size', (partition) => partition.stored_bytes, bytes)),
+];
+
+const COLUMNS_WITH_TOPIC: Column<Partition>[] = [
+  linkColumn('Topic', (partition) => partition.topic, links.topic),
+  ...COLUMNS,
 ];
 
 const VIEWS = {
@@ -57,6 +61,10 @@ export function Partitions({ topic, node }: { topic?: string; node?: string }) {
   const query = useQuery(partitionsQuery({ topic, node }));
   const show = useParameter('show');
   const view = show === 'internal' || show === 'unhealthy' ? show : '';
+  const rows = useMemo(
+    () => query.data?.partitions.filter((partition) => topic || VIEWS[view].includes(partition)) ?? [],
+    [query.data, view],
+  );
   const views = (
     <Choice
       label="Partitions to show"
@@ -67,11 +75,11 @@ export function Partitions({ topic, node }: { topic?: string; node?: string }) {
   );
   return (
     <Loaded query={query}>
-      {({ partitions }) => (
+      {() => (
         <Table
           label="Partitions"
-          rows={topic ? partitions : partitions.filter(VIEWS[view].includes)}
-          columns={topic ? COLUMNS : [TOPIC_COLUMN, ...COLUMNS]}
+          rows={rows}
+          columns={topic ? COLUMNS : COLUMNS_WITH_TOPIC}
           rowKey={(partition) => `${partition.topic}/${partition.partition}`}
           tools={topic ? undefined : views}
           empty={<Empty title={VIEWS[view].empty} />}

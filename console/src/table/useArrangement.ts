@@ -1,4 +1,5 @@
 import { createTable, getCoreRowModel, getFilteredRowModel, getSortedRowModel } from '@tanstack/table-core';
+import { useMemo } from 'preact/hooks';
 import { type Column, columnId } from './column';
 
 export interface Order {
@@ -15,16 +16,36 @@ export const parseOrder = (text: string): Order => ({
 export const orderText = ({ id, desc }: Order) => (desc ? `-${id}` : id);
 
 /** Returns the rows that contain `filter`, in the given order. Unknown values are last in both directions. */
-export function arrange<Row>(rows: Row[], columns: Column<Row>[], filter: string, order: Order): Row[] {
-  const sorting = columns.some((column) => columnId(column) === order.id) ? [order] : [];
+export function useArrangement<Row>(
+  rows: Row[],
+  columns: Column<Row>[],
+  filter: string,
+  order: Order,
+): Row[] {
+  // The table keeps its work on the rows, so typing a filter stays fast with 10,000 of them.
+  const table = useMemo(() => newTable(rows, columns), [rows, columns]);
+  const sorting = useMemo(
+    () => (columns.some((column) => columnId(column) === order.id) ? [order] : []),
+    [columns, order.id, order.desc],
+  );
   if (!filter && sorting.length === 0) return rows;
 
-  const table = createTable<Row>({
+  table.setOptions((options) => ({
+    ...options,
+    state: { ...table.initialState, sorting, globalFilter: filter },
+  }));
+  return table.getRowModel().rows.map((row) => row.original);
+}
+
+function newTable<Row>(rows: Row[], columns: Column<Row>[]) {
+  const names = new Intl.Collator('en', { numeric: true });
+  return createTable<Row>({
     data: rows,
     columns: columns.map((column) => ({
       id: columnId(column),
       accessorFn: (row: Row) => column.value?.(row) ?? undefined,
-      sortingFn: column.layout === 'number' ? 'basic' : 'alphanumeric',
+      sortingFn:
+        column.layout === 'number' ? 'basic' : (a, b, id) => names.compare(a.getValue(id), b.getValue(id)),
       sortUndefined: 'last',
       enableGlobalFilter: column.layout !== 'number',
     })),
@@ -37,9 +58,4 @@ export function arrange<Row>(rows: Row[], columns: Column<Row>[], filter: string
     getFilteredRowModel: getFilteredRowModel(),
     getSortedRowModel: getSortedRowModel(),
   });
-  table.setOptions((options) => ({
-    ...options,
-    state: { ...table.initialState, sorting, globalFilter: filter },
-  }));
-  return table.getRowModel().rows.map((row) => row.original);
 }
