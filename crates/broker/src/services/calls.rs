@@ -12,7 +12,7 @@ use flotilla_types::limits::{
     SERVICE_MESSAGE_NAME_BYTES_MAX,
 };
 use flotilla_types::{
-    ErrorCode, InstanceId, MessageId, Offset, PartitionIndex, ServiceType, Timestamp,
+    ErrorCode, InstanceId, MessageId, NodeId, Offset, PartitionIndex, ServiceType, Timestamp,
 };
 use futures::TryStreamExt;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -28,6 +28,8 @@ use crate::records::ReadUntil;
 
 /// Time limit to find out why there was no reply.
 const EXPLAIN_LIMIT: Duration = Duration::from_millis(100);
+/// In a correlation id, the node at which the caller waits follows this character.
+const WAITING_AT: char = '@';
 
 pub(super) async fn call(
     node: &Arc<Node>,
@@ -96,7 +98,10 @@ async fn exchange(
     let key = reply_key(&route.to, &correlation_id);
     record.headers.extend(
         [
-            (CORRELATION_HEADER, correlation_id),
+            (
+                CORRELATION_HEADER,
+                format!("{correlation_id}{WAITING_AT}{}", node.id),
+            ),
             (DEADLINE_HEADER, deadline_ms.to_string()),
         ]
         .map(header),
@@ -154,7 +159,7 @@ async fn no_reply(node: &Arc<Node>, service: &ServiceType, instance: &str) -> Ap
     )
 }
 
-/// Returns the client address of the node that has stored the reply.
+/// Returns the client address of the node at which the caller has waited, which can be empty.
 pub(super) async fn reply(
     node: &Arc<Node>,
     request: v1::ReplyToCallRequest,
@@ -170,7 +175,19 @@ pub(super) async fn reply(
         code: cut(error.code, SERVICE_MESSAGE_NAME_BYTES_MAX),
         message: cut(error.message, SERVICE_ERROR_BYTES_MAX),
     });
-    replies::store(node, reply_key(&service, &request.correlation_id), &reply).await
+    let correlation = &request.correlation_id;
+    let (id, waiting_at) = correlation
+        .split_once(WAITING_AT)
+        .unwrap_or((correlation, ""));
+    replies::store(node, reply_key(&service, id), &reply).await?;
+    let state = node.state();
+    let waiting_at = waiting_at
+        .parse()
+        .ok()
+        .and_then(|id| state.node(NodeId::new(id)));
+    Ok(waiting_at
+        .map(|node| node.addresses.client.clone())
+        .unwrap_or_default())
 }
 
 /// Only the service that was called can answer.

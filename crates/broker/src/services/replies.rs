@@ -47,6 +47,21 @@ impl Default for Replies {
     }
 }
 
+impl Replies {
+    /// Ends the calls that wait for this key.
+    fn hand_over(&self, key: &str, reply: impl FnOnce() -> Option<v1::ServiceReply>) {
+        if !self.waiting.lock().contains_key(key) {
+            return;
+        }
+        let Some(reply) = reply() else { return };
+        let senders = self.waiting.lock().remove(key);
+        for sender in senders.into_iter().flat_map(HashMap::into_values) {
+            // Fails if the call has just ended.
+            let _ = sender.send(reply.clone());
+        }
+    }
+}
+
 /// One call that waits.
 pub(super) struct Waiter<'a> {
     replies: &'a Replies,
@@ -127,11 +142,15 @@ pub(super) async fn find(
     Ok(None)
 }
 
+/// A call that waits on this node gets the reply at once. The record is for calls on other nodes, and for repetitions.
 pub(super) async fn store(
     node: &Arc<Node>,
     key: String,
     reply: &v1::ServiceReply,
-) -> Result<String, ApiError> {
+) -> Result<(), ApiError> {
+    if reply.payload.len() <= RECORD_BYTES_DEFAULT {
+        node.service_replies.hand_over(&key, || Some(reply.clone()));
+    }
     require_topic(node).await?;
     let record = v1::Record {
         key: Some(key.into()),
@@ -140,7 +159,7 @@ pub(super) async fn store(
     };
     node.append_own((&replies_topic(), PARTITION), vec![record])
         .await
-        .map(|(_, leader)| leader)
+        .map(drop)
 }
 
 async fn follow(node: Arc<Node>, mut start: OffsetSpec) {
@@ -150,7 +169,12 @@ async fn follow(node: Arc<Node>, mut start: OffsetSpec) {
             match record {
                 Ok(record) => {
                     start = OffsetSpec::Offset(Offset::new(record.offset).advance(1));
-                    deliver(&node.service_replies, &record);
+                    let key = record
+                        .key
+                        .as_deref()
+                        .and_then(|key| str::from_utf8(key).ok());
+                    node.service_replies
+                        .hand_over(key.unwrap_or_default(), || read(&record));
                 }
                 // The topic was deleted, or this node was away for longer than replies are kept.
                 Err(error)
@@ -170,23 +194,6 @@ async fn follow(node: Arc<Node>, mut start: OffsetSpec) {
     }
 }
 
-fn deliver(replies: &Replies, record: &v1::FetchedRecord) {
-    let key = record
-        .key
-        .as_deref()
-        .and_then(|key| std::str::from_utf8(key).ok())
-        .unwrap_or_default();
-    if !replies.waiting.lock().contains_key(key) {
-        return;
-    }
-    let Some(reply) = read(record) else { return };
-    let senders = replies.waiting.lock().remove(key);
-    for sender in senders.into_iter().flat_map(HashMap::into_values) {
-        // Fails if the call has just ended.
-        let _ = sender.send(reply.clone());
-    }
-}
-
 fn read(record: &v1::FetchedRecord) -> Option<v1::ServiceReply> {
     v1::ServiceReply::from_bytes(record.value.as_deref()?)
 }
@@ -196,8 +203,12 @@ fn since(time: Timestamp) -> OffsetSpec {
 }
 
 async fn require_topic(node: &Node) -> Result<(), ApiError> {
+    let name = replies_topic();
+    if node.state().topic_named(&name).is_some() {
+        return Ok(());
+    }
     let topic = InternalTopic {
-        name: replies_topic(),
+        name,
         partitions: 1,
         config: vec![
             // A request is recognised as a repetition for half as long.

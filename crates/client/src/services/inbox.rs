@@ -109,10 +109,10 @@ impl Inbox {
         Ok(InboxMessage { message, request })
     }
 
-    /// Answers a request. The client tries until `deadline`.
+    /// Answers a request from this partition of the inbox. The client tries until `deadline`.
     pub async fn reply(
         &self,
-        correlation_id: &str,
+        (partition, correlation_id): (PartitionIndex, &str),
         reply: ServiceReply,
         deadline: Instant,
     ) -> Result<(), ClientError> {
@@ -126,15 +126,13 @@ impl Inbox {
             async move { messages_client(channel).reply_to_call(request).await }
         };
         let core = &self.messages.core;
+        let destination = Destination::Replies(self.service.clone(), partition);
         let limit = crate::deadline::share_of(deadline, 2, core.config.attempt_timeout);
-        let answer = match core
-            .attempt_at_leader(&Destination::Replies, limit, &send)
-            .await
-        {
+        let answer = match core.attempt_at_leader(&destination, limit, &send).await {
             Some(Ok(answer)) => answer,
             Some(Err(_)) | None => core.call_until(deadline, Repeat::Always, send).await?,
         };
-        core.learn_leader(Destination::Replies, answer.leader_address);
+        core.learn_leader(destination, answer.leader_address);
         Ok(())
     }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use flotilla_protocol::ApiError;
-use flotilla_types::ServiceType;
+use flotilla_types::{PartitionIndex, ServiceType};
 use parking_lot::Mutex;
 use tonic::{Response, Status};
 
@@ -18,7 +18,8 @@ const LEADERS_MAX: usize = 65_536;
 pub(super) enum Destination {
     /// The requests of one slot.
     Inbox(ServiceType, u32),
-    Replies,
+    /// The replies to the requests of one partition. Their callers usually wait at the same node.
+    Replies(ServiceType, PartitionIndex),
 }
 
 #[derive(Debug, Default)]

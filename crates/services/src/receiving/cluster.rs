@@ -414,7 +414,10 @@ impl Work {
             result,
         };
         if deadline > Instant::now()
-            && let Err(error) = self.inbox.reply(correlation_id, reply, deadline).await
+            && let Err(error) = self
+                .inbox
+                .reply((self.record.partition, correlation_id), reply, deadline)
+                .await
         {
             warn!(error = %ErrorChain(&error), "cannot send a reply");
         }
