@@ -24,7 +24,7 @@ impl Node {
         if self.may(caller, action, resource) {
             return Ok(());
         }
-        let why = self.why_not(caller, action);
+        let why = self.why_not(caller, action, resource);
         let message = format!("{caller} is not allowed to {action} {resource}: {why}");
         Err(ApiError::new(ErrorCode::PermissionDenied, message))
     }
@@ -133,9 +133,17 @@ impl Node {
             || administrators.any(|one| one.kind() == caller.kind() && one.name() == caller.name())
     }
 
-    pub(super) fn why_not(&self, caller: &Principal, action: AccessAction) -> String {
+    pub(super) fn why_not(
+        &self,
+        caller: &Principal,
+        action: AccessAction,
+        resource: Resource<'_>,
+    ) -> String {
         match self.missing_scope(caller, action) {
             Some(scope) => format!("its token does not have the scope {scope}"),
+            None if !resource.kind().takes(action) => {
+                "only an administrator can do that".to_owned()
+            }
             None => "no access rule allows it".to_owned(),
         }
     }

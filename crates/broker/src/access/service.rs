@@ -63,7 +63,13 @@ impl AccessService {
         })?;
         let resource =
             Resource::parse(&request.resource).map_err(|error| invalid(&error.to_string()))?;
-        if action == AccessAction::All || !resource.kind().takes(action) {
+        // Only administrators can change a connector, so rules cannot contain these actions.
+        let is_for_connector = matches!(resource, Resource::Job(_))
+            && matches!(
+                action,
+                AccessAction::Create | AccessAction::Alter | AccessAction::Delete
+            );
+        if action == AccessAction::All || !(resource.kind().takes(action) || is_for_connector) {
             let message = format!("the action {action} does not apply to {resource}");
             return Err(invalid(&message));
         }
@@ -95,7 +101,7 @@ impl AccessService {
                 let reason = format!("no rule allows it; similar rules: {}", near.join(", "));
                 (None, reason)
             }
-            _ => (None, self.node.why_not(&principal, action)),
+            _ => (None, self.node.why_not(&principal, action, resource)),
         };
         Tested {
             principal,
