@@ -7,6 +7,7 @@ use std::time::Duration;
 use flotilla_client::{Client, NewTopic, NodeId, ProducerConfig};
 use flotilla_tests::cluster::{Cluster, ClusterOptions};
 use flotilla_tests::condition::until;
+use flotilla_tests::http::get;
 use flotilla_tests::phase::phase;
 use flotilla_tests::workload::{Writing, read_whole, write};
 
@@ -81,6 +82,20 @@ async fn a_wrong_clock_deletes_nothing() {
     })
     .await;
     until("others lead", LIMIT, async || others_lead(&client).await).await;
+
+    phase("it reports ages by the time of the cluster, and names its clock");
+    let address = cluster.node(WRONG).http_address();
+    let examined = until("the node knows the age of the topic", LIMIT, async || {
+        let examined = get(&address, "/v1/cluster").await.ok()?.json();
+        let age_ms = examined["topics"][0]["age_ms"].as_u64()?;
+        (age_ms < 3_600_000).then_some(examined)
+    })
+    .await;
+    assert!(
+        examined["findings"]
+            .to_string()
+            .contains("the clock of node")
+    );
 
     phase("another node goes, so that it is needed");
     let stopped = cluster.node_mut(NodeId::new(1)).stop().await;

@@ -25,6 +25,8 @@ pub type HistoryValues = BTreeMap<&'static str, BTreeMap<String, f64>>;
 pub struct HistoryQuery {
     /// At most 24 hours.
     pub period: Duration,
+    /// The current time, from which the period reaches back. Default: by the clock of the client.
+    pub now: Option<Timestamp>,
     /// Such as `group_lag_records`. Default: all.
     pub metric: Option<String>,
     /// Of a topic, a group and so on. Default: all.
@@ -69,7 +71,8 @@ impl Admin {
                 "the history is kept for 24 hours: use a shorter period",
             ));
         }
-        let since = (self.core.config.clock)().minus_millis(query.period.as_millis() as u64);
+        let now = query.now.unwrap_or_else(self.core.config.clock);
+        let since = now.minus_millis(query.period.as_millis() as u64);
         let mut options = FetchOptions::new(
             history_topic(),
             PartitionIndex::new(0),
@@ -208,6 +211,7 @@ mod tests {
         let (mut collected, all) = (
             Collected::default(),
             HistoryQuery {
+                now: None,
                 period: HISTORY_PERIOD,
                 metric: None,
                 name: None,

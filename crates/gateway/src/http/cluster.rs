@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use flotilla_client::admin::{ClusterDescription, NodeDescription, PartitionDescription};
-use flotilla_client::{NodeId, Offset};
+use flotilla_client::{ErrorCode, NodeId, Offset};
 use flotilla_doctor::{Examination, Finding};
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -47,7 +47,11 @@ pub(crate) async fn examine(
     Caller(caller): Caller,
 ) -> Result<Json<ClusterBody>, Problem> {
     require_describe_cluster(&caller).await?;
-    let examination = state.examinations.recent(&caller).await?;
+    let now = state.status.cluster_time().ok_or_else(|| {
+        let detail = "the node is starting or stopping: ask another one".to_owned();
+        Problem::of_code(ErrorCode::LeaderNotAvailable, detail)
+    })?;
+    let examination = state.examinations.recent(&caller, now).await?;
     let (survey, cluster) = (&examination.survey, &examination.survey.cluster);
     let partitions = cluster
         .partitions

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::admin::Surveyor;
-use flotilla_client::{ClientConfig, ClientError, Principal};
+use flotilla_client::{ClientError, Principal, Timestamp};
 use flotilla_doctor::Examination;
 use flotilla_frontend::CallerClient;
 use lru::LruCache;
@@ -33,6 +33,7 @@ impl Examinations {
     pub(crate) async fn recent(
         &self,
         caller: &CallerClient,
+        now: Timestamp,
     ) -> Result<Arc<Examination>, ClientError> {
         let admin = caller.client.admin();
         let shared = Arc::clone(self.0.lock().get_or_insert_ref(&caller.principal, || {
@@ -49,7 +50,6 @@ impl Examinations {
         if let Some((_, recent)) = last.as_ref().filter(|(at, _)| at.elapsed() < AGE_MAX) {
             return Ok(Arc::clone(recent));
         }
-        let now = (ClientConfig::new([""]).clock)();
         let examination = Examination::take(surveyor, admin.describe_nodes(), now).await?;
         Ok(Arc::clone(
             &last.insert((Instant::now(), Arc::new(examination))).1,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::Json;
+use axum::extract::State;
 use flotilla_client::admin::{HistoryQuery, HistorySeries};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -10,6 +11,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::access::require_describe_cluster;
 use super::extract::{Caller, InQuery};
 use super::problem::{Problem, ProblemBody};
+use super::state::HttpState;
 
 const PERIOD_MS_DEFAULT: u32 = 3_600_000;
 
@@ -70,6 +72,7 @@ pub(crate) struct SeriesBody {
     ),
 )]
 pub(crate) async fn read(
+    State(state): State<HttpState>,
     Caller(caller): Caller,
     InQuery(query): InQuery<SeriesQuery>,
 ) -> Result<Json<HistoryBody>, Problem> {
@@ -83,6 +86,7 @@ pub(crate) async fn read(
         .admin()
         .history(&HistoryQuery {
             period,
+            now: state.status.cluster_time(),
             metric: query.metric,
             name: query.name,
         })

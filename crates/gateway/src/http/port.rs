@@ -108,7 +108,7 @@ impl HttpServer {
         let document: Arc<str> = document.into();
         meters::describe();
         let origins = Arc::new(config.allowed_origins.clone());
-        let state = HttpState::new(&config, callers);
+        let state = HttpState::new(&config, callers, Arc::clone(&status));
         let about_the_node = Router::new()
             .route("/readyz", get(readyz))
             .route("/health", get(health))

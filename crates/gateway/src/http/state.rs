@@ -8,6 +8,7 @@ use tokio::sync::Semaphore;
 use super::body::Bodies;
 use super::examinations::Examinations;
 use super::port::HttpConfig;
+use super::status::NodeStatus;
 
 /// Further searches wait, so that they leave CPU time for producers.
 const SEARCHES_MAX: usize = 2;
@@ -16,6 +17,7 @@ const SEARCHES_MAX: usize = 2;
 pub(crate) struct HttpState {
     pub(crate) config: Arc<HttpConfig>,
     pub(crate) callers: Callers,
+    pub(crate) status: Arc<dyn NodeStatus>,
     pub(crate) bodies: Bodies,
     /// One permit for each live tail.
     pub(crate) tails: Arc<Semaphore>,
@@ -25,10 +27,11 @@ pub(crate) struct HttpState {
 }
 
 impl HttpState {
-    pub(crate) fn new(config: &HttpConfig, callers: Callers) -> Self {
+    pub(crate) fn new(config: &HttpConfig, callers: Callers, status: Arc<dyn NodeStatus>) -> Self {
         Self {
             config: Arc::new(config.clone()),
             callers,
+            status,
             bodies: Bodies::new(config.body_limit, config.bodies_bytes_max),
             tails: Arc::new(Semaphore::new(config.tails_max)),
             searches: Arc::new(Semaphore::new(SEARCHES_MAX)),

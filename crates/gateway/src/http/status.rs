@@ -2,11 +2,16 @@
 
 use std::time::Duration;
 
-use flotilla_types::{ClusterId, NodeId};
+use flotilla_types::{ClusterId, NodeId, Timestamp};
 
 /// Provides the status. It is called for every health request, so it must not block.
 pub trait NodeStatus: Send + Sync + 'static {
     fn report(&self) -> StatusReport;
+
+    /// The time on which a majority of the nodes agree. `None` if the node is not running.
+    fn cluster_time(&self) -> Option<Timestamp> {
+        None
+    }
 }
 
 /// The current status of the node.

@@ -134,6 +134,7 @@ impl RunningNode {
             storage: self.storage.clone(),
             raft: self.raft.clone(),
             joined: self.joined(),
+            clock: Box::new(self.broker.clock()),
         }
     }
 

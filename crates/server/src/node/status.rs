@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use flotilla_gateway::{Check, CheckOutcome, NodeStatus, StatusReport};
 use flotilla_raft::RaftNode;
 use flotilla_storage::{SealingFailure, Storage, WritePressure};
-use flotilla_types::{ClusterId, NodeId, RaftGroupId};
+use flotilla_types::{ClusterId, NodeId, RaftGroupId, Timestamp};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
@@ -39,6 +39,7 @@ pub(super) struct Parts {
     pub(super) storage: Storage,
     pub(super) raft: Arc<RaftNode>,
     pub(super) joined: watch::Receiver<bool>,
+    pub(super) clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
 }
 
 impl Status {
@@ -112,6 +113,13 @@ impl Status {
 }
 
 impl NodeStatus for Status {
+    fn cluster_time(&self) -> Option<Timestamp> {
+        match &*self.phase.read() {
+            Phase::Running(parts) => Some((parts.clock)()),
+            Phase::Starting(_) | Phase::Stopping => None,
+        }
+    }
+
     fn report(&self) -> StatusReport {
         let (not_ready, checks) = self.look();
         StatusReport {
