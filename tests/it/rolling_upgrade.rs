@@ -114,6 +114,21 @@ async fn upgrade(order: [u64; 3]) {
     })
     .await;
 
+    let early = format!("topic:kbroker-{0}-{0}", order[0]);
+    until(
+        "the audit log has a change that had to wait",
+        LIMIT,
+        async || {
+            let audit = flotilla(
+                &["consume", "_flotilla.audit", &cluster.bootstrap_argument()],
+                "",
+            )
+            .await;
+            audit.stdout.contains(&early).then_some(())
+        },
+    )
+    .await;
+
     stop.store(true, Ordering::Relaxed);
     let mut history = writing.await.unwrap();
     for reading in read_whole(&client, &topic).await.unwrap() {
