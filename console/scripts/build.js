@@ -17,7 +17,7 @@ const { metafile } = await build({
   bundle: true,
   minify: true,
   format: 'esm',
-  target: ['chrome123', 'firefox120', 'safari17.5'],
+  target: ['chrome123', 'firefox125', 'safari17.5'],
   legalComments: 'none', // The complete licences are appended below.
   metafile: true,
 });

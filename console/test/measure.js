@@ -1,6 +1,8 @@
 // Measures the figures of docs/console.md on three nodes: measure.js [load] [search] [large] [cost]
 // Without arguments it measures all. Use a release build, on a machine that does nothing else.
 
+import { readFileSync } from 'node:fs';
+import { setTimeout } from 'node:timers/promises';
 import { launchBrowser, newTab } from './harness/browser.js';
 import { createManyTopics, publishDistinctKeys } from './harness/bulk.js';
 import { Cluster } from './harness/cluster.js';
@@ -86,6 +88,20 @@ function replay(requests) {
   return () => clearInterval(timer);
 }
 
+/** The processor time of the nodes during one minute of requests. It is much less noisy than the produce rate. */
+async function processorShare(cluster, requests) {
+  const pids = await Promise.all([1, 2, 3].map((node) => cluster.pidOf(node)));
+  // The fields 14 and 15 are the user and system time, in hundredths of a second.
+  const ticks = () =>
+    pids
+      .flatMap((pid) => readFileSync(`/proc/${pid}/stat`, 'utf8').split(' ').slice(13, 15))
+      .reduce((total, field) => total + Number(field), 0);
+  const [before, stop] = [ticks(), replay(requests)];
+  await setTimeout(60_000);
+  stop();
+  return (ticks() - before) / 60;
+}
+
 const PARTS = {
   async load(cluster) {
     await openShop(cluster);
@@ -122,6 +138,10 @@ const PARTS = {
     const requests = await recordConsoles(cluster);
     console.log(
       `${CONSOLES} consoles send ${(requests.length * CONSOLES) / CONSOLE_PAGES.length} requests a minute`,
+    );
+    const [idle, busy] = [await processorShare(cluster, []), await processorShare(cluster, requests)];
+    console.log(
+      `processor time of all nodes, in % of one core: ${idle.toFixed(1)} without, ${busy.toFixed(1)} with the consoles`,
     );
     const losses = [];
     for (let round = 0; round < COST_ROUNDS; round++) {

@@ -3,6 +3,7 @@ import { readEvents } from '../api/events';
 import { isRetryable, Problem } from '../api/problem';
 import type { TopicRecord } from '../api/records';
 import { open } from '../api/send';
+import { refusal } from '../session/token';
 
 const RECONNECT_MS = 1_000;
 /** The node sends a comment every 15 seconds. A longer silence means a dead connection, for example after sleep. */
@@ -34,6 +35,7 @@ export class Tail {
         await this.#read(cancel);
       } catch (error) {
         if (cancel.aborted) return;
+        if (error instanceof Problem && error.status === 401) refusal.set(error.message);
         if (error instanceof Problem && !isRetryable(error)) throw error;
         this.listener.onConnection('reconnecting');
       }
