@@ -16,6 +16,11 @@ describe('a connector', () => {
     );
     const connector = () => suite.cluster.get('/v1/connectors/shop');
 
+    async function storedRows() {
+      const { partitions } = await suite.cluster.get('/v1/cluster/partitions?topic=cdc_shop-postgres_orders');
+      return partitions.reduce((rows, partition) => rows + partition.high_watermark, 0);
+    }
+
     const page = await suite.open(t, '/connectors');
     await confirm(
       await preview(page, 'Create connector', {
@@ -32,13 +37,15 @@ describe('a connector', () => {
     await confirm(await preview(page, 'Restart'));
     await link(page, 'Progress').click();
     await shows(page, 'streaming');
-    await shows(page, '1,234');
+    await until('the table is copied', async () => (await storedRows()) === 1_234);
     await assertAccessible(page);
     await page.emulateMedia({ colorScheme: 'dark' });
     await assertAccessible(page);
 
     await confirm(await preview(page, 'Copy again', {}));
-    await until('the table is copied again', async () => (await connector()).changes.copied_rows === 2_468);
+    await until('the table is copied again', async () => (await storedRows()) === 2_468);
+    // The counters begin again with a restart, and the first copy can have ended before it.
+    await shows(page, /^(1,234|2,468)$/);
     await confirm(await preview(page, 'Pause'));
     await button(page, 'Resume').waitFor();
     await confirm(await preview(page, 'Delete', {}), 'shop');
