@@ -237,6 +237,14 @@ test-incident: build test-alerts ## Cause each critical alert on real nodes with
 test-browser: build ## Test web pages that follow a topic and publish records, in Chromium
 	@.ci/test-browser $(BINARY)
 
+.PHONY: console
+console: ## Check the sources of the console, and that console/dist is built from them (needs Node.js)
+	@.ci/console-build
+
+.PHONY: test-console
+test-console: build console ## Test the console in Chromium with real nodes (CONSOLE_TESTS=all adds failures and large clusters)
+	@.ci/test-console $(BINARY) $(CONSOLE_TESTS)
+
 .PHONY: example-outbox
 example-outbox: build ## Run the outbox example, kill its parts, and compare orders and stock (ORDERS=; needs Go and PostgreSQL)
 	@FLOTILLA_BIN=$(BINARY) cluster/examples/outbox/run

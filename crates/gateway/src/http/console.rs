@@ -5,19 +5,21 @@ use std::io::Write;
 use std::sync::{Arc, OnceLock};
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::http::header::{
-    ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG,
-    IF_NONE_MATCH, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT, ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY,
+    CONTENT_TYPE, ETAG, IF_NONE_MATCH, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
 };
-use axum::http::{HeaderMap, StatusCode, Uri};
-use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::http::{HeaderMap, HeaderName, StatusCode, Uri};
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::{any, get};
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::json;
 use uuid::Uuid;
+
+use super::problem::route_not_found;
 
 /// Path, media type and content. The first file is the response for all other paths, which are pages.
 const BUILT: [(&str, &str, &[u8]); 4] = [
@@ -99,6 +101,7 @@ pub(super) fn routes(config: &ConsoleConfig) -> Router {
         policy: policy(oidc),
     };
     Router::new()
+        .route("/", any(lead_browsers))
         .route("/console", get(serve))
         .route("/console/", get(serve))
         .route("/console/{*path}", get(serve))
@@ -132,17 +135,26 @@ async fn serve(State(console): State<Arc<Console>>, uri: Uri, request: HeaderMap
         (ETAG, tag),
         (VARY, "Accept-Encoding"),
     ];
-    let has = |name, part: &str| {
-        let value = request.get(name).and_then(|value| value.to_str().ok());
-        value.is_some_and(|value| value.contains(part))
-    };
-    if has(IF_NONE_MATCH, tag) {
+    if has(&request, IF_NONE_MATCH, tag) {
         (StatusCode::NOT_MODIFIED, headers).into_response()
-    } else if has(ACCEPT_ENCODING, "gzip") {
+    } else if has(&request, ACCEPT_ENCODING, "gzip") {
         (headers, [(CONTENT_ENCODING, "gzip")], compressed.clone()).into_response()
     } else {
         (headers, file.content.clone()).into_response()
     }
+}
+
+/// Leads people who enter the address of a node to the console. For programs, there is no such route.
+async fn lead_browsers(request: Request) -> Response {
+    if request.method().is_safe() && has(request.headers(), ACCEPT, "text/html") {
+        return Redirect::temporary("/console").into_response();
+    }
+    route_not_found(request).await.into_response()
+}
+
+fn has(headers: &HeaderMap, name: HeaderName, part: &str) -> bool {
+    let value = headers.get(name).and_then(|value| value.to_str().ok());
+    value.is_some_and(|value| value.contains(part))
 }
 
 fn prepare(content: &[u8]) -> (String, Bytes) {

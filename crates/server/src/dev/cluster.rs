@@ -151,6 +151,8 @@ impl Cluster {
             // The line is optional, so a closed stdout is not an error.
             let _ = writeln!(stdout, "ready: bootstrap {bootstrap} http {http}");
             let _ = stdout.flush();
+            let first = http.split(',').next().unwrap_or_default();
+            say(&format!("the console is at {first}/console"));
             if let Some(authority) = self.plan.authority() {
                 say(&format!(
                     "TLS is enabled: clients connect with --ca-file {}",
