@@ -10,7 +10,8 @@ import { LARGE_PAGES } from './harness/pages.js';
 import { openShop } from './harness/shop.js';
 import { until } from './harness/until.js';
 
-const RUNS = 5;
+const RUNS = 7;
+const WINDOW_START_MS = 1_500;
 const CONSOLES = 20;
 const CONSOLE_PAGES = ['', '/topics', '/topics/orders', '/groups/billing', '/subscriptions/invoicing'];
 const COST_ROUNDS = 6;
@@ -29,6 +30,8 @@ async function timePage(cluster, label, path, text) {
   const times = [];
   for (let run = 0; run < RUNS; run++) {
     const page = await newTab(browser, cluster);
+    // Chromium opens a window for the empty cache, which keeps both cores busy for a moment.
+    await setTimeout(WINDOW_START_MS);
     await page.addInitScript((text) => {
       const observer = new MutationObserver(() => {
         if (!document.querySelector('main')?.textContent.includes(text)) return;

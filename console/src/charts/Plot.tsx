@@ -1,5 +1,5 @@
-import { useLayoutEffect, useRef } from 'preact/hooks';
-import uPlot from 'uplot';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type uPlot from 'uplot';
 import { localTime, utcTime } from '../format/times';
 import { isDark, zone } from '../shell/preferences';
 import { useStore } from '../store';
@@ -29,16 +29,21 @@ export function Plot(props: Props) {
   const dark = useStore(isDark);
   const selectedZone = useStore(zone);
 
+  // The library loads the data of time zones when it starts, which would delay the first page.
+  const [Chart, setChart] = useState<typeof uPlot>();
+  useEffect(() => void import('uplot').then((library) => setChart(() => library.default)), []);
+
   useLayoutEffect(() => {
+    if (!Chart) return;
     const element = container.current!;
-    const plot = new uPlot(options(element, props), [timesMs, ...lines.map((line) => line.values)], element);
+    const plot = new Chart(options(element, props), [timesMs, ...lines.map((line) => line.values)], element);
     const observer = new ResizeObserver(() => plot.setSize({ width: element.clientWidth, height: HEIGHT }));
     observer.observe(element);
     return () => {
       observer.disconnect();
       plot.destroy();
     };
-  }, [timesMs, lines, dark, selectedZone]);
+  }, [Chart, timesMs, lines, dark, selectedZone]);
 
   return <div ref={container} class="plot" role="img" aria-label={label} />;
 }

@@ -41,5 +41,5 @@ export function TimeInBothZones({ at }: { at: number }) {
 
 /** It is written when the pointer arrives, so that its age is never old. */
 function tooltip(ms: number): string {
-  return `${localTime(ms)} ${localZone()}\n${utcTime(ms)} UTC\n${age(ms)}`;
+  return `${localTime(ms)} local time\n${utcTime(ms)} UTC\n${age(ms)}`;
 }
