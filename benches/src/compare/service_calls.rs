@@ -78,7 +78,7 @@ pub(crate) async fn run(context: &Context, args: &ServiceCallsArgs) -> Result<Re
     }
     report.notes.push(format!(
         "{count} requests of {} bytes per turn, one at a time. \"paused\" waits {} ms after each reply, so that all threads sleep. \
-         Flotilla syncs request and reply on a majority. \
+         Flotilla syncs the request on a majority before it is handled, and the reply while the caller receives it. \
          JetStream replicates both without a sync, and its consumers have one replica and no acknowledgements",
         PAYLOAD.len(),
         PAUSE.as_millis()

@@ -76,7 +76,7 @@ describe('changes', () => {
     await time.hover();
     assert.ok(
       (await time.getAttribute('title')).startsWith(
-        `${await time.innerText()} Europe/Berlin\n${utc.slice(0, -1)} UTC`,
+        `${await time.innerText()} local time\n${utc.slice(0, -1)} UTC`,
       ),
     );
     assert.notEqual(await time.innerText(), utc.slice(0, -1));
