@@ -20,9 +20,6 @@ use crate::scan::{Scan, batch_of};
 /// Minimum and maximum bytes of entries that are read from storage at a time.
 const READ_BYTES_MIN: usize = 64 << 10;
 const READ_BYTES_MAX: usize = 4 << 20;
-/// Storage notices that an entry exceeds the limit only after it has read it. For entries of this size that would be much of
-/// the work, so they are read one by one.
-const LARGE_ENTRY_BYTES: usize = 256 << 10;
 
 /// The position where a read continues: the batch that starts at `offset` is at `index` or after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -281,12 +278,12 @@ pub(crate) async fn read(
         (Some(cursor), IndexBound::Stored) if cursor.offset == offset => cursor.index,
         _ => find(log, cell, offset).await.map_err(ReadError::Storage)?,
     };
-    // Readers without a cursor, such as Kafka's clients, ask for little at a time. The size of their entries is not known yet.
-    let mut reads_little = cursor.is_none();
     while index <= applied && scan.next_offset < published.high_watermark && !scan.is_nearly_full()
     {
         let range = index..applied.next();
-        let entries = read_entries(log, range, bytes_to_read(&scan, reads_little)).await;
+        // Only as much as is missing, because the rest would be discarded.
+        let missing = scan.bytes_max.saturating_sub(scan.bytes);
+        let entries = read_entries(log, range, missing.clamp(READ_BYTES_MIN, READ_BYTES_MAX)).await;
         if !matches!(&entries, Ok(entries) if !entries.is_empty()) {
             // Retention may have deleted the records, or compaction has moved them.
             check_range(offset, cell.published())?;
@@ -307,7 +304,6 @@ pub(crate) async fn read(
             return Err(hole_at(index));
         };
         index = last.id.index.next();
-        reads_little = last.payload.len() >= LARGE_ENTRY_BYTES;
         let before = scan.next_offset;
         for entry in entries {
             if scan.is_full() {
@@ -328,15 +324,6 @@ pub(crate) async fn read(
         offset: next_offset,
         index,
     })))
-}
-
-/// Only as much as is missing, because the rest would be discarded.
-fn bytes_to_read(scan: &Scan, reads_little: bool) -> usize {
-    let missing = scan.bytes_max.saturating_sub(scan.bytes);
-    match reads_little {
-        true => READ_BYTES_MIN,
-        false => missing.clamp(READ_BYTES_MIN, READ_BYTES_MAX),
-    }
 }
 
 /// The first offset whose record has this timestamp or a later one, or the log end if there is none.
@@ -449,16 +436,17 @@ async fn start_for(
     Ok(start.max(published.log_start))
 }
 
+/// Reads about `bytes`, and at least one entry if the first one exists.
 pub(crate) async fn read_entries(
     log: &GroupLog,
     range: std::ops::Range<LogIndex>,
-    bytes_max: usize,
+    bytes: usize,
 ) -> io::Result<Vec<LogEntry>> {
-    if let Some(entries) = log.read_cached(range.clone(), bytes_max) {
+    if let Some(entries) = log.read_cached(range.clone(), bytes) {
         return Ok(entries);
     }
     let log = log.clone();
-    let read = blocking(move || log.read(range, bytes_max));
+    let read = blocking(move || log.read_at_least(range, bytes));
     let entries: Result<_, StorageError> = read.await.map_err(io::Error::other)?;
     entries.map_err(io::Error::other)
 }

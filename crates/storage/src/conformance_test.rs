@@ -305,6 +305,32 @@ fn reads_keep_to_their_budget_and_cross_from_segments_into_the_journal() {
 }
 
 #[test]
+fn a_read_of_at_least_an_amount_ends_with_the_entry_that_reaches_it() {
+    on_both(|rig| {
+        rig.append(7, 1..31, 1_000);
+        rig.append(7, 31..41, 1_000);
+        rig.seal(7, &[30]);
+        let log = rig.group(7);
+        // In a segment, across its end, in the journal, at the end of the log, and without an amount.
+        for (first, bytes, end) in [
+            (5, 2_001, 8),
+            (5, 2_000, 7),
+            (29, 2_500, 32),
+            (33, 2_500, 36),
+            (39, 9_999, 41),
+            (5, 0, 6),
+        ] {
+            let found = log.read_at_least(index(first)..index(99), bytes).unwrap();
+            assert_eq!(
+                found,
+                entries(7, first..end, 1_000),
+                "{bytes} bytes from {first}"
+            );
+        }
+    });
+}
+
+#[test]
 fn rows_reach_their_table_only_after_the_log_entries_behind_them() {
     on_both(|mut rig| {
         let log = rig.group(7);

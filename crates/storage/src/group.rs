@@ -119,7 +119,26 @@ impl GroupLog {
         range: Range<LogIndex>,
         bytes_max: usize,
     ) -> Result<Vec<LogEntry>, StorageError> {
-        read::read(&self.engine, &self.sealed, range, bytes_max)
+        read::read(
+            &self.engine,
+            &self.sealed,
+            range,
+            read::Amount::AtMost(bytes_max),
+        )
+    }
+
+    /// Like [`Self::read`], but up to and including the entry that reaches `bytes`. This is cheaper for a reader that continues.
+    pub fn read_at_least(
+        &self,
+        range: Range<LogIndex>,
+        bytes: usize,
+    ) -> Result<Vec<LogEntry>, StorageError> {
+        read::read(
+            &self.engine,
+            &self.sealed,
+            range,
+            read::Amount::AtLeast(bytes),
+        )
     }
 
     /// Like [`Self::read`], but from memory only. Returns `None` if the first entry is not in memory.

@@ -20,6 +20,15 @@ use crate::tables::{EntryScan, TablesError};
 /// fail, the cause is not a race: an entry is missing.
 const LOOKS_MAX: usize = 8;
 
+/// How many bytes of payloads to read. At least one entry is always read.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Amount {
+    AtMost(usize),
+    /// The size of a stored entry is known only after it was read. This keeps the entry that exceeds the amount, so that the next
+    /// read need not read it again.
+    AtLeast(usize),
+}
+
 pub(crate) fn term_at(
     engine: &Engine,
     sealed: &SealedLog,
@@ -28,7 +37,7 @@ pub(crate) fn term_at(
     if let Some(term) = engine.journal.term_at(sealed.group, index) {
         return Ok(Some(term));
     }
-    let entries = read(engine, sealed, index..index.next(), 0)?;
+    let entries = read(engine, sealed, index..index.next(), Amount::AtMost(0))?;
     Ok(entries.first().map(|entry| entry.id.term))
 }
 
@@ -37,11 +46,11 @@ pub(crate) fn read(
     engine: &Engine,
     sealed: &SealedLog,
     range: Range<LogIndex>,
-    bytes_max: usize,
+    amount: Amount,
 ) -> Result<Vec<LogEntry>, StorageError> {
     loop {
         let life = sealed.life();
-        let found = look(engine, sealed, range.clone(), bytes_max);
+        let found = look(engine, sealed, range.clone(), amount);
         if sealed.life() != life {
             continue;
         }
@@ -56,8 +65,9 @@ fn look(
     engine: &Engine,
     sealed: &SealedLog,
     range: Range<LogIndex>,
-    bytes_max: usize,
+    amount: Amount,
 ) -> Result<Vec<LogEntry>, StorageError> {
+    let (Amount::AtMost(bytes_max) | Amount::AtLeast(bytes_max)) = amount;
     let mut reading = Reading {
         engine,
         sealed,
@@ -65,6 +75,7 @@ fn look(
         found: Vec::new(),
         bytes: 0,
         bytes_max,
+        may_exceed: matches!(amount, Amount::AtLeast(_)),
     };
     let mut looks = 0;
     loop {
@@ -94,6 +105,7 @@ struct Reading<'a> {
     found: Vec<LogEntry>,
     bytes: usize,
     bytes_max: usize,
+    may_exceed: bool,
 }
 
 impl Reading<'_> {
@@ -145,7 +157,6 @@ impl Reading<'_> {
             family: piece.family,
             group: self.sealed.group,
             range: self.next..end.min(piece.last.next()),
-            bytes_expected: self.bytes_max.saturating_sub(self.bytes),
         };
         let tables = Arc::clone(&self.engine.tables);
         let mut damaged = None;
@@ -181,7 +192,7 @@ impl Reading<'_> {
 
     fn take(&mut self, entry: LogEntry) -> ControlFlow<()> {
         let bytes = entry.payload.len();
-        if !self.found.is_empty() && self.bytes + bytes > self.bytes_max {
+        if !self.may_exceed && !self.found.is_empty() && self.bytes + bytes > self.bytes_max {
             // The next entry does not fit into the limit. Nothing is missing.
             self.bytes = self.bytes_max;
             return ControlFlow::Break(());

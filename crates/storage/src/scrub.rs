@@ -167,7 +167,12 @@ impl GroupCheck {
         if next > last {
             return Ok(Some(0));
         }
-        match read::read(engine, &log, next..last.next(), CHUNK_BYTES) {
+        match read::read(
+            engine,
+            &log,
+            next..last.next(),
+            read::Amount::AtLeast(CHUNK_BYTES),
+        ) {
             Ok(entries) => {
                 self.current = entries.last().map(|entry| (id, entry.id.index.next()));
                 let bytes = entries.iter().map(|entry| entry.payload.len() as u64);

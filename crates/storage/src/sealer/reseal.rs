@@ -102,7 +102,6 @@ fn copy(tables: &dyn Tables, id: RaftGroupId, piece: Piece) -> Result<SegmentFil
         family: EntryFamily::Leftovers,
         group: id,
         range: piece.first..piece.last.next(),
-        bytes_expected: usize::try_from(piece.bytes).unwrap_or(usize::MAX),
     };
     let scanned = tables.scan(&scan, &mut |key, value| {
         if key.index != next {

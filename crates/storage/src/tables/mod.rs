@@ -62,8 +62,6 @@ pub(crate) struct EntryScan {
     pub(crate) family: EntryFamily,
     pub(crate) group: RaftGroupId,
     pub(crate) range: Range<LogIndex>,
-    /// How much the caller will read. At most this much is read ahead from the disk.
-    pub(crate) bytes_expected: usize,
 }
 
 /// Whether a call returns before its changes are durable.

@@ -24,9 +24,6 @@ use crate::tables::{
     OpenTablesError, RowFamily, SegmentFile, SegmentWriter, Tables, TablesError, options,
 };
 
-/// Maximum bytes that a scan reads ahead.
-const READAHEAD_BYTES_MAX: usize = 2 << 20;
-
 /// Opens RocksDB in `tables/` of a data directory. Segments are written in `sealing/` before they are ingested.
 pub(crate) struct RocksTablesFactory;
 
@@ -216,7 +213,7 @@ impl Tables for RocksTables {
         let mut options = bounded(&start, &EntryKey::new(scan.group, scan.range.end).encode());
         // Bulk reads would displace the indexes in the cache. The data is in the page cache anyway.
         options.fill_cache(false);
-        options.set_readahead_size(scan.bytes_expected.min(READAHEAD_BYTES_MAX));
+        // No `readahead_size`: RocksDB would copy each block through a buffer, and read more than is needed. The kernel reads ahead.
         let mut entries = opened.db.raw_iterator_cf_opt(family, options);
         entries.seek(start);
         while let Some((key, value)) = entries.item() {
