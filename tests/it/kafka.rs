@@ -263,6 +263,24 @@ async fn kafkas_clients_and_ours_share_a_topic() {
     assert_eq!(end.unwrap()[0].offset.as_ref().unwrap().get(), 12);
 }
 
+/// Goal: a response is not larger than the client allows, because librdkafka would refuse it. Only its first batch may be.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_response_keeps_to_its_limit_unless_the_first_batch_is_larger() {
+    let cluster = start(1).await;
+    let (mut leader, topic) = connect_to_leader(&cluster).await;
+    let records = batch(&"x".repeat(1_000));
+    let size = records.len();
+    for _ in 0..4 {
+        leader.ask(9, &produce(&topic, 9, records.clone())).await;
+    }
+    for (limit, batches) in [(1, 1), (2 * size - 1, 1), (2 * size, 2), (3 * size + 1, 3)] {
+        let request = fetch(&topic, 17, 0).with_max_bytes(limit as i32);
+        let fetched = leader.ask(17, &request).await;
+        let records = fetched.responses[0].partitions[0].records.clone().unwrap();
+        assert_eq!(records.len(), batches * size, "limit {limit}");
+    }
+}
+
 /// Goal: a consumer that waits gets a record as soon as it is stored. A batch for another node's partition is refused, so
 /// that the client looks for the leader.
 #[tokio::test(flavor = "multi_thread")]

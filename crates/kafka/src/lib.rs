@@ -22,6 +22,7 @@ mod member_ids;
 mod meters;
 mod reader;
 mod requests;
+mod response_size;
 mod sasl;
 mod server;
 mod session;

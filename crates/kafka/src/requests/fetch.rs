@@ -15,9 +15,10 @@ use super::{Call, Exchange, Handled};
 use crate::empty_batch::empty_batch;
 use crate::errors::KafkaError;
 use crate::reader::{Read, Reader};
+use crate::response_size::limit_size;
 use crate::writer::Writer;
 
-/// Maximum size of all batches in a response, approximately. Clients ask for the rest in their next request.
+/// Maximum size of all batches in a response, unless the first one is larger. Clients ask for the rest in their next request.
 const RESPONSE_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of the batches of one partition, approximately.
 const PARTITION_BYTES_MAX: usize = 2 << 20;
@@ -58,7 +59,7 @@ pub(super) async fn answer(
     let wanted = TopicKey::read_all(request, (version, 13), |request| {
         read_partition(request, version)
     })?;
-    let mut topics = Vec::new();
+    let mut topics: Vec<Topic> = Vec::new();
     let mut named = HashSet::new();
     for (key, wanted) in wanted.unwrap_or_default() {
         let name = key.name(call, client, KafkaError::of_read).await;
@@ -85,6 +86,9 @@ pub(super) async fn answer(
     let partitions = topics.iter_mut().flat_map(|(_, partitions)| partitions);
     let reading = read_all(client, partitions.collect(), &limits);
     call.unless_closing(reading).await;
+    let partitions = topics.iter_mut().flat_map(|(_, partitions)| partitions);
+    let read = partitions.filter_map(|partition| partition.read.as_mut().ok());
+    limit_size(read.map(|read| &mut read.pieces), limits.bytes_max);
     write(answer, topics, version);
     Ok(())
 }

@@ -1,0 +1,98 @@
+//! Keeps the batches of a fetch response within `fetch.max.bytes`. Nodes read a little more than they are asked for, but librdkafka
+//! closes the connection if a response exceeds `receive.message.max.bytes`, which may be only 512 bytes higher.
+
+use bytes::Bytes;
+
+/// A batch begins with its base offset and with the length of the rest.
+const OFFSET_BYTES: usize = 8;
+const PREFIX_BYTES: usize = OFFSET_BYTES + 4;
+
+/// Removes the batches of each partition from the first one on that does not fit. As in Kafka, the first batch of the response
+/// always stays, so that the consumer makes progress. A batch may be divided among several pieces.
+pub(crate) fn limit_size<'a>(
+    partitions: impl Iterator<Item = &'a mut Vec<Bytes>>,
+    bytes_max: usize,
+) {
+    let mut used = 0;
+    for pieces in partitions {
+        let room = bytes_max.saturating_sub(used);
+        let mut bytes = pieces.iter().map(Bytes::len).sum();
+        if bytes > room {
+            let fits = |(at, end): &(usize, usize)| *end <= room || used == 0 && *at == 0;
+            bytes = batch_ends(pieces)
+                .enumerate()
+                .take_while(fits)
+                .last()
+                .map_or(0, |(_, end)| end);
+            truncate(pieces, bytes);
+        }
+        used += bytes;
+    }
+}
+
+fn batch_ends(pieces: &[Bytes]) -> impl Iterator<Item = usize> {
+    let mut bytes = pieces.iter().flat_map(|piece| piece.iter().copied());
+    let (mut end, mut skipped) = (0, OFFSET_BYTES);
+    std::iter::from_fn(move || {
+        let length = [
+            bytes.nth(skipped)?,
+            bytes.next()?,
+            bytes.next()?,
+            bytes.next()?,
+        ];
+        let length = u32::from_be_bytes(length) as usize;
+        skipped = length + OFFSET_BYTES;
+        end += PREFIX_BYTES + length;
+        Some(end)
+    })
+}
+
+fn truncate(pieces: &mut Vec<Bytes>, mut left: usize) {
+    pieces.retain_mut(|piece| {
+        piece.truncate(left);
+        left -= piece.len();
+        !piece.is_empty()
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn batch(length: usize) -> Vec<u8> {
+        [
+            &[9; OFFSET_BYTES][..],
+            &(length as u32).to_be_bytes(),
+            &vec![7; length],
+        ]
+        .concat()
+    }
+
+    proptest! {
+        #[test]
+        fn a_response_has_as_many_whole_batches_as_fit_and_at_least_one(
+            lengths in vec(vec(0..60_usize, 0..5), 0..4),
+            piece_bytes in 1..200_usize,
+            bytes_max in 1..400_usize,
+        ) {
+            let (mut expected, mut partitions, mut used) = (Vec::new(), Vec::new(), 0);
+            for lengths in &lengths {
+                let batches: Vec<_> = lengths.iter().copied().map(batch).collect();
+                let kept = batches.iter().take_while(|batch| {
+                    let fits = used == 0 || used + batch.len() <= bytes_max;
+                    used += if fits { batch.len() } else { 0 };
+                    fits
+                });
+                expected.push(kept.flatten().copied().collect::<Vec<_>>());
+                let all = batches.concat();
+                partitions.push(all.chunks(piece_bytes).map(Bytes::copy_from_slice).collect());
+            }
+            limit_size(partitions.iter_mut(), bytes_max);
+            let found: Vec<Vec<u8>> = partitions.iter().map(|pieces| pieces.concat()).collect();
+            prop_assert_eq!(found, expected);
+        }
+    }
+}
