@@ -1,5 +1,6 @@
 //! The audit log: `_flotilla.audit`.
 
+use flotilla_client::admin::AccessQuestion;
 use flotilla_client::{Client, ErrorCode, NewTopic, NodeId, ProducerRecord, Publication};
 use flotilla_tests::cluster::Cluster;
 use flotilla_tests::condition::until;
@@ -90,6 +91,26 @@ async fn the_audit_log_says_who_has_changed_what() {
     assert_eq!(refused.code(), ErrorCode::PermissionDenied);
     let refused = ci.admin().delete_topic(&name(AUDIT)).await.unwrap_err();
     assert_eq!(refused.code(), ErrorCode::PermissionDenied);
+    for (client, action, is_allowed) in [
+        (&ci, "consume", true),
+        (&ci, "publish", false),
+        (&ci, "delete", false),
+        (&root, "publish", false),
+        (&root, "delete", true),
+    ] {
+        let question = AccessQuestion {
+            action: action.to_owned(),
+            resource: format!("topic:{AUDIT}"),
+            ..AccessQuestion::default()
+        };
+        let answer = client.admin().test_access(question).await.unwrap();
+        assert_eq!(answer.allowed, is_allowed, "{action}: {answer:?}");
+        assert_eq!(
+            answer.reason.contains("audit log"),
+            !is_allowed,
+            "{answer:?}"
+        );
+    }
 
     phase("all nodes are killed");
     guarded.cluster.kill_all();

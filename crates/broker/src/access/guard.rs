@@ -20,7 +20,6 @@ impl Node {
     ) -> Result<(), ApiError> {
         let caller = origin.caller();
         self.require_proof(origin)?;
-        self.protect_audit_log(origin, action, resource)?;
         if self.may(caller, action, resource) {
             return Ok(());
         }
@@ -30,23 +29,22 @@ impl Node {
     }
 
     /// A rule for all topics must not allow anyone to add entries to the audit log, or to remove them.
-    fn protect_audit_log(
+    /// Returns the reason if the caller may not do this to the audit log, whatever the rules for topics say.
+    pub(super) fn audit_log_refusal(
         &self,
-        origin: &Origin,
+        caller: &Principal,
         action: AccessAction,
         resource: Resource<'_>,
-    ) -> Result<(), ApiError> {
+    ) -> Option<&'static str> {
         let is_log = matches!(resource, Resource::Topic(audit::TOPIC));
-        if !is_log || origin.caller().kind() == PrincipalKind::Node {
-            return Ok(());
+        if !is_log || self.authenticator.is_none() || caller.kind() == PrincipalKind::Node {
+            return None;
         }
         match action {
-            AccessAction::Consume | AccessAction::Describe => Ok(()),
-            AccessAction::Publish => Err(ApiError::new(
-                ErrorCode::PermissionDenied,
-                format!("only nodes can publish to topic {}", audit::TOPIC),
-            )),
-            _ => self.allow(origin, AccessAction::Alter, Resource::Access),
+            AccessAction::Consume | AccessAction::Describe => None,
+            AccessAction::Publish => Some("only nodes can publish to the audit log"),
+            _ if self.may(caller, AccessAction::Alter, Resource::Access) => None,
+            _ => Some("changing the audit log needs the right to alter access"),
         }
     }
 
@@ -86,6 +84,9 @@ impl Node {
         action: AccessAction,
         resource: Resource<'_>,
     ) -> bool {
+        if self.audit_log_refusal(caller, action, resource).is_some() {
+            return false;
+        }
         self.may_everything(caller)
             || (self.missing_scope(caller, action).is_none()
                 && self.state().access_rules().allows(caller, action, resource))
@@ -139,6 +140,9 @@ impl Node {
         action: AccessAction,
         resource: Resource<'_>,
     ) -> String {
+        if let Some(reason) = self.audit_log_refusal(caller, action, resource) {
+            return reason.to_owned();
+        }
         match self.missing_scope(caller, action) {
             Some(scope) => format!("its token does not have the scope {scope}"),
             None if !resource.kind().takes(action) => {

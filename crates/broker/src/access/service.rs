@@ -85,6 +85,9 @@ impl AccessService {
                 None,
                 "auth.enabled is off: everything is allowed".to_owned(),
             ),
+            _ if let Some(reason) = self.node.audit_log_refusal(&principal, action, resource) => {
+                (None, reason.to_owned())
+            }
             _ if self.node.may_everything(&principal) => (
                 None,
                 "it is an administrator in the nodes' configuration".to_owned(),
