@@ -30,21 +30,26 @@ pub(super) async fn find(
         .await?;
     let (began, mut records) = (Instant::now(), Vec::new());
     while records.len() < source.limit {
-        let held_bytes: usize = scans.iter().map(Scan::held_bytes).sum();
-        let open = scans.iter_mut().filter(|scan| scan.remaining() > 0);
-        let Some(next) = open.min_by_key(|scan| scan.rank()) else {
+        let open = (0..scans.len()).filter(|at| scans[*at].remaining() > 0);
+        let Some(next) = open.min_by_key(|at| scans[*at].rank()) else {
             break;
         };
+        if let Some(record) = scans[next].take_hit() {
+            records.push(record);
+            continue;
+        }
         let time_limit = if records.is_empty() {
             WORK_LIMIT
         } else {
             RESPONSE_LIMIT
         };
-        match next.take_hit() {
-            Some(record) => records.push(record),
-            None if began.elapsed() >= time_limit || held_bytes >= HELD_BYTES_MAX => break,
-            None => next.advance(source, source.limit - records.len()).await?,
+        let held_bytes: usize = scans.iter().map(Scan::held_bytes).sum();
+        if began.elapsed() >= time_limit || held_bytes >= HELD_BYTES_MAX {
+            break;
         }
+        scans[next]
+            .advance(source, source.limit - records.len())
+            .await?;
     }
     Ok(records)
 }
