@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cel::objects::{Key, Map};
 use cel::{Context, Value};
-use flotilla_types::Header;
+use flotilla_types::{Header, Timestamp};
 use serde_json::Value as Json;
 
 pub(crate) const HEADERS: &str = "headers";
@@ -26,13 +26,13 @@ pub(crate) const NAMES: [&str; 7] = [
 ];
 
 /// A message.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub struct Facts<'a> {
     pub topic: &'a str,
     pub partition: u32,
     pub offset: u64,
-    /// In the format of RFC 3339. In UTC and with a fixed number of digits, the order of texts is that of times.
-    pub publish_time: &'a str,
+    /// Expressions see it as text in the format of RFC 3339.
+    pub publish_time: Timestamp,
     pub key: Option<&'a [u8]>,
     pub headers: &'a [Header],
     pub value: Option<&'a [u8]>,
@@ -56,7 +56,7 @@ impl Facts<'_> {
             }
             OFFSET => number(self.offset),
             PARTITION => Value::Int(self.partition.into()),
-            PUBLISH_TIME => text(self.publish_time),
+            PUBLISH_TIME => text(&self.publish_time.to_rfc_3339().unwrap_or_default()),
             TOPIC => text(self.topic),
             _ => Value::Null,
         }

@@ -93,7 +93,7 @@ fn first_of(errors: &ParseErrors) -> FilterError {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_types::Header;
+    use flotilla_types::{Header, Timestamp};
     use proptest::prelude::*;
 
     use super::*;
@@ -107,7 +107,7 @@ mod tests {
             topic: "orders",
             partition: 3,
             offset: 70,
-            publish_time: "2026-01-31T12:00:00.000Z",
+            publish_time: Timestamp::from_millis(1_769_860_800_000),
             key: Some(b"customer-7"),
             headers: &headers,
             value: Some(value.as_bytes()),
@@ -234,8 +234,8 @@ mod tests {
     proptest! {
         #[test]
         fn no_text_makes_the_parser_fail_in_another_way(text in "[a-z0-9 .'\"()\\[\\]{}<>=!&|?:,+*/%\\\\\n-]{0,40}|.{0,30}") {
-            if let Ok(filter) = Filter::parse(&text) {
-                filter.accepts(&Facts::default());
+            if Filter::parse(&text).is_ok() {
+                accepts(&text, "");
             }
         }
     }

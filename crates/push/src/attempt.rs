@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use chrono::{DateTime, SecondsFormat, Utc};
+use chrono::{DateTime, Utc};
 use flotilla_client::{
     ConsumerRecord, MESSAGE_ID_HEADER, MessageFormat, Offset, PartitionIndex, SubscriptionConfig,
     Timestamp, TopicName,
@@ -262,9 +262,10 @@ fn place_of(record: &ConsumerRecord) -> String {
     format!("{}/{}/{}", record.topic, record.partition, record.offset)
 }
 
+/// Receivers expect a valid time, even if the producer has set one that the format cannot represent.
 pub(crate) fn rfc_3339(at: Timestamp) -> String {
-    let at = DateTime::from_timestamp_millis(at.as_millis()).unwrap_or_default();
-    at.to_rfc3339_opts(SecondsFormat::Millis, true)
+    at.to_rfc_3339()
+        .unwrap_or_else(|| "1970-01-01T00:00:00.000Z".to_owned())
 }
 
 /// Records can neither take the place of what this module says nor change how the request is read.

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use chrono::{DateTime, Datelike, SecondsFormat};
+
 /// Milliseconds since 1970-01-01T00:00:00Z.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp(i64);
@@ -19,6 +21,15 @@ impl Timestamp {
     #[must_use]
     pub const fn minus_millis(self, millis: u64) -> Self {
         Self(self.0.saturating_sub_unsigned(millis))
+    }
+
+    /// Like `2026-01-31T12:00:00.000Z`. All texts have this length, so their order is that of the times. `None` if the year does not
+    /// have four digits.
+    pub fn to_rfc_3339(self) -> Option<String> {
+        let time = DateTime::from_timestamp_millis(self.0)?;
+        (0..=9_999)
+            .contains(&time.year())
+            .then(|| time.to_rfc3339_opts(SecondsFormat::Millis, true))
     }
 }
 

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use chrono::{DateTime, SecondsFormat};
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::limits::RECORD_BYTES_MAX;
 use flotilla_types::{ErrorCode, PartitionIndex, Principal, TopicName};
@@ -77,10 +76,9 @@ impl AuditLog {
         if series.is_some_and(|series| !self.repeats.lock().admit(series, Instant::now())) {
             return None;
         }
-        let now_ms = node.now().as_millis();
-        let time = DateTime::from_timestamp_millis(now_ms).unwrap_or_default();
+        let now = node.now();
         let entry = json!({
-            "time": time.to_rfc3339_opts(SecondsFormat::Millis, true),
+            "time": now.to_rfc_3339(),
             "node": node.id.get(),
             "principal": caller.to_string(),
             "action": change.action,
@@ -92,7 +90,7 @@ impl AuditLog {
         let record = v1::Record {
             key: Some(change.resource.into()),
             value: Some(entry.to_string().into()),
-            timestamp_ms: Some(now_ms),
+            timestamp_ms: Some(now.as_millis()),
             // An append whose result is unknown is repeated.
             message_id: Some(format!("{:032x}", rand::random::<u128>())),
             headers: Vec::new(),

@@ -16,7 +16,6 @@ use super::catalog::{Catalog, FORMAT, SavedPartition, SavedTopic};
 use super::record_file::RecordWriter;
 use super::{Progress, blocking};
 use crate::failure::Failure;
-use crate::output::time_text;
 use crate::{Exit, GlobalOptions, Io, manifests};
 
 const POLL_MAX: usize = 4_096;
@@ -42,7 +41,7 @@ pub(crate) async fn run(
         output, interrupt, ..
     } = io;
     let work = async {
-        let (client, began_at) = (global.connect().await?, time_text(global.now()));
+        let (client, began_at) = (global.connect().await?, global.now().to_rfc_3339());
         let admin = client.admin();
         // Offsets are read before records. After a restore, a group then repeats records and skips none.
         let mut offsets = committed_offsets(&admin)

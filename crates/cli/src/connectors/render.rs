@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::Output;
 use crate::failure::Failure;
-use crate::output::{OutputFormat, Table, or_dash, time_text};
+use crate::output::{OutputFormat, Table, or_dash};
 
 #[derive(Serialize)]
 struct ConnectorJson<'a> {
@@ -263,6 +263,6 @@ fn connector_json(connector: &ConnectorDescription) -> ConnectorJson<'_> {
             .map(|(property, message)| WarningJson { property, message })
             .collect(),
         creator: &connector.creator,
-        created_at: time_text(connector.created_at),
+        created_at: connector.created_at.to_rfc_3339(),
     }
 }

@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 use super::examine;
 use super::render::findings_json;
 use crate::failure::Failure;
-use crate::output::time_text;
 use crate::{Exit, GlobalOptions, Io};
 
 #[derive(Args, Clone, Debug)]
@@ -43,7 +42,7 @@ pub(crate) async fn write(
         let configs =
             topics.filter_map(|(name, topic)| Some((name.to_string(), json!(topic.ok()?.config))));
         let bundle = json!({
-            "taken_at": time_text(survey.taken_at),
+            "taken_at": survey.taken_at.to_rfc_3339(),
             "version": env!("CARGO_PKG_VERSION"),
             "cluster_id": survey.cluster.cluster_id.to_string(),
             "metadata_leader": survey.cluster.metadata_leader.map(|leader| leader.node.get()),

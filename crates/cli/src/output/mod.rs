@@ -16,7 +16,7 @@ use crate::failure::Failure;
 #[cfg(test)]
 pub(crate) use captured::Captured;
 pub(crate) use table::{Table, one_line, or_dash};
-pub(crate) use time::{time_text, time_text_in_seconds};
+pub(crate) use time::time_text_in_seconds;
 
 /// The format of results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

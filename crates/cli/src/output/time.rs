@@ -1,19 +1,10 @@
-//! Times as RFC 3339 texts.
+//! Times for people.
 
-use chrono::{DateTime, SecondsFormat, Utc};
+use chrono::{DateTime, SecondsFormat};
 use flotilla_client::Timestamp;
 
-/// With milliseconds. `None` if the time is out of range.
-pub(crate) fn time_text(at: Timestamp) -> Option<String> {
-    text(at, SecondsFormat::Millis)
-}
-
-/// For times that people have set or caused.
+/// RFC 3339 without milliseconds, for times that people have set or caused. `None` if the time is out of range.
 pub(crate) fn time_text_in_seconds(at: Timestamp) -> Option<String> {
-    text(at, SecondsFormat::Secs)
-}
-
-fn text(at: Timestamp, precision: SecondsFormat) -> Option<String> {
-    let at = DateTime::<Utc>::from_timestamp_millis(at.as_millis())?;
-    Some(at.to_rfc3339_opts(precision, true))
+    let at = DateTime::from_timestamp_millis(at.as_millis())?;
+    Some(at.to_rfc3339_opts(SecondsFormat::Secs, true))
 }

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::Output;
 use crate::failure::Failure;
-use crate::output::{OutputFormat, Table, or_dash, time_text};
+use crate::output::{OutputFormat, Table, or_dash};
 
 #[derive(Serialize)]
 struct MessageJson<'a> {
@@ -73,7 +73,7 @@ fn row(message: &ScheduledMessage) -> [String; 3] {
     [
         message.id.clone(),
         message.topic.to_string(),
-        or_dash(time_text(message.due)),
+        or_dash(message.due.to_rfc_3339()),
     ]
 }
 
@@ -81,6 +81,6 @@ fn message_json(message: &ScheduledMessage) -> MessageJson<'_> {
     MessageJson {
         scheduled_id: &message.id,
         topic: message.topic.as_str(),
-        due: time_text(message.due),
+        due: message.due.to_rfc_3339(),
     }
 }

@@ -1,6 +1,5 @@
 //! Schemas and their versions, as tables and as JSON.
 
-use chrono::{DateTime, SecondsFormat};
 use flotilla_client::{CheckedSchema, RegisteredSchema, SchemaVersion, Timestamp, TopicName};
 use serde::Serialize;
 use serde_json::json;
@@ -122,10 +121,7 @@ fn version_json(version: &SchemaVersion) -> VersionJson {
 
 /// The time as RFC 3339 in UTC, or in milliseconds if it is out of the range of the calendar.
 fn written_time(time: Timestamp) -> String {
-    match DateTime::from_timestamp_millis(time.as_millis()) {
-        Some(time) => time.to_rfc3339_opts(SecondsFormat::Millis, true),
-        None => time.to_string(),
-    }
+    time.to_rfc_3339().unwrap_or_else(|| time.to_string())
 }
 
 #[cfg(test)]

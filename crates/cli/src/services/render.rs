@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::Output;
 use crate::failure::Failure;
-use crate::output::{OutputFormat, Table, one_line, or_dash, time_text, time_text_in_seconds};
+use crate::output::{OutputFormat, Table, one_line, or_dash, time_text_in_seconds};
 
 pub(super) fn list(
     list: &ServiceList,
@@ -172,7 +172,7 @@ fn service_json(service: &ServiceDescription) -> Value {
     json!({
         "type": service.service.as_str(),
         "status": service.health().as_str(),
-        "since": time_text(service.changed_at),
+        "since": service.changed_at.to_rfc_3339(),
         "instances": service.instances.iter().map(instance_json).collect::<Vec<_>>(),
     })
 }
@@ -188,6 +188,6 @@ fn instance_json(instance: &ServiceInstance) -> Value {
         "healthy": instance.error.is_none(),
         "error": instance.error,
         "lease_ms": instance.lease_duration.as_millis() as u64,
-        "registered_at": time_text(instance.registered_at),
+        "registered_at": instance.registered_at.to_rfc_3339(),
     })
 }

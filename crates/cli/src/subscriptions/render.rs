@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use crate::Output;
 use crate::failure::Failure;
-use crate::output::{OutputFormat, Table, one_line, or_dash, time_text};
+use crate::output::{OutputFormat, Table, one_line, or_dash};
 
 #[derive(Serialize)]
 struct SubscriptionJson<'a> {
@@ -130,7 +130,7 @@ pub(super) fn subscription(
         ]);
         for attempt in &state.last_attempts {
             attempts.row([
-                or_dash(time_text(attempt.at)),
+                or_dash(attempt.at.to_rfc_3339()),
                 attempt.partition.to_string(),
                 attempt.offset.to_string(),
                 attempt.attempt.to_string(),
@@ -257,7 +257,7 @@ fn subscription_json(subscription: &SubscriptionDescription) -> SubscriptionJson
         topic: subscription.topic.as_str(),
         config: subscription.config.entries().into(),
         creator: &subscription.creator,
-        created_at: time_text(subscription.created_at),
+        created_at: subscription.created_at.to_rfc_3339(),
         lag: lag_json(subscription),
         last_attempts: attempts.map(attempt_json).collect(),
     }
@@ -288,7 +288,7 @@ fn attempt_json(attempt: &DeliveryAttempt) -> AttemptJson<'_> {
         partition: attempt.partition.get(),
         offset: attempt.offset.get(),
         attempt: attempt.attempt,
-        at: time_text(attempt.at),
+        at: attempt.at.to_rfc_3339(),
         duration_ms: attempt.duration.as_millis(),
         status: attempt.status,
         detail: &attempt.detail,

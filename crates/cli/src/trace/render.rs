@@ -1,5 +1,6 @@
 //! Traces as tables and as JSON.
 
+use flotilla_client::Timestamp;
 use flotilla_client::admin::{
     CaptureTrace, DeliveryTrace, MessageTrace, Searched, ServiceTrace, SubscriptionTrace,
     TimelineEvent,
@@ -9,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::Output;
 use crate::failure::Failure;
-use crate::output::{OutputFormat, Table, one_line, or_dash, time_text};
+use crate::output::{OutputFormat, Table, one_line, or_dash};
 
 #[derive(Serialize)]
 struct TracesJson<'a> {
@@ -107,7 +108,11 @@ fn message(message: &MessageTrace, output: &mut Output) -> Result<(), Failure> {
             table.row([
                 subscription.subscription.to_string(),
                 subscription.state_name().to_owned(),
-                or_dash(subscription.next_attempt_at().and_then(time_text)),
+                or_dash(
+                    subscription
+                        .next_attempt_at()
+                        .and_then(Timestamp::to_rfc_3339),
+                ),
             ]);
         }
         output.line(table)?;
@@ -125,7 +130,7 @@ fn message(message: &MessageTrace, output: &mut Output) -> Result<(), Failure> {
     ]);
     for event in message.timeline() {
         table.row([
-            or_dash(time_text(event.at)),
+            or_dash(event.at.to_rfc_3339()),
             event.kind.as_str().to_owned(),
             or_dash(event.subscription.as_ref()),
             or_dash(event.node),
@@ -158,7 +163,7 @@ fn message_json(message: &MessageTrace) -> MessageJson<'_> {
         topic: position.source.topic.as_str(),
         partition: position.source.partition.get(),
         offset: position.offset.get(),
-        published_at: position.published_at.and_then(time_text),
+        published_at: position.published_at.and_then(Timestamp::to_rfc_3339),
         stored: stored.is_some(),
         message_id: stored.and_then(|stored| stored.message_id.as_deref()),
         bytes: stored.map(|stored| stored.bytes),
@@ -201,8 +206,10 @@ fn subscription_json(subscription: &SubscriptionTrace) -> SubscriptionJson<'_> {
     SubscriptionJson {
         subscription: subscription.subscription.as_str(),
         state: subscription.state_name(),
-        next_attempt_at: subscription.next_attempt_at().and_then(time_text),
-        expired_before: expired_before.and_then(time_text),
+        next_attempt_at: subscription
+            .next_attempt_at()
+            .and_then(Timestamp::to_rfc_3339),
+        expired_before: expired_before.and_then(Timestamp::to_rfc_3339),
         unrecorded_steps: trace.map_or(0, |trace| trace.unrecorded_steps),
     }
 }
@@ -210,7 +217,7 @@ fn subscription_json(subscription: &SubscriptionTrace) -> SubscriptionJson<'_> {
 fn event_json(event: TimelineEvent) -> EventJson {
     let duration_ms = event.duration.map(|duration| duration.as_millis());
     EventJson {
-        at: time_text(event.at),
+        at: event.at.to_rfc_3339(),
         event: event.kind.as_str(),
         position: event.place(),
         subscription: event.subscription.map(|name| name.to_string()),
@@ -224,7 +231,7 @@ fn event_json(event: TimelineEvent) -> EventJson {
 
 fn searched_json(searched: &Searched) -> SearchedJson<'_> {
     SearchedJson {
-        since: time_text(searched.since),
+        since: searched.since.to_rfc_3339(),
         topics: searched.topics,
         records: searched.records,
         incomplete_topics: searched.failed.keys().map(|topic| topic.as_str()).collect(),

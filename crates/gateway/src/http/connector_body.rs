@@ -6,8 +6,6 @@ use flotilla_client::admin::{ConnectorDescription, ConnectorState, TableCopy};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::record::in_words;
-
 /// A connector with its configuration and its state.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct ConnectorBody {
@@ -100,7 +98,7 @@ impl From<ConnectorDescription> for ConnectorBody {
                 .map(|(property, message)| PropertyWarningBody { property, message })
                 .collect(),
             creator: connector.creator,
-            created_at: in_words(connector.created_at),
+            created_at: connector.created_at.to_rfc_3339(),
             open_requests: connector.requests.into_keys().collect(),
         }
     }

@@ -3,7 +3,7 @@
 use axum::body::Bytes;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use chrono::{DateTime, Datelike, SecondsFormat};
+use chrono::DateTime;
 use flotilla_client::{
     ConsumerRecord, Header, MESSAGE_ID_HEADER, PartitionIndex, ProducerRecord, Publication,
     Timestamp, TopicName,
@@ -230,7 +230,7 @@ impl From<ConsumerRecord> for RecordBody {
             partition: record.partition.get(),
             offset: record.offset.get(),
             timestamp_ms: record.timestamp.as_millis(),
-            time: in_words(record.timestamp),
+            time: record.timestamp.to_rfc_3339(),
             key,
             key_base64,
             value,
@@ -238,15 +238,6 @@ impl From<ConsumerRecord> for RecordBody {
             headers: record.headers.into_iter().map(HeaderBody::from).collect(),
         }
     }
-}
-
-/// The time in the format of RFC 3339. `None` if the year does not have four digits.
-pub(crate) fn in_words(timestamp: Timestamp) -> Option<String> {
-    let time = DateTime::from_timestamp_millis(timestamp.as_millis())?;
-    if !(0..=9_999).contains(&time.year()) {
-        return None;
-    }
-    Some(time.to_rfc3339_opts(SecondsFormat::Millis, true))
 }
 
 /// Reads a time in the format of RFC 3339 or in milliseconds since 1970.
@@ -362,12 +353,12 @@ mod tests {
     }
 
     #[test]
-    fn a_time_in_words_can_be_read_again() {
+    fn a_written_time_can_be_read_again() {
         let last = 253_402_300_799_999;
         for millis in [0, -1, last] {
-            let time = in_words(Timestamp::from_millis(millis)).unwrap();
+            let time = Timestamp::from_millis(millis).to_rfc_3339().unwrap();
             assert_eq!(read_time(&time).unwrap().as_millis(), millis);
         }
-        assert_eq!(in_words(Timestamp::from_millis(last + 1)), None);
+        assert_eq!(Timestamp::from_millis(last + 1).to_rfc_3339(), None);
     }
 }

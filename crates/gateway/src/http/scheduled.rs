@@ -13,7 +13,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::extract::{Caller, InPath, InQuery, read_number};
 use super::problem::{Problem, ProblemBody};
 use super::publish::{Payload, read_payload, read_publication, topic_name};
-use super::record::{in_words, read_time};
+use super::record::read_time;
 use super::state::HttpState;
 
 const MINUTES: HeaderName = HeaderName::from_static("x-kb-scheduledminutes");
@@ -66,7 +66,7 @@ impl From<ScheduledMessage> for ScheduledBody {
         Self {
             scheduled_id: message.id,
             topic: message.topic.to_string(),
-            due: in_words(message.due),
+            due: message.due.to_rfc_3339(),
         }
     }
 }

@@ -11,7 +11,6 @@ use utoipa::{IntoParams, ToSchema};
 use super::extract::{Caller, InBody, InPath, InQuery};
 use super::problem::{Problem, ProblemBody};
 use super::publish::topic_name;
-use super::record::in_words;
 
 /// All versions of a topic's schema, the oldest first.
 #[derive(Serialize, ToSchema)]
@@ -63,7 +62,7 @@ impl SchemaBody {
         Ok(Self {
             version: version.version,
             schema,
-            created_at: in_words(version.created_at),
+            created_at: version.created_at.to_rfc_3339(),
         })
     }
 }

@@ -6,8 +6,6 @@ use flotilla_client::{ServiceDescription, ServiceInstance, ServiceList};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::record::in_words;
-
 /// Services, sorted by type.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct ServicesBody {
@@ -129,7 +127,7 @@ impl From<ServiceDescription> for ServiceBody {
         Self {
             r#type: service.service.to_string(),
             status: service.health().as_str(),
-            since: in_words(service.changed_at),
+            since: service.changed_at.to_rfc_3339(),
             instances: service
                 .instances
                 .into_iter()
@@ -151,7 +149,7 @@ impl From<ServiceInstance> for InstanceBody {
             healthy: instance.error.is_none(),
             error: instance.error,
             lease_ms: instance.lease_duration.as_millis() as u64,
-            registered_at: in_words(instance.registered_at),
+            registered_at: instance.registered_at.to_rfc_3339(),
         }
     }
 }
@@ -164,7 +162,7 @@ impl From<&ServiceList> for ServicesHealthBody {
                 error: service.error(),
                 healthy_instances: service.healthy().count(),
                 instances: service.instances.len(),
-                since: in_words(service.changed_at),
+                since: service.changed_at.to_rfc_3339(),
             };
             (service.service.to_string(), health)
         });

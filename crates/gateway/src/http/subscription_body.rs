@@ -6,8 +6,6 @@ use flotilla_client::admin::{DeliveryAttempt, SubscriptionDescription, Subscript
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::record::in_words;
-
 /// A subscription with its configuration and its state.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct SubscriptionBody {
@@ -74,7 +72,7 @@ impl From<SubscriptionDescription> for SubscriptionBody {
             topic: subscription.topic.to_string(),
             config: config.map(|(key, value)| (key.to_owned(), value)).collect(),
             creator: subscription.creator,
-            created_at: in_words(subscription.created_at),
+            created_at: subscription.created_at.to_rfc_3339(),
             subscription: subscription.name.to_string(),
             state: phase(state).to_owned(),
             detail: state.map_or_else(String::new, |state| state.detail.clone()),
@@ -100,7 +98,7 @@ impl From<&DeliveryAttempt> for AttemptBody {
             partition: attempt.partition.get(),
             offset: attempt.offset.get(),
             attempt: attempt.attempt,
-            at: in_words(attempt.at),
+            at: attempt.at.to_rfc_3339(),
             duration_ms: u64::try_from(attempt.duration.as_millis()).unwrap_or(u64::MAX),
             status: attempt.status,
             detail: attempt.detail.clone(),

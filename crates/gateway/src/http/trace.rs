@@ -7,14 +7,13 @@ use flotilla_client::admin::{
     CaptureTrace, MessagePosition, MessageSearch, MessageTrace, Searched, ServiceTrace,
     SubscriptionTrace, TimelineEvent,
 };
-use flotilla_client::{Offset, PartitionIndex, PartitionName};
+use flotilla_client::{Offset, PartitionIndex, PartitionName, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::extract::{Caller, InPath, InQuery};
 use super::problem::{Problem, ProblemBody};
 use super::publish::topic_name;
-use super::record::in_words;
 
 const HOURS_DEFAULT: u32 = 24;
 const HOURS_MAX: u32 = 24 * 366;
@@ -225,7 +224,7 @@ impl From<Searched> for SearchedBody {
     fn from(searched: Searched) -> Self {
         let failed = searched.failed.into_keys();
         Self {
-            since: in_words(searched.since),
+            since: searched.since.to_rfc_3339(),
             topics: searched.topics,
             records: searched.records,
             incomplete_topics: failed.map(|topic| topic.to_string()).collect(),
@@ -240,7 +239,7 @@ fn message_body(message: &MessageTrace) -> MessageTraceBody {
         topic: position.source.topic.to_string(),
         partition: position.source.partition.get(),
         offset: position.offset.get(),
-        published_at: position.published_at.and_then(in_words),
+        published_at: position.published_at.and_then(Timestamp::to_rfc_3339),
         stored: stored.is_some(),
         message_id: stored.and_then(|stored| stored.message_id.clone()),
         bytes: stored.map(|stored| stored.bytes),
@@ -283,8 +282,10 @@ fn subscription_body(subscription: &SubscriptionTrace) -> SubscriptionTraceBody 
     SubscriptionTraceBody {
         subscription: subscription.subscription.to_string(),
         state: subscription.state_name(),
-        next_attempt_at: subscription.next_attempt_at().and_then(in_words),
-        expired_before: expired_before.and_then(in_words),
+        next_attempt_at: subscription
+            .next_attempt_at()
+            .and_then(Timestamp::to_rfc_3339),
+        expired_before: expired_before.and_then(Timestamp::to_rfc_3339),
         unrecorded_steps: trace.map_or(0, |trace| trace.unrecorded_steps),
     }
 }
@@ -292,7 +293,7 @@ fn subscription_body(subscription: &SubscriptionTrace) -> SubscriptionTraceBody 
 fn event_body(event: TimelineEvent) -> TimelineEventBody {
     let duration_ms = event.duration.map(|duration| duration.as_millis());
     TimelineEventBody {
-        at: in_words(event.at),
+        at: event.at.to_rfc_3339(),
         event: event.kind.as_str(),
         position: event.place(),
         subscription: event.subscription.map(|name| name.to_string()),

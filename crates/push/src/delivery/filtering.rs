@@ -7,7 +7,6 @@ use flotilla_filter::{Facts, Filter};
 use tokio::task::spawn_blocking;
 
 use super::Delivery;
-use crate::attempt::rfc_3339;
 use crate::ledger::MessagePlace;
 use crate::messages::Message;
 
@@ -90,7 +89,7 @@ pub(crate) fn accepts(filter: &Filter, record: &ConsumerRecord) -> bool {
         topic: record.topic.as_str(),
         partition: record.partition.get(),
         offset: record.offset.get(),
-        publish_time: &rfc_3339(record.timestamp),
+        publish_time: record.timestamp,
         key: record.key.as_deref(),
         headers: &record.headers,
         value: record.value.as_deref(),

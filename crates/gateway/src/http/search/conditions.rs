@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 use super::SearchQuery;
 use crate::http::all_partitions::record_bytes;
 use crate::http::problem::Problem;
-use crate::http::record::{RecordBody, in_words};
+use crate::http::record::RecordBody;
 
 /// For the key, for the value, and for all headers together.
 const FIELD_BYTES_MAX: usize = 16 << 10;
@@ -56,7 +56,7 @@ impl Conditions {
                 topic: record.topic.as_str(),
                 partition: record.partition.get(),
                 offset: record.offset.get(),
-                publish_time: &in_words(record.timestamp).unwrap_or_default(),
+                publish_time: record.timestamp,
                 key: record.key.as_deref(),
                 headers: &record.headers,
                 value: record.value.as_deref(),
