@@ -185,7 +185,7 @@ compare-services: deps ## Compare request and reply between two services with NA
 	@$(CARGO_TARGET_DIR)/release/flotilla-benches service-calls
 
 .PHONY: compare-kafka
-compare-kafka: build ## Compare the performance with Apache Kafka, with Kafka's clients on both sides, in about 12 minutes
+compare-kafka: build ## Compare the performance with Apache Kafka, with Kafka's clients on both sides, in about 18 minutes
 	@.ci/languages kcat
 	@benches/kafka/compare $(BINARY)
 

@@ -11,22 +11,20 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
- * Sends one record at a time: Delays ADDRESSES TOPIC [PID OF NODE 1 ...]. Prints the median time until the acknowledgement.
- * With process ids, it kills the leader half way, and prints the longest silence of the producer and of a consumer.
- * All times are milliseconds.
+ * Sends one record at a time, and kills the leader half way: Silences ADDRESSES TOPIC PID_OF_NODE_1... Prints the longest silence of
+ * the producer and of a consumer, in milliseconds.
  */
-public class Delays {
+public class Silences {
     static final int RECORDS = 3000;
 
     public static void main(String[] arguments) throws Exception {
         Map<String, Object> settings = Map.of("bootstrap.servers", arguments[0], "linger.ms", 0);
         String topic = arguments[1];
-        boolean kills = arguments.length > 2;
-        var consumer = CompletableFuture.supplyAsync(() -> kills ? longestSilence(settings, topic) : 0);
+        var consumer = CompletableFuture.supplyAsync(() -> longestSilence(settings, topic));
         double[] times = new double[RECORDS];
         try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
             for (int at = 0; at < RECORDS; at++) {
-                if (kills && at == RECORDS / 2) {
+                if (at == RECORDS / 2) {
                     int leader = producer.partitionsFor(topic).get(0).leader().id();
                     ProcessHandle.of(Long.parseLong(arguments[1 + leader])).orElseThrow().destroyForcibly();
                 }
@@ -37,7 +35,7 @@ public class Delays {
         }
         // The first half warms up the client.
         Arrays.sort(times, RECORDS / 2, RECORDS);
-        System.out.println(kills ? times[RECORDS - 1] + " " + consumer.get() : "" + times[RECORDS * 3 / 4]);
+        System.out.println(times[RECORDS - 1] + " " + consumer.get());
     }
 
     static double longestSilence(Map<String, Object> settings, String topic) {
