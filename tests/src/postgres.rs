@@ -91,6 +91,8 @@ impl Postgres {
             "listen_addresses=127.0.0.1",
             "unix_socket_directories=",
             "wal_level=logical",
+            // Otherwise each server that is killed leaves files in /dev/shm.
+            "dynamic_shared_memory_type=mmap",
             "max_wal_senders=20",
             "max_replication_slots=20",
             "fsync=off",
