@@ -2,10 +2,7 @@
 //! closes the connection if a response exceeds `receive.message.max.bytes`, which may be only 512 bytes higher.
 
 use bytes::Bytes;
-
-/// A batch begins with its base offset and with the length of the rest.
-const OFFSET_BYTES: usize = 8;
-const PREFIX_BYTES: usize = OFFSET_BYTES + 4;
+use flotilla_types::RecordBatch;
 
 /// Removes the batches of each partition from the first one on that does not fit. As in Kafka, the first batch of the response
 /// always stays, so that the consumer makes progress. A batch may be divided among several pieces.
@@ -32,17 +29,15 @@ pub(crate) fn limit_size<'a>(
 
 fn batch_ends(pieces: &[Bytes]) -> impl Iterator<Item = usize> {
     let mut bytes = pieces.iter().flat_map(|piece| piece.iter().copied());
-    let (mut end, mut skipped) = (0, OFFSET_BYTES);
+    let (mut end, mut skipped) = (0, 0);
     std::iter::from_fn(move || {
-        let length = [
-            bytes.nth(skipped)?,
-            bytes.next()?,
-            bytes.next()?,
-            bytes.next()?,
-        ];
-        let length = u32::from_be_bytes(length) as usize;
-        skipped = length + OFFSET_BYTES;
-        end += PREFIX_BYTES + length;
+        let mut head = [0; RecordBatch::HEADER_BYTES];
+        for byte in &mut head {
+            *byte = bytes.nth(std::mem::take(&mut skipped))?;
+        }
+        let length = RecordBatch::declared_bytes(&head).ok()?;
+        skipped = length - head.len();
+        end += length;
         Some(end)
     })
 }
@@ -57,18 +52,23 @@ fn truncate(pieces: &mut Vec<Bytes>, mut left: usize) {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_types::{BatchBuilder, Compression, Offset, Timestamp};
     use proptest::collection::vec;
     use proptest::prelude::*;
 
     use super::*;
+    use crate::empty_batch::empty_batch;
 
+    /// With a value of this length. Without one, it is only a header.
     fn batch(length: usize) -> Vec<u8> {
-        [
-            &[9; OFFSET_BYTES][..],
-            &(length as u32).to_be_bytes(),
-            &vec![7; length],
-        ]
-        .concat()
+        if length == 0 {
+            return empty_batch(Offset::ZERO, 1).into();
+        }
+        let mut builder = BatchBuilder::new(Compression::None);
+        builder
+            .push(Timestamp::from_millis(0), None, Some(&vec![7; length]), &[])
+            .unwrap();
+        builder.build(None).unwrap().into_bytes().into()
     }
 
     proptest! {
@@ -76,7 +76,7 @@ mod tests {
         fn a_response_has_as_many_whole_batches_as_fit_and_at_least_one(
             lengths in vec(vec(0..60_usize, 0..5), 0..4),
             piece_bytes in 1..200_usize,
-            bytes_max in 1..400_usize,
+            bytes_max in 1..1_200_usize,
         ) {
             let (mut expected, mut partitions, mut used) = (Vec::new(), Vec::new(), 0);
             for lengths in &lengths {
