@@ -1,5 +1,4 @@
 import java.time.Duration;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -21,7 +20,7 @@ public class Silences {
         Map<String, Object> settings = Map.of("bootstrap.servers", arguments[0], "linger.ms", 0);
         String topic = arguments[1];
         var consumer = CompletableFuture.supplyAsync(() -> longestSilence(settings, topic));
-        double[] times = new double[RECORDS];
+        long longest = 0;
         try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
             for (int at = 0; at < RECORDS; at++) {
                 if (at == RECORDS / 2) {
@@ -30,12 +29,11 @@ public class Silences {
                 }
                 long begin = System.nanoTime();
                 producer.send(new ProducerRecord<>(topic, "x".repeat(128))).get();
-                times[at] = (System.nanoTime() - begin) / 1e6;
+                // The first half warms up the client.
+                if (at >= RECORDS / 2) longest = Math.max(longest, System.nanoTime() - begin);
             }
         }
-        // The first half warms up the client.
-        Arrays.sort(times, RECORDS / 2, RECORDS);
-        System.out.println(times[RECORDS - 1] + " " + consumer.get());
+        System.out.println(longest / 1e6 + " " + consumer.get());
     }
 
     static double longestSilence(Map<String, Object> settings, String topic) {
