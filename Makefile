@@ -213,7 +213,7 @@ test-package: build ## Test installation, restart, upgrade and removal of the pa
 
 .PHONY: test-clients
 test-clients: build ## Build the examples in Go, Java, Node.js and Python, and run them with a node
-	@examples/test $(BINARY)
+	@examples/languages/test $(BINARY)
 
 .PHONY: test-services
 test-services: example-services ## Run the example of services, and test the Go module for services with real nodes
@@ -247,27 +247,27 @@ test-console: build console ## Test the console in Chromium with real nodes (CON
 
 .PHONY: example-outbox
 example-outbox: build ## Run the outbox example, kill its parts, and compare orders and stock (ORDERS=; needs Go and PostgreSQL)
-	@FLOTILLA_BIN=$(BINARY) cluster/examples/outbox/run
+	@FLOTILLA_BIN=$(BINARY) examples/outbox/run
 
 .PHONY: example-outbox-kafka
 example-outbox-kafka: build ## The same with Kafka Connect, Debezium and a Kafka consumer, at the ports 29092 and 8083 (needs Java and Maven)
-	@FLOTILLA_BIN=$(BINARY) FLOTILLA_PORT=27400 WORKER=kafka CAPTURE=debezium cluster/examples/outbox/run
+	@FLOTILLA_BIN=$(BINARY) FLOTILLA_PORT=27400 WORKER=kafka CAPTURE=debezium examples/outbox/run
 
 .PHONY: example-outbox-docker
 example-outbox-docker: image ## The same with the databases and Flotilla in containers
 	@.ci/with-docker bash -c 'POSTGRES_IMAGE=$$(cluster/database/make-image) CONTAINERS=1 FLOTILLA_BIN=$(BINARY) \
-		cluster/examples/outbox/run'
+		examples/outbox/run'
 
 .PHONY: example-changes
 example-changes: build ## Capture the changes of a table and push them to a Go handler (needs Go and PostgreSQL)
-	@FLOTILLA_BIN=$(BINARY) cluster/examples/changes/run
+	@FLOTILLA_BIN=$(BINARY) examples/changes/run
 
 .PHONY: example-services
 example-services: build ## Run two services that exchange a message, and kill one of them (FLOTILLA_PORT=)
 	@.ci/deps curl
 	@.ci/timed "build of the example" $(BUILD) --bin flotilla --example auth_and_profile
 	@FLOTILLA_BIN=$(BINARY) FLOTILLA_PORT=$(or $(FLOTILLA_PORT),28400) \
-		cluster/examples/services/run $(CARGO_TARGET_DIR)/release/examples/auth_and_profile
+		examples/services/run $(CARGO_TARGET_DIR)/release/examples/auth_and_profile
 
 .PHONY: format
 format: ## Check the formatting of all files

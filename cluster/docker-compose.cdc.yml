@@ -24,7 +24,7 @@ services:
     ports: ["127.0.0.1:${POSTGRES_PORT:-5432}:5432"]
     networks: [flotilla]
     volumes:
-      - ./examples/outbox/database/outbox.sql:/docker-entrypoint-initdb.d/outbox.sql:ro
+      - ../examples/outbox/database/outbox.sql:/docker-entrypoint-initdb.d/outbox.sql:ro
       - postgres:/var/lib/postgresql/data
 
 volumes:

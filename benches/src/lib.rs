@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   arguments ─► scenarios ─► Report ─► table or JSON on stdout, JSON under results/
-//!                   │  real processes by flotilla_tests::cluster
+//!                   │  real processes by flotilla_harness::cluster
 //!                   ├─ engine: the journal and a plain RocksDB under the same load, each run
 //!                   │  in a process of its own
 //!                   └─ compare: Flotilla and its peers, driven by the same generator

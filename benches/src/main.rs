@@ -12,7 +12,7 @@ use flotilla_benches::engine;
 use flotilla_benches::report::{Report, Results};
 use flotilla_benches::scenarios::{self, Context};
 use flotilla_benches::scratch::Scratch;
-use flotilla_tests::phase::phase;
+use flotilla_harness::phase::phase;
 use futures::FutureExt;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;

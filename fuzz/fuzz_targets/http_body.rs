@@ -10,7 +10,7 @@ use bytes::Bytes;
 use flotilla_client::{
     ConsumerRecord, Offset, OffsetSpec, PartitionIndex, ProducerRecord, Publication, Timestamp,
 };
-use flotilla_gateway::fuzzing::{
+use flotilla_http::fuzzing::{
     read_array, read_event_id, read_headers, read_lines, read_query, read_time, write_record,
 };
 use libfuzzer_sys::fuzz_target;

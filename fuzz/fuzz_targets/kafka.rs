@@ -13,7 +13,7 @@ use flotilla_client::{
     ApiError, CallerCredentials, Client, ClientConfig, ClientError, ErrorCode, LocalNode,
     NodeChannel, NodeId, Principal, Routing,
 };
-use flotilla_frontend::{Authenticator, Callers, ScramKey};
+use flotilla_ingress::{Authenticator, Callers, ScramKey};
 use flotilla_identity::ApiKey;
 use flotilla_kafka::{KafkaConfig, KafkaServer};
 use flotilla_net::RemoteCertificate;

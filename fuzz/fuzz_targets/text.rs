@@ -9,7 +9,7 @@ use bytes::Bytes;
 use flotilla_client::{
     ClientError, ErrorCode, Offset, PartitionIndex, Publication, Published, TopicName,
 };
-use flotilla_gateway::text::{
+use flotilla_text::{
     Receipt, TextBackend, TextCode, TextConfig, TextError, TextFetch, TextFetched, TextRecord,
     TextServer,
 };

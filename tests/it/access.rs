@@ -6,11 +6,11 @@ use flotilla_client::{
     Client, ClientConfig, ClientError, ConsumerConfig, Credentials, ErrorCode, NewTopic,
     OffsetSpec, ProducerRecord, Publication,
 };
-use flotilla_tests::cluster::{Cluster, ClusterOptions, flotilla};
-use flotilla_tests::condition::until;
-use flotilla_tests::http::{HttpAnswer, HttpRequest, ask};
-use flotilla_tests::phase::phase;
-use flotilla_tests::text::{TextConnection, publication};
+use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla};
+use flotilla_harness::condition::until;
+use flotilla_harness::http::{HttpAnswer, HttpRequest, ask};
+use flotilla_harness::phase::phase;
+use flotilla_harness::text::{TextConnection, publication};
 use tempfile::TempDir;
 
 use crate::interfaces::{assert_problem, values};

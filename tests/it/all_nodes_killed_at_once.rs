@@ -1,10 +1,10 @@
 //! All nodes are killed at the same time and started again.
 
 use flotilla_client::{PartitionIndex, ProducerConfig};
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::wait_until_caught_up;
-use flotilla_tests::workload::{Writing, write};
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_until_caught_up;
+use flotilla_harness::workload::{Writing, write};
 use tokio::join;
 use tokio::sync::watch;
 

@@ -1,11 +1,11 @@
 //! Clients can send any request to any node.
 
 use flotilla_client::{ErrorCode, Offset, OffsetSpec, PartitionIndex, ProducerConfig};
+use flotilla_harness::cluster::{Cluster, ClusterOptions, next_port};
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_for_leader;
+use flotilla_harness::workload::{Writing, read_whole, write};
 use flotilla_protocol::v1;
-use flotilla_tests::cluster::{Cluster, ClusterOptions, next_port};
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::wait_for_leader;
-use flotilla_tests::workload::{Writing, read_whole, write};
 
 use crate::raw_api::{RawNode, record_request};
 use crate::topics::{FIRST, create, name};

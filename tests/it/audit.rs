@@ -2,11 +2,11 @@
 
 use flotilla_client::admin::AccessQuestion;
 use flotilla_client::{Client, ErrorCode, NewTopic, NodeId, ProducerRecord, Publication};
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::Endpoint;
-use flotilla_tests::http::{HttpRequest, ask};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::Endpoint;
+use flotilla_harness::http::{HttpRequest, ask};
+use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 
 use crate::access::Guarded;

@@ -9,8 +9,8 @@ use flotilla_client::{
     Client, ConsumerConfig, GroupId, Header, NewTopic, Offset, OffsetSpec, PartitionName,
     ProducerConfig, ProducerRecord, Timestamp, Until,
 };
-use flotilla_tests::cluster::{Cluster, flotilla};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, flotilla};
+use flotilla_harness::phase::phase;
 use futures::TryStreamExt;
 use tempfile::TempDir;
 

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use flate2::Compression as GzipLevel;
 use flate2::write::GzEncoder;
 use flotilla_client::{ApiError, Compression, ErrorCode, NewTopic, OffsetSpec, Timestamp};
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
 use flotilla_protocol::v1;
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
 use flotilla_types::{BatchBuilder, RecordBatch};
 
 use crate::raw_api::{RawNode, batch_request};

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_client::{ApiError, Client, ClientConfig, ErrorCode, OffsetSpec};
-use flotilla_tests::cluster::{Cluster, ClusterOptions, Node};
-use flotilla_tests::http::get;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, ClusterOptions, Node};
+use flotilla_harness::http::get;
+use flotilla_harness::phase::phase;
 use http_body_util::{BodyExt, Full};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

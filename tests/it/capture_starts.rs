@@ -1,9 +1,9 @@
 //! Change capture: connectors and tables that come and go.
 
 use flotilla_client::admin::{ConnectorPhase, ConnectorRequest};
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
-use flotilla_tests::postgres::Postgres;
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
+use flotilla_harness::postgres::Postgres;
 
 use crate::change_capture::{
     LIMIT, connect, json, rows, shop, status, wait_for_phase, wait_until_equal,

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use flotilla_client::admin::{ConnectorDescription, ConnectorPhase, ConnectorRequest};
 use flotilla_client::{Client, ConsumerRecord, ErrorCode, WorkName};
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
+use flotilla_harness::postgres::Postgres;
 use flotilla_postgres::Session;
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
-use flotilla_tests::postgres::Postgres;
 use serde_json::Value;
 
 use crate::push::{read, start_cluster};

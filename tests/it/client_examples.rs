@@ -1,7 +1,7 @@
 //! The examples of the Rust client run against a cluster.
 
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
 
 macro_rules! examples {
     ($($name:ident = $path:literal;)*) => {
@@ -21,12 +21,12 @@ macro_rules! examples {
 }
 
 examples! {
-    hello = "../../crates/client/examples/hello.rs";
-    publish_once = "../../crates/client/examples/publish_once.rs";
-    events = "../../crates/client/examples/events.rs";
-    group = "../../crates/client/examples/group.rs";
-    job = "../../crates/client/examples/job.rs";
-    topics = "../../crates/client/examples/topics.rs";
+    hello = "../../crates/sdk/client/examples/hello.rs";
+    publish_once = "../../crates/sdk/client/examples/publish_once.rs";
+    events = "../../crates/sdk/client/examples/events.rs";
+    group = "../../crates/sdk/client/examples/group.rs";
+    job = "../../crates/sdk/client/examples/job.rs";
+    topics = "../../crates/sdk/client/examples/topics.rs";
 }
 
 #[tokio::test(flavor = "multi_thread")]

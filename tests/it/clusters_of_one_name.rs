@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use flotilla_client::{NodeId, ProducerConfig};
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
-use flotilla_tests::workload::{Writing, read_whole, write};
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
+use flotilla_harness::workload::{Writing, read_whole, write};
 
 use crate::topics::{create, name};
 

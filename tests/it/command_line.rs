@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use flotilla_client::{JobConfig, JobName};
-use flotilla_tests::cluster::{Cluster, CommandOutcome, flotilla, next_port};
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, CommandOutcome, flotilla, next_port};
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 
 const INPUT: &str = "ann:1\nbob:2\nann:3\n";

@@ -8,12 +8,12 @@ use flotilla_client::{
     Client, ConsumerConfig, ErrorCode, FetchOptions, NewTopic, NodeId, OffsetSpec, ProducerConfig,
     ProducerRecord, TopicName, Until,
 };
-use flotilla_tests::cluster::{Cluster, ClusterOptions, flotilla};
-use flotilla_tests::condition::until;
-use flotilla_tests::http::{HttpRequest, ask};
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::wait_for_leader;
-use flotilla_tests::volume::Volume;
+use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla};
+use flotilla_harness::condition::until;
+use flotilla_harness::http::{HttpRequest, ask};
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_for_leader;
+use flotilla_harness::volume::Volume;
 use flotilla_types::limits::RECORD_BYTES_MAX;
 
 use crate::topics::{FIRST, name};

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use flotilla_tests::cluster::{Cluster, ClusterOptions, next_port};
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
-use flotilla_tests::postgres::Postgres;
+use flotilla_harness::cluster::{Cluster, ClusterOptions, next_port};
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
+use flotilla_harness::postgres::Postgres;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

@@ -6,11 +6,11 @@ use flotilla_client::{
     Client, GroupConfig, GroupConsumer, GroupId, OffsetSpec, PartitionIndex, PartitionName,
     ProducerConfig, Subscription, TopicName,
 };
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::group_worker::{Processed, Watcher, Worker, wait_until_settled};
-use flotilla_tests::phase::phase;
-use flotilla_tests::workload::{Writing, write};
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::group_worker::{Processed, Watcher, Worker, wait_until_settled};
+use flotilla_harness::phase::phase;
+use flotilla_harness::workload::{Writing, write};
 
 use crate::topics::{create, name};
 

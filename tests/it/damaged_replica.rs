@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_client::{Client, ErrorCode, ProducerConfig, TopicName};
-use flotilla_tests::cluster::{Cluster, ClusterOptions, Node};
-use flotilla_tests::condition::until;
-use flotilla_tests::history::{History, RecordId};
-use flotilla_tests::http::get;
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::{wait_for_leader, wait_until_caught_up};
-use flotilla_tests::workload::{Writing, read_whole, write};
+use flotilla_harness::cluster::{Cluster, ClusterOptions, Node};
+use flotilla_harness::condition::until;
+use flotilla_harness::history::{History, RecordId};
+use flotilla_harness::http::get;
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::{wait_for_leader, wait_until_caught_up};
+use flotilla_harness::workload::{Writing, read_whole, write};
 
 use crate::raw_api::RawNode;
 use crate::topics::{FIRST, create, name};

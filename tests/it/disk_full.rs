@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use flotilla_client::{ErrorCode, NodeId, ProducerConfig};
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::http::{HttpRequest, ask};
-use flotilla_tests::phase::phase;
-use flotilla_tests::text::{TextConnection, publication};
-use flotilla_tests::workload::{Writing, read_whole, write};
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::http::{HttpRequest, ask};
+use flotilla_harness::phase::phase;
+use flotilla_harness::text::{TextConnection, publication};
+use flotilla_harness::workload::{Writing, read_whole, write};
 
 use crate::interfaces::assert_problem;
 use crate::raw_api::{RawNode, record_request};

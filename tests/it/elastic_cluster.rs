@@ -6,11 +6,11 @@ use flotilla_client::{
     Client, ClientError, ClusterDescription, ErrorCode, NodeDuty, NodeId, PlacementChange,
     PlacementGoal, PlacementOptions, ProducerConfig, TopicName,
 };
-use flotilla_tests::cluster::{Cluster, ClusterOptions, flotilla};
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::wait_until_settled;
-use flotilla_tests::workload::{Writing, read_whole, write};
+use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla};
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_until_settled;
+use flotilla_harness::workload::{Writing, read_whole, write};
 use tokio::sync::watch;
 use tokio::{join, select};
 

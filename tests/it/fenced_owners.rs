@@ -6,10 +6,10 @@ use flotilla_client::{
     Client, ErrorCode, JobConfig, JobName, JobOwnership, OffsetSpec, PartitionIndex, Producer,
     ProducerConfig, ProducerRecord, TopicName,
 };
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_for_leader;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::wait_for_leader;
 
 use crate::raw_api::RawNode;
 use crate::topics::{FIRST, create, name};

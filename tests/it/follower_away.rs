@@ -4,12 +4,12 @@ use flotilla_client::{
     Client, ClientConfig, ErrorCode, NewTopic, NodeId, Offset, OffsetSpec, ProducerConfig, Routing,
     TopicName,
 };
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::condition::until;
-use flotilla_tests::history::History;
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::{partition_of, wait_for_leader, wait_until_caught_up};
-use flotilla_tests::workload::{Writing, read_whole, write};
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::condition::until;
+use flotilla_harness::history::History;
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::{partition_of, wait_for_leader, wait_until_caught_up};
+use flotilla_harness::workload::{Writing, read_whole, write};
 use std::time::Duration;
 
 use crate::raw_api::RawNode;

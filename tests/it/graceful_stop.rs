@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use flotilla_client::{ConsumerConfig, OffsetSpec, ProducerConfig};
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::http::{HttpConnection, HttpRequest};
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::wait_for_leader;
-use flotilla_tests::text::TextConnection;
-use flotilla_tests::workload::{Writing, read_whole, write};
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::http::{HttpConnection, HttpRequest};
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_for_leader;
+use flotilla_harness::text::TextConnection;
+use flotilla_harness::workload::{Writing, read_whole, write};
 use tokio::join;
 use tokio::sync::watch;
 use tokio::time::Instant;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use flotilla_client::{ApiError, ErrorCode};
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
 use flotilla_protocol::v1;
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
 
 use crate::raw_api::RawNode;
 use crate::topics::{create, name};

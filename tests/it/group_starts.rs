@@ -8,10 +8,10 @@ use flotilla_client::{
     Client, GroupConfig, GroupConsumer, GroupId, Offset, OffsetSpec, PartitionIndex,
     ProducerConfig, ProducerRecord, Subscription, TopicName,
 };
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::http::get;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::http::get;
+use flotilla_harness::phase::phase;
 
 use crate::topics::{create, name};
 

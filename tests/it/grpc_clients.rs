@@ -5,13 +5,13 @@ use std::time::Duration;
 use flotilla_client::{
     Client, ClientConfig, ErrorCode, OffsetSpec, ProducerConfig, ProducerRecord, Routing, TopicName,
 };
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::http::{HttpRequest, ask, get};
+use flotilla_harness::phase::phase;
+use flotilla_harness::text::{TextConnection, publication};
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::fetch_client::FetchClient;
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::http::{HttpRequest, ask, get};
-use flotilla_tests::phase::phase;
-use flotilla_tests::text::{TextConnection, publication};
 use serde_json::json;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
@@ -135,7 +135,7 @@ async fn an_error_is_counted_by_the_node_that_tells_the_client() {
     create(&cluster.client().await, &topic, 1, 1).await;
     let raw = RawNode::of(&cluster.nodes()[0]);
     let leader = raw.leaders(&topic).await[0].unwrap();
-    let is_other = |node: &&flotilla_tests::cluster::Node| node.id() != leader;
+    let is_other = |node: &&flotilla_harness::cluster::Node| node.id() != leader;
     let position = cluster
         .nodes()
         .iter()

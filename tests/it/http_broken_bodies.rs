@@ -1,9 +1,9 @@
 //! HTTP requests with bodies that are slow, chunked, incomplete or different from their headers.
 
 use flotilla_client::{Client, NewTopic};
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::http::{HttpConnection, HttpRequest, ask, get};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::http::{HttpConnection, HttpRequest, ask, get};
+use flotilla_harness::phase::phase;
 use futures::future::join_all;
 
 use crate::interfaces::{assert_problem, values};

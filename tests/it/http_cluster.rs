@@ -2,10 +2,10 @@
 
 use flotilla_client::ProducerRecord;
 use flotilla_client::admin::{RedriveOptions, SubscriptionRequest};
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::{Endpoint, Reply};
-use flotilla_tests::http::{HttpRequest, ask, get};
-use flotilla_tests::phase::phase;
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::{Endpoint, Reply};
+use flotilla_harness::http::{HttpRequest, ask, get};
+use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 
 use crate::access::Guarded;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use flotilla_tests::cluster::{Cluster, ClusterOptions, Node};
-use flotilla_tests::condition::until;
-use flotilla_tests::http::{HttpAnswer, HttpRequest, ask};
-use flotilla_tests::phase::phase;
-use flotilla_tests::postgres::Postgres;
+use flotilla_harness::cluster::{Cluster, ClusterOptions, Node};
+use flotilla_harness::condition::until;
+use flotilla_harness::http::{HttpAnswer, HttpRequest, ask};
+use flotilla_harness::phase::phase;
+use flotilla_harness::postgres::Postgres;
 use serde_json::{Value, json};
 
 use crate::interfaces::assert_problem;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_client::TopicName;
-use flotilla_tests::cluster::{Cluster, Node};
-use flotilla_tests::http::{HttpAnswer, HttpConnection, HttpRequest};
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::wait_for_leader;
+use flotilla_harness::cluster::{Cluster, Node};
+use flotilla_harness::http::{HttpAnswer, HttpConnection, HttpRequest};
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_for_leader;
 use futures::future::join_all;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};

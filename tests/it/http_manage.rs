@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use flotilla_client::{GroupConfig, GroupId, Offset, Subscription};
-use flotilla_tests::cluster::{Cluster, Node};
-use flotilla_tests::http::{HttpAnswer, HttpRequest, ask};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, Node};
+use flotilla_harness::http::{HttpAnswer, HttpRequest, ask};
+use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 
 use crate::interfaces::assert_problem;

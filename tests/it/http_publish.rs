@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use flotilla_client::{Client, NewTopic, PartitionIndex};
-use flotilla_tests::cluster::{Cluster, Node};
-use flotilla_tests::http::{HttpAnswer, HttpConnection, HttpRequest, ask};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, Node};
+use flotilla_harness::http::{HttpAnswer, HttpConnection, HttpRequest, ask};
+use flotilla_harness::phase::phase;
 use futures::future::join_all;
 use serde_json::{Value, json};
 

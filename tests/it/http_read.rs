@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use flotilla_tests::cluster::{Cluster, ClusterOptions, Node};
-use flotilla_tests::condition::until;
-use flotilla_tests::http::{EventStream, HttpAnswer, HttpRequest, ServerEvent, ask, get};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, ClusterOptions, Node};
+use flotilla_harness::condition::until;
+use flotilla_harness::http::{EventStream, HttpAnswer, HttpRequest, ServerEvent, ask, get};
+use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

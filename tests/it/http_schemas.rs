@@ -1,10 +1,10 @@
 //! A topic with a schema accepts valid records. Only the invalid records of a request are refused.
 
 use flotilla_client::{Client, PartitionIndex};
-use flotilla_tests::cluster::{Cluster, Node};
-use flotilla_tests::http::{HttpConnection, HttpRequest, ask};
-use flotilla_tests::phase::phase;
-use flotilla_tests::text::{TextConnection, publication};
+use flotilla_harness::cluster::{Cluster, Node};
+use flotilla_harness::http::{HttpConnection, HttpRequest, ask};
+use flotilla_harness::phase::phase;
+use flotilla_harness::text::{TextConnection, publication};
 use futures::future::join_all;
 use serde_json::json;
 

@@ -1,9 +1,9 @@
 //! `GET /v1/topics/{topic}/search`.
 
 use flotilla_client::{PartitionIndex, ProducerRecord, Timestamp};
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::http::get;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::http::get;
+use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 
 use crate::interfaces::assert_problem;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use flotilla_tests::cluster::{Cluster, ClusterOptions, Node, flotilla};
-use flotilla_tests::condition::until;
-use flotilla_tests::http::{HttpAnswer, HttpRequest, ask};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, ClusterOptions, Node, flotilla};
+use flotilla_harness::condition::until;
+use flotilla_harness::http::{HttpAnswer, HttpRequest, ask};
+use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flotilla_client::{
     Client, ConsumerRecord, FetchOptions, Offset, OffsetSpec, PartitionIndex, TopicName,
 };
-use flotilla_tests::http::HttpAnswer;
+use flotilla_harness::http::HttpAnswer;
 
 /// Every record of a partition.
 pub(crate) async fn records(

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use flotilla_client::{
     Client, ErrorCode, FencingToken, JobConfig, JobDescription, JobName, JobOwnership,
 };
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
 use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 

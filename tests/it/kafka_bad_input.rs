@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bytes::Buf;
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
 use kafka_protocol::messages as wire;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 
@@ -149,8 +149,8 @@ async fn a_client_that_never_reads_delays_nobody() {
         let read = leader.ask(12, &fetch(&topic, 12, offset)).await;
         assert_eq!(read.responses[0].partitions[0].high_watermark, offset + 1);
     }
-    let metrics = flotilla_tests::http::HttpRequest::get("/metrics");
-    let metrics = flotilla_tests::http::ask(&cluster.nodes()[0].http_address(), &metrics).await;
+    let metrics = flotilla_harness::http::HttpRequest::get("/metrics");
+    let metrics = flotilla_harness::http::ask(&cluster.nodes()[0].http_address(), &metrics).await;
     let metrics = metrics.unwrap().text();
     let mut lines = metrics.lines();
     let count = lines

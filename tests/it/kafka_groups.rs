@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use flotilla_client::{GroupId, Offset, PartitionName};
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
 use kafka_protocol::messages as wire;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;

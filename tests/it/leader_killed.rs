@@ -1,10 +1,10 @@
 //! Leaders are killed one after the other while a producer writes. The only effect is a delay.
 
 use flotilla_client::ProducerConfig;
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::{wait_for_leader, wait_until_caught_up};
-use flotilla_tests::workload::{Writing, read_whole, write};
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::{wait_for_leader, wait_until_caught_up};
+use flotilla_harness::workload::{Writing, read_whole, write};
 use tokio::join;
 use tokio::sync::watch;
 

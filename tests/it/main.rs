@@ -89,7 +89,6 @@ mod spans;
 mod stored_by_releases;
 mod text_failover;
 mod text_port;
-mod tidy;
 mod tls;
 mod tokens;
 mod topics;

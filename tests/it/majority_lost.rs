@@ -6,11 +6,11 @@ use flotilla_client::{
     ClusterDescription, ConsumerConfig, ErrorCode, NodeId, OffsetSpec, ProducerConfig,
     ProducerRecord,
 };
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::http::get;
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::wait_for_leader;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::http::get;
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_for_leader;
 use tokio::time::timeout;
 
 use crate::topics::{FIRST, create, name};

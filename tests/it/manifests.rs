@@ -4,10 +4,10 @@ use flotilla_client::{
     ApiError, ApplyOptions, Client, ErrorCode, Manifest, NewTopic, TopicChange, TopicChangeKind,
     TopicSpec,
 };
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::manifests_client::ManifestsClient;
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
 
 use crate::raw_api::RawNode;
 use crate::topics::name;

@@ -8,10 +8,10 @@ use flotilla_client::{
     Client, ClientConfig, ErrorCode, NewTopic, OffsetSpec, PartitionIndex, ProducerRecord,
     Publication, Published, TopicName,
 };
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::wait_for_leader;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_for_leader;
 use futures::future::join_all;
 
 use crate::raw_api::RawNode;

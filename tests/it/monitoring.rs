@@ -8,11 +8,11 @@ use flotilla_client::{
     Client, GroupId, NewInstance, NodeId, Offset, PartitionName, ProducerRecord, Publication,
     Timestamp,
 };
-use flotilla_tests::cluster::{Cluster, ClusterOptions, flotilla};
-use flotilla_tests::condition::until;
-use flotilla_tests::http::{HttpRequest, ask, get};
-use flotilla_tests::phase::phase;
-use flotilla_tests::tidy::Workspace;
+use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla};
+use flotilla_harness::condition::until;
+use flotilla_harness::http::{HttpRequest, ask, get};
+use flotilla_harness::phase::phase;
+use flotilla_tidy::Workspace;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -351,10 +351,9 @@ async fn dashboards_and_alerts_refer_to_what_exists() {
         );
         queries += &text;
     }
-    let sources = workspace
-        .files(&[".rs"])
-        .into_iter()
-        .filter(|file| file.path.starts_with("crates/") && !file.path.starts_with("crates/cli"));
+    let sources = workspace.files(&[".rs"]).into_iter().filter(|file| {
+        file.path.starts_with("crates/") && !file.path.starts_with("crates/tools/cli")
+    });
     let sources: String = sources.map(|file| file.text).collect();
     let words =
         queries.split(|character: char| !character.is_ascii_alphanumeric() && character != '_');

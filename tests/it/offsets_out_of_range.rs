@@ -4,8 +4,8 @@ use flotilla_client::{
     Client, Consumer, ConsumerConfig, ErrorCode, Offset, OffsetSpec, OutOfRange, ProducerConfig,
     ProducerRecord, Timestamp, TopicName, Until,
 };
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
 
 use crate::topics::{FIRST, create, name};
 

@@ -14,10 +14,10 @@ use flotilla_client::{
     Client, ConsumerConfig, ConsumerRecord, NodeId, OffsetSpec, ProducerRecord, Publication,
     TopicName, Until, WorkName,
 };
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::{Endpoint, Received, Reply};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::{Endpoint, Received, Reply};
+use flotilla_harness::phase::phase;
 
 use crate::topics::{create, name};
 

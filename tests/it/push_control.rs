@@ -8,9 +8,9 @@ use flotilla_client::admin::{
     RedriveOptions, SubscriptionPhase, SubscriptionRequest, SubscriptionStart, SubscriptionState,
 };
 use flotilla_client::{Client, ErrorCode, NewTopic, Offset, ProducerRecord, Timestamp, TopicName};
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::{Endpoint, Received, Reply};
-use flotilla_tests::phase::phase;
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::{Endpoint, Received, Reply};
+use flotilla_harness::phase::phase;
 
 use crate::push::{
     LIMIT, QUICK, carry_out, publish, read, start_cluster, subscription, text, wait_for_state, work,

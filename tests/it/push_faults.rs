@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use flotilla_client::admin::{SubscriptionPhase, SubscriptionState};
 use flotilla_client::{Client, PartitionIndex, ProducerRecord, Publication, TopicName};
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::{Endpoint, Reply};
-use flotilla_tests::phase::phase;
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::{Endpoint, Reply};
+use flotilla_harness::phase::phase;
 
 use crate::push::{
     LIMIT, QUICK, delivering_node, publish, read, start_cluster, subscription, text, wait_for_state,
@@ -123,7 +123,7 @@ async fn order_is_kept_through_retries_and_a_takeover() {
     let client = cluster.client().await;
     let topic = name("orders");
     create(&client, &topic, 3, 3).await;
-    let refuse_stuck = |request: &flotilla_tests::endpoint::Received| {
+    let refuse_stuck = |request: &flotilla_harness::endpoint::Received| {
         let is_stuck = request.header("x-kb-partition") == "0";
         Reply::Status(if is_stuck || request.number.is_multiple_of(7) {
             500

@@ -6,9 +6,9 @@ use flotilla_client::admin::{
     RedriveOptions, SubscriptionPhase, SubscriptionRequest, SubscriptionState,
 };
 use flotilla_client::{Client, ErrorCode, ProducerRecord, TopicName};
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::{Endpoint, Received, Reply};
-use flotilla_tests::phase::phase;
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::{Endpoint, Received, Reply};
+use flotilla_harness::phase::phase;
 
 use crate::push::{
     LIMIT, QUICK, carry_out, describe, publish, read, start_cluster, subscription, wait_for_state,

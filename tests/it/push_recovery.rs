@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use flotilla_client::ProducerRecord;
 use flotilla_client::admin::{SubscriptionPhase, SubscriptionState};
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::{Endpoint, Reply};
-use flotilla_tests::phase::phase;
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::{Endpoint, Reply};
+use flotilla_harness::phase::phase;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::push::{LIMIT, QUICK, describe, publish, start_cluster, subscription, wait_for_state};

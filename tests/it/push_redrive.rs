@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use flotilla_client::admin::{RedriveOptions, SubscriptionRequest};
 use flotilla_client::{ErrorCode, ProducerRecord};
-use flotilla_tests::cluster::flotilla;
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::{Endpoint, Received, Reply};
-use flotilla_tests::http::{HttpRequest, ask};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::flotilla;
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::{Endpoint, Received, Reply};
+use flotilla_harness::http::{HttpRequest, ask};
+use flotilla_harness::phase::phase;
 use serde_json::json;
 
 use crate::push::{

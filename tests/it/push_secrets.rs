@@ -5,11 +5,11 @@ use std::path::Path;
 
 use flotilla_client::admin::{SubscriptionPhase, SubscriptionState};
 use flotilla_client::{Client, ErrorCode, ProducerRecord, TopicName};
-use flotilla_tests::cluster::{Certificates, Cluster, ClusterOptions, flotilla};
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::{Endpoint, Received};
-use flotilla_tests::http::{HttpRequest, ask};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Certificates, Cluster, ClusterOptions, flotilla};
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::{Endpoint, Received};
+use flotilla_harness::http::{HttpRequest, ask};
+use flotilla_harness::phase::phase;
 use tempfile::TempDir;
 
 use crate::push::{

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use flotilla_client::{NewTopic, Offset, OffsetSpec, ProducerRecord};
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::Endpoint;
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::Endpoint;
 
 use crate::push::{LIMIT, publish, read, subscription, text};
 use crate::topics::name;

@@ -1,8 +1,8 @@
 //! Files from common programs can be used with `produce`, and the output of `consume` can be produced again.
 
-use flotilla_tests::cluster::{Cluster, CommandOutcome, flotilla};
-use flotilla_tests::http::get;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, CommandOutcome, flotilla};
+use flotilla_harness::http::get;
+use flotilla_harness::phase::phase;
 use serde_json::Value;
 
 use crate::topics::{create, name};

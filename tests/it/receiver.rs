@@ -11,13 +11,13 @@ use axum::middleware::{Next, from_fn};
 use axum::routing::post;
 use flotilla_client::admin::{NewSubscription, SubscriptionStart};
 use flotilla_client::{Client, ConsumerRecord, Publication, TopicName};
+use flotilla_harness::cluster::Certificates;
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::{Endpoint, Reply};
+use flotilla_harness::http::{HttpRequest, ask};
+use flotilla_harness::issuer::Issuer;
+use flotilla_harness::phase::phase;
 use flotilla_receiver::{AllowedClients, IssuerConfig, Message, Receiver};
-use flotilla_tests::cluster::Certificates;
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::{Endpoint, Reply};
-use flotilla_tests::http::{HttpRequest, ask};
-use flotilla_tests::issuer::Issuer;
-use flotilla_tests::phase::phase;
 use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -29,7 +29,7 @@ use crate::push::{
 };
 use crate::topics::{create, name};
 
-#[path = "../../crates/receiver/examples/receive.rs"]
+#[path = "../../crates/sdk/receiver/examples/receive.rs"]
 #[allow(dead_code, unreachable_pub, reason = "its main function is for cargo")]
 mod receive;
 

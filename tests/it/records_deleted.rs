@@ -3,10 +3,10 @@
 use flotilla_client::{
     Client, ErrorCode, Offset, OffsetSpec, PartitionIndex, ProducerConfig, TopicName,
 };
-use flotilla_tests::cluster::{Cluster, Node, flotilla};
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::wait_for_leader;
-use flotilla_tests::workload::{Writing, write};
+use flotilla_harness::cluster::{Cluster, Node, flotilla};
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_for_leader;
+use flotilla_harness::workload::{Writing, write};
 
 use crate::raw_api::RawNode;
 use crate::topics::{FIRST, create, name};

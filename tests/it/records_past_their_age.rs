@@ -6,9 +6,9 @@ use flotilla_client::{
     ErrorCode, NewTopic, Offset, OffsetSpec, Producer, ProducerConfig, ProducerRecord, Timestamp,
     TopicName,
 };
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
 
 use crate::raw_api::RawNode;
 use crate::topics::{FIRST, name};

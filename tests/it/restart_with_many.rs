@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use flotilla_client::{OffsetSpec, PartitionIndex, TopicName};
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_until_caught_up;
 use flotilla_protocol::v1;
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::wait_until_caught_up;
 use flotilla_types::batch::{BatchBuilder, BatchProducer, Compression};
 use flotilla_types::{ProducerEpoch, ProducerId, Sequence, Timestamp};
 use futures::StreamExt;

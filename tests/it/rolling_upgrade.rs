@@ -9,13 +9,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flotilla_client::{Client, GroupId, NodeId, ProducerConfig, TopicName};
-use flotilla_tests::cluster::{Cluster, ClusterOptions, flotilla, flotilla_binary};
-use flotilla_tests::condition::until;
-use flotilla_tests::group_worker::{Processed, Worker};
-use flotilla_tests::history::History;
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::wait_until_caught_up;
-use flotilla_tests::workload::{Writing, read_whole, write};
+use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla, flotilla_binary};
+use flotilla_harness::condition::until;
+use flotilla_harness::group_worker::{Processed, Worker};
+use flotilla_harness::history::History;
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_until_caught_up;
+use flotilla_harness::workload::{Writing, read_whole, write};
 
 use crate::topics::{create, name};
 

@@ -7,10 +7,10 @@ use flotilla_client::{
     Client, ConsumerRecord, ErrorCode, NewTopic, ProducerRecord, Publication, Scheduled, Timestamp,
     TopicName,
 };
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::http::{self, HttpRequest};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::http::{self, HttpRequest};
+use flotilla_harness::phase::phase;
 use futures::StreamExt;
 
 use crate::push::{LIMIT, read, text};

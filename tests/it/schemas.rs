@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use flotilla_client::{
     ApiError, CheckedSchema, ErrorCode, ProducerConfig, ProducerRecord, RegisteredSchema,
 };
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::schema_admin_client::SchemaAdminClient;
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
 
 use crate::raw_api::RawNode;
 use crate::topics::{create, name};

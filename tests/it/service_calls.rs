@@ -5,6 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use flotilla_client::{NewInstance, TraceParent};
+use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla};
+use flotilla_harness::condition::until;
+use flotilla_harness::http::{HttpRequest, ask, get};
+use flotilla_harness::phase::phase;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::direct_calls_client::DirectCallsClient;
 use flotilla_protocol::v1::direct_calls_server::{DirectCalls, DirectCallsServer};
@@ -12,10 +16,6 @@ use flotilla_services::{
     Balancing, BoxError, Broker, CallError, CallOptions, Config, Context, Recipient, Service,
     ServiceChannel, ServiceError, async_trait, current_trace,
 };
-use flotilla_tests::cluster::{Cluster, ClusterOptions, flotilla};
-use flotilla_tests::condition::until;
-use flotilla_tests::http::{HttpRequest, ask, get};
-use flotilla_tests::phase::phase;
 use tokio::sync::{Semaphore, watch};
 use tonic::service::RoutesBuilder;
 use tonic::{Code, Request, Response, Status};

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use flotilla_harness::http::get;
 use flotilla_services::prometheus::IntCounter;
 use flotilla_services::{
     BoxError, Broker, CallError, Config, Context, Json, JsonPayload, LifecycleError, Message,
     RegisterError, Service, async_trait,
 };
-use flotilla_tests::http::get;
 use parking_lot::Mutex;
 
 use crate::services::{Scripted, Seen, kind, message, started};
@@ -196,7 +196,7 @@ async fn the_health_of_each_service_is_its_own() {
     );
 
     template.is_ill.store(false, Ordering::Relaxed);
-    flotilla_tests::condition::until("all are healthy", crate::services::LIMIT, async || {
+    flotilla_harness::condition::until("all are healthy", crate::services::LIMIT, async || {
         broker
             .health_check()
             .await

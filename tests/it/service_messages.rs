@@ -8,12 +8,12 @@ use std::time::Duration;
 use flotilla_client::{
     ClientConfig, Credentials, ErrorCode, InboxStatus, ProducerRecord, Publication, TopicName,
 };
+use flotilla_harness::cluster::{Cluster, flotilla};
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
 use flotilla_services::{
     Broker, CallError, Config, Context, JsonPayload, LifecycleError, Message, Recipient,
 };
-use flotilla_tests::cluster::{Cluster, flotilla};
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
 use futures::future::join_all;
 use tokio::sync::watch;
 

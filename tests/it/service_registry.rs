@@ -5,10 +5,10 @@ use std::time::Duration;
 use flotilla_client::{
     Client, ClientError, ErrorCode, InstanceId, NewInstance, ServiceHealth, ServiceQuery,
 };
-use flotilla_tests::cluster::{Cluster, flotilla};
-use flotilla_tests::condition::until;
-use flotilla_tests::http::{HttpAnswer, HttpRequest, ask, get};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, flotilla};
+use flotilla_harness::condition::until;
+use flotilla_harness::http::{HttpAnswer, HttpRequest, ask, get};
+use flotilla_harness::phase::phase;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
 use flotilla_services::{
     BoxError, Broker, Config, Context, InstanceId, Message, Service, ServiceType, async_trait,
 };
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
 use parking_lot::Mutex;
 
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);

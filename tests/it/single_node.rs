@@ -1,10 +1,10 @@
 //! A cluster with a single node keeps its guarantees as far as one disk allows.
 
 use flotilla_client::{NewTopic, ProducerConfig};
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::history::History;
-use flotilla_tests::phase::phase;
-use flotilla_tests::workload::{Writing, read_whole, write};
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::history::History;
+use flotilla_harness::phase::phase;
+use flotilla_harness::workload::{Writing, read_whole, write};
 use tokio::join;
 use tokio::sync::watch;
 

@@ -6,11 +6,11 @@ use flotilla_client::{
     Client, ClientConfig, Consumer, ConsumerConfig, OffsetSpec, PartitionIndex, ProducerConfig,
     ProducerRecord, Routing, TopicName, endpoint,
 };
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::produce_client::ProduceClient;
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
 use futures::future::join_all;
 use futures::stream;
 use tokio::time::timeout;

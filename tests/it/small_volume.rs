@@ -7,10 +7,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use flotilla_client::{Client, ClientError, NodeId, ProducerConfig, ProducerRecord, TopicName};
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
-use flotilla_tests::volume::Volume;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
+use flotilla_harness::volume::Volume;
 use futures::future::try_join_all;
 
 use crate::topics::{create, name};

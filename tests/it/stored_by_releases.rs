@@ -10,7 +10,7 @@ use std::process::Command;
 use flotilla_client::{
     ConsumerConfig, ConsumerRecord, GroupId, NodeId, OffsetSpec, TopicName, Until,
 };
-use flotilla_tests::cluster::{Cluster, ClusterOptions, Node};
+use flotilla_harness::cluster::{Cluster, ClusterOptions, Node};
 
 use crate::access::Guarded;
 use crate::kafka_security::scram;

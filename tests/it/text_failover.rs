@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::wait_for_leader;
-use flotilla_tests::text::{TextConnection, publication, publication_with};
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_for_leader;
+use flotilla_harness::text::{TextConnection, publication, publication_with};
 use tokio::sync::watch;
 
 use crate::interfaces::{places, values};

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::http::{HttpRequest, ask};
-use flotilla_tests::phase::phase;
-use flotilla_tests::text::{TextConnection, publication, publication_with};
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::http::{HttpRequest, ask};
+use flotilla_harness::phase::phase;
+use flotilla_harness::text::{TextConnection, publication, publication_with};
 
 use crate::interfaces::{place, places, values};
 use crate::topics::{FIRST, create, name};

@@ -6,14 +6,14 @@ use flotilla_client::{
     Client, ClientConfig, ClientError, ClientTls, ErrorCode, NewTopic, ProducerConfig,
     ProducerRecord, Publication,
 };
-use flotilla_tests::cluster::{Certificates, Cluster, ClusterOptions, flotilla};
-use flotilla_tests::condition::until;
-use flotilla_tests::http::{HttpAnswer, HttpRequest, ask, ask_with};
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::{wait_for_leader, wait_until_caught_up};
-use flotilla_tests::stream::connect;
-use flotilla_tests::text::{TextConnection, publication};
-use flotilla_tests::workload::{Writing, read_whole, write};
+use flotilla_harness::cluster::{Certificates, Cluster, ClusterOptions, flotilla};
+use flotilla_harness::condition::until;
+use flotilla_harness::http::{HttpAnswer, HttpRequest, ask, ask_with};
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::{wait_for_leader, wait_until_caught_up};
+use flotilla_harness::stream::connect;
+use flotilla_harness::text::{TextConnection, publication};
+use flotilla_harness::workload::{Writing, read_whole, write};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::join;
 use tokio::sync::watch;

@@ -6,12 +6,12 @@ use flotilla_client::{
     Client, ClientConfig, ClientError, Credentials, ErrorCode, KavakConfig, NewTopic,
     ProducerRecord, Publication,
 };
-use flotilla_tests::cluster::{Certificates, Cluster, ClusterOptions};
-use flotilla_tests::condition::until;
-use flotilla_tests::http::{HttpAnswer, HttpRequest, ask};
-use flotilla_tests::issuer::Issuer;
-use flotilla_tests::phase::phase;
-use flotilla_tests::text::{TextConnection, publication};
+use flotilla_harness::cluster::{Certificates, Cluster, ClusterOptions};
+use flotilla_harness::condition::until;
+use flotilla_harness::http::{HttpAnswer, HttpRequest, ask};
+use flotilla_harness::issuer::Issuer;
+use flotilla_harness::phase::phase;
+use flotilla_harness::text::{TextConnection, publication};
 use tempfile::TempDir;
 
 use crate::interfaces::{assert_problem, values};

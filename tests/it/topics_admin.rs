@@ -6,11 +6,11 @@ use flotilla_client::{
     ApiError, Client, ConsumerConfig, ErrorCode, NewTopic, Offset, OffsetSpec, PartitionIndex,
     ProducerConfig, ProducerRecord, TopicName,
 };
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
+use flotilla_harness::workload::read_whole;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::metadata_client::MetadataClient;
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
-use flotilla_tests::workload::read_whole;
 use flotilla_types::TopicId;
 use std::time::Duration;
 use tokio::time::timeout;

@@ -3,10 +3,12 @@
 use std::path::Path;
 use std::time::Duration;
 
-use flotilla_tests::cluster::{Cluster, ClusterOptions, CommandOutcome, flotilla, flotilla_binary};
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
-use flotilla_tests::postgres::Postgres;
+use flotilla_harness::cluster::{
+    Cluster, ClusterOptions, CommandOutcome, flotilla, flotilla_binary,
+};
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
+use flotilla_harness::postgres::Postgres;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

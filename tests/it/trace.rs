@@ -7,11 +7,11 @@ use flotilla_client::admin::{
     SubscriptionRequest, TimelineEventKind,
 };
 use flotilla_client::{Client, ErrorCode, Offset, ProducerRecord, Publication, TopicName};
-use flotilla_tests::cluster::{Cluster, flotilla};
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::{Endpoint, Reply};
-use flotilla_tests::http::{HttpRequest, ask};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, flotilla};
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::{Endpoint, Reply};
+use flotilla_harness::http::{HttpRequest, ask};
+use flotilla_harness::phase::phase;
 use serde_json::Value;
 
 use crate::access::Guarded;

@@ -1,11 +1,11 @@
 //! `flotilla trace` for the messages of change capture and of services.
 
 use flotilla_client::admin::ConnectorPhase;
+use flotilla_harness::cluster::{Cluster, flotilla};
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
+use flotilla_harness::postgres::Postgres;
 use flotilla_services::{Context, JsonPayload, Message};
-use flotilla_tests::cluster::{Cluster, flotilla};
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
-use flotilla_tests::postgres::Postgres;
 
 use crate::change_capture::{connect, wait_for_phase};
 use crate::push::start_cluster;

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use flotilla_client::{Client, NodeId, ProducerConfig, TopicName};
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::history::History;
-use flotilla_tests::phase::phase;
-use flotilla_tests::workload::{Writing, read_whole, write};
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::history::History;
+use flotilla_harness::phase::phase;
+use flotilla_harness::workload::{Writing, read_whole, write};
 
 use tempfile::TempDir;
 

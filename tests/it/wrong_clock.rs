@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_client::{Client, NewTopic, NodeId, ProducerConfig};
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::condition::until;
-use flotilla_tests::http::get;
-use flotilla_tests::phase::phase;
-use flotilla_tests::workload::{Writing, read_whole, write};
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::condition::until;
+use flotilla_harness::http::get;
+use flotilla_harness::phase::phase;
+use flotilla_harness::workload::{Writing, read_whole, write};
 
 use crate::topics::name;
 

@@ -11,7 +11,7 @@ use flotilla_client::{
     Client, Consumer, ConsumerConfig, Delivery, NewTopic, OffsetSpec, PartitionIndex, Producer,
     ProducerConfig, ProducerRecord, TopicName,
 };
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
 use futures::FutureExt;
 
 use super::generator::{Reader, Volume, Writer};
@@ -91,7 +91,7 @@ impl Peer for Flotilla {
     fn processes(&self) -> Vec<u32> {
         let nodes = self.cluster.nodes().iter();
         nodes
-            .filter_map(flotilla_tests::cluster::Node::process_id)
+            .filter_map(flotilla_harness::cluster::Node::process_id)
             .collect()
     }
 }

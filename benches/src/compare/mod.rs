@@ -29,7 +29,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use flotilla_tests::phase::phase;
+use flotilla_harness::phase::phase;
 
 pub use chart::draw;
 pub use rows::{Row, System};

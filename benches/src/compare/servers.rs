@@ -131,7 +131,7 @@ mod tests {
         let mut command = Command::new("sh");
         command.args(["-c", "echo no room; exit 3"]);
         let mut server = Server::start(command, directory.path()).unwrap();
-        let port = flotilla_tests::cluster::next_port();
+        let port = flotilla_harness::cluster::next_port();
         let error = server.wait_listening(port).await.unwrap_err().to_string();
         assert!(error.contains("no room"), "{error}");
     }

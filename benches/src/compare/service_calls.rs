@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
 use flotilla_services::{
     BoxError, Broker, ClientConfig, Config, Context as ServiceContext, Message, Service,
     ServiceType, async_trait,
 };
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::nats::{JetStream, requests};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use flotilla_tests::phase::phase;
+use flotilla_harness::phase::phase;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 

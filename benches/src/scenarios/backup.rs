@@ -4,8 +4,8 @@ use std::process::Stdio;
 
 use anyhow::{Result, ensure};
 use flotilla_client::{NewTopic, TopicName};
-use flotilla_tests::cluster::{Cluster, flotilla_binary};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, flotilla_binary};
+use flotilla_harness::phase::phase;
 use tokio::process::Command;
 use tokio::time::Instant;
 

@@ -7,9 +7,9 @@ use flotilla_client::{
     Client, ClientConfig, NewTopic, OffsetSpec, PartitionIndex, ProducerConfig, ProducerRecord,
     TopicName,
 };
-use flotilla_tests::cluster::{Cluster, Node};
-use flotilla_tests::http::get;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, Node};
+use flotilla_harness::http::get;
+use flotilla_harness::phase::phase;
 use futures::future::try_join_all;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};

@@ -14,8 +14,8 @@ use flotilla_client::admin::CompactionDescription;
 use flotilla_client::{
     Client, NewTopic, PartitionIndex, ProducerConfig, ProducerRecord, TopicName,
 };
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::phase::phase;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 

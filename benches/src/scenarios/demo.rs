@@ -3,8 +3,8 @@
 use std::process::Stdio;
 
 use anyhow::{Context as _, Result, ensure};
-use flotilla_tests::cluster::flotilla_binary;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::flotilla_binary;
+use flotilla_harness::phase::phase;
 use tokio::process::Command;
 use tokio::time::Instant;
 

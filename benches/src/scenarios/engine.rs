@@ -1,7 +1,7 @@
 //! Compares the CPU time of the journal engine with that of a plain RocksDB engine.
 
 use anyhow::Result;
-use flotilla_tests::phase::phase;
+use flotilla_harness::phase::phase;
 
 use super::Context;
 use crate::arguments::EngineArgs;

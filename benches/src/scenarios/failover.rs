@@ -22,10 +22,10 @@ use flotilla_client::{
     Client, ClientConfig, ClusterDescription, NewTopic, NodeId, PartitionIndex, ProducerConfig,
     TopicName,
 };
-use flotilla_tests::cluster::{Cluster, Node};
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
-use flotilla_tests::replicas::is_near;
+use flotilla_harness::cluster::{Cluster, Node};
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::is_near;
 use futures::future::join;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Serialize;

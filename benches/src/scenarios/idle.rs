@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 

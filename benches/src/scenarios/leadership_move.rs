@@ -9,9 +9,9 @@ use anyhow::{Context as _, Result};
 use flotilla_client::{
     Client, ClientConfig, NewTopic, NodeId, PartitionIndex, ProducerConfig, TopicName,
 };
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::condition::until;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
 use serde::Serialize;
 use tokio::time::Instant;
 

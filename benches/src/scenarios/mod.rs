@@ -24,7 +24,7 @@ mod write_amplification;
 use std::time::Duration;
 
 use anyhow::Result;
-use flotilla_tests::phase::phase;
+use flotilla_harness::phase::phase;
 
 use crate::arguments::{
     BackupArgs, CaptureArgs, CaptureCopyArgs, CaptureIdleArgs, ColdStartArgs, Command, Common,

@@ -9,11 +9,11 @@ use flotilla_client::{
     Client, GroupId, NewTopic, Offset, PartitionIndex, PartitionName, ProducerRecord, Publication,
     TopicName, TraceParent,
 };
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::Endpoint;
-use flotilla_tests::http::get;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::Endpoint;
+use flotilla_harness::http::get;
+use flotilla_harness::phase::phase;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, sleep};
 

@@ -9,10 +9,10 @@ use flotilla_client::admin::{
 use flotilla_client::{
     Client, NewTopic, OffsetSpec, ProducerRecord, Publication, TopicName, WorkName,
 };
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::condition::until;
-use flotilla_tests::endpoint::{Endpoint, Reply};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::{Endpoint, Reply};
+use flotilla_harness::phase::phase;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::Context;

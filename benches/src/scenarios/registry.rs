@@ -6,8 +6,8 @@ use anyhow::{Result, ensure};
 use flotilla_client::{
     Client, ClientConfig, NewInstance, NodeId, Routing, ServiceQuery, ServiceRegistry, ServiceType,
 };
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
 use futures::future::try_join_all;
 use tokio::time::{Instant, timeout};
 

@@ -8,8 +8,8 @@ use flotilla_client::{
     Client, ConsumerConfig, NewTopic, NodeId, OffsetSpec, ProducerRecord, Publication, Timestamp,
     TopicName,
 };
-use flotilla_tests::cluster::Cluster;
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::timeout;
 

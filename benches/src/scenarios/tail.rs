@@ -17,8 +17,8 @@ use flotilla_client::{
     Client, Consumer, ConsumerConfig, NewTopic, OffsetSpec, PartitionIndex, Producer,
     ProducerConfig, ProducerRecord, TopicName,
 };
-use flotilla_tests::cluster::{Cluster, flotilla_binary};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, flotilla_binary};
+use flotilla_harness::phase::phase;
 use serde::Serialize;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};

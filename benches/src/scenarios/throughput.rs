@@ -1,8 +1,8 @@
 //! Measures throughput and latency of three nodes with `flotilla bench`, as a baseline.
 
 use anyhow::{Context as _, Result, ensure};
-use flotilla_tests::cluster::{Cluster, flotilla_binary};
-use flotilla_tests::phase::phase;
+use flotilla_harness::cluster::{Cluster, flotilla_binary};
+use flotilla_harness::phase::phase;
 use serde_json::Value;
 use std::process::Stdio;
 use tokio::process::Command;

@@ -9,7 +9,7 @@
 //! ```
 
 use anyhow::Result;
-use flotilla_tests::phase::phase;
+use flotilla_harness::phase::phase;
 
 use super::Context;
 use crate::arguments::WriteAmplificationArgs;

@@ -1,6 +1,6 @@
 //! The page about the properties of connectors.
 
-use flotilla_connector::{Property, PropertyGroup, Support, documentation};
+use flotilla_cdc_config::{Property, PropertyGroup, Support, documentation};
 
 const INTRODUCTION: &str = "\
 # Connector properties

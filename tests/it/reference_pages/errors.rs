@@ -1,15 +1,15 @@
 //! `docs/errors.md`: the codes of `flotilla_types::ErrorCode` and those that only the HTTP port has.
 
 use flotilla_protocol::ApiError;
-use flotilla_tests::tidy::Workspace;
+use flotilla_tidy::Workspace;
 use flotilla_types::ErrorCode;
 use hyper::StatusCode;
 use tonic::Status;
 
 use super::source::{arms, doc_comments, function, names_after, quoted};
 
-const CODES: &str = "crates/types/src/error_code.rs";
-const HTTP_PROBLEMS: &str = "crates/gateway/src/http/problem.rs";
+const CODES: &str = "crates/base/types/src/error_code.rs";
+const HTTP_PROBLEMS: &str = "crates/interfaces/http/src/problem.rs";
 
 const INTRODUCTION: &str = "\
 # Error codes

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_tests::tidy::Workspace;
+use flotilla_tidy::Workspace;
 use flotilla_types::limits;
 
 use super::source::doc_comments;
 use super::units::with_unit;
 
-const SOURCE: &str = "crates/types/src/limits.rs";
+const SOURCE: &str = "crates/base/types/src/limits.rs";
 
 const INTRODUCTION: &str = "\
 # Limits
 
 These limits are fixed, except for those that are a default. A request beyond a limit is refused with an
-[error code](errors.md). The names are those in [`limits.rs`](../crates/types/src/limits.rs). Limits that an operator can
+[error code](errors.md). The names are those in [`limits.rs`](../crates/base/types/src/limits.rs). Limits that an operator can
 change are on the page [Configuration](configuration.md).
 ";
 

@@ -14,8 +14,8 @@ mod units;
 use std::fs;
 use std::process::{Command, Stdio};
 
-use flotilla_tests::cluster::flotilla_binary;
-use flotilla_tests::tidy::Workspace;
+use flotilla_harness::cluster::flotilla_binary;
+use flotilla_tidy::Workspace;
 
 /// Set by `make reference` to write the pages instead of comparing them.
 const WRITE: &str = "WRITE_REFERENCE_PAGES";

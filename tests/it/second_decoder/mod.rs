@@ -9,10 +9,10 @@ mod test_decoding;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use flotilla_harness::phase::phase;
+use flotilla_harness::postgres::Postgres;
 use flotilla_postgres::pgoutput::{Message, Relation, RelationId, decode};
 use flotilla_postgres::{Lsn, Replication, ReplicationEvent, Row, StartReplication, Value};
-use flotilla_tests::phase::phase;
-use flotilla_tests::postgres::Postgres;
 use tokio::time::timeout;
 
 use self::load::Load;

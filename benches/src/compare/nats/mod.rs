@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::{BufMut, Bytes};
-use flotilla_tests::cluster::next_port;
+use flotilla_harness::cluster::next_port;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
-use flotilla_tests::cluster::next_port;
+use flotilla_harness::cluster::next_port;
 
 pub(super) use quorum_queues::QuorumQueues;
 pub(super) use streams::Streams;

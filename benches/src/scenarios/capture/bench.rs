@@ -5,9 +5,9 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use flotilla_client::admin::{ConnectorChange, ConnectorPhase, ConnectorState};
 use flotilla_client::{Client, NewTopic, OffsetSpec, TopicName, WorkName};
-use flotilla_tests::cluster::{Cluster, ClusterOptions};
-use flotilla_tests::condition::until;
-use flotilla_tests::postgres::Postgres;
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::condition::until;
+use flotilla_harness::postgres::Postgres;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 pub(super) const LIMIT: Duration = Duration::from_secs(600);

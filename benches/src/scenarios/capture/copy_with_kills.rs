@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use flotilla_client::{ConsumerConfig, NodeId, OffsetSpec, TopicName, WorkName};
-use flotilla_tests::phase::phase;
+use flotilla_harness::phase::phase;
 use tokio::time::{Instant, interval, sleep, timeout};
 
 use super::bench::{Bench, LIMIT};

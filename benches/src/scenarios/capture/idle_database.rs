@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use flotilla_client::WorkName;
+use flotilla_harness::phase::phase;
 use flotilla_postgres::Session;
-use flotilla_tests::phase::phase;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::task::AbortOnDropHandle;
 

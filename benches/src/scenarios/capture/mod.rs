@@ -13,7 +13,7 @@ mod throughput;
 
 use anyhow::Result;
 pub(super) use copy_with_kills::run as run_copy;
-use flotilla_tests::phase::phase;
+use flotilla_harness::phase::phase;
 pub(super) use idle_database::run as run_idle;
 
 use self::bench::Bench;

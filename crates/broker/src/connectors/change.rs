@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_connector::Properties;
+use flotilla_cdc_config::Properties;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{MetadataCommand, MetadataState, WorkCommand};
 use flotilla_types::{ErrorCode, WorkName};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_connector::{ConnectorSettings, Properties, shown};
+use flotilla_cdc_config::{ConnectorSettings, Properties, shown};
 use flotilla_protocol::v1::connector_request::{CopyAgain, Kind, Restart};
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{Work, WorkId};

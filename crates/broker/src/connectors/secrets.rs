@@ -1,6 +1,6 @@
 //! Encrypts the secrets in the properties of connectors.
 
-use flotilla_connector::{HIDDEN, Properties, holds_secret};
+use flotilla_cdc_config::{HIDDEN, Properties, holds_secret};
 use flotilla_protocol::ApiError;
 use flotilla_secrets::{SecretKeys, connector_place};
 use flotilla_types::{ErrorCode, WorkName};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_connector::{ConnectorSettings, Properties, TopicPatterns, shown};
+use flotilla_cdc_config::{ConnectorSettings, Properties, TopicPatterns, shown};
 use flotilla_protocol::ApiError;
 use flotilla_state::metadata::{MetadataCommand, MetadataState, Work, WorkCommand, WorkKind};
 use flotilla_types::WorkName;

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::slice::from_ref;
 
-use flotilla_connector::{HIDDEN, Properties};
+use flotilla_cdc_config::{HIDDEN, Properties};
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::topic_change::Kind;
 use flotilla_secrets::{SecretKeys, connector_place};

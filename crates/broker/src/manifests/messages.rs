@@ -1,6 +1,6 @@
 //! Converts the cluster's topics, subscriptions and connectors, and plans, to API messages.
 
-use flotilla_connector::shown;
+use flotilla_cdc_config::shown;
 use flotilla_protocol::v1::topic_change::Kind;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{MetadataState, Topic, Work, WorkId, WorkKind};

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use flotilla_connector::TopicPatterns;
+use flotilla_cdc_config::TopicPatterns;
 use flotilla_protocol::ApiError;
 use flotilla_secrets::SecretKeys;
 use flotilla_state::metadata::{

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flotilla_connector::Properties;
+use flotilla_cdc_config::Properties;
 use flotilla_protocol::SubscriptionConfig;
 use flotilla_protocol::topics::parse_config;
 use flotilla_protocol::{ApiError, v1};

@@ -9,9 +9,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_otlp::Produced;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::{AppendError, Partition, ProposeError};
-use flotilla_spans::Produced;
 use flotilla_types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicName};
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;

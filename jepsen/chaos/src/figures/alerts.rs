@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use flotilla_client::{NewTopic, TopicName};
-use flotilla_tests::http::{HttpRequest, ask};
+use flotilla_harness::http::{HttpRequest, ask};
 use serde_json::json;
 use tokio::time::Instant;
 

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context, ensure};
-use flotilla_tests::cluster::next_port;
-use flotilla_tests::http::get;
+use flotilla_harness::cluster::next_port;
+use flotilla_harness::http::get;
 use serde_json::json;
 use tokio::process::{Child, Command};
 

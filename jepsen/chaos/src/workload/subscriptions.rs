@@ -20,7 +20,7 @@ use crate::recorder::ProcessLog;
 
 pub(crate) const SUBSCRIPTION: &str = "hook";
 /// Maximum number of deliveries that a new owner repeats: the outcomes that the previous one may not have stored yet, as
-/// limited by `UNSAVED_MAX` in `crates/worker/src/journal.rs`, and its requests in flight.
+/// limited by `UNSAVED_MAX` in `crates/workers/worker/src/journal.rs`, and its requests in flight.
 pub(crate) const REPEATED_MAX: usize = 256 + IN_FLIGHT_MAX;
 const IN_FLIGHT_MAX: usize = 16;
 const PRODUCERS: u32 = 2;

@@ -1,0 +1,184 @@
+//! `/v1/access`: access rules, the names of API keys, and tests of access.
+
+use axum::Json;
+use flotilla_client::ErrorCode;
+use flotilla_client::admin::AccessQuestion;
+use flotilla_ingress::CallerClient;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::extract::{Caller, InBody};
+use crate::problem::{Problem, ProblemBody};
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct RulesBody {
+    /// In the form `PRINCIPAL ACTION RESOURCE`.
+    rules: Vec<String>,
+}
+
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct RuleChangesBody {
+    /// Rules to add.
+    grant: Vec<String>,
+    /// Rules to remove.
+    revoke: Vec<String>,
+}
+
+/// The numbers of the rules that were added and removed.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ChangedRulesBody {
+    #[schema(minimum = 0)]
+    granted: u32,
+    #[schema(minimum = 0)]
+    revoked: u32,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct KeysBody {
+    keys: Vec<KeyBody>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct KeyBody {
+    name: String,
+    /// The public part of the key.
+    id: String,
+    created_at_ms: i64,
+}
+
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct AccessTestBody {
+    /// As in `key:ci`. By default the caller.
+    principal: Option<String>,
+    /// As in `publish`.
+    action: String,
+    /// As in `topic:orders`.
+    resource: String,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct AccessAnswerBody {
+    principal: String,
+    allowed: bool,
+    /// The rule that allows the action.
+    rule: Option<String>,
+    reason: String,
+}
+
+/// List the access rules.
+#[utoipa::path(
+    get,
+    operation_id = "list_access_rules",
+    path = "/v1/access/rules",
+    tag = "access",
+    responses(
+        (status = 200, description = "The rules", body = RulesBody),
+        (status = "default", description = "Error", body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn list_rules(Caller(caller): Caller) -> Result<Json<RulesBody>, Problem> {
+    let rules = caller.client.admin().list_access_rules().await?;
+    Ok(Json(RulesBody { rules }))
+}
+
+/// Add and remove access rules, atomically.
+///
+/// Adding a rule that exists, or removing one that does not, is not an error.
+#[utoipa::path(
+    patch,
+    operation_id = "change_access_rules",
+    path = "/v1/access/rules",
+    tag = "access",
+    request_body = RuleChangesBody,
+    responses(
+        (status = 200, description = "The rules are changed", body = ChangedRulesBody),
+        (status = "default", description = "Error", body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn change_rules(
+    Caller(caller): Caller,
+    InBody(body): InBody<RuleChangesBody>,
+) -> Result<Json<ChangedRulesBody>, Problem> {
+    let admin = caller.client.admin();
+    let changed = admin.change_access_rules(body.grant, body.revoke).await?;
+    Ok(Json(ChangedRulesBody {
+        granted: changed.granted,
+        revoked: changed.revoked,
+    }))
+}
+
+/// List the API keys, without their secrets.
+#[utoipa::path(
+    get,
+    operation_id = "list_keys",
+    path = "/v1/access/keys",
+    tag = "access",
+    responses(
+        (status = 200, description = "The keys, by name", body = KeysBody),
+        (status = "default", description = "Error", body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn list_keys(Caller(caller): Caller) -> Result<Json<KeysBody>, Problem> {
+    let keys = caller.client.admin().list_keys().await?.into_iter();
+    let keys = keys.map(|key| KeyBody {
+        name: key.name,
+        id: key.id,
+        created_at_ms: key.created_at.as_millis(),
+    });
+    Ok(Json(KeysBody {
+        keys: keys.collect(),
+    }))
+}
+
+/// Test whether an action is allowed.
+///
+/// It changes nothing. Every caller can test its own access.
+#[utoipa::path(
+    post,
+    operation_id = "test_access",
+    path = "/v1/access/tests",
+    tag = "access",
+    request_body = AccessTestBody,
+    responses(
+        (status = 200, description = "The result", body = AccessAnswerBody),
+        (status = "default", description = "Error", body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn test(
+    Caller(caller): Caller,
+    InBody(body): InBody<AccessTestBody>,
+) -> Result<Json<AccessAnswerBody>, Problem> {
+    let question = AccessQuestion {
+        principal: body.principal,
+        action: body.action,
+        resource: body.resource,
+        ..AccessQuestion::default()
+    };
+    let answer = caller.client.admin().test_access(question).await?;
+    Ok(Json(AccessAnswerBody {
+        principal: answer.principal,
+        allowed: answer.allowed,
+        rule: answer.rule,
+        reason: answer.reason,
+    }))
+}
+
+/// For responses that do not come from a call with the rights of the caller.
+pub(crate) async fn require_describe_cluster(caller: &CallerClient) -> Result<(), Problem> {
+    let question = AccessQuestion {
+        action: "describe".to_owned(),
+        resource: "cluster".to_owned(),
+        ..AccessQuestion::default()
+    };
+    let access = caller.client.admin().test_access(question).await?;
+    if access.allowed {
+        return Ok(());
+    }
+    let detail = format!(
+        "{} is not allowed to describe cluster: {}",
+        access.principal, access.reason
+    );
+    Err(Problem::of_code(ErrorCode::PermissionDenied, detail))
+}

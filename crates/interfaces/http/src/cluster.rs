@@ -1,0 +1,210 @@
+//! `/v1/cluster`: the state of the whole cluster and its problems.
+
+use axum::Json;
+use axum::extract::State;
+use flotilla_client::admin::{ClusterDescription, NodeDescription, PartitionDescription};
+use flotilla_client::{ErrorCode, NodeId, Offset};
+use flotilla_doctor::{Examination, Finding};
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+use crate::access::require_describe_cluster;
+use crate::cluster_bodies::{
+    ClusterBody, ClusterFindingBody, DeadLettersBody, GroupLagBody, NodeBody, PartitionCountsBody,
+    PartitionStatusBody, PartitionsBody, RemedyBody, ReplicaBody, SubjectBody, TopicSizeBody,
+};
+use crate::extract::{Caller, InQuery};
+use crate::problem::{Problem, ProblemBody};
+use crate::state::HttpState;
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PartitionsQuery {
+    /// Only the partitions of this topic.
+    topic: Option<String>,
+    /// Only the partitions with a replica on this node.
+    #[param(minimum = 0)]
+    node: Option<u64>,
+}
+
+/// Examine the cluster.
+///
+/// The response has the findings of `flotilla doctor`, and can be 5 seconds old. The caller must be allowed to describe the
+/// cluster.
+#[utoipa::path(
+    get,
+    operation_id = "examine_cluster",
+    path = "/v1/cluster",
+    tag = "cluster",
+    responses(
+        (status = 200, description = "The state of the cluster", body = ClusterBody),
+        (status = "default", description = "Error", body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn examine(
+    State(state): State<HttpState>,
+    Caller(caller): Caller,
+) -> Result<Json<ClusterBody>, Problem> {
+    require_describe_cluster(&caller).await?;
+    let now = state.status.cluster_time().ok_or_else(|| {
+        let detail = "the node is starting or stopping: ask another one".to_owned();
+        Problem::of_code(ErrorCode::LeaderNotAvailable, detail)
+    })?;
+    let examination = state.examinations.recent(&caller, now).await?;
+    let (survey, cluster) = (&examination.survey, &examination.survey.cluster);
+    let partitions = cluster
+        .partitions
+        .chunk_by(|one, next| one.topic == next.topic);
+    let topics = partitions.filter_map(|partitions| {
+        let (name, topic) = survey.topics.get_key_value(&partitions.first()?.topic)?;
+        Some(TopicSizeBody {
+            name: name.to_string(),
+            partitions: partitions.len(),
+            records: topic.records,
+            stored_bytes: topic.stored_bytes,
+            age_ms: topic.age.map(|age| age.as_millis() as u64),
+        })
+    });
+    let lags = survey.lags.iter().flatten().map(|lag| GroupLagBody {
+        group: lag.group.to_string(),
+        topic: lag.topic.to_string(),
+        members: lag.members,
+        records: lag.records,
+        lag_ms: lag.time.map(|time| time.as_millis() as u64),
+    });
+    let dead_letters = survey
+        .dead_letters()
+        .into_iter()
+        .map(|letters| DeadLettersBody {
+            kind: letters.kind,
+            name: letters.name.to_owned(),
+            topic: letters.topic.to_string(),
+            waiting: letters.waiting,
+        });
+    let nodes = cluster.nodes.iter();
+    Ok(Json(ClusterBody {
+        cluster_id: cluster.cluster_id.to_string(),
+        answered_by: cluster.answered_by.get(),
+        metadata_leader: cluster.metadata_leader.map(|leader| leader.node.get()),
+        taken_at_ms: survey.taken_at.as_millis(),
+        findings: examination.findings().into_iter().map(finding).collect(),
+        nodes: nodes.map(|one| node(one, &examination)).collect(),
+        partitions: counts(cluster),
+        topics: topics.collect(),
+        lags: lags.collect(),
+        dead_letters: dead_letters.collect(),
+    }))
+}
+
+/// List partitions with their leaders and replicas.
+///
+/// The caller must be allowed to describe the cluster.
+#[utoipa::path(
+    get,
+    operation_id = "list_partitions",
+    path = "/v1/cluster/partitions",
+    tag = "cluster",
+    params(PartitionsQuery),
+    responses(
+        (status = 200, description = "The partitions, by topic and number", body = PartitionsBody),
+        (status = "default", description = "Error", body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn partitions(
+    Caller(caller): Caller,
+    InQuery(query): InQuery<PartitionsQuery>,
+) -> Result<Json<PartitionsBody>, Problem> {
+    let cluster = caller.client.admin().describe_cluster().await?;
+    let selected = cluster.partitions.iter().filter(|partition| {
+        let mut nodes = partition.replicas.iter().map(|replica| replica.node.get());
+        query
+            .topic
+            .as_ref()
+            .is_none_or(|topic| topic == partition.topic.as_str())
+            && query
+                .node
+                .is_none_or(|wanted| nodes.any(|node| node == wanted))
+    });
+    let partitions = selected.map(|one| partition(one, &cluster)).collect();
+    Ok(Json(PartitionsBody { partitions }))
+}
+
+fn finding(finding: Finding) -> ClusterFindingBody {
+    let remedies = finding.remedies.into_iter().map(|remedy| RemedyBody {
+        advice: remedy.advice,
+        command: remedy.command,
+    });
+    ClusterFindingBody {
+        severity: finding.severity.as_str(),
+        code: finding.code,
+        problem: finding.problem,
+        subject: finding.subject.map(|subject| SubjectBody {
+            kind: subject.kind,
+            name: subject.name,
+        }),
+        remedies: remedies.collect(),
+    }
+}
+
+fn node(node: &NodeDescription, examination: &Examination) -> NodeBody {
+    let report = examination
+        .nodes
+        .iter()
+        .flatten()
+        .find(|one| one.node == node.id);
+    let partitions = examination.survey.cluster.partitions.iter();
+    let leaders = partitions.filter_map(|partition| partition.leader);
+    NodeBody {
+        id: node.id.get(),
+        address: node.addresses.client.clone(),
+        up: node.alive,
+        duty: node.duty.as_str(),
+        replicas: node.holdings.replicas,
+        leaders: leaders.filter(|leader| leader.node == node.id).count(),
+        version: report.map(|report| report.version.clone()),
+        uptime_ms: report.map(|report| report.uptime.as_millis() as u64),
+        disk_bytes: report.map(|report| report.disk_bytes),
+        disk_free_bytes: report.map(|report| report.disk_free_bytes),
+        failed_checks: report
+            .map(|report| report.failed_checks.clone())
+            .unwrap_or_default(),
+    }
+}
+
+fn counts(cluster: &ClusterDescription) -> PartitionCountsBody {
+    let all = cluster.partitions.iter();
+    PartitionCountsBody {
+        total: all.len(),
+        leaderless: cluster.leaderless().count(),
+        under_replicated: cluster.under_replicated().count(),
+        moving: all.filter(|one| !one.moving_to.is_empty()).count(),
+    }
+}
+
+fn partition(
+    partition: &PartitionDescription,
+    cluster: &ClusterDescription,
+) -> PartitionStatusBody {
+    let mut lagging = cluster.lagging_replicas(partition, ClusterDescription::LAG_ENTRIES_MAX);
+    let replicas = partition.replicas.iter().map(|replica| ReplicaBody {
+        node: replica.node.get(),
+        lag_entries: replica.lag_entries,
+    });
+    PartitionStatusBody {
+        topic: partition.topic.to_string(),
+        partition: partition.index.get(),
+        leader: partition.leader.map(|leader| leader.node.get()),
+        log_start_offset: partition.log_start.map(Offset::get),
+        high_watermark: partition.high_watermark.map(Offset::get),
+        stored_bytes: partition.stored_bytes,
+        under_replicated: partition.leader.is_some() && lagging.next().is_some(),
+        replicas: replicas.collect(),
+        moving_to: partition
+            .moving_to
+            .iter()
+            .copied()
+            .map(NodeId::get)
+            .collect(),
+    }
+}

@@ -1,0 +1,201 @@
+//! `/connectors`: list, create, describe, configure, delete.
+
+use std::collections::BTreeMap;
+
+use axum::Json;
+use axum::extract::RawQuery;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use flotilla_cdc_config::{ConnectorFile, PropertyChanges};
+use flotilla_client::admin::{ConnectorChange, ConnectorDescription};
+use flotilla_client::{Admin, ClientError, ErrorCode, WorkName};
+use serde::{Deserialize, Serialize};
+
+use super::bodies::{self, InfoBody, StatusBody};
+use super::errors::invalid_config;
+use super::file::{name_in, refuse_other_name};
+use super::{known_name, new_name, warnings};
+use crate::extract::{Caller, InPath, InQuery};
+use crate::problem::Problem;
+
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum ListBody {
+    Names(Vec<String>),
+    Expanded(BTreeMap<String, ExpandedBody>),
+}
+
+#[derive(Serialize)]
+pub(super) struct ExpandedBody {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<StatusBody>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    info: Option<InfoBody>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct DeleteQuery {
+    /// Kafka Connect does not have this parameter.
+    #[serde(default)]
+    force: bool,
+}
+
+pub(super) async fn list(
+    Caller(caller): Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Json<ListBody>, Problem> {
+    let connectors = caller.client.admin().list_connectors().await?;
+    let query = query.unwrap_or_default();
+    // The parameter can be repeated.
+    let expansions = query
+        .split('&')
+        .filter_map(|pair| pair.strip_prefix("expand="));
+    let expansions: Vec<_> = expansions.collect();
+    if expansions.is_empty() {
+        let names = connectors
+            .iter()
+            .map(|connector| connector.name.to_string());
+        return Ok(Json(ListBody::Names(names.collect())));
+    }
+    let expanded = connectors.iter().map(|connector| {
+        let body = ExpandedBody {
+            status: expansions.contains(&"status").then(|| connector.into()),
+            info: expansions.contains(&"info").then(|| connector.into()),
+        };
+        (connector.name.to_string(), body)
+    });
+    Ok(Json(ListBody::Expanded(expanded.collect())))
+}
+
+pub(super) async fn create(
+    Caller(caller): Caller,
+    file: ConnectorFile,
+) -> Result<Response, Problem> {
+    let name = name_in(&file)?;
+    let admin = caller.client.admin();
+    let created = create_from(&admin, &name, &file).await?;
+    Ok(answer(StatusCode::CREATED, &created))
+}
+
+async fn create_from(
+    admin: &Admin,
+    name: &WorkName,
+    file: &ConnectorFile,
+) -> Result<ConnectorDescription, Problem> {
+    let properties = &file.properties.set;
+    let created = admin
+        .create_connector(name, properties.clone(), false)
+        .await;
+    let created = created.map_err(|error| invalid_config(error, name, properties))?;
+    if !file.is_paused {
+        return Ok(created);
+    }
+    let pause = ConnectorChange {
+        paused: Some(true),
+        ..ConnectorChange::default()
+    };
+    let paused = admin.alter_connector(name, pause).await;
+    paused.map_err(|error| Problem::from(error).after_a_part())
+}
+
+pub(super) async fn describe(
+    Caller(caller): Caller,
+    InPath(name): InPath<String>,
+) -> Result<Json<InfoBody>, Problem> {
+    let name = known_name(&name)?;
+    let connector = caller.client.admin().describe_connector(&name).await?;
+    Ok(Json(InfoBody::from(&connector)))
+}
+
+pub(super) async fn config(
+    Caller(caller): Caller,
+    InPath(name): InPath<String>,
+) -> Result<Json<BTreeMap<String, String>>, Problem> {
+    let name = known_name(&name)?;
+    let connector = caller.client.admin().describe_connector(&name).await?;
+    Ok(Json(bodies::config(&connector)))
+}
+
+/// Creates the connector if it does not exist.
+pub(super) async fn replace(
+    Caller(caller): Caller,
+    InPath(name): InPath<String>,
+    file: ConnectorFile,
+) -> Result<Response, Problem> {
+    refuse_other_name(&file, &name)?;
+    let name = new_name(&name)?;
+    let admin = caller.client.admin();
+    let change = ConnectorChange {
+        set: file.properties.set.clone(),
+        replaces: true,
+        ..ConnectorChange::default()
+    };
+    match admin.alter_connector(&name, change).await {
+        Ok(changed) => Ok(answer(StatusCode::OK, &changed)),
+        Err(error) if error.code() == ErrorCode::UnknownConnector => {
+            let created = create_from(&admin, &name, &file).await?;
+            Ok(answer(StatusCode::CREATED, &created))
+        }
+        Err(error) => Err(invalid_config(error, &name, &file.properties.set)),
+    }
+}
+
+pub(super) async fn change(
+    Caller(caller): Caller,
+    InPath(name): InPath<String>,
+    file: ConnectorFile,
+) -> Result<Response, Problem> {
+    refuse_other_name(&file, &name)?;
+    let name = known_name(&name)?;
+    let admin = caller.client.admin();
+    let PropertyChanges { set, reset } = file.properties;
+    let change = ConnectorChange {
+        set,
+        reset,
+        ..ConnectorChange::default()
+    };
+    match admin.alter_connector(&name, change.clone()).await {
+        Ok(changed) => Ok(answer(StatusCode::OK, &changed)),
+        Err(error) => Err(invalid_change(&admin, &name, change, error).await),
+    }
+}
+
+/// The errors of the properties as they would be after the change.
+async fn invalid_change(
+    admin: &Admin,
+    name: &WorkName,
+    change: ConnectorChange,
+    error: ClientError,
+) -> Problem {
+    let present = match error.code() {
+        ErrorCode::ConfigInvalid => admin.describe_connector(name).await.ok(),
+        _ => None,
+    };
+    let mut properties = present.map_or_else(BTreeMap::new, |present| present.properties);
+    properties.retain(|key, _| !change.reset.contains(key));
+    properties.extend(change.set);
+    invalid_config(error, name, &properties)
+}
+
+pub(super) async fn delete(
+    Caller(caller): Caller,
+    InPath(name): InPath<String>,
+    InQuery(query): InQuery<DeleteQuery>,
+) -> Result<StatusCode, Problem> {
+    let name = known_name(&name)?;
+    let admin = caller.client.admin();
+    admin.delete_connector(&name, query.force).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+fn answer(status: StatusCode, connector: &ConnectorDescription) -> Response {
+    let mut response = (status, Json(InfoBody::from(connector))).into_response();
+    let headers = response.headers_mut();
+    if status == StatusCode::CREATED {
+        let place = HeaderValue::try_from(format!("/connectors/{}", connector.name))
+            .expect("invariant: a name has no characters that headers have not");
+        headers.insert(header::LOCATION, place);
+    }
+    warnings::report(connector, headers);
+    response
+}

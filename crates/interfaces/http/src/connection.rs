@@ -1,0 +1,170 @@
+//! One connection to the HTTP port, with HTTP/1.1 or HTTP/2.
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::response::IntoResponse;
+use axum::{Extension, Router};
+use flotilla_client::ErrorCode;
+use flotilla_net::Connection;
+use futures::future::BoxFuture;
+use hyper::body::Incoming;
+use hyper::server::conn::{http1, http2};
+use hyper::service::service_fn;
+use hyper::{Request, Response};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::server::graceful::GracefulConnection;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tower::{Layer, ServiceExt};
+
+use crate::activity::{Activity, ActivityLimits, Overdue};
+use crate::answer_body::AnswerBody;
+use crate::port::HttpConfig;
+use crate::problem::Problem;
+use crate::stall::StallGuard;
+use crate::streams::Streams;
+
+/// Maximum size of the headers of a request, in bytes.
+const HEAD_BYTES_MAX: usize = 32 << 10;
+/// Maximum number of concurrent requests on one HTTP/2 connection.
+const STREAMS_MAX: u32 = 100;
+/// HTTP/2 flow-control windows of a stream and of a connection: the request data that is received before it is read.
+const STREAM_WINDOW_BYTES: u32 = 256 << 10;
+const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
+/// Maximum size of response data that is buffered for a slow client.
+const SEND_BYTES_MAX: usize = 64 << 10;
+
+/// Serves connections. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct ConnectionServer {
+    config: Arc<HttpConfig>,
+    routes: Router,
+    /// Limits the concurrent HTTP/2 requests of all connections to the maximum number of connections.
+    streams: Arc<Semaphore>,
+    stop: CancellationToken,
+}
+
+impl ConnectionServer {
+    /// When `stop` is cancelled, each connection is closed after its requests in progress.
+    pub(crate) fn new(config: HttpConfig, routes: Router, stop: CancellationToken) -> Self {
+        Self {
+            streams: Arc::new(Semaphore::new(config.connections_max)),
+            config: Arc::new(config),
+            routes,
+            stop,
+        }
+    }
+
+    pub(crate) async fn serve(self, mut connection: Connection) {
+        let begun = self.stop.run_until_cancelled(connection.handshake()).await;
+        if !matches!(begun, Some(Ok(()))) {
+            return;
+        }
+        if connection.speaks_http_2() {
+            self.serve_http_2(connection).await
+        } else {
+            self.serve_http_1(connection).await
+        }
+    }
+
+    async fn serve_http_1(&self, connection: Connection) {
+        let activity = Activity::new();
+        let service = self.service(&connection, &activity, None);
+        let stream = StallGuard::new(connection, self.config.write_stall_limit);
+        let stream = TokioIo::new(stream.telling(activity.clone()));
+        let mut http = http1::Builder::new();
+        http.timer(TokioTimer::new())
+            .header_read_timeout(None)
+            .max_buf_size(HEAD_BYTES_MAX);
+        let serving = http.serve_connection(stream, service_fn(service));
+        self.watch(serving, &activity).await;
+    }
+
+    async fn serve_http_2(&self, connection: Connection) {
+        let activity = Activity::new();
+        let places = Some(Arc::clone(&self.streams));
+        let service = self.service(&connection, &activity, places);
+        let stall_limit = self.config.write_stall_limit;
+        let stream = TokioIo::new(StallGuard::new(connection, stall_limit));
+        let streams = Streams::new(stall_limit);
+        let mut http = http2::Builder::new(streams.clone());
+        http.timer(TokioTimer::new())
+            .max_concurrent_streams(STREAMS_MAX)
+            .max_header_list_size(HEAD_BYTES_MAX as u32)
+            .max_send_buf_size(SEND_BYTES_MAX)
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .keep_alive_interval(stall_limit)
+            .keep_alive_timeout(stall_limit);
+        let serving = http.serve_connection(stream, service_fn(service));
+        self.watch(serving, &activity).await;
+        streams.abort();
+    }
+
+    /// Handles the requests of a connection. Each request acquires a permit from `places`, if given.
+    fn service(
+        &self,
+        connection: &Connection,
+        activity: &Activity,
+        places: Option<Arc<Semaphore>>,
+    ) -> impl Fn(Request<Incoming>) -> BoxFuture<'static, Result<Response<AnswerBody>, Infallible>> + use<>
+    {
+        let certificate = Extension(connection.remote().clone());
+        let routes = certificate.layer(self.routes.clone());
+        let activity = activity.clone();
+        move |request| {
+            let under_way = activity.begin();
+            let place = places.clone().map(Semaphore::try_acquire_owned);
+            let routes = routes.clone();
+            Box::pin(async move {
+                let (answer, place) = match place.transpose() {
+                    Ok(place) => (routes.oneshot(request.map(Body::new)).await?, place),
+                    Err(_) => (too_many_requests().into_response(), None),
+                };
+                Ok(answer.map(|body| AnswerBody::new(body, under_way, place)))
+            })
+        }
+    }
+
+    /// Runs a connection until it ends, exceeds a time limit, or the node stops.
+    async fn watch<C: GracefulConnection>(&self, connection: C, activity: &Activity)
+    where
+        C::Error: std::error::Error,
+    {
+        let limits = ActivityLimits {
+            idle: self.config.idle_limit,
+            arriving: self.config.header_timeout,
+        };
+        let mut connection = pin!(connection);
+        let overdue = tokio::select! {
+            biased;
+            ended = connection.as_mut() => {
+                if let Err(error) = ended {
+                    tracing::debug!(%error, "an HTTP connection ended early");
+                }
+                return;
+            }
+            () = self.stop.cancelled() => None,
+            overdue = activity.overdue(limits) => Some(overdue),
+        };
+        // An incomplete request was not processed, so the client can send it again.
+        if overdue == Some(Overdue::Arriving) || activity.is_arriving() {
+            return;
+        }
+        connection.as_mut().graceful_shutdown();
+        match overdue {
+            None => drop(connection.await),
+            // All requests have a response. The client can still be reading the last one.
+            Some(_) => drop(timeout(self.config.write_stall_limit, connection).await),
+        }
+    }
+}
+
+fn too_many_requests() -> Problem {
+    let detail = "this node has reached its limit of concurrent requests: try another node, or try again later";
+    Problem::of_code(ErrorCode::Overloaded, detail.to_owned())
+}

@@ -1,0 +1,131 @@
+//! A connector in responses, with the fields that the command line prints.
+
+use std::collections::BTreeMap;
+
+use flotilla_client::admin::{ConnectorDescription, ConnectorState, TableCopy};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// A connector with its configuration and its state.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ConnectorBody {
+    pub(crate) name: String,
+    /// `unassigned`, `starting`, `copying`, `streaming`, `paused`, `failing` or `stopped`.
+    state: &'static str,
+    /// More about the state, such as the reason why the node cannot capture. It can be empty.
+    detail: String,
+    /// Node that captures the changes. This field and the following ones are null while no node captures.
+    node: Option<u64>,
+    /// Time since the commit of the oldest change that is not stored.
+    lag_seconds: Option<f64>,
+    /// Size of the database's log that contains changes that are not stored.
+    lag_bytes: Option<u64>,
+    /// Size of the log that the database keeps for the connector.
+    retained_wal_bytes: Option<u64>,
+    /// All changes up to this position of the database's log are stored.
+    #[schema(example = "16/B374D848")]
+    confirmed_lsn: Option<String>,
+    slot: Option<String>,
+    publication: Option<String>,
+    changes: Option<ChangesBody>,
+    /// Tables that are being copied or wait for it. Only the first 100 are listed.
+    copies: Vec<TableCopyBody>,
+    /// Properties with their values. Secrets are replaced by `********`.
+    config: BTreeMap<String, String>,
+    /// Properties that are unknown or have no effect.
+    warnings: Vec<PropertyWarningBody>,
+    /// The principal with whose rights the records are written.
+    creator: String,
+    created_at: Option<String>,
+    /// Numbers of the requests that are not carried out yet.
+    open_requests: Vec<u64>,
+}
+
+/// Numbers of changes since the node took over the connector.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ChangesBody {
+    inserts: u64,
+    updates: u64,
+    deletes: u64,
+    truncates: u64,
+    copied_rows: u64,
+    dead_lettered: u64,
+    transactions: u64,
+}
+
+/// The progress of the copy of one table.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct TableCopyBody {
+    #[schema(example = "public.orders")]
+    table: String,
+    rows: u64,
+    /// Number of rows according to the statistics of the database.
+    rows_estimated: u64,
+    /// Estimated time until all rows are copied.
+    done_in_seconds: Option<f64>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct PropertyWarningBody {
+    property: String,
+    message: String,
+}
+
+impl From<ConnectorDescription> for ConnectorBody {
+    fn from(connector: ConnectorDescription) -> Self {
+        let state = connector.state.as_ref();
+        let copies = state.map_or(&[][..], |state| &state.copies);
+        let warnings = connector.warnings.into_iter();
+        Self {
+            name: connector.name.to_string(),
+            state: match state {
+                Some(state) => state.phase.as_str(),
+                None if connector.is_paused => "paused",
+                None => "unassigned",
+            },
+            detail: state.map_or_else(String::new, |state| state.detail.clone()),
+            node: state.map(|state| state.node.get()),
+            lag_seconds: state.map(|state| state.lag.as_secs_f64()),
+            lag_bytes: state.map(|state| state.lag_bytes),
+            retained_wal_bytes: state.map(|state| state.retained_bytes),
+            confirmed_lsn: state.map(|state| state.confirmed_lsn.clone()),
+            slot: state.map(|state| state.slot.clone()),
+            publication: state.map(|state| state.publication.clone()),
+            changes: state.map(ChangesBody::from),
+            copies: copies.iter().map(TableCopyBody::from).collect(),
+            config: connector.properties,
+            warnings: warnings
+                .map(|(property, message)| PropertyWarningBody { property, message })
+                .collect(),
+            creator: connector.creator,
+            created_at: connector.created_at.to_rfc_3339(),
+            open_requests: connector.requests.into_keys().collect(),
+        }
+    }
+}
+
+impl From<&ConnectorState> for ChangesBody {
+    fn from(state: &ConnectorState) -> Self {
+        let counts = &state.counts;
+        Self {
+            inserts: counts.inserts,
+            updates: counts.updates,
+            deletes: counts.deletes,
+            truncates: counts.truncates,
+            copied_rows: counts.copied_rows,
+            dead_lettered: counts.dead_lettered,
+            transactions: counts.transactions,
+        }
+    }
+}
+
+impl From<&TableCopy> for TableCopyBody {
+    fn from(copy: &TableCopy) -> Self {
+        Self {
+            table: copy.table.clone(),
+            rows: copy.rows,
+            rows_estimated: copy.rows_estimated,
+            done_in_seconds: copy.done_in.map(|left| left.as_secs_f64()),
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! Decompression of request bodies (`Content-Encoding`).
+
+use std::io::{self, Read};
+
+use axum::http::{HeaderMap, header};
+use flate2::read::MultiGzDecoder;
+use flate2::{Decompress, FlushDecompress, Status};
+
+use crate::problem::{Problem, ProblemCode};
+
+/// The accepted encodings, in the format of `Accept-Encoding`.
+pub(crate) const ACCEPTED: &str = "gzip, deflate, zstd";
+/// Maximum window size of Zstandard, as a power of two: 8 MiB, the limit of browsers (RFC 9659).
+const ZSTD_WINDOW_LOG_MAX: u32 = 23;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ContentCoding {
+    Gzip,
+    Deflate,
+    Zstd,
+}
+
+/// Decompresses a body incrementally.
+pub(crate) type Unpacking<'a> = Box<dyn Read + Send + 'a>;
+
+impl ContentCoding {
+    /// The encoding of the body. `None` if it is not compressed.
+    pub(crate) fn of(headers: &HeaderMap) -> Result<Option<Self>, Problem> {
+        let written = headers.get_all(header::CONTENT_ENCODING).iter();
+        let written: Vec<_> = written
+            .map(|value| String::from_utf8_lossy(value.as_bytes()))
+            .collect();
+        let written = written.join(",").to_ascii_lowercase();
+        let codings = written.split(',').map(str::trim);
+        let codings: Vec<_> = codings
+            .filter(|coding| !coding.is_empty() && *coding != "identity")
+            .collect();
+        match codings.as_slice() {
+            [] => Ok(None),
+            ["gzip" | "x-gzip"] => Ok(Some(Self::Gzip)),
+            ["deflate"] => Ok(Some(Self::Deflate)),
+            ["zstd"] => Ok(Some(Self::Zstd)),
+            _ => Err(Problem::new(
+                ProblemCode::UnsupportedEncoding,
+                format!("Content-Encoding is {written:?}: send one of {ACCEPTED}, or none"),
+            )),
+        }
+    }
+
+    pub(crate) fn unpack(self, packed: &[u8]) -> io::Result<Unpacking<'_>> {
+        Ok(match self {
+            Self::Gzip => Box::new(MultiGzDecoder::new(packed)),
+            Self::Deflate => Box::new(Deflated {
+                // The standard requires the zlib format. Some clients send raw deflate data.
+                state: Decompress::new(is_zlib(packed)),
+                packed,
+                is_whole: false,
+            }),
+            Self::Zstd => {
+                let mut decoder = zstd::Decoder::with_buffer(packed)?;
+                decoder.window_log_max(ZSTD_WINDOW_LOG_MAX)?;
+                Box::new(decoder)
+            }
+        })
+    }
+}
+
+/// Decompresses deflate data. The reader of the library does not report a truncated body as an error.
+struct Deflated<'a> {
+    state: Decompress,
+    packed: &'a [u8],
+    is_whole: bool,
+}
+
+impl Read for Deflated<'_> {
+    fn read(&mut self, unpacked: &mut [u8]) -> io::Result<usize> {
+        if self.is_whole || unpacked.is_empty() {
+            return Ok(0);
+        }
+        let (taken, given) = (self.state.total_in(), self.state.total_out());
+        let flush = FlushDecompress::None;
+        let status = self.state.decompress(self.packed, unpacked, flush)?;
+        let taken = (self.state.total_in() - taken) as usize;
+        let given = (self.state.total_out() - given) as usize;
+        self.packed = self.packed.get(taken..).unwrap_or_default();
+        self.is_whole = status == Status::StreamEnd;
+        if given == 0 && !self.is_whole {
+            Err(io::ErrorKind::UnexpectedEof.into())
+        } else {
+            Ok(given)
+        }
+    }
+}
+
+/// In the zlib format, the first two bytes contain the method, 8, and are a multiple of 31 (RFC 1950, section 2.2).
+fn is_zlib(packed: &[u8]) -> bool {
+    match packed {
+        [first, second, ..] => {
+            first & 0x0f == 8 && u16::from_be_bytes([*first, *second]).is_multiple_of(31)
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use axum::http::HeaderValue;
+    use flate2::Compression;
+    use flate2::write::{DeflateEncoder, GzEncoder, ZlibEncoder};
+
+    use super::*;
+
+    const TEXT: &[u8] = b"{\"order\":1}";
+
+    fn coding(written: &'static str) -> Result<Option<ContentCoding>, Problem> {
+        let value = HeaderValue::from_static(written);
+        ContentCoding::of(&HeaderMap::from_iter([(header::CONTENT_ENCODING, value)]))
+    }
+
+    fn unpacked(coding: ContentCoding, packed: &[u8]) -> io::Result<Vec<u8>> {
+        let mut unpacked = Vec::new();
+        coding.unpack(packed)?.read_to_end(&mut unpacked)?;
+        Ok(unpacked)
+    }
+
+    #[test]
+    fn a_coding_is_known_however_it_is_written() {
+        assert_eq!(coding("GZip").unwrap(), Some(ContentCoding::Gzip));
+        assert_eq!(coding("x-gzip").unwrap(), Some(ContentCoding::Gzip));
+        assert_eq!(coding("identity, zstd").unwrap(), Some(ContentCoding::Zstd));
+        assert_eq!(coding("identity").unwrap(), None);
+        for refused in ["br", "gzip, gzip", "gzip;q=1"] {
+            assert!(coding(refused).is_err(), "{refused}");
+        }
+    }
+
+    #[test]
+    fn every_coding_gives_back_what_was_packed() {
+        let level = Compression::default();
+        let mut gzip = GzEncoder::new(Vec::new(), level);
+        gzip.write_all(TEXT).unwrap();
+        let gzip = gzip.finish().unwrap();
+        let mut zlib = ZlibEncoder::new(Vec::new(), level);
+        zlib.write_all(TEXT).unwrap();
+        let mut bare = DeflateEncoder::new(Vec::new(), level);
+        bare.write_all(TEXT).unwrap();
+        for (coding, packed) in [
+            (ContentCoding::Gzip, gzip.clone()),
+            (ContentCoding::Deflate, zlib.finish().unwrap()),
+            (ContentCoding::Deflate, bare.finish().unwrap()),
+            (ContentCoding::Zstd, zstd::encode_all(TEXT, 0).unwrap()),
+        ] {
+            assert_eq!(unpacked(coding, &packed).unwrap(), TEXT, "{coding:?}");
+            let cut = &packed[..packed.len() - 1];
+            assert!(unpacked(coding, cut).is_err(), "{coding:?} cut short");
+        }
+        // What was appended to a compressed file belongs to it.
+        let twice = [&*gzip, &*gzip].concat();
+        assert_eq!(
+            unpacked(ContentCoding::Gzip, &twice).unwrap(),
+            TEXT.repeat(2)
+        );
+    }
+}

@@ -1,0 +1,183 @@
+//! Extracts the parts of a request for handlers. Invalid parts are refused with problem details.
+
+use flotilla_ingress::{CallerClient, OwnedCredentials};
+use std::str::FromStr;
+use std::sync::Arc;
+
+use axum::extract::rejection::{PathRejection, QueryRejection};
+use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, header};
+use flotilla_client::{CallerCredentials, ErrorCode, bearer};
+use flotilla_net::RemoteCertificate;
+use serde::de::DeserializeOwned;
+
+use crate::body::ReadBody;
+use crate::problem::{Problem, ProblemCode};
+use crate::state::HttpState;
+
+/// The default `Content-Type` of curl. It is treated as missing.
+const UNSAID: &str = "application/x-www-form-urlencoded";
+
+/// The authenticated caller.
+pub(crate) struct Caller(pub(crate) Arc<CallerClient>);
+
+/// Parts of the path.
+pub(crate) struct InPath<T>(pub(crate) T);
+
+/// Query parameters.
+pub(crate) struct InQuery<T>(pub(crate) T);
+
+/// A JSON body.
+pub(crate) struct InBody<T>(pub(crate) T);
+
+/// A JSON body, or the default if there is none.
+pub(crate) struct InBodyIfAny<T>(pub(crate) T);
+
+/// The token in `Authorization: Bearer …`.
+fn token(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
+    let Some(value) = headers.get(header::AUTHORIZATION) else {
+        return Ok(None);
+    };
+    match value.to_str().ok().and_then(bearer) {
+        Some(token) => Ok(Some(token)),
+        None => Err(Problem::of_code(
+            ErrorCode::Unauthenticated,
+            "the Authorization header is not of the form `Bearer TOKEN`".to_owned(),
+        )
+        .without_token()),
+    }
+}
+
+impl Caller {
+    pub(crate) async fn enter(
+        state: &HttpState,
+        shown: CallerCredentials<'_>,
+    ) -> Result<Self, Problem> {
+        let has_token = shown.token.is_some();
+        match state.callers.enter(shown).await {
+            Ok(caller) => Ok(Self(caller)),
+            Err(refusal) if has_token => Err(refusal.into()),
+            Err(refusal) => Err(Problem::from(refusal).without_token()),
+        }
+    }
+}
+
+impl FromRequestParts<HttpState> for Caller {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &HttpState) -> Result<Self, Problem> {
+        let certificate = parts.extensions.get::<RemoteCertificate>();
+        let shown = CallerCredentials {
+            token: token(&parts.headers)?,
+            certificate: certificate.and_then(RemoteCertificate::identity),
+        };
+        Self::enter(state, shown).await
+    }
+}
+
+/// For responses that can last longer than the credentials are valid.
+impl FromRequestParts<HttpState> for OwnedCredentials {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &HttpState) -> Result<Self, Problem> {
+        let certificate = parts.extensions.get::<RemoteCertificate>();
+        Ok(Self {
+            token: token(&parts.headers)?.map(Arc::from),
+            certificate: certificate.cloned().unwrap_or_default(),
+        })
+    }
+}
+
+impl<T: DeserializeOwned + Send> FromRequestParts<HttpState> for InPath<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &HttpState) -> Result<Self, Problem> {
+        let path = Path::from_request_parts(parts, state).await;
+        let path: Result<Path<T>, PathRejection> = path;
+        match path {
+            Ok(Path(path)) => Ok(Self(path)),
+            Err(rejection) => Err(Problem::invalid(format!("path: {}", rejection.body_text()))),
+        }
+    }
+}
+
+impl<T: DeserializeOwned> FromRequestParts<HttpState> for InQuery<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &HttpState) -> Result<Self, Problem> {
+        let query = Query::from_request_parts(parts, state).await;
+        let query: Result<Query<T>, QueryRejection> = query;
+        match query {
+            Ok(Query(query)) => Ok(Self(query)),
+            Err(rejection) => Err(Problem::invalid(rejection.body_text())),
+        }
+    }
+}
+
+impl<T: DeserializeOwned> FromRequest<HttpState> for InBody<T> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, state: &HttpState) -> Result<Self, Problem> {
+        let body = read_json(request, state).await?;
+        Ok(Self(read_object("body", &body.bytes)?))
+    }
+}
+
+impl<T: Default + DeserializeOwned> FromRequest<HttpState> for InBodyIfAny<T> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, state: &HttpState) -> Result<Self, Problem> {
+        let body = read_json(request, state).await?;
+        if body.bytes.trim_ascii().is_empty() {
+            return Ok(Self(T::default()));
+        }
+        Ok(Self(read_object("body", &body.bytes)?))
+    }
+}
+
+pub(crate) async fn read_json(request: Request, state: &HttpState) -> Result<ReadBody, Problem> {
+    let (parts, body) = request.into_parts();
+    if !is_json(&parts.headers) {
+        return Err(Problem::new(
+            ProblemCode::UnsupportedMediaType,
+            "send JSON with Content-Type: application/json",
+        ));
+    }
+    let max = (
+        state.config.body_bytes_max,
+        "http.body_bytes_max of the node",
+    );
+    state.bodies.read(&parts.headers, body, max).await
+}
+
+/// Reads a JSON object. Arrays are refused, because serde would accept them as the values of the fields.
+pub(crate) fn read_object<T: DeserializeOwned>(what: &str, text: &[u8]) -> Result<T, Problem> {
+    if text.trim_ascii_start().first() == Some(&b'[') {
+        return Err(Problem::invalid(format!("{what}: expected a JSON object")));
+    }
+    let parsed = serde_json::from_slice(text);
+    parsed.map_err(|error| Problem::invalid(format!("{what}: {error}")))
+}
+
+/// Whether the media type of the body is JSON or missing.
+fn is_json(headers: &HeaderMap) -> bool {
+    media_type(headers).is_none_or(|kind| {
+        kind == "application/json" || (kind.starts_with("application/") && kind.ends_with("+json"))
+    })
+}
+
+/// Reads a number that consists of digits only. Rust would also accept a plus sign.
+pub(crate) fn read_number<N: FromStr>(text: &str) -> Option<N> {
+    let is_digits = text.bytes().all(|byte| byte.is_ascii_digit());
+    text.parse().ok().filter(|_| is_digits)
+}
+
+/// The media type of the body, without parameters and in lower case. `None` if it is missing or the default of curl.
+pub(crate) fn media_type(headers: &HeaderMap) -> Option<String> {
+    let value = headers.get(header::CONTENT_TYPE)?;
+    let text = String::from_utf8_lossy(value.as_bytes());
+    let kind = text.split(';').next().unwrap_or_default();
+    let kind = kind.trim().to_ascii_lowercase();
+    (kind != UNSAID).then_some(kind)
+}

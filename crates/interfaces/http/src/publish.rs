@@ -1,0 +1,250 @@
+//! `POST /publish/{topic}`: the body is the payload.
+
+use axum::Json;
+use axum::body::{Body, Bytes};
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
+use flotilla_client::{
+    ErrorCode, FetchOptions, MESSAGE_ID_HEADER, OffsetSpec, PartitionIndex, ProducerRecord,
+    Publication, Published, TopicName,
+};
+use flotilla_ingress::CallerClient;
+use flotilla_types::limits::RECORD_BYTES_DEFAULT;
+use serde::Serialize;
+use utoipa::ToSchema;
+use uuid::Uuid;
+
+use crate::body::{ReadBody, declared_length};
+use crate::extract::{Caller, InPath, read_number};
+use crate::problem::{Problem, ProblemBody, ProblemCode};
+use crate::state::HttpState;
+
+/// Payloads up to this size are read without requesting the size limit of the topic.
+const SMALL_BYTES_MAX: usize = 64 << 10;
+
+const X_KB_MESSAGE_ID: HeaderName = HeaderName::from_static("x-kb-messageid");
+const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+const KEY: HeaderName = HeaderName::from_static("flotilla-key");
+const PARTITION: HeaderName = HeaderName::from_static("flotilla-partition");
+/// Prefix of request headers that become record headers. The rest of the name is the key.
+const RECORD_HEADER: &str = "flotilla-header-";
+/// Request headers that become record headers with the same name.
+const KEPT: [HeaderName; 3] = [
+    header::CONTENT_TYPE,
+    HeaderName::from_static("traceparent"),
+    HeaderName::from_static("tracestate"),
+];
+
+/// The payload of a record, byte for byte.
+#[derive(ToSchema)]
+#[schema(value_type = String, format = Binary)]
+#[allow(dead_code, reason = "it only documents the body")]
+pub(crate) struct Payload(Vec<u8>);
+
+/// The position of a published record.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct PublishedBody {
+    /// The message id, which was given or generated. Consumers find it in the record header `message-id`.
+    id: String,
+    topic: String,
+    #[schema(minimum = 0)]
+    partition: u32,
+    #[schema(minimum = 0)]
+    offset: u64,
+    /// If true, a record with this message id was already stored, and the response contains its position.
+    duplicate: bool,
+}
+
+impl PublishedBody {
+    pub(crate) fn new(id: String, topic: &TopicName, published: Published) -> Self {
+        Self {
+            id,
+            topic: topic.to_string(),
+            partition: published.partition.get(),
+            offset: published.offset.get(),
+            duplicate: published.duplicate,
+        }
+    }
+}
+
+/// Publish one record.
+///
+/// The body is the payload. It is stored without changes and can have any media type. `Content-Type`, `traceparent` and
+/// `tracestate` become headers of the record. The response is sent when a majority of the replicas have the record on
+/// disk. `max_record_bytes` of the topic limits the total size of payload, key and headers. A body with
+/// `Content-Encoding` gzip, deflate or zstd is decompressed.
+#[utoipa::path(
+    post,
+    operation_id = "publish",
+    path = "/publish/{topic}",
+    tag = "records",
+    params(
+        ("topic" = String, Path, description = "Name of the topic", max_length = 249, pattern = "^[A-Za-z0-9._-]+$"),
+        ("X-KB-MessageID" = Option<String>, Header, max_length = 256, description =
+            "Message id. Only the first record with the same id is stored, within `deduplication_window_ms` of \
+             the topic. Repeated requests get the position of the first record"),
+        ("Idempotency-Key" = Option<String>, Header, max_length = 256, description =
+            "A message id for one body. With another body, the request fails with 422, \
+             `IDEMPOTENCY_KEY_REUSED`, as long as the first record is stored"),
+        ("Flotilla-Key" = Option<String>, Header, description =
+            "Key of the record. Records with the same key are stored in order"),
+        ("Flotilla-Partition" = Option<u32>, Header, description =
+            "Partition. By default it is selected by the key, or else by the message id, or else by the node"),
+        ("Flotilla-Header-*" = Option<String>, Header, description =
+            "Header of the record. Its name is the part after `Flotilla-Header-`"),
+    ),
+    request_body(content = Payload, content_type = "application/octet-stream", description =
+        "The payload. Any media type is accepted"),
+    responses(
+        (status = 200, description = "The record is stored", body = PublishedBody),
+        (status = "default", description = "Error. The record is not stored, unless `definite` is false",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn publish(
+    State(state): State<HttpState>,
+    Caller(caller): Caller,
+    InPath(topic): InPath<String>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<PublishedBody>, Problem> {
+    let topic = topic_name(&topic)?;
+    let body = read_payload(&state, &caller, &topic, (&headers, body)).await?;
+    let (id, publication) = read_publication(topic.clone(), &headers, body.bytes.clone())?;
+    let published = caller.publisher.publish(publication).await?;
+    if published.duplicate && headers.contains_key(IDEMPOTENCY_KEY) {
+        refuse_other_body(&caller, &topic, &published, &body.bytes).await?;
+    }
+    Ok(Json(PublishedBody::new(id, &topic, published)))
+}
+
+/// Refuses an idempotency key that was used with another body. The body is compared with the stored record, so every
+/// node can detect it as long as the record exists.
+async fn refuse_other_body(
+    caller: &CallerClient,
+    topic: &TopicName,
+    published: &Published,
+    body: &Bytes,
+) -> Result<(), Problem> {
+    let (partition, offset) = (published.partition, published.offset);
+    let start = OffsetSpec::Offset(offset);
+    let options = FetchOptions {
+        records_max: 1,
+        ..FetchOptions::new(topic.clone(), partition, start)
+    };
+    // The node reads the record, because the caller may not have access. The response does not contain the record.
+    let fetched = match caller.node.fetch(options).await {
+        Err(error) if error.code() == ErrorCode::OffsetOutOfRange => return Ok(()),
+        fetched => fetched?,
+    };
+    match fetched.records.first() {
+        Some(first) if first.offset == offset && first.value.as_ref() != Some(body) => {
+            let detail = format!(
+                "the record at offset {offset} of partition {partition} has the same key and another body; \
+                 nothing is stored: use a new key for a new body"
+            );
+            Err(Problem::new(ProblemCode::IdempotencyKeyReused, detail))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Creates a publication from the headers and the payload of a request. Also returns the message id.
+pub(crate) fn read_publication(
+    topic: TopicName,
+    headers: &HeaderMap,
+    payload: Bytes,
+) -> Result<(String, Publication), Problem> {
+    let mut record = ProducerRecord::new(topic, payload);
+    record.partition = partition(headers)?;
+    let key = headers.get(KEY);
+    record.key = key.map(|key| Bytes::copy_from_slice(key.as_bytes()));
+    let given = message_id(headers)?;
+    let id = given.clone().unwrap_or_else(new_message_id);
+    record = record.header(MESSAGE_ID_HEADER, id.clone().into_bytes());
+    for (name, value) in headers {
+        let kept = KEPT.contains(name).then_some(name.as_str());
+        if let Some(name) = kept.or_else(|| name.as_str().strip_prefix(RECORD_HEADER)) {
+            record = record.header(name, value.as_bytes().to_vec());
+        }
+    }
+    let mut publication = Publication::new(record);
+    publication.message_id = given;
+    Ok((id, publication))
+}
+
+pub(crate) fn topic_name(text: &str) -> Result<TopicName, Problem> {
+    TopicName::parse(text).map_err(Problem::of_name)
+}
+
+pub(crate) fn new_message_id() -> String {
+    Uuid::new_v4().to_string()
+}
+
+/// Reads the payload. The size limit of the topic is requested only for payloads that can be large. The partition
+/// leader refuses others that exceed the limit.
+pub(crate) async fn read_payload(
+    state: &HttpState,
+    caller: &CallerClient,
+    topic: &TopicName,
+    (headers, body): (&HeaderMap, Body),
+) -> Result<ReadBody, Problem> {
+    let is_packed = headers.contains_key(header::CONTENT_ENCODING);
+    let is_small = declared_length(headers).is_some_and(|length| length <= SMALL_BYTES_MAX);
+    let max = if is_small && !is_packed {
+        SMALL_BYTES_MAX
+    } else {
+        record_bytes_max(caller, topic).await?
+    };
+    let reason =
+        format!("the limit for records of {topic} is {max} bytes (max_record_bytes of the topic)");
+    state.bodies.read(headers, body, (max, &reason)).await
+}
+
+/// The maximum size of a record in the topic.
+async fn record_bytes_max(caller: &CallerClient, topic: &TopicName) -> Result<usize, Problem> {
+    let described = caller.client.admin().describe_topic(topic).await?;
+    let max = described
+        .config
+        .get("max_record_bytes")
+        .and_then(|text| text.parse().ok());
+    Ok(max.unwrap_or(RECORD_BYTES_DEFAULT))
+}
+
+fn partition(headers: &HeaderMap) -> Result<Option<PartitionIndex>, Problem> {
+    let Some(value) = headers.get(PARTITION) else {
+        return Ok(None);
+    };
+    let number = value.to_str().ok().and_then(read_number);
+    let number = number.ok_or_else(|| {
+        Problem::invalid("Flotilla-Partition must be the number of a partition, from 0")
+    })?;
+    Ok(Some(PartitionIndex::new(number)))
+}
+
+/// The given message id. If both headers are given, they must be equal.
+fn message_id(headers: &HeaderMap) -> Result<Option<String>, Problem> {
+    let read = |name: &HeaderName| match headers.get(name) {
+        None => Ok(None),
+        Some(value) => read_message_id(name, value).map(Some),
+    };
+    match (read(&X_KB_MESSAGE_ID)?, read(&IDEMPOTENCY_KEY)?) {
+        (Some(one), Some(other)) if one != other => Err(Problem::invalid(
+            "X-KB-MessageID and Idempotency-Key differ: send one of them",
+        )),
+        (one, other) => Ok(one.or(other)),
+    }
+}
+
+/// Reads a message id. An `Idempotency-Key` can be in quotation marks (RFC 9651, section 3.3.3).
+fn read_message_id(name: &HeaderName, value: &HeaderValue) -> Result<String, Problem> {
+    let text = std::str::from_utf8(value.as_bytes()).unwrap_or_default();
+    let unquoted = text
+        .strip_prefix('"')
+        .and_then(|text| text.strip_suffix('"'));
+    let id = unquoted.unwrap_or(text);
+    flotilla_types::MessageId::check(id).map_err(|error| {
+        Problem::of_code(ErrorCode::InvalidArgument, format!("{name}: {error}"))
+    })?;
+    Ok(id.to_owned())
+}

@@ -1,0 +1,450 @@
+//! `/v1/topics/{topic}/records`: publishes many records, with a result for each, and reads records.
+
+use flotilla_ingress::{CallerClient, Submitted};
+use std::time::Duration;
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use flotilla_client::{
+    ClientError, FetchOptions, FetchedRecords, Offset, OffsetSpec, PartitionIndex, TopicName,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use tokio_util::sync::CancellationToken;
+use utoipa::{IntoParams, ToSchema};
+
+use crate::all_partitions;
+use crate::at_most::AtMost;
+use crate::extract::{Caller, InPath, InQuery, media_type, read_number, read_object};
+use crate::positions::Positions;
+use crate::problem::{Problem, ProblemBody, ProblemCode};
+use crate::publish::{PublishedBody, topic_name};
+use crate::record::{NewRecord, RecordBody, read_time};
+use crate::state::HttpState;
+
+const JSON: &str = "application/json";
+const NDJSON: &str = "application/x-ndjson";
+/// Maximum number of records in one request.
+const RECORDS_MAX: usize = 10_000;
+/// Maximum number of records in one response.
+const FETCH_RECORDS_MAX: usize = 10_000;
+const FETCH_RECORDS_DEFAULT: usize = 100;
+const FETCH_WAIT_MS_MAX: u64 = 30_000;
+/// The partition to which an offset applies if no partition is given.
+pub(crate) const FIRST: PartitionIndex = PartitionIndex::new(0);
+
+/// The result of one record.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(untagged)]
+pub(crate) enum OutcomeBody {
+    Published(PublishedBody),
+    Problem(ProblemBody),
+}
+
+/// The results of all records, in the order of the request.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct OutcomesBody {
+    /// Number of stored records.
+    published: usize,
+    outcomes: Vec<OutcomeBody>,
+}
+
+/// Publish many records.
+///
+/// The body is a JSON array of records, or one record per line (NDJSON, `application/x-ndjson`), with at most 10,000
+/// records. The response of a read request is also accepted. The response contains a result for each record, in the
+/// order and format of the request. The status is 200 if all records are stored, and 207 if some are not. Records for
+/// the same partition are stored in the order of the request.
+#[utoipa::path(
+    post,
+    operation_id = "publish_many",
+    path = "/v1/topics/{topic}/records",
+    tag = "records",
+    params(("topic" = String, Path, description = "Name of the topic", max_length = 249, pattern = "^[A-Za-z0-9._-]+$")),
+    request_body(content(
+        (Vec<NewRecord> = "application/json"),
+        (String = "application/x-ndjson"),
+    )),
+    responses(
+        (status = 200, description = "All records are stored", content(
+            (OutcomesBody = "application/json"),
+            (String = "application/x-ndjson"),
+        )),
+        (status = 207, description = "Some records are not stored", content(
+            (OutcomesBody = "application/json"),
+            (String = "application/x-ndjson"),
+        )),
+        (status = "default", description = "Error. No record is stored",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn publish_many(
+    State(state): State<HttpState>,
+    Caller(caller): Caller,
+    InPath(topic): InPath<String>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Problem> {
+    let topic = topic_name(&topic)?;
+    let is_ndjson = match media_type(&headers).as_deref() {
+        None | Some(JSON) => false,
+        Some(NDJSON | "application/jsonl") => true,
+        Some(_) => {
+            let detail = format!("supported media types: {JSON} and {NDJSON}");
+            return Err(Problem::new(ProblemCode::UnsupportedMediaType, detail));
+        }
+    };
+    let max = (
+        state.config.body_bytes_max,
+        "http.body_bytes_max of the node",
+    );
+    let body = state.bodies.read(&headers, body, max).await?;
+    let records = if is_ndjson {
+        split_lines(&body.bytes)?
+    } else {
+        split_array(&body.bytes)?
+    };
+    let outcomes = publish_in_order(&caller, &topic, records).await;
+    Ok(answer(outcomes, is_ndjson))
+}
+
+/// The response of a read request.
+#[derive(Deserialize)]
+struct FetchedRecordsOf<'a> {
+    #[serde(borrow)]
+    records: AtMost<&'a RawValue, RECORDS_MAX>,
+}
+
+/// Splits an array, or the response of a read request, into the JSON texts of its records.
+pub(crate) fn split_array(body: &[u8]) -> Result<Vec<&[u8]>, Problem> {
+    let records = match body.trim_ascii_start().first() {
+        Some(b'{') => serde_json::from_slice(body).map(|read: FetchedRecordsOf<'_>| read.records),
+        _ => serde_json::from_slice(body),
+    };
+    let AtMost::<&RawValue, RECORDS_MAX>(records) = records.map_err(|error| {
+        Problem::invalid(format!("body: {error}; expected an array of records"))
+    })?;
+    let records = records.into_iter().map(|text| text.get().as_bytes());
+    check_count(records.collect())
+}
+
+/// Splits NDJSON into the JSON texts of its records.
+pub(crate) fn split_lines(body: &[u8]) -> Result<Vec<&[u8]>, Problem> {
+    let lines = body
+        .split(|byte| *byte == b'\n')
+        .filter(|line| !line.trim_ascii().is_empty());
+    // One record above the limit is sufficient to detect that there are too many.
+    check_count(lines.take(RECORDS_MAX + 1).collect())
+}
+
+fn check_count(records: Vec<&[u8]>) -> Result<Vec<&[u8]>, Problem> {
+    match records.len() {
+        1..=RECORDS_MAX => Ok(records),
+        0 => Err(Problem::invalid(format!(
+            "expected 1 to {RECORDS_MAX} records, but the request has none"
+        ))),
+        _ => Err(Problem::invalid(format!(
+            "expected 1 to {RECORDS_MAX} records, but the request has more"
+        ))),
+    }
+}
+
+pub(crate) fn read_record(text: &[u8]) -> Result<NewRecord, Problem> {
+    read_object("record", text)
+}
+
+async fn publish_in_order(
+    caller: &CallerClient,
+    topic: &TopicName,
+    records: Vec<&[u8]>,
+) -> Vec<OutcomeBody> {
+    let mut submitted = Vec::with_capacity(records.len());
+    // Records are parsed one at a time, because a parsed record needs more memory than its text.
+    for record in records {
+        submitted.push(submit(caller, topic, record).await);
+    }
+    let mut outcomes = Vec::with_capacity(submitted.len());
+    for one in submitted {
+        outcomes.push(match one {
+            Ok((id, submitted)) => match submitted.outcome().await {
+                Ok(published) => OutcomeBody::Published(PublishedBody::new(id, topic, published)),
+                Err(error) => OutcomeBody::Problem(Problem::from(error).into_body()),
+            },
+            Err(problem) => OutcomeBody::Problem(problem.into_body()),
+        });
+    }
+    outcomes
+}
+
+async fn submit(
+    caller: &CallerClient,
+    topic: &TopicName,
+    record: &[u8],
+) -> Result<(String, Submitted), Problem> {
+    let (id, publication) = read_record(record)?.into_publication(topic.clone())?;
+    Ok((id, caller.publisher.submit(publication).await?))
+}
+
+fn answer(outcomes: Vec<OutcomeBody>, is_ndjson: bool) -> Response {
+    let is_published = |outcome: &&OutcomeBody| matches!(outcome, OutcomeBody::Published(_));
+    let published = outcomes.iter().filter(is_published).count();
+    let status = if published == outcomes.len() {
+        StatusCode::OK
+    } else {
+        StatusCode::MULTI_STATUS
+    };
+    if !is_ndjson {
+        let body = OutcomesBody {
+            published,
+            outcomes,
+        };
+        return (status, Json(body)).into_response();
+    }
+    let mut lines = Vec::new();
+    for outcome in &outcomes {
+        serde_json::to_writer(&mut lines, outcome).expect("invariant: an outcome is JSON");
+        lines.push(b'\n');
+    }
+    let mut response = (status, lines).into_response();
+    let kind = HeaderValue::from_static(NDJSON);
+    response.headers_mut().insert(header::CONTENT_TYPE, kind);
+    response
+}
+
+/// The parameters of a read request.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FetchQuery {
+    /// Number of the partition. By default all partitions.
+    #[param(minimum = 0)]
+    partition: Option<u32>,
+    /// Start position: `earliest`, `latest`, an offset, or the value `next` of a response from all partitions. An
+    /// offset applies to partition 0 unless `partition` is given. By default `earliest`.
+    #[param(pattern = "^([0-9]{1,20}|earliest|latest|[0-9]+-[0-9]+(\\.[0-9]+-[0-9]+)*)$")]
+    offset: Option<String>,
+    /// Start time (RFC 3339, or milliseconds since 1970): begins with the first record that has this timestamp or a
+    /// later one. Cannot be combined with `offset`.
+    time: Option<String>,
+    /// Maximum number of records, from 1 to 10,000. By default 100.
+    #[param(minimum = 1, maximum = 10_000)]
+    limit: Option<usize>,
+    /// Maximum total size of keys, values and headers in bytes, from 1 to 8,388,608. By default 1,048,576. The first
+    /// record is returned even if it is larger.
+    #[param(minimum = 1, maximum = 8_388_608)]
+    max_bytes: Option<usize>,
+    /// Time to wait for a record if there is none, in milliseconds, up to 30,000. By default 0.
+    #[param(minimum = 0, maximum = 30_000)]
+    wait_ms: Option<u64>,
+}
+
+/// Records with their positions. If the topic has several partitions and all were read, `next` is the position for the
+/// next request, and the other fields describe partition 0.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct FetchedBody {
+    topic: String,
+    #[schema(minimum = 0)]
+    partition: u32,
+    /// Offset at which reading started.
+    #[schema(minimum = 0)]
+    start_offset: u64,
+    /// Offset for the next request.
+    #[schema(minimum = 0)]
+    next_offset: u64,
+    /// First offset that can be read.
+    #[schema(minimum = 0)]
+    log_start_offset: u64,
+    /// Offset after the last record that can be read.
+    #[schema(minimum = 0)]
+    high_watermark: u64,
+    /// Position in all partitions. Send it as `offset` in the next request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+    records: Vec<RecordBody>,
+}
+
+/// Read records.
+///
+/// The node does not store a position. To continue, set `offset` to `next` of the response, or to `next_offset` if
+/// `next` is missing. With `wait_ms`, the request waits for a new record at the end of the topic.
+#[utoipa::path(
+    get,
+    operation_id = "fetch",
+    path = "/v1/topics/{topic}/records",
+    tag = "records",
+    params(
+        ("topic" = String, Path, description = "Name of the topic", max_length = 249, pattern = "^[A-Za-z0-9._-]+$"),
+        FetchQuery,
+    ),
+    responses(
+        (status = 200, description = "The records, possibly none", body = FetchedBody),
+        (status = "default", description = "Error",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn fetch(
+    State(state): State<HttpState>,
+    Caller(caller): Caller,
+    InPath(topic): InPath<String>,
+    InQuery(mut query): InQuery<FetchQuery>,
+) -> Result<Json<FetchedBody>, Problem> {
+    let topic = topic_name(&topic)?;
+    let closing = state.callers.closing();
+    let place = query.take_place();
+    let is_of_one = query.partition.is_some() || query.offset.as_deref().is_some_and(is_offset);
+    // Invalid parameters are refused before any request to the cluster.
+    let options = query.options(topic.clone())?;
+    if place.is_some() || (!is_of_one && caller.client.partition_count(&topic).await? > 1) {
+        let fetched = all_partitions::fetch(closing, &caller, options, place);
+        let (fetched, next) = fetched.await?;
+        return Ok(Json(FetchedBody::new(&topic, FIRST, fetched, Some(next))));
+    }
+    let partition = options.partition;
+    let fetched = fetch_until(closing, &caller, options).await?;
+    Ok(Json(FetchedBody::new(&topic, partition, fetched, None)))
+}
+
+fn is_offset(text: &str) -> bool {
+    read_number::<u64>(text).is_some()
+}
+
+impl FetchedBody {
+    fn new(
+        topic: &TopicName,
+        partition: PartitionIndex,
+        fetched: FetchedRecords,
+        next: Option<Positions>,
+    ) -> Self {
+        Self {
+            topic: topic.to_string(),
+            partition: partition.get(),
+            start_offset: fetched.start.get(),
+            next_offset: fetched.next.get(),
+            log_start_offset: fetched.log_start.get(),
+            high_watermark: fetched.high_watermark.get(),
+            next: next.map(|positions| positions.to_text()),
+            records: fetched.records.into_iter().map(RecordBody::from).collect(),
+        }
+    }
+}
+
+/// Fetches records. Waits for a first record until the time limit or until the node stops.
+async fn fetch_until(
+    closing: &CancellationToken,
+    caller: &CallerClient,
+    options: FetchOptions,
+) -> Result<FetchedRecords, ClientError> {
+    let at_once = FetchOptions {
+        wait: Duration::ZERO,
+        ..options.clone()
+    };
+    let fetched = caller.client.fetch(at_once).await?;
+    if !fetched.records.is_empty() || options.wait.is_zero() {
+        return Ok(fetched);
+    }
+    let waiting = caller.client.fetch(FetchOptions {
+        start: OffsetSpec::Offset(fetched.next),
+        ..options
+    });
+    let waited = closing.run_until_cancelled(waiting).await;
+    waited.unwrap_or(Ok(fetched))
+}
+
+impl FetchQuery {
+    /// Removes and returns the position in all partitions, if `offset` is one.
+    fn take_place(&mut self) -> Option<Positions> {
+        let is_place = |text: &String| self.partition.is_none() && text.contains('-');
+        let place = self.offset.as_ref().filter(|text| is_place(text))?;
+        let place = Positions::parse(place)?;
+        self.offset = None;
+        Some(place)
+    }
+
+    pub(crate) fn options(self, topic: TopicName) -> Result<FetchOptions, Problem> {
+        let start = match (self.offset, self.time) {
+            (Some(_), Some(_)) => {
+                return Err(Problem::invalid("offset and time cannot be combined"));
+            }
+            (Some(text), None) => read_place(&text)?,
+            (None, Some(text)) => OffsetSpec::Timestamp(read_time(&text)?),
+            (None, None) => OffsetSpec::Earliest,
+        };
+        let partition = self.partition.map_or(FIRST, PartitionIndex::new);
+        let mut options = FetchOptions::new(topic, partition, start);
+        options.records_max = self.limit.unwrap_or(FETCH_RECORDS_DEFAULT);
+        if !(1..=FETCH_RECORDS_MAX).contains(&options.records_max) {
+            return Err(Problem::invalid(format!(
+                "limit must be a number from 1 to {FETCH_RECORDS_MAX}"
+            )));
+        }
+        options.bytes_max = self.max_bytes.unwrap_or(options.bytes_max);
+        let wait_ms = self.wait_ms.unwrap_or(0);
+        if wait_ms > FETCH_WAIT_MS_MAX {
+            return Err(Problem::invalid(format!(
+                "wait_ms must be a number from 0 to {FETCH_WAIT_MS_MAX}"
+            )));
+        }
+        options.wait = Duration::from_millis(wait_ms);
+        Ok(options)
+    }
+}
+
+/// Reads an offset, `earliest` or `latest`.
+pub(crate) fn read_place(text: &str) -> Result<OffsetSpec, Problem> {
+    match text {
+        "earliest" => Ok(OffsetSpec::Earliest),
+        "latest" => Ok(OffsetSpec::Latest),
+        number => match read_number(number) {
+            Some(offset) => Ok(OffsetSpec::Offset(Offset::new(offset))),
+            None => Err(Problem::invalid(format!(
+                "{number:?} is not an offset: expected a number, earliest or latest"
+            ))),
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_place_is_an_offset_or_a_word() {
+        let last = Offset::new(u64::MAX);
+        let read = |text: &str| read_place(text).ok();
+        assert_eq!(read("18446744073709551615"), Some(OffsetSpec::Offset(last)));
+        assert_eq!(read("latest"), Some(OffsetSpec::Latest));
+        for wrong in [
+            "",
+            "+1",
+            "-1",
+            "1.0",
+            " 1",
+            "18446744073709551616",
+            "Latest",
+        ] {
+            assert_eq!(read(wrong), None, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_request_has_some_records_and_not_too_many() {
+        let array = |count| format!("[{}]", vec!["0"; count].join(","));
+        let count =
+            |records: Result<Vec<&[u8]>, Problem>| records.ok().map(|records| records.len());
+        for (records, expected) in [
+            (0, None),
+            (1, Some(1)),
+            (10_000, Some(10_000)),
+            (10_001, None),
+        ] {
+            assert_eq!(count(split_array(array(records).as_bytes())), expected);
+            assert_eq!(
+                count(split_lines("0 \n \n".repeat(records).as_bytes())),
+                expected
+            );
+        }
+    }
+}

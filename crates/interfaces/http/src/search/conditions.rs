@@ -1,0 +1,109 @@
+//! Which records a search selects, and how it returns them.
+
+use bytes::Bytes;
+use flotilla_client::ConsumerRecord;
+use flotilla_filter::{Facts, Filter};
+use memchr::memmem::Finder;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::SearchQuery;
+use crate::all_partitions::record_bytes;
+use crate::problem::Problem;
+use crate::record::RecordBody;
+
+/// For the key, for the value, and for all headers together.
+const FIELD_BYTES_MAX: usize = 16 << 10;
+
+/// A record must meet all of them.
+pub(super) struct Conditions {
+    key: Option<String>,
+    text: Option<Finder<'static>>,
+    filter: Option<Filter>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct FoundRecordBody {
+    #[serde(flatten)]
+    record: RecordBody,
+    /// Of the key, the value and the headers, as they are stored.
+    size_bytes: usize,
+    /// Only the first 16 KiB of the key, of the value, and of the headers are returned.
+    truncated: bool,
+}
+
+impl Conditions {
+    pub(super) fn read(query: &SearchQuery) -> Result<Self, Problem> {
+        let filter = query.filter.as_deref().map(Filter::parse).transpose();
+        Ok(Self {
+            key: query.key.clone(),
+            text: query
+                .text
+                .as_ref()
+                .map(|text| Finder::new(text).into_owned()),
+            filter: filter.map_err(|error| Problem::invalid(format!("filter: {error}")))?,
+        })
+    }
+
+    pub(super) fn select(&self, record: &ConsumerRecord) -> bool {
+        let has_text = |text: &Finder<'_>| {
+            let headers = record.headers.iter().map(|header| &header.value);
+            let fields = [&record.key, &record.value].into_iter().chain(headers);
+            fields.flatten().any(|field| text.find(field).is_some())
+        };
+        let passes = |filter: &Filter| {
+            filter.accepts(&Facts {
+                topic: record.topic.as_str(),
+                partition: record.partition.get(),
+                offset: record.offset.get(),
+                publish_time: record.timestamp,
+                key: record.key.as_deref(),
+                headers: &record.headers,
+                value: record.value.as_deref(),
+            })
+        };
+        let has_key = |key: &String| record.key.as_deref() == Some(key.as_bytes());
+        self.key.as_ref().is_none_or(has_key)
+            && self.text.as_ref().is_none_or(has_text)
+            && self.filter.as_ref().is_none_or(passes)
+    }
+}
+
+impl FoundRecordBody {
+    /// Also returns the size of what is left of the record.
+    pub(super) fn new(mut record: ConsumerRecord) -> (Self, usize) {
+        let size_bytes = record_bytes(&record);
+        cut(&mut record.key, FIELD_BYTES_MAX);
+        cut(&mut record.value, FIELD_BYTES_MAX);
+        let mut room = FIELD_BYTES_MAX;
+        record.headers.retain_mut(|header| {
+            let Some(left) = room.checked_sub(header.key.len()) else {
+                return false;
+            };
+            room = left - cut(&mut header.value, left);
+            true
+        });
+        let bytes = record_bytes(&record);
+        let body = Self {
+            record: record.into(),
+            size_bytes,
+            truncated: bytes < size_bytes,
+        };
+        (body, bytes)
+    }
+}
+
+/// Text is not cut inside a character. Returns the new length.
+fn cut(field: &mut Option<Bytes>, bytes_max: usize) -> usize {
+    let Some(bytes) = field else {
+        return 0;
+    };
+    if bytes.len() > bytes_max {
+        let end = match str::from_utf8(&bytes[..bytes_max]) {
+            Err(error) if error.error_len().is_none() => error.valid_up_to(),
+            _ => bytes_max,
+        };
+        bytes.truncate(end);
+    }
+    bytes.len()
+}

@@ -1,0 +1,219 @@
+//! Searches one partition, forwards or backwards, in windows of offsets.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+
+use flotilla_client::{
+    Client, ConsumerRecord, ErrorCode, FetchOptions, Offset, OffsetSpec, PartitionIndex, TopicName,
+};
+use serde::Deserialize;
+use tokio::task::spawn_blocking;
+use utoipa::ToSchema;
+
+use super::conditions::{Conditions, FoundRecordBody};
+use crate::all_partitions::record_bytes;
+use crate::problem::Problem;
+
+/// The first window is small, because the size of the records is not known yet.
+const WINDOW_FIRST: u64 = 8;
+const WINDOW_MAX: u64 = 16_384;
+const WINDOW_GROWTH: u64 = 8;
+/// The size that a window should not exceed.
+const WINDOW_BYTES: usize = 4 << 20;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Order {
+    #[default]
+    Newest,
+    Oldest,
+}
+
+/// What all scans of a search have in common.
+pub(super) struct Source {
+    pub(super) client: Client,
+    pub(super) topic: TopicName,
+    pub(super) order: Order,
+    pub(super) conditions: Arc<Conditions>,
+    /// Maximum number of records in the response.
+    pub(super) limit: usize,
+}
+
+pub(super) struct Scan {
+    pub(super) partition: PartitionIndex,
+    order: Order,
+    unread: Range<u64>,
+    window: u64,
+    /// Records that are selected and not returned yet, in the order of the search.
+    hits: VecDeque<Hit>,
+    /// The timestamp of the last record that was searched.
+    reached_ms: Option<i64>,
+}
+
+struct Hit {
+    offset: u64,
+    timestamp_ms: i64,
+    bytes: usize,
+    body: FoundRecordBody,
+}
+
+impl Scan {
+    pub(super) fn new(partition: PartitionIndex, offsets: Range<u64>, order: Order) -> Self {
+        Self {
+            partition,
+            order,
+            unread: offsets,
+            window: WINDOW_FIRST,
+            hits: VecDeque::new(),
+            reached_ms: None,
+        }
+    }
+
+    /// The offsets that are not read, or whose records are not returned yet.
+    fn left(&self) -> Range<u64> {
+        match (self.hits.front(), self.order) {
+            (None, _) => self.unread.clone(),
+            (Some(hit), Order::Newest) => self.unread.start..hit.offset + 1,
+            (Some(hit), Order::Oldest) => hit.offset..self.unread.end,
+        }
+    }
+
+    pub(super) fn remaining(&self) -> u64 {
+        self.left().end - self.left().start
+    }
+
+    /// Where the next request continues.
+    pub(super) fn position(&self) -> Offset {
+        Offset::new(match self.order {
+            Order::Newest => self.left().end,
+            Order::Oldest => self.left().start,
+        })
+    }
+
+    /// The scan with the lowest rank has the next record, or must read on to find out.
+    pub(super) fn rank(&self) -> Option<i128> {
+        let time = self.hits.front().map(|hit| hit.timestamp_ms);
+        let time = i128::from(time.or(self.reached_ms)?);
+        Some(if self.order == Order::Newest {
+            -time
+        } else {
+            time
+        })
+    }
+
+    pub(super) fn held_bytes(&self) -> usize {
+        self.hits.iter().map(|hit| hit.bytes).sum()
+    }
+
+    pub(super) fn take_hit(&mut self) -> Option<FoundRecordBody> {
+        self.hits.pop_front().map(|hit| hit.body)
+    }
+
+    /// Searches the next window, and keeps at most `hits_max` of its records.
+    pub(super) async fn advance(
+        &mut self,
+        source: &Source,
+        hits_max: usize,
+    ) -> Result<(), Problem> {
+        let length = self.window.min(self.unread.end - self.unread.start);
+        let window = match self.order {
+            Order::Newest => self.unread.end - length..self.unread.end,
+            Order::Oldest => self.unread.start..self.unread.start + length,
+        };
+        let (mut hits, mut bytes, mut times) = (VecDeque::new(), 0, Vec::new());
+        let mut start = window.start;
+        while start < window.end {
+            let (records, next) = self.read(source, start..window.end).await?;
+            bytes += records.iter().map(record_bytes).sum::<usize>();
+            times.extend(
+                [records.first(), records.last()]
+                    .into_iter()
+                    .flatten()
+                    .map(|one| one.timestamp.as_millis()),
+            );
+            hits.extend(select(source, records, hits_max).await);
+            // The log can only be read forwards, so the newest records of the window come last.
+            if self.order == Order::Newest {
+                hits.drain(..hits.len().saturating_sub(hits_max));
+            }
+            start = if self.order == Order::Oldest && hits.len() >= hits_max {
+                window.end
+            } else {
+                next
+            };
+        }
+        hits.truncate(hits_max);
+        if self.order == Order::Newest {
+            hits.make_contiguous().reverse();
+            times.reverse();
+        }
+        let last = hits.back().filter(|_| hits.len() == hits_max);
+        match self.order {
+            Order::Newest => self.unread.end = last.map_or(window.start, |hit| hit.offset),
+            Order::Oldest => self.unread.start = last.map_or(window.end, |hit| hit.offset + 1),
+        }
+        let reached_ms = last
+            .map(|hit| hit.timestamp_ms)
+            .or_else(|| times.last().copied());
+        self.reached_ms = reached_ms.or(self.reached_ms);
+        let fitting = length * WINDOW_BYTES as u64 / bytes.max(1) as u64;
+        self.window = fitting.clamp(1, WINDOW_MAX.min(self.window * WINDOW_GROWTH));
+        self.hits = hits;
+        Ok(())
+    }
+
+    /// Reads the first records of a range. Also returns the offset after them.
+    async fn read(
+        &self,
+        source: &Source,
+        offsets: Range<u64>,
+    ) -> Result<(Vec<ConsumerRecord>, u64), Problem> {
+        let fetch = |start| {
+            source.client.fetch(FetchOptions {
+                records_max: (offsets.end - offsets.start) as usize,
+                bytes_max: WINDOW_BYTES,
+                ..FetchOptions::new(source.topic.clone(), self.partition, start)
+            })
+        };
+        let mut fetched = match fetch(OffsetSpec::Offset(Offset::new(offsets.start))).await {
+            // Retention has deleted the oldest records in the meantime.
+            Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
+                fetch(OffsetSpec::Earliest).await?
+            }
+            fetched => fetched?,
+        };
+        fetched
+            .records
+            .retain(|record| offsets.contains(&record.offset.get()));
+        let next = Some(fetched.next.get()).filter(|next| *next > offsets.start);
+        Ok((fetched.records, next.unwrap_or(offsets.end)))
+    }
+}
+
+/// The selected records that the search reaches first, in the order of their offsets.
+async fn select(source: &Source, mut records: Vec<ConsumerRecord>, hits_max: usize) -> Vec<Hit> {
+    let (conditions, order) = (Arc::clone(&source.conditions), source.order);
+    let selected = spawn_blocking(move || {
+        if order == Order::Newest {
+            records.reverse();
+        }
+        let selected = records
+            .into_iter()
+            .filter(|record| conditions.select(record));
+        let hits = selected.take(hits_max).map(|record| {
+            let (offset, timestamp_ms) = (record.offset.get(), record.timestamp.as_millis());
+            let (body, bytes) = FoundRecordBody::new(record);
+            Hit {
+                offset,
+                timestamp_ms,
+                bytes,
+                body,
+            }
+        });
+        let mut hits: Vec<_> = hits.collect();
+        hits.sort_by_key(|hit| hit.offset);
+        hits
+    });
+    selected.await.expect("invariant: conditions do not panic")
+}

@@ -1,0 +1,60 @@
+//! `/v1/subscriptions/{name}/test`: sends a test message to the endpoint of a subscription.
+
+use axum::Json;
+use flotilla_client::admin::TestResult;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::extract::{Caller, InPath};
+use crate::problem::{Problem, ProblemBody};
+use crate::subscriptions::subscription_name;
+
+/// The response of an endpoint to a test message.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct TestBody {
+    subscription: String,
+    /// Whether the endpoint has accepted the message, with a status 2xx.
+    accepted: bool,
+    /// HTTP status, or null if there was no response.
+    status: Option<u16>,
+    duration_ms: u64,
+    /// The beginning of the response, or why there was none.
+    detail: String,
+}
+
+impl TestBody {
+    fn new(subscription: String, result: TestResult) -> Self {
+        Self {
+            subscription,
+            accepted: result.is_success(),
+            status: result.status,
+            duration_ms: u64::try_from(result.duration.as_millis()).unwrap_or(u64::MAX),
+            detail: result.detail,
+        }
+    }
+}
+
+/// Send a test message to the endpoint.
+///
+/// The message has the header `X-KB-Test: true`. It changes no progress, and is also sent while the subscription is
+/// paused. The request waits for the response of the endpoint.
+#[utoipa::path(
+    post,
+    operation_id = "test_subscription",
+    path = "/v1/subscriptions/{name}/test",
+    tag = "subscriptions",
+    params(("name" = String, Path, description = "Name of the subscription", max_length = 200, pattern = "^[A-Za-z0-9._-]+$")),
+    responses(
+        (status = 200, description = "The message was sent. The body has the response of the endpoint", body = TestBody),
+        (status = "default", description = "Error",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn test(
+    Caller(caller): Caller,
+    InPath(name): InPath<String>,
+) -> Result<Json<TestBody>, Problem> {
+    let name = subscription_name(&name)?;
+    let result = caller.client.admin().test_subscription(&name).await?;
+    Ok(Json(TestBody::new(name.to_string(), result)))
+}

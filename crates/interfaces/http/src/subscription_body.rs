@@ -1,0 +1,111 @@
+//! A subscription in responses, with the fields that the command line prints.
+
+use std::collections::BTreeMap;
+
+use flotilla_client::admin::{DeliveryAttempt, SubscriptionDescription, SubscriptionState};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// A subscription with its configuration and its state.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct SubscriptionBody {
+    pub(crate) name: String,
+    topic: String,
+    /// All keys of the subscription configuration with their values.
+    config: BTreeMap<String, String>,
+    /// The principal with whose rights the messages are read.
+    creator: String,
+    created_at: Option<String>,
+    /// The same as `name`.
+    subscription: String,
+    /// `starting`, `delivering`, `paused`, `breaker-open` or `failing`.
+    state: String,
+    /// More about the state, such as the reason why the node cannot deliver. It can be empty.
+    detail: String,
+    /// Node that delivers the messages. This field and the following ones are null while no node delivers.
+    node: Option<u64>,
+    /// Number of messages that are neither delivered nor dead-lettered.
+    lag_messages: Option<u64>,
+    /// Age of the oldest of these messages.
+    lag_seconds: Option<f64>,
+    /// Time until there is no lag at the present speed. null if the lag does not fall.
+    caught_up_in_seconds: Option<f64>,
+    waiting_for_retry: Option<u64>,
+    in_flight: Option<u32>,
+    /// Number of delivered messages since the node took over the subscription. `refused` and `dead_lettered` count
+    /// from then too.
+    delivered: Option<u64>,
+    refused: Option<u64>,
+    dead_lettered: Option<u64>,
+    /// Number of messages that redrives leave in the dead-letter topic, because they were redriven more than
+    /// `max_redrives` times.
+    held_dead_letters: Option<u64>,
+    /// The latest attempt is the first.
+    last_attempts: Vec<AttemptBody>,
+    /// Numbers of the rewinds and redrives that are not carried out yet.
+    open_requests: Vec<u64>,
+}
+
+/// One request to the endpoint.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct AttemptBody {
+    partition: u32,
+    offset: u64,
+    #[schema(minimum = 1)]
+    attempt: u32,
+    at: Option<String>,
+    duration_ms: u64,
+    /// HTTP status, or null if there was no response.
+    status: Option<u16>,
+    /// Why the attempt failed, or the beginning of the response.
+    detail: String,
+}
+
+impl From<SubscriptionDescription> for SubscriptionBody {
+    fn from(subscription: SubscriptionDescription) -> Self {
+        let config = subscription.config.entries().into_iter();
+        let state = subscription.state.as_ref();
+        let attempts = state.map_or(&[][..], |state| &state.last_attempts);
+        let seconds = |time: std::time::Duration| time.as_secs_f64();
+        Self {
+            name: subscription.name.to_string(),
+            topic: subscription.topic.to_string(),
+            config: config.map(|(key, value)| (key.to_owned(), value)).collect(),
+            creator: subscription.creator,
+            created_at: subscription.created_at.to_rfc_3339(),
+            subscription: subscription.name.to_string(),
+            state: phase(state).to_owned(),
+            detail: state.map_or_else(String::new, |state| state.detail.clone()),
+            node: state.map(|state| state.node.get()),
+            lag_messages: state.map(|state| state.lag_messages),
+            lag_seconds: state.map(|state| seconds(state.lag)),
+            caught_up_in_seconds: state.and_then(|state| state.caught_up_in).map(seconds),
+            waiting_for_retry: state.map(|state| state.waiting_for_retry),
+            in_flight: state.map(|state| state.in_flight),
+            delivered: state.map(|state| state.delivered),
+            refused: state.map(|state| state.refused),
+            dead_lettered: state.map(|state| state.dead_lettered),
+            held_dead_letters: state.map(|state| state.held_dead_letters),
+            last_attempts: attempts.iter().map(AttemptBody::from).collect(),
+            open_requests: subscription.requests.into_keys().collect(),
+        }
+    }
+}
+
+impl From<&DeliveryAttempt> for AttemptBody {
+    fn from(attempt: &DeliveryAttempt) -> Self {
+        Self {
+            partition: attempt.partition.get(),
+            offset: attempt.offset.get(),
+            attempt: attempt.attempt,
+            at: attempt.at.to_rfc_3339(),
+            duration_ms: u64::try_from(attempt.duration.as_millis()).unwrap_or(u64::MAX),
+            status: attempt.status,
+            detail: attempt.detail.clone(),
+        }
+    }
+}
+
+fn phase(state: Option<&SubscriptionState>) -> &'static str {
+    state.map_or("starting", |state| state.phase.as_str())
+}

@@ -1,0 +1,533 @@
+//! `/v1/subscriptions`: create, list, describe, change, pause, resume, rewind, redrive, delete.
+
+use std::collections::BTreeMap;
+use std::time::UNIX_EPOCH;
+
+use axum::Json;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use flotilla_client::admin::{
+    NewSubscription, RedriveOptions, SubscriptionRequest, SubscriptionStart,
+};
+use flotilla_client::{Offset, PartitionIndex, Timestamp, WorkName};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::at_most::AtMost;
+use crate::extract::{Caller, InBody, InBodyIfAny, InPath, InQuery};
+use crate::from_object::FromObject;
+use crate::problem::{Problem, ProblemBody};
+use crate::publish::topic_name;
+use crate::record::read_time;
+use crate::subscription_body::SubscriptionBody;
+use crate::topics::PageQuery;
+
+/// Maximum number of offsets in a request: one for each partition.
+const OFFSETS_MAX: usize = flotilla_types::limits::TOPIC_PARTITIONS_MAX as usize;
+const HOURS_MAX: u32 = 87_600;
+const HOUR_MS: u64 = 3_600_000;
+
+/// Subscriptions, sorted by name.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct SubscriptionsBody {
+    subscriptions: Vec<SubscriptionBody>,
+    /// Present if there are more subscriptions. Send it as `after` in the next request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+}
+
+/// A new subscription.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewSubscriptionBody {
+    #[schema(max_length = 200, pattern = "^[A-Za-z0-9._-]+$")]
+    name: String,
+    #[schema(max_length = 249, pattern = "^[A-Za-z0-9._-]+$")]
+    topic: String,
+    /// URL that receives the messages, by POST.
+    endpoint: String,
+    /// Subscription configuration. Missing keys have their defaults.
+    #[serde(default)]
+    config: BTreeMap<String, String>,
+    /// The first message: `latest` (the default) is the next message of the topic, and `earliest` the oldest one. A
+    /// time in the format of RFC 3339, or in milliseconds since 1970, is the first message from then on.
+    #[serde(default)]
+    start: Option<String>,
+}
+
+/// Changes of a subscription. They are applied together or not at all.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SubscriptionChangeBody {
+    /// Configuration keys with their new values. null resets a key to its default.
+    config: BTreeMap<String, Option<String>>,
+}
+
+/// The first message to deliver again. Exactly one field is required.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RewindBody {
+    /// Go back by this number of hours.
+    #[serde(default)]
+    #[schema(minimum = 1, maximum = 87_600)]
+    hours: Option<u32>,
+    /// Go back to this time, in the format of RFC 3339 or in milliseconds since 1970.
+    #[serde(default)]
+    timestamp: Option<String>,
+    /// Go back to these offsets. Other partitions are not changed.
+    #[serde(default)]
+    #[schema(value_type = Option<Vec<PartitionOffsetBody>>, min_items = 1, max_items = 4_096)]
+    offsets: Option<AtMost<FromObject<PartitionOffsetBody>, OFFSETS_MAX>>,
+}
+
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PartitionOffsetBody {
+    #[schema(minimum = 0)]
+    partition: u32,
+    /// Offset of the first message to deliver again.
+    #[schema(minimum = 0)]
+    offset: u64,
+}
+
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RedriveBody {
+    /// Maximum number of messages. By default all messages of the dead-letter topic.
+    #[serde(default)]
+    #[schema(minimum = 1)]
+    max_messages: Option<u64>,
+    /// Only dead letters for which this expression in the Common Expression Language is true. Others stay in the dead-letter
+    /// topic.
+    #[serde(default)]
+    #[schema(max_length = 2_000)]
+    filter: Option<String>,
+    /// Maximum number of attempts per second. By default there is no limit.
+    #[serde(default)]
+    #[schema(minimum = 1)]
+    rate: Option<u32>,
+    /// Only return the number of messages, in `messages` of the response.
+    #[serde(default)]
+    dry_run: bool,
+    /// Also deliver messages that were redriven more than `max_redrives` times.
+    #[serde(default)]
+    force: bool,
+}
+
+/// The result of a request to a subscription.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ResultBody {
+    subscription: String,
+    /// `paused`, `resumed`, `accepted` or `dry-run`.
+    result: &'static str,
+    /// Number of messages that a redrive would deliver. Present after a dry run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    messages: Option<u64>,
+    /// Number of an accepted request. It is in `open_requests` of the subscription until the request is carried out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    request: Option<u64>,
+}
+
+impl NewSubscriptionBody {
+    fn read(self) -> Result<NewSubscription, Problem> {
+        let name = subscription_name(&self.name)?;
+        let mut config = self.config;
+        if config
+            .insert("endpoint".to_owned(), self.endpoint)
+            .is_some()
+        {
+            let detail = "the request has an endpoint and another one in config: remove one";
+            return Err(Problem::invalid(detail));
+        }
+        Ok(NewSubscription {
+            name,
+            topic: topic_name(&self.topic)?,
+            config,
+            start: match self.start.as_deref() {
+                None | Some("latest") => SubscriptionStart::Latest,
+                Some("earliest") => SubscriptionStart::Earliest,
+                Some(time) => SubscriptionStart::Timestamp(read_time(time)?),
+            },
+        })
+    }
+}
+
+impl RewindBody {
+    fn read(self, now: Timestamp) -> Result<SubscriptionRequest, Problem> {
+        match (self.hours, self.timestamp, self.offsets) {
+            (Some(hours), None, None) if (1..=HOURS_MAX).contains(&hours) => {
+                let to = now.minus_millis(u64::from(hours) * HOUR_MS);
+                Ok(SubscriptionRequest::RewindToTime(to))
+            }
+            (Some(_), None, None) => Err(Problem::invalid(format!(
+                "hours must be a number from 1 to {HOURS_MAX}"
+            ))),
+            (None, Some(time), None) => Ok(SubscriptionRequest::RewindToTime(read_time(&time)?)),
+            (None, None, Some(AtMost(offsets))) => read_offsets(offsets),
+            _ => Err(Problem::invalid(
+                "expected exactly one of hours, timestamp and offsets",
+            )),
+        }
+    }
+}
+
+/// List subscriptions with their state.
+#[utoipa::path(
+    get,
+    operation_id = "list_subscriptions",
+    path = "/v1/subscriptions",
+    tag = "subscriptions",
+    params(PageQuery),
+    responses(
+        (status = 200, description = "Subscriptions, sorted by name", body = SubscriptionsBody),
+        (status = "default", description = "Error",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn list(
+    Caller(caller): Caller,
+    InQuery(query): InQuery<PageQuery>,
+) -> Result<Json<SubscriptionsBody>, Problem> {
+    let subscriptions = caller.client.admin().list_subscriptions().await?;
+    let page = query.cut(subscriptions, |subscription| subscription.name.as_str())?;
+    let subscriptions = page.lines.into_iter().map(SubscriptionBody::from);
+    Ok(Json(SubscriptionsBody {
+        subscriptions: subscriptions.collect(),
+        next: page.next,
+    }))
+}
+
+/// Deliver the messages of a topic to an HTTP endpoint.
+#[utoipa::path(
+    post,
+    operation_id = "create_subscription",
+    path = "/v1/subscriptions",
+    tag = "subscriptions",
+    request_body = NewSubscriptionBody,
+    responses(
+        (status = 201, description = "The subscription was created", body = SubscriptionBody,
+            headers(("Location" = String, description = "Path of the subscription"))),
+        (status = "default", description = "Error. The subscription was not created, unless `definite` is false",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn create(
+    Caller(caller): Caller,
+    InBody(body): InBody<NewSubscriptionBody>,
+) -> Result<Response, Problem> {
+    let new = body.read()?;
+    let created = caller.client.admin().create_subscription(new).await?;
+    let place = HeaderValue::try_from(format!("/v1/subscriptions/{}", created.name))
+        .expect("invariant: a name has no characters that headers have not");
+    let body = Json(SubscriptionBody::from(created));
+    Ok((StatusCode::CREATED, [(header::LOCATION, place)], body).into_response())
+}
+
+/// Describe a subscription: configuration, state, lag and last attempts.
+#[utoipa::path(
+    get,
+    operation_id = "describe_subscription",
+    path = "/v1/subscriptions/{name}",
+    tag = "subscriptions",
+    params(("name" = String, Path, description = "Name of the subscription", max_length = 200, pattern = "^[A-Za-z0-9._-]+$")),
+    responses(
+        (status = 200, description = "The subscription", body = SubscriptionBody),
+        (status = "default", description = "Error",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn describe(
+    Caller(caller): Caller,
+    InPath(name): InPath<String>,
+) -> Result<Json<SubscriptionBody>, Problem> {
+    let name = subscription_name(&name)?;
+    let described = caller.client.admin().describe_subscription(&name).await?;
+    Ok(Json(described.into()))
+}
+
+/// Change the configuration of a subscription.
+#[utoipa::path(
+    patch,
+    operation_id = "change_subscription",
+    path = "/v1/subscriptions/{name}",
+    tag = "subscriptions",
+    params(("name" = String, Path, description = "Name of the subscription", max_length = 200, pattern = "^[A-Za-z0-9._-]+$")),
+    request_body = SubscriptionChangeBody,
+    responses(
+        (status = 200, description = "The changed subscription", body = SubscriptionBody),
+        (status = "default", description = "Error. The subscription was not changed, unless `definite` is false",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn change(
+    Caller(caller): Caller,
+    InPath(name): InPath<String>,
+    InBody(body): InBody<SubscriptionChangeBody>,
+) -> Result<Json<SubscriptionBody>, Problem> {
+    let name = subscription_name(&name)?;
+    let (mut set, mut reset) = (BTreeMap::new(), Vec::new());
+    for (key, value) in body.config {
+        match value {
+            Some(value) => drop(set.insert(key, value)),
+            None => reset.push(key),
+        }
+    }
+    let admin = caller.client.admin();
+    let changed = admin.alter_subscription(&name, set, reset).await?;
+    Ok(Json(changed.into()))
+}
+
+/// Delete a subscription.
+///
+/// Its dead-letter topic is kept.
+#[utoipa::path(
+    delete,
+    operation_id = "delete_subscription",
+    path = "/v1/subscriptions/{name}",
+    tag = "subscriptions",
+    params(("name" = String, Path, description = "Name of the subscription", max_length = 200, pattern = "^[A-Za-z0-9._-]+$")),
+    responses(
+        (status = 204, description = "The subscription was deleted"),
+        (status = "default", description = "Error. The subscription was not deleted, unless `definite` is false",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn delete(
+    Caller(caller): Caller,
+    InPath(name): InPath<String>,
+) -> Result<StatusCode, Problem> {
+    let name = subscription_name(&name)?;
+    caller.client.admin().delete_subscription(&name).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Stop the deliveries of a subscription until it is resumed.
+#[utoipa::path(
+    post,
+    operation_id = "pause_subscription",
+    path = "/v1/subscriptions/{name}/pause",
+    tag = "subscriptions",
+    params(("name" = String, Path, description = "Name of the subscription", max_length = 200, pattern = "^[A-Za-z0-9._-]+$")),
+    responses(
+        (status = 200, description = "The subscription is paused", body = ResultBody),
+        (status = "default", description = "Error. The subscription is not paused, unless `definite` is false",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn pause(
+    caller: Caller,
+    InPath(name): InPath<String>,
+) -> Result<Json<ResultBody>, Problem> {
+    set_paused(&caller, &name, "true", "paused").await
+}
+
+/// Continue the deliveries of a subscription.
+#[utoipa::path(
+    post,
+    operation_id = "resume_subscription",
+    path = "/v1/subscriptions/{name}/resume",
+    tag = "subscriptions",
+    params(("name" = String, Path, description = "Name of the subscription", max_length = 200, pattern = "^[A-Za-z0-9._-]+$")),
+    responses(
+        (status = 200, description = "The subscription is resumed", body = ResultBody),
+        (status = "default", description = "Error. The subscription is not resumed, unless `definite` is false",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn resume(
+    caller: Caller,
+    InPath(name): InPath<String>,
+) -> Result<Json<ResultBody>, Problem> {
+    set_paused(&caller, &name, "false", "resumed").await
+}
+
+/// Deliver messages again that were delivered before.
+///
+/// The response is sent when the request is stored. The node that delivers carries it out.
+#[utoipa::path(
+    post,
+    operation_id = "rewind_subscription",
+    path = "/v1/subscriptions/{name}/rewind",
+    tag = "subscriptions",
+    params(("name" = String, Path, description = "Name of the subscription", max_length = 200, pattern = "^[A-Za-z0-9._-]+$")),
+    request_body = RewindBody,
+    responses(
+        (status = 202, description = "The request is accepted", body = ResultBody),
+        (status = "default", description = "Error. The request is not accepted, unless `definite` is false",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn rewind(
+    caller: Caller,
+    InPath(name): InPath<String>,
+    InBody(body): InBody<RewindBody>,
+) -> Result<(StatusCode, Json<ResultBody>), Problem> {
+    accept(&caller, &name, &body.read(now())?).await
+}
+
+/// Deliver the messages of the dead-letter topic again, to this subscription only.
+///
+/// The body is optional. The response is sent when the request is stored. The node that delivers carries it out.
+#[utoipa::path(
+    post,
+    operation_id = "redrive_subscription",
+    path = "/v1/subscriptions/{name}/redrive",
+    tag = "subscriptions",
+    params(("name" = String, Path, description = "Name of the subscription", max_length = 200, pattern = "^[A-Za-z0-9._-]+$")),
+    request_body = Option<RedriveBody>,
+    responses(
+        (status = 200, description = "The result of the dry run", body = ResultBody),
+        (status = 202, description = "The request is accepted", body = ResultBody),
+        (status = "default", description = "Error. The request is not accepted, unless `definite` is false",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn redrive(
+    caller: Caller,
+    InPath(name): InPath<String>,
+    InBodyIfAny(body): InBodyIfAny<RedriveBody>,
+) -> Result<(StatusCode, Json<ResultBody>), Problem> {
+    let options = RedriveOptions {
+        messages_max: body.max_messages,
+        filter: body.filter,
+        rate: body.rate,
+        is_forced: body.force,
+    };
+    if options.messages_max == Some(0) || options.rate == Some(0) {
+        let detail = "max_messages and rate must be numbers from 1";
+        return Err(Problem::invalid(detail));
+    }
+    match (body.dry_run, body.force) {
+        (false, _) => accept(&caller, &name, &SubscriptionRequest::Redrive(options)).await,
+        (true, false) => dry_run(&caller, &name, options).await,
+        (true, true) => Err(Problem::invalid("use either dry_run or force")),
+    }
+}
+
+async fn dry_run(
+    Caller(caller): &Caller,
+    name: &str,
+    options: RedriveOptions,
+) -> Result<(StatusCode, Json<ResultBody>), Problem> {
+    let name = subscription_name(name)?;
+    let admin = caller.client.admin();
+    let body = ResultBody {
+        subscription: name.to_string(),
+        result: "dry-run",
+        messages: Some(admin.dry_run_redrive(&name, options).await?),
+        request: None,
+    };
+    Ok((StatusCode::OK, Json(body)))
+}
+
+async fn set_paused(
+    Caller(caller): &Caller,
+    name: &str,
+    is_paused: &str,
+    result: &'static str,
+) -> Result<Json<ResultBody>, Problem> {
+    let name = subscription_name(name)?;
+    let set = BTreeMap::from([("paused".to_owned(), is_paused.to_owned())]);
+    let admin = caller.client.admin();
+    admin.alter_subscription(&name, set, Vec::new()).await?;
+    Ok(Json(ResultBody {
+        subscription: name.to_string(),
+        result,
+        messages: None,
+        request: None,
+    }))
+}
+
+async fn accept(
+    Caller(caller): &Caller,
+    name: &str,
+    request: &SubscriptionRequest,
+) -> Result<(StatusCode, Json<ResultBody>), Problem> {
+    let name = subscription_name(name)?;
+    let admin = caller.client.admin();
+    let number = admin.request_subscription(&name, request).await?;
+    let body = ResultBody {
+        subscription: name.to_string(),
+        result: "accepted",
+        messages: None,
+        request: Some(number),
+    };
+    Ok((StatusCode::ACCEPTED, Json(body)))
+}
+
+pub(crate) fn subscription_name(text: &str) -> Result<WorkName, Problem> {
+    WorkName::parse(text).map_err(|error| Problem::invalid(error.to_string()))
+}
+
+fn read_offsets(
+    given: Vec<FromObject<PartitionOffsetBody>>,
+) -> Result<SubscriptionRequest, Problem> {
+    let mut offsets = BTreeMap::new();
+    for FromObject(one) in given {
+        let partition = PartitionIndex::new(one.partition);
+        if offsets.insert(partition, Offset::new(one.offset)).is_some() {
+            return Err(Problem::invalid(format!(
+                "the request has two offsets for partition {partition}"
+            )));
+        }
+    }
+    if offsets.is_empty() {
+        return Err(Problem::invalid(format!(
+            "expected 1 to {OFFSETS_MAX} offsets"
+        )));
+    }
+    Ok(SubscriptionRequest::RewindToOffsets(offsets))
+}
+
+/// The time of the node that received the request.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a request that counts back from now means the time at which it arrives"
+)]
+fn now() -> Timestamp {
+    let since = std::time::SystemTime::now().duration_since(UNIX_EPOCH);
+    let millis = since.map_or(0, |since| {
+        i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+    });
+    Timestamp::from_millis(millis)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rewind(text: &str) -> Option<SubscriptionRequest> {
+        let body: RewindBody = serde_json::from_str(text).ok()?;
+        body.read(Timestamp::from_millis(10_000_000)).ok()
+    }
+
+    #[test]
+    fn a_rewind_has_exactly_one_target() {
+        let to_time = |millis| {
+            let time = Timestamp::from_millis(millis);
+            Some(SubscriptionRequest::RewindToTime(time))
+        };
+        assert_eq!(rewind(r#"{"hours":2}"#), to_time(2_800_000));
+        assert_eq!(
+            rewind(r#"{"timestamp":"1970-01-01T00:00:01Z"}"#),
+            to_time(1_000)
+        );
+        let offsets = [(PartitionIndex::new(3), Offset::new(7))].into();
+        assert_eq!(
+            rewind(r#"{"offsets":[{"partition":3,"offset":7}]}"#),
+            Some(SubscriptionRequest::RewindToOffsets(offsets))
+        );
+        for wrong in [
+            "{}",
+            r#"{"hours":0}"#,
+            r#"{"hours":87601}"#,
+            r#"{"hours":1,"timestamp":"1970-01-01T00:00:01Z"}"#,
+            r#"{"timestamp":"yesterday"}"#,
+            r#"{"offsets":[]}"#,
+            r#"{"offsets":[[3,7]]}"#,
+            r#"{"offsets":[{"partition":3,"offset":7},{"partition":3,"offset":7}]}"#,
+        ] {
+            assert_eq!(rewind(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,321 @@
+//! `/v1/topics`: list, describe, create, change, delete.
+
+use std::collections::BTreeMap;
+
+use axum::Json;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use flotilla_client::{NewTopic, TopicDescription, TopicSummary};
+use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use crate::extract::{Caller, InBody, InPath, InQuery};
+use crate::problem::{Problem, ProblemBody};
+use crate::publish::topic_name;
+
+const PAGE_MAX: usize = 1_000;
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PageQuery {
+    /// Maximum number of entries, from 1 to 1,000. By default 1,000.
+    #[param(minimum = 1, maximum = 1_000)]
+    limit: Option<usize>,
+    /// Return only names after this one. Set it to `next` of the previous response.
+    after: Option<String>,
+}
+
+/// A page of a list. `next` is the start of the next page.
+pub(crate) struct Page<T> {
+    pub(crate) lines: Vec<T>,
+    pub(crate) next: Option<String>,
+}
+
+impl PageQuery {
+    /// Selects the page from entries that are sorted by name.
+    pub(crate) fn cut<T>(self, lines: Vec<T>, name: fn(&T) -> &str) -> Result<Page<T>, Problem> {
+        let limit = self.limit.unwrap_or(PAGE_MAX);
+        if !(1..=PAGE_MAX).contains(&limit) {
+            return Err(Problem::invalid(format!(
+                "limit must be a number from 1 to {PAGE_MAX}"
+            )));
+        }
+        let is_wanted = |line: &T| match &self.after {
+            Some(after) => name(line) > after.as_str(),
+            None => true,
+        };
+        let mut lines: Vec<_> = lines.into_iter().filter(is_wanted).collect();
+        let has_more = lines.len() > limit;
+        lines.truncate(limit);
+        let last = lines.last().map(|line| name(line).to_owned());
+        Ok(Page {
+            next: last.filter(|_| has_more),
+            lines,
+        })
+    }
+}
+
+/// Topics, sorted by name.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct TopicsBody {
+    topics: Vec<TopicLine>,
+    /// Present if there are more topics. Send it as `after` in the next request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct TopicLine {
+    name: String,
+    #[schema(minimum = 1)]
+    partitions: u32,
+    #[schema(minimum = 1)]
+    replication_factor: u32,
+}
+
+/// A new topic.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewTopicBody {
+    #[schema(max_length = 249, pattern = "^[A-Za-z0-9._-]+$")]
+    name: String,
+    /// Number of partitions. By default 1.
+    #[serde(default)]
+    #[schema(minimum = 1, maximum = 4_096)]
+    partitions: Option<u32>,
+    /// Number of replicas of each partition. By default 3, or the number of nodes if that is less.
+    #[serde(default)]
+    #[schema(minimum = 1, maximum = 7)]
+    replication_factor: Option<u32>,
+    /// Topic configuration. Missing keys have their defaults.
+    #[serde(default)]
+    config: BTreeMap<String, String>,
+}
+
+/// A topic with its configuration and partitions.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct TopicBody {
+    name: String,
+    #[schema(minimum = 1)]
+    replication_factor: u32,
+    /// All keys of the topic configuration with their values.
+    config: BTreeMap<String, String>,
+    /// Partitions, sorted by number.
+    partitions: Vec<PartitionBody>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct PartitionBody {
+    #[schema(minimum = 0)]
+    partition: u32,
+    /// Node that leads the partition. Missing if no leader is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    leader: Option<u64>,
+    /// Nodes with a replica of the partition.
+    replicas: Vec<u64>,
+}
+
+/// Changes of a topic. The changes of the configuration are applied together or not at all.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TopicChangeBody {
+    /// Configuration keys with their new values. null resets a key to its default.
+    #[serde(default)]
+    config: BTreeMap<String, Option<String>>,
+    /// New number of partitions, which can only increase. Records with the same key can then go to another partition
+    /// than before.
+    #[serde(default)]
+    #[schema(minimum = 1, maximum = 4_096)]
+    partitions: Option<u32>,
+}
+
+impl From<TopicSummary> for TopicLine {
+    fn from(topic: TopicSummary) -> Self {
+        Self {
+            name: topic.name.to_string(),
+            partitions: topic.partitions,
+            replication_factor: topic.replication_factor,
+        }
+    }
+}
+
+impl From<TopicDescription> for TopicBody {
+    fn from(topic: TopicDescription) -> Self {
+        let partitions = topic.partitions.into_iter().map(|partition| PartitionBody {
+            partition: partition.index.get(),
+            leader: partition.leader.map(|leader| leader.node.get()),
+            replicas: partition.replicas.iter().map(|node| node.get()).collect(),
+        });
+        Self {
+            name: topic.name.to_string(),
+            replication_factor: topic.replication_factor,
+            config: topic.config,
+            partitions: partitions.collect(),
+        }
+    }
+}
+
+/// List topics.
+#[utoipa::path(
+    get,
+    operation_id = "list_topics",
+    path = "/v1/topics",
+    tag = "topics",
+    params(PageQuery),
+    responses(
+        (status = 200, description = "Topics, sorted by name", body = TopicsBody),
+        (status = "default", description = "Error",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn list(
+    Caller(caller): Caller,
+    InQuery(query): InQuery<PageQuery>,
+) -> Result<Json<TopicsBody>, Problem> {
+    let topics = caller.client.admin().list_topics().await?;
+    let page = query.cut(topics, |topic| topic.name.as_str())?;
+    Ok(Json(TopicsBody {
+        topics: page.lines.into_iter().map(TopicLine::from).collect(),
+        next: page.next,
+    }))
+}
+
+/// Create a topic.
+///
+/// The response is sent when all partitions have leaders.
+#[utoipa::path(
+    post,
+    operation_id = "create_topic",
+    path = "/v1/topics",
+    tag = "topics",
+    request_body = NewTopicBody,
+    responses(
+        (status = 201, description = "The topic was created", body = TopicBody,
+            headers(("Location" = String, description = "Path of the topic"))),
+        (status = "default", description = "Error. The topic was not created, unless `definite` is false",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn create(
+    Caller(caller): Caller,
+    InBody(body): InBody<NewTopicBody>,
+) -> Result<Response, Problem> {
+    let name = topic_name(&body.name)?;
+    let topic = NewTopic {
+        partitions: body.partitions,
+        replication_factor: body.replication_factor,
+        config: body.config,
+        ..NewTopic::new(name)
+    };
+    let created = caller.client.admin().create_topic(topic).await?;
+    let place = HeaderValue::try_from(format!("/v1/topics/{}", created.name))
+        .expect("invariant: a name has no characters that headers have not");
+    let body = Json(TopicBody::from(created));
+    Ok((StatusCode::CREATED, [(header::LOCATION, place)], body).into_response())
+}
+
+/// Describe a topic.
+#[utoipa::path(
+    get,
+    operation_id = "describe_topic",
+    path = "/v1/topics/{topic}",
+    tag = "topics",
+    params(("topic" = String, Path, description = "Name of the topic", max_length = 249, pattern = "^[A-Za-z0-9._-]+$")),
+    responses(
+        (status = 200, description = "The topic", body = TopicBody),
+        (status = "default", description = "Error",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn describe(
+    Caller(caller): Caller,
+    InPath(topic): InPath<String>,
+) -> Result<Json<TopicBody>, Problem> {
+    let topic = topic_name(&topic)?;
+    let described = caller.client.admin().describe_topic(&topic).await?;
+    Ok(Json(described.into()))
+}
+
+/// Change the configuration of a topic, or increase its number of partitions.
+#[utoipa::path(
+    patch,
+    operation_id = "change_topic",
+    path = "/v1/topics/{topic}",
+    tag = "topics",
+    params(("topic" = String, Path, description = "Name of the topic", max_length = 249, pattern = "^[A-Za-z0-9._-]+$")),
+    request_body = TopicChangeBody,
+    responses(
+        (status = 200, description = "The changed topic", body = TopicBody),
+        (status = "default", description = "Error. The topic was not changed, unless `definite` is false",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn change(
+    Caller(caller): Caller,
+    InPath(topic): InPath<String>,
+    InBody(body): InBody<TopicChangeBody>,
+) -> Result<Json<TopicBody>, Problem> {
+    let topic = topic_name(&topic)?;
+    let admin = caller.client.admin();
+    let changes_config = !body.config.is_empty();
+    let (mut set, mut reset) = (BTreeMap::new(), Vec::new());
+    for (key, value) in body.config {
+        match value {
+            Some(value) => drop(set.insert(key, value)),
+            None => reset.push(key),
+        }
+    }
+    let mut described = admin.describe_topic(&topic).await?;
+    let count = described.partitions.len();
+    // This is checked first, so that a refused request changes nothing.
+    if let Some(wanted) = body.partitions
+        && !(count..=TOPIC_PARTITIONS_MAX as usize).contains(&(wanted as usize))
+    {
+        let detail = format!(
+            "partitions must be a number from {count}, the current value, to {TOPIC_PARTITIONS_MAX}"
+        );
+        return Err(Problem::invalid(detail));
+    }
+    if changes_config {
+        described = admin.alter_topic(&topic, set, reset).await?;
+    }
+    if let Some(partitions) = body.partitions
+        && partitions as usize != count
+    {
+        let added = admin.add_partitions(&topic, partitions).await;
+        described = added.map_err(|error| {
+            if changes_config {
+                Problem::from(error).after_a_part()
+            } else {
+                Problem::from(error)
+            }
+        })?;
+    }
+    Ok(Json(described.into()))
+}
+
+/// Delete a topic with its records.
+///
+/// This cannot be undone.
+#[utoipa::path(
+    delete,
+    operation_id = "delete_topic",
+    path = "/v1/topics/{topic}",
+    tag = "topics",
+    params(("topic" = String, Path, description = "Name of the topic", max_length = 249, pattern = "^[A-Za-z0-9._-]+$")),
+    responses(
+        (status = 204, description = "The topic was deleted"),
+        (status = "default", description = "Error. The topic was not deleted, unless `definite` is false",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn delete(
+    Caller(caller): Caller,
+    InPath(topic): InPath<String>,
+) -> Result<StatusCode, Problem> {
+    let topic = topic_name(&topic)?;
+    caller.client.admin().delete_topic(&topic).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

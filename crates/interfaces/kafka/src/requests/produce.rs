@@ -1,0 +1,169 @@
+//! Produce: one record batch for each partition, stored as it is.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use flotilla_client::{
+    ClientError, ErrorCode, PartitionIndex, SentBatch, StoredBatch, Timestamp, TopicName,
+};
+use flotilla_ingress::told_errors;
+
+use super::fault::Fault;
+use super::topic_key::{Partitions, TopicKey};
+use super::{Call, Outcome};
+use crate::errors::KafkaError;
+use crate::reader::{Malformed, Reader};
+
+/// The part of a batch that is looked at (KIP-98).
+const MAGIC_AT: usize = 16;
+const MAGIC: u8 = 2;
+const ATTRIBUTES_AT: usize = 22;
+const IS_TRANSACTIONAL: u8 = 0x10;
+/// Instead of an offset or a time.
+const ABSENT: i64 = -1;
+
+/// A request whose batches are on their way.
+pub(super) struct Sent {
+    acks: i16,
+    topics: Partitions<(i32, Result<SentBatch, Fault>)>,
+}
+
+/// A batch that is refused before it reaches the broker.
+fn unsupported(error: KafkaError, message: &str) -> Fault {
+    tracing::warn!(error = message, "refused a record batch of a Kafka client");
+    Fault::new(error, message)
+}
+
+fn refused(error: ClientError) -> Fault {
+    told_errors::count(error.code());
+    if !error.code().is_retryable() || error.code() == ErrorCode::ChecksumMismatch {
+        tracing::warn!(%error, "refused a record batch of a Kafka client");
+    }
+    let mut fault = Fault::from(error);
+    if fault.error == KafkaError::LEADER_NOT_AVAILABLE {
+        // Kafka's producers try again after this error.
+        fault.error = KafkaError::NOT_LEADER_OR_FOLLOWER;
+    }
+    fault
+}
+
+pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, Malformed> {
+    let transactional_id = request.nullable_string()?;
+    let acks = request.i16()?;
+    let limit_ms = request.i32()?;
+    let topics = TopicKey::read_all(request, (call.version, 13), |request| {
+        let partition = (request.i32()?, request.nullable_bytes()?);
+        request.end()?;
+        Ok(partition)
+    })?
+    .unwrap_or_default();
+    let limit = Duration::from_millis(limit_ms.max(1) as u64);
+    let whole = match acks {
+        _ if transactional_id.is_some() => Some((
+            KafkaError::INVALID_REQUEST,
+            "transactions are not supported",
+        )),
+        -1..=1 => None,
+        _ => Some((
+            KafkaError::INVALID_REQUIRED_ACKS,
+            "acks must be 0, 1 or all",
+        )),
+    };
+    let mut sent = Vec::with_capacity(topics.len());
+    for (topic, batches) in topics {
+        let name = topic_name(call, &topic).await;
+        let mut partitions = Vec::with_capacity(batches.len());
+        for (index, batch) in batches {
+            let outcome = match (&whole, &name) {
+                (Some((error, message)), _) => Err(Fault::new(*error, *message)),
+                (None, Err(error)) => Err(Fault::new(*error, "there is no such topic")),
+                (None, Ok(name)) => send_batch(call, (name, index), batch, limit).await,
+            };
+            partitions.push((index, outcome));
+        }
+        sent.push((topic, partitions));
+    }
+    Ok(Sent { acks, topics: sent })
+}
+
+async fn topic_name(call: &Call, topic: &TopicKey) -> Result<TopicName, KafkaError> {
+    let client = call.client().await.map_err(|error| refused(error).error)?;
+    topic.name(call, &client, KafkaError::of).await
+}
+
+async fn send_batch(
+    call: &Call,
+    (name, index): (&TopicName, i32),
+    batch: Option<Bytes>,
+    limit: Duration,
+) -> Result<SentBatch, Fault> {
+    let batch = batch.filter(|batch| batch.len() > ATTRIBUTES_AT);
+    let batch = batch
+        .ok_or_else(|| unsupported(KafkaError::INVALID_RECORD, "the record batch is incomplete"))?;
+    if batch[MAGIC_AT] != MAGIC {
+        let message =
+            "record batches of Kafka 0.11 and later are supported, which is message format 2";
+        return Err(unsupported(
+            KafkaError::UNSUPPORTED_FOR_MESSAGE_FORMAT,
+            message,
+        ));
+    }
+    if batch[ATTRIBUTES_AT] & IS_TRANSACTIONAL != 0 {
+        let message = "transactions are not supported";
+        return Err(unsupported(KafkaError::INVALID_REQUEST, message));
+    }
+    let index = u32::try_from(index)
+        .map_err(|_| Fault::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION, "unknown partition"))?;
+    let writer = call.session.writer().await.map_err(refused)?;
+    let place = (name, PartitionIndex::new(index));
+    writer.send(place, batch, limit).await.map_err(refused)
+}
+
+impl Sent {
+    /// Waits until everything is stored or refused.
+    pub(super) async fn outcome(self, call: &Call) -> Outcome {
+        let mut answer = call.answer();
+        let mut topics = Vec::with_capacity(self.topics.len());
+        for (topic, batches) in self.topics {
+            let mut partitions = Vec::with_capacity(batches.len());
+            for (index, sent) in batches {
+                let stored: Result<StoredBatch, Fault> = match sent {
+                    Ok(sent) => sent.stored().await.map_err(refused),
+                    Err(refused) => Err(refused),
+                };
+                partitions.push((index, stored));
+            }
+            topics.push((topic, partitions));
+        }
+        if self.acks == 0 {
+            // As with Kafka, a closed connection is the only sign of an error. The client then asks for the leaders again.
+            let mut outcomes = topics.iter().flat_map(|(_, partitions)| partitions);
+            return if outcomes.all(|(_, stored)| stored.is_ok()) {
+                Outcome::Nothing
+            } else {
+                Outcome::Close
+            };
+        }
+        TopicKey::write_all(&mut answer, topics, |answer, (index, stored)| {
+            answer.i32(index);
+            let refused = stored.as_ref().err();
+            answer.i16(refused.map_or(KafkaError::NONE, |refused| refused.error).0);
+            let stored = stored.as_ref().ok();
+            answer.i64(stored.map_or(ABSENT, |stored| stored.base_offset.get() as i64));
+            let append_time = stored.and_then(|stored| stored.append_time);
+            answer.i64(append_time.map_or(ABSENT, Timestamp::as_millis));
+            if call.version >= 5 {
+                let log_start = ABSENT;
+                answer.i64(log_start);
+            }
+            if call.version >= 8 {
+                answer.empty_array(); // refused records
+                answer.nullable_string(refused.map(|refused| refused.message.as_str()));
+            }
+            answer.end();
+        });
+        answer.i32(0);
+        answer.end();
+        Outcome::Answer(answer.finish())
+    }
+}

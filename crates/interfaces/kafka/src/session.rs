@@ -1,0 +1,149 @@
+//! The state of one connection: who the client is, and its access to the node.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_client::{ApiError, BatchWriter, Client, ClientError, ErrorCode};
+use flotilla_ingress::{CallerClient, Callers, OwnedCredentials, Refusal, ScramKey};
+use flotilla_net::RemoteCertificate;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::KafkaConfig;
+use crate::member_ids::MemberIds;
+use crate::sasl::Expected;
+use crate::topic_ids::TopicNames;
+
+/// After this time, the credentials are checked again: a token may have expired.
+const CHECKED_FOR: Duration = Duration::from_secs(1);
+
+pub(crate) struct Session {
+    pub(crate) config: Arc<KafkaConfig>,
+    pub(crate) topic_names: TopicNames,
+    pub(crate) member_ids: Arc<MemberIds>,
+    /// The address of the client.
+    pub(crate) address: SocketAddr,
+    callers: Callers,
+    known: Mutex<Known>,
+}
+
+/// Why the client is who it claims to be.
+#[derive(Clone)]
+pub(crate) enum Credentials {
+    Shown(OwnedCredentials),
+    /// The name of an API key, and the key that the client has proved to have with SCRAM.
+    Proven(Arc<str>, ScramKey),
+}
+
+struct Known {
+    credentials: Credentials,
+    expected: Expected,
+    caller: Option<(Instant, Arc<CallerClient>)>,
+    writer: Option<Arc<BatchWriter>>,
+}
+
+impl Credentials {
+    pub(crate) fn token(token: &str) -> Self {
+        Self::Shown(OwnedCredentials {
+            token: Some(token.into()),
+            certificate: RemoteCertificate::default(),
+        })
+    }
+}
+
+impl Session {
+    pub(crate) fn new(
+        config: Arc<KafkaConfig>,
+        callers: Callers,
+        member_ids: Arc<MemberIds>,
+        (address, certificate): (SocketAddr, RemoteCertificate),
+    ) -> Self {
+        let credentials = Credentials::Shown(OwnedCredentials {
+            token: None,
+            certificate,
+        });
+        Self {
+            config,
+            topic_names: TopicNames::default(),
+            member_ids,
+            address,
+            callers,
+            known: Mutex::new(Known {
+                credentials,
+                expected: Expected::default(),
+                caller: None,
+                writer: None,
+            }),
+        }
+    }
+
+    /// Cancelled when requests must no longer wait, because the node stops.
+    pub(crate) fn closing(&self) -> &CancellationToken {
+        self.callers.closing()
+    }
+
+    /// The client that acts on behalf of the caller.
+    pub(crate) async fn client(&self) -> Result<Client, ClientError> {
+        let credentials = {
+            let known = self.known.lock();
+            if let Some((checked_at, caller)) = &known.caller
+                && checked_at.elapsed() < CHECKED_FOR
+            {
+                return Ok(caller.client.clone());
+            }
+            known.credentials.clone()
+        };
+        self.enter(credentials).await
+    }
+
+    /// Sets the next step of SASL, and returns the one before.
+    pub(crate) fn wait_for(&self, next: Expected) -> Expected {
+        std::mem::replace(&mut self.known.lock().expected, next)
+    }
+
+    pub(crate) fn scram_key(&self, name: &str) -> Result<ScramKey, ClientError> {
+        self.callers.scram_key(name).map_err(explain)
+    }
+
+    /// Uses these credentials from now on, if they are valid.
+    pub(crate) async fn enter(&self, credentials: Credentials) -> Result<Client, ClientError> {
+        let entered = match &credentials {
+            Credentials::Shown(shown) => self.callers.enter(shown.borrowed()).await,
+            Credentials::Proven(name, key) => self.callers.enter_proven(name, key),
+        };
+        let caller = entered.map_err(explain)?;
+        let client = caller.client.clone();
+        let mut known = self.known.lock();
+        let is_same = known
+            .caller
+            .as_ref()
+            .is_some_and(|(_, known)| Arc::ptr_eq(known, &caller));
+        if !is_same {
+            known.writer = None;
+        }
+        known.credentials = credentials;
+        known.caller = Some((Instant::now(), caller));
+        Ok(client)
+    }
+
+    pub(crate) async fn writer(&self) -> Result<Arc<BatchWriter>, ClientError> {
+        let client = self.client().await?;
+        let mut known = self.known.lock();
+        let writer = known
+            .writer
+            .get_or_insert_with(|| Arc::new(client.batch_writer()));
+        Ok(Arc::clone(writer))
+    }
+}
+
+fn explain(refusal: Refusal) -> ClientError {
+    match refusal {
+        Refusal::Starting => {
+            let message = "the node is starting: try again in a moment";
+            ApiError::new(ErrorCode::LeaderNotAvailable, message).into()
+        }
+        Refusal::Refused(error) => error,
+    }
+}

@@ -1,0 +1,118 @@
+//! Executes the commands of the text protocol through the client of the caller.
+
+use flotilla_ingress::{CallerClient, Callers, OwnedCredentials, Refusal};
+use std::sync::Arc;
+
+use flotilla_client::{
+    ApiError, ClientError, ErrorCode, FetchOptions, NewTopic, Publication, TopicName,
+};
+use flotilla_net::RemoteCertificate;
+use futures::FutureExt;
+
+use crate::answer::TextRecord;
+use crate::backend::{Receipt, TextBackend, TextFetch, TextFetched};
+use crate::error::{TextCode, TextError};
+
+/// Authenticates the caller again for each command, because a token can expire.
+pub struct ClientBackend {
+    callers: Callers,
+}
+
+impl ClientBackend {
+    pub fn new(callers: Callers) -> Self {
+        Self { callers }
+    }
+
+    async fn enter(&self, speaker: &OwnedCredentials) -> Result<Arc<CallerClient>, ClientError> {
+        self.callers
+            .enter(speaker.borrowed())
+            .await
+            .map_err(|refusal| match refusal {
+                Refusal::Starting => {
+                    let message = "the node is starting: try again in a moment";
+                    ApiError::new(ErrorCode::LeaderNotAvailable, message).into()
+                }
+                Refusal::Refused(error) => error,
+            })
+    }
+}
+
+impl TextBackend for ClientBackend {
+    type Caller = OwnedCredentials;
+
+    fn newcomer(&self, certificate: &RemoteCertificate) -> OwnedCredentials {
+        OwnedCredentials {
+            token: None,
+            certificate: certificate.clone(),
+        }
+    }
+
+    async fn authenticate(&self, token: String) -> Result<OwnedCredentials, TextError> {
+        let speaker = OwnedCredentials {
+            token: Some(token.into()),
+            certificate: RemoteCertificate::default(),
+        };
+        match self.enter(&speaker).await {
+            Ok(_) => Ok(speaker),
+            Err(error) => {
+                let code = TextCode::Broker(error.code());
+                Err(TextError::new(code, error.to_string()))
+            }
+        }
+    }
+
+    async fn partitions(
+        &self,
+        caller: &Self::Caller,
+        topic: &TopicName,
+    ) -> Result<u32, ClientError> {
+        let caller = self.enter(caller).await?;
+        caller.client.partition_count(topic).await
+    }
+
+    async fn create_topic(
+        &self,
+        caller: &Self::Caller,
+        topic: &TopicName,
+    ) -> Result<(), ClientError> {
+        let caller = self.enter(caller).await?;
+        let topic = NewTopic::new(topic.clone()).partitions(1);
+        caller.client.admin().create_topic(topic).await?;
+        Ok(())
+    }
+
+    async fn publish(
+        &self,
+        caller: &Self::Caller,
+        publication: Publication,
+    ) -> Result<Receipt, ClientError> {
+        let caller = self.enter(caller).await?;
+        let submitted = caller.publisher.submit(publication).await?;
+        Ok(submitted.outcome().boxed())
+    }
+
+    async fn fetch(
+        &self,
+        caller: &Self::Caller,
+        query: TextFetch,
+    ) -> Result<TextFetched, ClientError> {
+        let caller = self.enter(caller).await?;
+        let options = FetchOptions {
+            records_max: query.records_max,
+            bytes_max: query.bytes_max,
+            wait: query.wait,
+            ..FetchOptions::new(query.topic, query.partition, query.start)
+        };
+        let fetched = caller.client.fetch(options).await?;
+        let records = fetched.records.into_iter().map(|record| TextRecord {
+            offset: record.offset,
+            value: record.value,
+        });
+        Ok(TextFetched {
+            records: records.collect(),
+            next_offset: fetched.next,
+            log_start: fetched.log_start,
+            high_watermark: fetched.high_watermark,
+        })
+    }
+}

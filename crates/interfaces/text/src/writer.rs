@@ -1,0 +1,83 @@
+//! Writes responses to a connection.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::time::Instant;
+
+use crate::answer::Answer;
+
+/// A larger buffer is freed when it is empty.
+const KEPT_BYTES_MAX: usize = 64 << 10;
+
+pub(crate) struct AnswerWriter<W> {
+    sink: W,
+    buffer: BytesMut,
+    needs_flush: bool,
+    /// Whether the buffer exceeds [`KEPT_BYTES_MAX`].
+    is_large: bool,
+    /// The time since which the client has not received any of the buffered data.
+    stalled_since: Instant,
+}
+
+impl<W: AsyncWrite + Unpin> AnswerWriter<W> {
+    pub(crate) fn new(sink: W) -> Self {
+        Self {
+            sink,
+            buffer: BytesMut::new(),
+            needs_flush: false,
+            is_large: false,
+            stalled_since: Instant::now(),
+        }
+    }
+
+    pub(crate) fn push(&mut self, answer: &Answer) {
+        if self.is_empty() {
+            self.stalled_since = Instant::now();
+        }
+        answer.write(&mut self.buffer);
+        self.needs_flush = true;
+        self.is_large |= self.buffer.len() > KEPT_BYTES_MAX;
+    }
+
+    /// Whether all data is written and flushed.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.buffer.is_empty() && !self.needs_flush
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.buffer.len()
+    }
+
+    /// The time at which the client exceeds `limit` if it receives no data until then.
+    pub(crate) fn stalls_at(&self, limit: Duration) -> Instant {
+        self.stalled_since + limit
+    }
+
+    /// Writes as much as the client can receive now. Cancel safe.
+    pub(crate) async fn write_some(&mut self) -> io::Result<()> {
+        if !self.buffer.is_empty() {
+            let written = self.sink.write_buf(&mut self.buffer).await?;
+            if written == 0 {
+                return Err(io::ErrorKind::WriteZero.into());
+            }
+            self.stalled_since = Instant::now();
+        }
+        if self.buffer.is_empty() {
+            self.sink.flush().await?;
+            self.needs_flush = false;
+            if self.is_large {
+                self.buffer = BytesMut::new();
+                self.is_large = false;
+            }
+        }
+        Ok(())
+    }
+
+    /// Closes the sending side of the connection.
+    pub(crate) async fn shut_down(&mut self) -> io::Result<()> {
+        self.sink.shutdown().await
+    }
+}

@@ -1,0 +1,142 @@
+//! The public Rust client of Flotilla: write records, read them individually or as a member of a consumer
+//! group, own jobs, and administer topics and groups.
+//!
+//! The client sends requests directly to the partition leaders. It retries a request if that is safe. If not,
+//! the error tells whether the request was definitely not applied.
+//!
+//! ```no_run
+//! # use flotilla_client::*;
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let client = Client::connect(ClientConfig::new(["localhost:7400"])).await?;
+//! let topic = TopicName::parse("orders")?;
+//!
+//! let producer = client.producer(ProducerConfig::default())?;
+//! let record = ProducerRecord::new(topic.clone(), "paid").key("order-1");
+//! let delivery = producer.send(record).await?; // in the buffer
+//! let delivered = delivery.await?; // on disk on a majority of the replicas
+//! println!("{}/{}", delivered.partition, delivered.offset);
+//!
+//! let mut consumer = client.consumer(ConsumerConfig::default())?;
+//! consumer.assign_topic(&topic, OffsetSpec::Earliest).await?;
+//! for record in consumer.poll(100).await? {
+//!     println!("{}: {:?}", record.offset, record.value);
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! Use a message id for records that several processes may send. Use a producer that belongs to a job owner for
+//! records that only one process may write at a time:
+//!
+//! ```no_run
+//! # use flotilla_client::*;
+//! # async fn example(client: Client, orders: TopicName) -> Result<(), ClientError> {
+//! let paid = ProducerRecord::new(orders.clone(), "paid");
+//! let paid = Publication::new(paid).message_id("payment-17");
+//! for published in client.publish(vec![paid]).await {
+//!     println!("{:?}", published?); // for 10 minutes, a record with the same id returns this offset
+//! }
+//!
+//! let job = JobName::parse("sync-orders").expect("a job name");
+//! let ownership = client.jobs().acquire(JobConfig::new(job)).await?;
+//! let producer = client.producer(ProducerConfig {
+//!     owner: Some(ownership.producer_owner()), // all sends fail once another process owns the job
+//!     ..ProducerConfig::default()
+//! })?;
+//! # drop(producer);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The crate depends only on the gRPC API, not on the broker. It starts no threads. Its tasks end when the
+//! handle that started them is dropped.
+
+pub mod admin;
+mod awake;
+mod backoff;
+mod batches;
+mod channels;
+mod client;
+mod cluster_view;
+mod config;
+mod consumer;
+mod deadline;
+mod doubts;
+mod error;
+mod fetch;
+mod groups;
+mod identity;
+mod jobs;
+#[doc(hidden)]
+pub mod kafka_groups;
+mod metadata;
+mod node_channel;
+mod partition_name;
+mod producer;
+mod publish;
+mod scheduled;
+mod services;
+mod unreachable;
+
+// Also exported here for compatibility with programs that were written for earlier releases.
+pub use admin::Admin;
+#[doc(hidden)]
+pub use admin::{
+    AccessAnswer, AccessQuestion, AppliedManifest, ApplyOptions, ChangedRules, CheckedSchema,
+    ClusterDescription, DutyChange, ExportedManifest, FieldChange, GroupDescription, GroupMember,
+    GroupSummary, KeySummary, Manifest, MoveSubject, NewTopic, NodeDescription, NodeHoldings,
+    PartitionDescription, PartitionLag, PartitionLeader, PartitionOffset, PlacementChange,
+    PlacementGoal, PlacementMove, PlacementOptions, RegisteredSchema, ReplicaDescription,
+    SchemaVersion, TokenExplanation, TokenFinding, TopicChange, TopicChangeKind, TopicDescription,
+    TopicPartition, TopicSpec, TopicSummary,
+};
+pub use channels::{ChannelFactory, endpoint};
+pub use client::Client;
+pub use config::{ClientConfig, Credentials, Routing};
+pub use consumer::{Consumer, ConsumerConfig, ConsumerRecord, OutOfRange, Until};
+pub use error::ClientError;
+pub use fetch::{FetchOptions, FetchedRecords};
+pub use groups::{
+    CommittedOffset, GroupConfig, GroupConsumer, HeldPartition, MissedRecords, Subscription,
+};
+pub use jobs::{JobConfig, JobDescription, JobOwner, JobOwnership, JobQuestion, Jobs};
+pub use node_channel::NodeChannel;
+pub use partition_name::PartitionName;
+pub use producer::{
+    Delivered, Delivery, Producer, ProducerConfig, ProducerOwner, ProducerRecord, SourceWriter,
+};
+pub use publish::{Publication, Published};
+pub use scheduled::{Scheduled, ScheduledList, ScheduledMessage};
+pub use services::{
+    Inbox, InboxMessage, InboxStatus, InstanceDescription, InstanceLease, NewInstance, Recipient,
+    Registration, ServiceDescription, ServiceError, ServiceGraph, ServiceHealth, ServiceInstance,
+    ServiceList, ServiceMessage, ServiceMessages, ServiceQuery, ServiceRegistry, ServiceReply,
+    ServiceTraffic, TrafficKind,
+};
+
+pub use flotilla_kbroker_config::{KavakConfig, KavakError};
+pub use flotilla_net::{ClientTls, ClientTlsFiles, KeyFiles, TlsError};
+pub use flotilla_protocol::{
+    ApiError, DeliveryOrder, ErrorFacts, LeaderHint, MESSAGE_ID_HEADER, MessageFormat, OffsetRange,
+    OffsetSpec, RetryPolicy, SubscriptionConfig, SubscriptionSecret, TraceParent,
+    dead_letter_topic,
+};
+pub use flotilla_types::{
+    Compression, ErrorCode, FencingToken, Generation, GroupId, Header, InstanceId, JobName,
+    MemberId, NodeDuty, NodeId, Offset, PartitionIndex, Principal, ServiceType, SourcePosition,
+    SourcePositionError, Timestamp, TopicConfig, TopicId, TopicName, WorkName,
+};
+
+// Used only by the nodes.
+#[doc(hidden)]
+pub use batches::{BatchQuery, BatchReader, StoredBatches};
+#[doc(hidden)]
+pub use flotilla_protocol::{attempts_topic, progress_topic};
+#[doc(hidden)]
+pub use flotilla_types::{
+    CallerCredentials, CallerCredentials as Shown, bearer, keep_freed_memory,
+};
+#[doc(hidden)]
+pub use node_channel::LocalNode;
+#[doc(hidden)]
+pub use producer::{BatchWriter, SentBatch, StoredBatch};

@@ -1,0 +1,284 @@
+//! The connectors of a topics file, in the form of Kafka Connect's files.
+//!
+//! ```yaml
+//! connectors:
+//!   - name: shop
+//!     config:
+//!       database.url: postgres://app:${file:shop}@db/shop
+//!       table.include.list: public.orders
+//! ```
+//!
+//! Placeholders have the same meaning as in `connector create`, not as in the rest of the file: the nodes insert what this
+//! process does not know.
+
+use std::collections::BTreeMap;
+
+use flotilla_cdc_config::{
+    ConnectorFile, ConnectorFileError, ConnectorSettings, PropertyErrors, PropertyMessage,
+};
+use flotilla_client::WorkName;
+use flotilla_client::admin::ConnectorSpec;
+
+use super::fault::{Faults, Place};
+use super::list::{self, Named};
+use super::node::{Node, Value};
+use super::section::{Section, add_unknown};
+use crate::connectors::with_variables;
+use crate::notation::{Variables, expand_variables};
+
+const CONFIG: &str = "config";
+const DESCRIPTION: &str = "description";
+const INITIAL_STATE: &str = "initial_state";
+const NAME: &str = "name";
+const PAUSED: &str = "paused";
+const KNOWN_KEYS: [&str; 4] = [CONFIG, DESCRIPTION, NAME, PAUSED];
+/// Kafka Connect adds these keys when it shows a connector.
+const RESPONSE_KEYS: [&str; 2] = ["tasks", "type"];
+
+/// The connectors, and what the user should know about their properties.
+pub(super) fn read(
+    node: Node,
+    variables: Variables<'_>,
+    faults: &mut Faults,
+) -> (Vec<ConnectorSpec>, Vec<(Place, PropertyMessage)>) {
+    let mut warnings = Vec::new();
+    let connectors = list::read(node, "connector", faults, |section, faults| {
+        read_one(section, variables, faults, &mut warnings)
+    });
+    (connectors, warnings)
+}
+
+fn read_one(
+    mut section: Section,
+    variables: Variables<'_>,
+    faults: &mut Faults,
+    warnings: &mut Vec<(Place, PropertyMessage)>,
+) -> Option<Named<ConnectorSpec>> {
+    let start = section.place;
+    // The description is only for readers of the file.
+    let _ = section.take_text(DESCRIPTION, |_| Ok::<_, String>(()), faults);
+    let paused = read_paused(&mut section, faults);
+    let node = Node {
+        place: start,
+        value: Value::Map(section.into_entries()),
+    };
+    let places = places(&node, faults);
+    let place_of = |key: &str| places.get(key).copied().unwrap_or(start);
+    let file = serde_json::to_value(&node).unwrap_or_default();
+    let file = match ConnectorFile::read(file) {
+        Ok(file) => file,
+        Err(ConnectorFileError::Properties(errors)) => {
+            add_errors(errors, &places, start, faults);
+            return None;
+        }
+        Err(error) => {
+            faults.add(start, error);
+            return None;
+        }
+    };
+    let Some(name) = file.name else {
+        faults.add(start, "the connector has no name");
+        return None;
+    };
+    let place = place_of(NAME);
+    let name = expand_variables(&name, variables).map_err(|error| error.to_string());
+    let name = name.and_then(|name| WorkName::parse(&name).map_err(|error| error.to_string()));
+    let name = name.map_err(|error| faults.add(place, error)).ok()?;
+    let properties = with_variables(file.properties.set, variables);
+    match ConnectorSettings::parse(name.as_str(), &properties) {
+        Ok(parsed) => {
+            let found = parsed.warnings.into_iter();
+            warnings.extend(found.map(|warning| (place_of(&warning.property), warning)));
+        }
+        Err(errors) => {
+            add_errors(errors, &places, place, faults);
+            return None;
+        }
+    }
+    Some(Named {
+        name: name.to_string(),
+        place,
+        item: ConnectorSpec {
+            name,
+            properties,
+            paused,
+        },
+    })
+}
+
+fn read_paused(section: &mut Section, faults: &mut Faults) -> Option<bool> {
+    let node = section.take(PAUSED, faults)?;
+    let Value::Bool(is_paused) = node.value else {
+        let message = format!("{PAUSED} must be true or false, not {}", node.kind());
+        faults.add(node.place, message);
+        return None;
+    };
+    Some(is_paused)
+}
+
+/// The positions of all keys of a connector, and of its properties. Reports unknown keys beside `config`.
+fn places(connector: &Node, faults: &mut Faults) -> BTreeMap<String, Place> {
+    let mut places = BTreeMap::new();
+    let Value::Map(entries) = &connector.value else {
+        return places;
+    };
+    let config = entries.iter().find(|(key, _)| key.name == CONFIG);
+    for (key, node) in entries {
+        places.insert(key.name.clone(), node.place);
+        let mut known = KNOWN_KEYS.iter().chain(&RESPONSE_KEYS);
+        if config.is_none() || known.any(|known| *known == key.name) {
+            continue;
+        }
+        if key.name == INITIAL_STATE {
+            let message = format!("{INITIAL_STATE} has no effect here: write `{PAUSED}: true`");
+            faults.add(key.place, message);
+        } else {
+            add_unknown(key, KNOWN_KEYS.into_iter(), faults);
+        }
+    }
+    if let Some((
+        _,
+        Node {
+            value: Value::Map(properties),
+            ..
+        },
+    )) = config
+    {
+        for (key, node) in properties {
+            places.entry(key.name.clone()).or_insert(node.place);
+        }
+    }
+    places
+}
+
+/// Reports errors at the properties that they are about. The others, such as missing properties, are reported together,
+/// because only one error of each position is shown.
+fn add_errors(
+    errors: PropertyErrors,
+    places: &BTreeMap<String, Place>,
+    start: Place,
+    faults: &mut Faults,
+) {
+    let mut others = Vec::new();
+    for error in errors.0 {
+        match places.get(&error.property) {
+            Some(place) => faults.add(*place, error),
+            None => others.push(error),
+        }
+    }
+    if !others.is_empty() {
+        faults.add(start, PropertyErrors(others));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read_text(text: &str) -> Result<(Vec<ConnectorSpec>, Vec<String>), Vec<String>> {
+        let variables = |name: &str| match name {
+            "TEAM" => Some("shop".to_owned()),
+            "DB_USER" => Some("app".to_owned()),
+            _ => None,
+        };
+        let mut faults = Faults::default();
+        let (connectors, warnings) = read(Node::parse(text).unwrap(), &variables, &mut faults);
+        let failures = faults.into_failures("f");
+        if !failures.is_empty() {
+            return Err(failures.iter().map(|failure| failure.message()).collect());
+        }
+        let warnings = warnings.iter();
+        let warnings = warnings.map(|(place, warning)| format!("{}: {warning}", place.line));
+        Ok((connectors, warnings.collect()))
+    }
+
+    #[test]
+    fn a_file_for_kafka_connect_can_be_pasted() {
+        let file = r#"{
+            "name": "${TEAM}-orders",
+            "config": {
+                "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
+                "tasks.max": 1,
+                "database.hostname": "${DB_HOST:-db}",
+                "database.user": "${DB_USER}",
+                "database.password": "${file:shop}",
+                "database.dbname": "shop",
+                "topic.prefix": "shop",
+                "slot.nam": "orders",
+                "slot.name": null
+            },
+            "tasks": [], "type": "source"
+        }"#;
+        let (connectors, warnings) = read_text(&format!("- {file}")).unwrap();
+        let connector = &connectors[0];
+        assert_eq!(connector.name.as_str(), "shop-orders");
+        assert_eq!(connector.paused, None);
+        for (property, expected) in [
+            ("tasks.max", "1"),
+            ("database.hostname", "${DB_HOST:-db}"),
+            ("database.user", "app"),
+            ("database.password", "${file:shop}"),
+        ] {
+            assert_eq!(connector.properties[property], expected);
+        }
+        assert!(!connector.properties.contains_key("slot.name"));
+        assert_eq!(warnings.len(), 1, "{warnings:?}");
+        assert!(warnings[0].starts_with("11: slot.nam: "), "{warnings:?}");
+    }
+
+    #[test]
+    fn properties_can_stand_beside_the_name() {
+        let text = "- name: shop\n  paused: true\n  database.url: postgres://app@db/shop\n";
+        let (connectors, _) = read_text(text).unwrap();
+        assert_eq!(connectors[0].paused, Some(true));
+        let properties = [("database.url", "postgres://app@db/shop")];
+        let properties = properties.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        assert_eq!(connectors[0].properties, BTreeMap::from(properties));
+    }
+
+    #[test]
+    fn everything_wrong_is_reported_with_its_place() {
+        let text = "- name: a
+  config:
+    database.url: postgres://app@db/shop
+    database.port: many
+    table.include.list: [public.a]
+- name: b
+  config:
+    database.url: postgres://app@db/shop
+    snapshot.mode: sometimes
+    database.port: many
+- name: c
+  pausd: true
+  config:
+    database.port: 5432
+- config: {}
+- name: d e
+  initial_state: PAUSED
+  config:
+    database.url: postgres://app@db/shop
+- name: f
+  database.url: postgres://app@db/shop
+- name: f
+  paused: 1
+  database.url: postgres://app@db/shop
+";
+        let faults = read_text(text).unwrap_err();
+        let expected = [
+            "f:5:25: table.include.list: must be text, not a list",
+            "f:9:20: snapshot.mode: ",
+            "f:10:20: database.port: ",
+            "f:11:9: database.",
+            "f:12:3: unknown key pausd; did you mean paused?",
+            "f:15:3: the connector has no name",
+            "f:16:9: ",
+            "f:17:3: initial_state has no effect here: write `paused: true`",
+            "f:22:9: duplicate connector f: the first one is in line 20",
+            "f:23:11: paused must be true or false, not a number",
+        ];
+        assert_eq!(faults.len(), expected.len(), "{faults:#?}");
+        for (fault, expected) in faults.iter().zip(expected) {
+            assert!(fault.starts_with(expected), "{fault} is not {expected}");
+        }
+    }
+}

@@ -1,0 +1,314 @@
+//! `export`: writes the topics, subscriptions and connectors of a cluster as a topics file. Applying this file changes nothing.
+
+use std::fmt::Write as _;
+use std::fs::OpenOptions;
+use std::io::Write as _;
+use std::path::Path;
+
+use flotilla_cdc_config::HIDDEN;
+use flotilla_client::admin::{ConnectorSpec, SubscriptionSpec};
+use flotilla_client::{ExportedManifest, Manifest, TopicSpec};
+use serde_json::{Map, Value, json};
+
+use crate::failure::Failure;
+use crate::json_text;
+use crate::output::OutputFormat;
+
+/// For files with secrets of connectors.
+pub(super) const SECRETS_NOTE: &str = "******** stands for a secret, which is not exported. This cluster keeps the secret if the file is applied. For \
+     another cluster, replace ******** with the secret, with ${file:NAME} or with ${env:FLOTILLA_SECRET_NAME}";
+
+pub(super) fn has_secrets(manifest: &Manifest) -> bool {
+    let connectors = manifest.connectors.iter().flatten();
+    let mut values = connectors.flat_map(|connector| connector.properties.values());
+    values.any(|value| value == HIDDEN)
+}
+
+/// The whole text of the file.
+pub(super) fn write(exported: &ExportedManifest, format: OutputFormat) -> String {
+    match format {
+        OutputFormat::Table => write_yaml(exported),
+        OutputFormat::Json => format!("{}\n", to_json(exported)),
+    }
+}
+
+/// Writes a file. An existing file is an error unless `overwrite` is set.
+pub(super) fn save(path: &Path, text: &str, overwrite: bool) -> Result<(), Failure> {
+    let mut options = OpenOptions::new();
+    options.write(true);
+    if overwrite {
+        options.create(true).truncate(true)
+    } else {
+        options.create_new(true)
+    };
+    let saved = options
+        .open(path)
+        .and_then(|mut file| file.write_all(text.as_bytes()));
+    saved.map_err(Failure::cannot_create(path))
+}
+
+pub(crate) fn write_yaml(exported: &ExportedManifest) -> String {
+    let mut text = String::new();
+    let written = write_file(exported, &mut text);
+    written.expect("invariant: a string takes all text");
+    text
+}
+
+fn write_file(exported: &ExportedManifest, text: &mut String) -> std::fmt::Result {
+    let ExportedManifest {
+        manifest,
+        etag,
+        cluster_id,
+    } = exported;
+    writeln!(text, "# etag: {etag}")?;
+    writeln!(
+        text,
+        "# This file is for this cluster only. Remove the next line to apply it to other clusters."
+    )?;
+    writeln!(text, "cluster: {cluster_id:?}")?;
+    if manifest.topics.is_empty() {
+        writeln!(text, "topics: []")?;
+    } else {
+        writeln!(text, "topics:")?;
+    }
+    let mut topics = manifest.topics.iter();
+    topics.try_for_each(|topic| write_topic(topic, text))?;
+    match manifest.subscriptions.as_deref() {
+        None => {}
+        Some([]) => writeln!(text, "subscriptions: []")?,
+        Some(subscriptions) => {
+            writeln!(text, "subscriptions:")?;
+            let mut subscriptions = subscriptions.iter();
+            subscriptions.try_for_each(|subscription| write_subscription(subscription, text))?;
+        }
+    }
+    if has_secrets(manifest) {
+        writeln!(text, "# {}.", SECRETS_NOTE.replace(". ", ".\n# "))?;
+    }
+    match manifest.connectors.as_deref() {
+        None => Ok(()),
+        Some([]) => writeln!(text, "connectors: []"),
+        Some(connectors) => {
+            writeln!(text, "connectors:")?;
+            let mut connectors = connectors.iter();
+            connectors.try_for_each(|connector| write_connector(connector, text))
+        }
+    }
+}
+
+/// In contrast to other values, properties are not expanded when the file is read.
+fn write_connector(connector: &ConnectorSpec, text: &mut String) -> std::fmt::Result {
+    writeln!(text, "  - name: {:?}", connector.name.as_str())?;
+    if let Some(is_paused) = connector.paused {
+        writeln!(text, "    paused: {is_paused}")?;
+    }
+    writeln!(text, "    config:")?;
+    let mut properties = connector.properties.iter();
+    properties.try_for_each(|(property, value)| {
+        writeln!(text, "      {}: {}", json!(property), json!(value))
+    })
+}
+
+fn write_subscription(subscription: &SubscriptionSpec, text: &mut String) -> std::fmt::Result {
+    writeln!(text, "  - name: {:?}", subscription.name.as_str())?;
+    writeln!(text, "    topic: {:?}", subscription.topic.as_str())?;
+    let mut config = subscription.config.iter();
+    config.try_for_each(|(key, value)| writeln!(text, "    {key}: {}", scalar(value)))
+}
+
+/// Names are quoted, because a topic can have a name such as `1.0` or `true`.
+fn write_topic(topic: &TopicSpec, text: &mut String) -> std::fmt::Result {
+    writeln!(text, "  - name: {:?}", topic.name.as_str())?;
+    if let Some(partitions) = topic.partitions {
+        writeln!(text, "    partitions: {partitions}")?;
+    }
+    if let Some(replicas) = topic.replication_factor {
+        writeln!(text, "    replication_factor: {replicas}")?;
+    }
+    for (key, value) in &topic.config {
+        writeln!(text, "    {key}: {}", scalar(value))?;
+    }
+    if let Some(schema) = &topic.schema {
+        writeln!(text, "    schema: |")?;
+        for line in json_text::lay_out(schema).lines() {
+            writeln!(text, "      {line}")?;
+        }
+    }
+    Ok(())
+}
+
+/// Writes numbers, booleans and plain words without quotes, and anything else with quotes.
+fn scalar(value: &str) -> String {
+    let is_number = value.parse::<i64>().is_ok();
+    let is_word = !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_lowercase());
+    if is_number || (is_word && value != "null") {
+        value.to_owned()
+    } else {
+        json!(value.replace("${", "$${")).to_string()
+    }
+}
+
+fn to_json(exported: &ExportedManifest) -> Value {
+    let topics = exported.manifest.topics.iter().map(|topic| {
+        let mut entry = Map::new();
+        entry.insert("name".to_owned(), topic.name.as_str().into());
+        entry.extend(
+            topic
+                .partitions
+                .map(|count| ("partitions".to_owned(), count.into())),
+        );
+        let replicas = topic.replication_factor;
+        entry.extend(replicas.map(|count| ("replication_factor".to_owned(), count.into())));
+        let config = topic.config.iter();
+        entry.extend(config.map(|(key, value)| (key.clone(), value.replace("${", "$${").into())));
+        let schema = topic.schema.as_ref();
+        // The schema is written as a string, so that its numbers do not change.
+        entry.extend(schema.map(|schema| ("schema".to_owned(), schema.as_str().into())));
+        Value::Object(entry)
+    });
+    let topics: Vec<_> = topics.collect();
+    let mut file = json!({ "cluster": exported.cluster_id, "topics": topics });
+    if let Some(subscriptions) = &exported.manifest.subscriptions {
+        file["subscriptions"] = subscriptions.iter().map(subscription_json).collect();
+    }
+    if let Some(connectors) = &exported.manifest.connectors {
+        file["connectors"] = connectors.iter().map(connector_json).collect();
+    }
+    file
+}
+
+fn subscription_json(subscription: &SubscriptionSpec) -> Value {
+    let mut entry = Map::new();
+    entry.insert("name".to_owned(), subscription.name.as_str().into());
+    entry.insert("topic".to_owned(), subscription.topic.as_str().into());
+    let config = subscription.config.iter();
+    entry.extend(config.map(|(key, value)| (key.clone(), value.replace("${", "$${").into())));
+    Value::Object(entry)
+}
+
+fn connector_json(connector: &ConnectorSpec) -> Value {
+    let mut entry = json!({ "name": connector.name.as_str(), "config": connector.properties });
+    if let Some(is_paused) = connector.paused {
+        entry["paused"] = is_paused.into();
+    }
+    entry
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_client::{TopicName, WorkName};
+
+    use super::*;
+    use crate::manifests::topics_file::{Surroundings, TopicsFile};
+
+    const SCHEMA: &str = "{\"type\":\"object\",\"maximum\":1.50,\"title\":\"a: \u{2028}#${X}\"}";
+
+    fn exported() -> ExportedManifest {
+        let topic = |name: &str| TopicSpec::new(TopicName::parse(name).unwrap());
+        let config = [
+            ("retention_ms", "-1"),
+            ("visibility", "public"),
+            ("protected", "true"),
+        ];
+        let full = TopicSpec {
+            partitions: Some(3),
+            replication_factor: Some(1),
+            config: config
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .into(),
+            schema: Some(SCHEMA.to_owned()),
+            ..topic("integrations.lifecycle")
+        };
+        ExportedManifest {
+            manifest: Manifest {
+                topics: vec![full, topic("true"), topic("1.0")],
+                subscriptions: Some(vec![subscription()]),
+                connectors: Some(vec![connector()]),
+            },
+            etag: "7".to_owned(),
+            cluster_id: "0123456789abcdef0123456789abcdef".to_owned(),
+        }
+    }
+
+    fn subscription() -> SubscriptionSpec {
+        let config = [
+            ("endpoint", "https://example.com/hook?x=${Y}&z=#1"),
+            ("ordering", "key"),
+            ("retry_delays_ms", "0,5000"),
+        ];
+        SubscriptionSpec {
+            name: WorkName::parse("7").unwrap(),
+            topic: TopicName::parse("1.0").unwrap(),
+            config: config
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .into(),
+        }
+    }
+
+    fn connector() -> ConnectorSpec {
+        let properties = [
+            ("database.url", HIDDEN),
+            ("table.include.list", "public.orders"),
+            ("topic.name.template", "${table}: #1"),
+            ("topic.prefix", "007"),
+        ];
+        ConnectorSpec {
+            name: WorkName::parse("8").unwrap(),
+            properties: properties
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .into(),
+            paused: Some(true),
+        }
+    }
+
+    fn read(text: &str) -> TopicsFile {
+        let around = Surroundings {
+            name: "f",
+            directory: Path::new(""),
+            variables: &|_| None,
+        };
+        TopicsFile::parse(text, &around).unwrap()
+    }
+
+    #[test]
+    fn an_exported_file_reads_as_what_was_exported() {
+        for format in [OutputFormat::Table, OutputFormat::Json] {
+            let text = write(&exported(), format);
+            let file = read(&text);
+            assert_eq!(file.cluster.unwrap().to_string(), exported().cluster_id);
+            assert_eq!(file.manifest.subscriptions, Some(vec![subscription()]));
+            assert_eq!(file.manifest.connectors, Some(vec![connector()]));
+            let topics = file.manifest.topics.into_iter().map(|topic| TopicSpec {
+                schema: topic.schema.map(|schema| json_text::compact(&schema)),
+                ..topic
+            });
+            let mut expected = exported().manifest.topics;
+            expected[0].schema = Some(json_text::compact(SCHEMA));
+            assert_eq!(topics.collect::<Vec<_>>(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn an_empty_cluster_has_an_empty_list() {
+        let mut nothing = exported();
+        nothing.manifest = Manifest {
+            topics: Vec::new(),
+            subscriptions: Some(Vec::new()),
+            connectors: Some(Vec::new()),
+        };
+        let text = write(&nothing, OutputFormat::Table);
+        assert_eq!(read(&text).manifest, nothing.manifest);
+        nothing.manifest.subscriptions = None;
+        nothing.manifest.connectors = None;
+        let text = write(&nothing, OutputFormat::Table);
+        assert_eq!(read(&text).manifest, nothing.manifest);
+    }
+
+    #[test]
+    fn odd_values_are_quoted() {
+        assert_eq!(scalar("-1"), "-1");
+        assert_eq!(scalar("backward"), "backward");
+        assert_eq!(scalar("null"), "\"null\"");
+        assert_eq!(scalar("${A}: x"), "\"$${A}: x\"");
+    }
+}

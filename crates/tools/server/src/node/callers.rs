@@ -1,0 +1,74 @@
+//! Connects the ports for HTTP, text and Kafka's clients to the broker in this process.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use flotilla_broker::{Broker, ScramKey};
+use flotilla_client::{
+    ApiError, CallerCredentials, Client, ClientConfig, ClientError, ErrorCode, NodeChannel,
+    Principal, Routing,
+};
+use flotilla_ingress::Authenticator;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio_util::sync::CancellationToken;
+use tower::util::BoxCloneSyncService;
+
+/// A placeholder for the address of the node. It is never resolved, because calls go to the broker directly.
+const THIS_NODE: &str = "this-node:1";
+/// Delay between attempts to connect to the broker.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Authenticates callers through the broker.
+#[derive(Default)]
+pub(super) struct BrokerAuthenticator {
+    broker: OnceLock<Broker>,
+}
+
+impl BrokerAuthenticator {
+    pub(super) fn begin(&self, broker: Broker) {
+        // A node has one broker.
+        let _ = self.broker.set(broker);
+    }
+
+    fn broker(&self) -> Result<&Broker, ApiError> {
+        self.broker.get().ok_or_else(|| {
+            let message = "the node is starting: try again in a moment";
+            ApiError::new(ErrorCode::LeaderNotAvailable, message)
+        })
+    }
+}
+
+impl Authenticator for BrokerAuthenticator {
+    fn identify<'a>(
+        &'a self,
+        shown: CallerCredentials<'a>,
+    ) -> BoxFuture<'a, Result<Principal, ClientError>> {
+        async move { Ok(self.broker()?.identify(shown).await?) }.boxed()
+    }
+
+    fn scram_key(&self, name: &str) -> Result<(Principal, ScramKey), ClientError> {
+        Ok(self.broker()?.scram_key(name)?)
+    }
+}
+
+/// Connects to the broker as soon as the node has the metadata of its cluster. The client acts for the node.
+/// `None` if the node stops before.
+pub(super) async fn connect(broker: Broker, stop: &CancellationToken) -> Option<Client> {
+    let node = NodeChannel::local(BoxCloneSyncService::new(broker.local_routes()));
+    let config = ClientConfig {
+        routing: Routing::ThroughBootstrap,
+        ..ClientConfig::new([THIS_NODE])
+    };
+    loop {
+        let node = node.clone();
+        let connecting = Client::over(Arc::new(move |_| Ok(node.clone())), config.clone());
+        match stop.run_until_cancelled(connecting).await? {
+            Ok(client) => return Some(client),
+            Err(error) => {
+                tracing::debug!(%error, "the broker of this node does not answer yet");
+                stop.run_until_cancelled(tokio::time::sleep(PAUSE)).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,273 @@
+//! Starts, runs and stops a node.
+//!
+//! ```text
+//!   start   HTTP ─ directory ─ identity ─ raft ─ metadata ─ broker ─ peer port ─ client port ─ text port
+//!   stop    not ready ─ text port, client port ─ requests in progress ─ leaderships ─ peer port ─ storage ─ HTTP
+//! ```
+//!
+//! The HTTP port is opened first and closed last, so that monitoring sees the state of the node all the time. The port of
+//! Kafka Connect's REST interface is opened and closed with it. All other ports are reserved at the beginning, so a port
+//! that is in use is an error before any data is changed. They accept connections only when the node can serve them.
+
+mod callers;
+mod connections;
+mod data_directory;
+mod error;
+mod grpc_port;
+mod observation;
+mod open_files;
+mod peer_links;
+mod ports;
+mod reload_signal;
+mod running;
+mod status;
+mod stop_signals;
+
+pub(crate) use error::NodeError;
+pub(crate) use reload_signal::ReloadSignal;
+pub(crate) use stop_signals::StopSignals;
+
+use std::sync::Arc;
+
+use flotilla_broker::Broker;
+use flotilla_cdc::CaptureConfig;
+use flotilla_http::HttpServer;
+use flotilla_ingress::Callers;
+use flotilla_kafka::{KafkaConfig, KafkaListener, KafkaServer};
+use flotilla_monitor::Monitor;
+use flotilla_net::{Keyring, PortKind};
+use flotilla_otlp::{Exporter, Tracer};
+use flotilla_push::PushConfig;
+use flotilla_scheduler::ScheduleConfig;
+use flotilla_text::{ClientBackend, TextServer};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::config::ServerConfig;
+use crate::telemetry::{MetricsRecorder, keep_metrics_small};
+use observation::{Monitored, Observation};
+use ports::{Ports, ReservedPort};
+use running::{RunningNode, security};
+use status::Status;
+use stop_signals::Audience;
+
+/// Runs a node until a stop signal or a failure.
+pub(crate) async fn run(
+    config: &ServerConfig,
+    recorder: MetricsRecorder,
+    mut stop_signals: StopSignals,
+    reload_signal: ReloadSignal,
+) -> Result<(), NodeError> {
+    open_files::raise_limit();
+    warn_of_open_ports(config);
+    let keyring = config.tls.load(config.node)?;
+    let ports = Ports::reserve(&config.listen).await?;
+    let status = Arc::new(Status::new(config));
+    let tasks = TaskTracker::new();
+    let last = CancellationToken::new();
+    let authenticator = Arc::new(callers::BrokerAuthenticator::default());
+    let callers = Callers::new(authenticator.clone(), config.publish_limit);
+    let observation = Observation::new(config, status.clone(), &recorder);
+    let metrics = observation.metrics();
+    let http = HttpServer::new(
+        config.http.clone(),
+        callers.clone(),
+        status.clone(),
+        metrics,
+    );
+    let connect = http.kafka_connect(status.clone());
+    let servers = [(http, Some(ports.http)), (connect, ports.connect)];
+    open_http_ports(servers, keyring.as_ref(), (&tasks, &last))?;
+    tasks.spawn(keep_metrics_small(recorder, last.clone()));
+
+    keep_certificates_fresh(config, (keyring.clone(), reload_signal), (&tasks, &last));
+
+    let grpc_ports = (ports.client, ports.peer);
+    let tracer = start_tracing(config, (&tasks, &last))?;
+    let mut node =
+        RunningNode::start(config, grpc_ports, keyring.as_ref(), tracer, &status).await?;
+    authenticator.begin(node.broker());
+    observation.report_to(&node.broker(), config, keyring.clone());
+    let serving = CancellationToken::new();
+    let delivering = start_inner(
+        config,
+        (callers.clone(), &node),
+        observation.monitor,
+        serving.clone(),
+    );
+    let text_backend = Arc::new(ClientBackend::new(callers.clone()));
+    let text = TextServer::new(config.text.clone(), text_backend);
+    let text_security = security(keyring.as_ref(), PortKind::Text);
+    tasks.spawn(text.serve(ports.text.listen()?, text_security, serving.clone()));
+    let kafka = (config, ports.kafka, &callers);
+    open_kafka_ports(kafka, keyring.as_ref(), (&tasks, &serving))?;
+    // All ports must accept connections before the node is reported as ready.
+    status.running(node.parts());
+    let (joined, audience) = (node.joined(), stop_signals.audience());
+    tasks.spawn(
+        last.clone()
+            .run_until_cancelled_owned(announce_ready(joined, audience)),
+    );
+    tokio::select! {
+        () = stop_signals.stop() => {}
+        reason = node.failure() => return Err(NodeError::Failed { reason }),
+    }
+    status.stopping();
+    callers.close();
+    serving.cancel();
+    tokio::select! {
+        () = async {
+            // Deliveries save their progress through the broker.
+            let _ = delivering.await;
+            node.stop(config.stop).await;
+        } => {}
+        () = stop_signals.stop_at_once() => {}
+    }
+    last.cancel();
+    tasks.close();
+    tasks.wait().await;
+    tracing::info!("stopped");
+    Ok(())
+}
+
+/// `None` if tracing is off.
+fn start_tracing(
+    config: &ServerConfig,
+    (tasks, stop): (&TaskTracker, &CancellationToken),
+) -> Result<Option<Tracer>, NodeError> {
+    let Some(tracing) = &config.tracing else {
+        return Ok(None);
+    };
+    let exporter = Exporter::new(tracing, config.node)?;
+    let tracer = exporter.tracer();
+    tasks.spawn(exporter.run(stop.clone()));
+    Ok(Some(tracer))
+}
+
+/// Reloads the certificates periodically, and at a signal.
+fn keep_certificates_fresh(
+    config: &ServerConfig,
+    (keyring, signal): (Option<Arc<Keyring>>, ReloadSignal),
+    (tasks, stop): (&TaskTracker, &CancellationToken),
+) {
+    let reload = keyring.map(|keyring| {
+        let look = Arc::default();
+        tasks.spawn(keyring.keep_fresh(
+            config.tls.reload_interval,
+            Arc::clone(&look),
+            stop.clone(),
+        ));
+        look
+    });
+    tasks.spawn(
+        stop.clone()
+            .run_until_cancelled_owned(signal.reload_on_signal(reload)),
+    );
+}
+
+/// Opens those of the HTTP ports that are configured.
+fn open_http_ports(
+    servers: [(HttpServer, Option<ReservedPort>); 2],
+    keyring: Option<&Arc<Keyring>>,
+    (tasks, stop): (&TaskTracker, &CancellationToken),
+) -> Result<(), NodeError> {
+    for (server, port) in servers {
+        let Some(port) = port else {
+            continue;
+        };
+        let security = security(keyring, PortKind::Http);
+        tasks.spawn(server.serve(port.listen()?, security, stop.clone()));
+    }
+    Ok(())
+}
+
+/// Opens the configured ports for Kafka's clients.
+fn open_kafka_ports(
+    (config, ports, callers): (&ServerConfig, Vec<(KafkaListener, ReservedPort)>, &Callers),
+    keyring: Option<&Arc<Keyring>>,
+    (tasks, stop): (&TaskTracker, &CancellationToken),
+) -> Result<(), NodeError> {
+    for (listener, port) in ports {
+        let config = KafkaConfig {
+            listener,
+            ..config.kafka.config.clone()
+        };
+        let server = KafkaServer::new(config, callers.clone());
+        let security = security(keyring, PortKind::Text);
+        tasks.spawn(server.serve(port.listen()?, security, stop.clone()));
+    }
+    Ok(())
+}
+
+fn start_inner(
+    config: &ServerConfig,
+    (callers, node): (Callers, &RunningNode),
+    monitor: Arc<Monitor>,
+    stop: CancellationToken,
+) -> JoinHandle<()> {
+    let broker = node.broker();
+    let push = PushConfig {
+        node: config.node,
+        outbound: node.outbound(),
+        tracer: node.tracer(),
+        clock: Arc::new(broker.clock()),
+        secrets_directory: config.secrets_directory.clone(),
+        secret_keys: config.secret_keys.clone(),
+    };
+    tokio::spawn(serve_inner((callers, broker), push, monitor, stop))
+}
+
+/// Serves what uses the broker as a client does: the HTTP port, the text port, push delivery, scheduled
+/// messages, change capture and the monitor.
+async fn serve_inner(
+    (callers, broker): (Callers, Broker),
+    push: PushConfig,
+    monitor: Arc<Monitor>,
+    stop: CancellationToken,
+) {
+    let partitions = broker.watch_schedule();
+    if let Some(client) = callers::connect(broker.clone(), &stop).await {
+        callers.open(client.clone());
+        let schedule = ScheduleConfig {
+            node: push.node,
+            clock: Arc::clone(&push.clock),
+            partitions,
+        };
+        let capture = CaptureConfig {
+            node: push.node,
+            outbound: push.outbound.clone(),
+            clock: Arc::clone(&push.clock),
+            secrets_directory: push.secrets_directory.clone(),
+            secret_keys: push.secret_keys.clone(),
+        };
+        tokio::join!(
+            monitor.run(client.clone(), Monitored(broker), stop.clone()),
+            flotilla_cdc::run(client.clone(), capture, stop.clone()),
+            flotilla_push::run(client.clone(), push, stop.clone()),
+            flotilla_scheduler::run(client, schedule, stop),
+        );
+    }
+}
+
+/// Logs a warning if other machines can connect without authentication or TLS.
+fn warn_of_open_ports(config: &ServerConfig) {
+    if config.auth.is_none() && !config.listen.is_loopback() {
+        tracing::warn!(
+            "auth.enabled is off: every client that can connect to this node has full access"
+        );
+    }
+    if config.auth.is_some() && !config.tls.is_on() && !config.listen.is_loopback() {
+        tracing::warn!(
+            "tls.certificate_file is off: tokens are sent unencrypted, and the peer port trusts every \
+             connection"
+        );
+    }
+}
+
+async fn announce_ready(mut joined: watch::Receiver<bool>, audience: Audience) {
+    if joined.wait_for(|joined| *joined).await.is_ok() {
+        audience.announce_ready();
+    }
+}

@@ -1,0 +1,254 @@
+//! A running node: starts, monitors and stops its parts.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_broker::{
+    Broker, BrokerConfig, BrokerParts, RecordRoom, SystemClock, peer_server, public_server,
+};
+use flotilla_net::{Keyring, OutboundClient, PortKind, Security, Source};
+use flotilla_otlp::Tracer;
+use flotilla_raft::{RaftNode, TcpConnector};
+use flotilla_storage::{Storage, WritePressure};
+use flotilla_types::NodeId;
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio_util::sync::CancellationToken;
+
+use super::error::NodeError;
+use super::grpc_port::GrpcPort;
+use super::ports::ReservedPort;
+use super::status::{Parts, Status};
+use super::{connections, data_directory, peer_links};
+use crate::config::{ServerConfig, StopConfig};
+
+/// Time limit for clients and peers to read the last responses.
+const PEER_LIMIT: Duration = Duration::from_millis(200);
+
+const CLIENT_PORT: &str = "listen.client";
+const PEER_PORT: &str = "listen.peer";
+
+pub(super) struct RunningNode {
+    storage: Storage,
+    raft: Arc<RaftNode>,
+    broker: Broker,
+    outbound: OutboundClient,
+    tracer: Option<Tracer>,
+    client_port: GrpcPort,
+    peer_port: GrpcPort,
+}
+
+impl RunningNode {
+    /// Starts everything. The ports are those for clients and for peers.
+    pub(super) async fn start(
+        config: &ServerConfig,
+        (client_port, peer_port): (ReservedPort, ReservedPort),
+        keyring: Option<&Arc<Keyring>>,
+        tracer: Option<Tracer>,
+        status: &Status,
+    ) -> Result<Self, NodeError> {
+        let outbound = OutboundClient::new(config.outbound_networks.clone())?;
+        status.starting("opening the data directory");
+        let (storage, identity) = data_directory::open(config).await?;
+        status.starting("opening the metadata group");
+        let raft = RaftNode::start(
+            config.raft.clone(),
+            storage.clone(),
+            identity,
+            Arc::new(TcpConnector::new(peer_source(config), keyring.cloned())),
+        );
+        let metadata = raft.open_metadata(first_voters(config)).await?;
+        // This must follow `open_metadata`, because the node sends the identity of its cluster to the peers.
+        for node in &config.cluster.nodes {
+            if node.id != config.node {
+                raft.set_peer(node.id, &node.peer.to_string(), None);
+            }
+        }
+        let (pressure, room) = watch::channel(RecordRoom::Free);
+        storage.on_write_pressure(Box::new(move |now| {
+            pressure.send_replace(room_under(now));
+        }));
+        let parts = BrokerParts {
+            raft: raft.clone(),
+            metadata,
+            room,
+            clock: Arc::new(SystemClock),
+        };
+        let broker = Broker::start(
+            broker_config(config, outbound.clone(), tracer.clone()),
+            parts,
+            CancellationToken::new(),
+        )?;
+        Ok(Self {
+            peer_port: GrpcPort::open(
+                PEER_PORT,
+                peer_server(),
+                broker.peer_routes(),
+                peer_links::take_out(
+                    connections::accept(
+                        PEER_PORT,
+                        (peer_port.listen()?, security(keyring, PortKind::Peer)),
+                        config.connections,
+                    ),
+                    peer_links::Sorter {
+                        peers: raft.peer_server(),
+                        domain: keyring.map(|keyring| Arc::new(keyring.domain().clone())),
+                    },
+                ),
+            ),
+            client_port: GrpcPort::open(
+                CLIENT_PORT,
+                public_server(),
+                broker.public_routes(),
+                connections::accept(
+                    CLIENT_PORT,
+                    (client_port.listen()?, security(keyring, PortKind::Client)),
+                    config.connections,
+                ),
+            ),
+            storage,
+            raft,
+            broker,
+            outbound,
+            tracer,
+        })
+    }
+
+    pub(super) fn broker(&self) -> Broker {
+        self.broker.clone()
+    }
+
+    /// Sends the requests to addresses that users configure.
+    pub(super) fn outbound(&self) -> OutboundClient {
+        self.outbound.clone()
+    }
+
+    pub(super) fn tracer(&self) -> Option<Tracer> {
+        self.tracer.clone()
+    }
+
+    /// The parts from which the status of the running node is computed.
+    pub(super) fn parts(&self) -> Parts {
+        Parts {
+            storage: self.storage.clone(),
+            raft: self.raft.clone(),
+            joined: self.joined(),
+            clock: Box::new(self.broker.clock()),
+        }
+    }
+
+    /// Becomes true when the node is ready.
+    pub(super) fn joined(&self) -> watch::Receiver<bool> {
+        self.broker.joined()
+    }
+
+    /// Completes at a failure after which the node must not continue. Returns the reason.
+    pub(super) async fn failure(&mut self) -> String {
+        tokio::select! {
+            reason = failed(self.raft.failure()) => reason,
+            reason = failed(self.broker.failure()) => reason,
+            reason = self.client_port.failure() => reason,
+            reason = self.peer_port.failure() => reason,
+        }
+    }
+
+    /// Stops all parts in order. Each step has a time limit, after which the next one starts.
+    pub(super) async fn stop(self, limits: StopConfig) {
+        self.client_port.stop_accepting();
+        self.broker.shutdown().await;
+        // The broker has ended its streams. Only responses that clients do not read can remain.
+        self.client_port.finish(PEER_LIMIT).await;
+        self.raft.shutdown(limits.handover_limit).await;
+        self.peer_port.finish(PEER_LIMIT).await;
+        let storage = self.storage;
+        if let Err(error) = spawn_blocking(move || storage.close()).await {
+            tracing::error!(%error, "closing the storage failed");
+        }
+    }
+}
+
+/// The voters with which the metadata group is created. That of a running cluster already has some.
+fn first_voters(config: &ServerConfig) -> Vec<NodeId> {
+    let founders = config.cluster.nodes.iter().map(|node| node.id);
+    founders
+        .filter(|_| config.cluster.join.is_empty())
+        .collect()
+}
+
+/// The source address of connections to other nodes. It is the listen address, so that firewall rules can contain it.
+fn peer_source(config: &ServerConfig) -> Source {
+    let host = config
+        .listen
+        .peer
+        .host
+        .parse::<IpAddr>()
+        .ok()
+        .filter(|host| !host.is_unspecified());
+    host.map_or(Source::Any, Source::Address)
+}
+
+/// The TLS configuration of a port. Without certificates, the port does not use TLS.
+pub(super) fn security(keyring: Option<&Arc<Keyring>>, port: PortKind) -> Security {
+    keyring.map_or_else(Security::default, |keyring| Security::of(keyring, port))
+}
+
+fn broker_config(
+    config: &ServerConfig,
+    outbound: OutboundClient,
+    tracer: Option<Tracer>,
+) -> BrokerConfig {
+    let limits = config.broker;
+    let shutdown_limit_ms = config.stop.drain_limit.as_millis();
+    BrokerConfig {
+        produce_bytes_in_flight_max: limits.produce_bytes_in_flight_max,
+        retention_check_ms: limits.retention_check_ms,
+        compaction_memory_bytes: limits.compaction_memory_bytes,
+        leader_balance_ms: limits.leader_balance_ms,
+        leader_balance_patience_ms: limits.leader_balance_patience_ms,
+        moves_max: limits.moves_max,
+        group_expiry_ms: limits.group_expiry_ms,
+        shutdown_limit_ms: u64::try_from(shutdown_limit_ms).unwrap_or(u64::MAX),
+        join: join(config),
+        outbound: Some(outbound),
+        has_audit_log: config.has_audit_log,
+        tracer,
+        auth: config.auth.clone(),
+        secret_keys: config.secret_keys.clone(),
+        kafka_address: config
+            .listen
+            .kafka
+            .as_ref()
+            .map(|_| config.kafka.advertised.to_string()),
+        kafka_external_address: config
+            .listen
+            .kafka_external
+            .as_ref()
+            .map(|_| config.kafka.advertised_external.to_string()),
+        ..BrokerConfig::new(config.cluster.id, config.addresses.clone())
+    }
+}
+
+/// The nodes through which this node joins the cluster. Its own address is removed.
+fn join(config: &ServerConfig) -> Vec<String> {
+    let addresses = config.cluster.join.iter().map(ToString::to_string);
+    addresses
+        .filter(|address| *address != config.addresses.peer)
+        .collect()
+}
+
+const fn room_under(pressure: WritePressure) -> RecordRoom {
+    match pressure {
+        WritePressure::None => RecordRoom::Free,
+        WritePressure::JournalFull => RecordRoom::CatchingUp,
+        WritePressure::DiskFull => RecordRoom::DiskFull,
+    }
+}
+
+async fn failed(mut failure: watch::Receiver<Option<String>>) -> String {
+    match failure.wait_for(Option::is_some).await {
+        Ok(reason) => reason.clone().unwrap_or_default(),
+        // The sender was dropped because the node is stopping.
+        Err(_) => std::future::pending().await,
+    }
+}

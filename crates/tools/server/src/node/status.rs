@@ -1,0 +1,287 @@
+//! The status of the node for `/readyz` and `/health`.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use flotilla_http::{Check, CheckOutcome, NodeStatus, StatusReport};
+use flotilla_raft::RaftNode;
+use flotilla_storage::{SealingFailure, Storage, WritePressure};
+use flotilla_types::{ClusterId, NodeId, RaftGroupId, Timestamp};
+use parking_lot::RwLock;
+use tokio::sync::watch;
+
+use crate::config::ServerConfig;
+
+/// A journal write that takes longer than this degrades the check `journal`.
+const SLOW_WRITE: Duration = Duration::from_secs(1);
+/// A disk that is slow for longer than this degrades the check `journal`.
+const SLOW_DISK: Duration = Duration::from_secs(2);
+
+const NO_LEADER: &str = "the metadata group has no leader that a majority of nodes confirms";
+
+pub(super) struct Status {
+    node: NodeId,
+    cluster: ClusterId,
+    cluster_name: String,
+    started: Instant,
+    phase: RwLock<Phase>,
+}
+
+enum Phase {
+    /// With the current step.
+    Starting(&'static str),
+    Running(Arc<Parts>),
+    Stopping,
+}
+
+/// The parts of a running node that report its status.
+pub(super) struct Parts {
+    pub(super) storage: Storage,
+    pub(super) raft: Arc<RaftNode>,
+    pub(super) joined: watch::Receiver<bool>,
+    pub(super) clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
+}
+
+impl Status {
+    pub(super) fn new(config: &ServerConfig) -> Self {
+        Self {
+            node: config.node,
+            cluster: config.cluster.id,
+            cluster_name: config.cluster.name.clone(),
+            started: Instant::now(),
+            phase: RwLock::new(Phase::Starting("reading settings")),
+        }
+    }
+
+    pub(super) fn starting(&self, step: &'static str) {
+        tracing::info!("{step}");
+        *self.phase.write() = Phase::Starting(step);
+    }
+
+    pub(super) fn running(&self, parts: Parts) {
+        *self.phase.write() = Phase::Running(Arc::new(parts));
+    }
+
+    pub(super) fn stopping(&self) {
+        *self.phase.write() = Phase::Stopping;
+    }
+
+    /// The other nodes, and whether this one is connected to each.
+    pub(super) fn peers(&self) -> Vec<(NodeId, bool)> {
+        let Phase::Running(parts) = &*self.phase.read() else {
+            return Vec::new();
+        };
+        let connected = parts.raft.connected_peers();
+        parts
+            .raft
+            .known_peers()
+            .into_iter()
+            .map(|peer| (peer, connected.contains(&peer)))
+            .collect()
+    }
+
+    fn look(&self) -> (Vec<String>, Vec<Check>) {
+        let parts = match &*self.phase.read() {
+            Phase::Starting(step) => {
+                return (vec![format!("the node is starting: {step}")], vec![]);
+            }
+            Phase::Stopping => return (vec!["the node is stopping".to_owned()], vec![]),
+            Phase::Running(parts) => Arc::clone(parts),
+        };
+        let leader = parts.raft.confirmed_leadership(RaftGroupId::METADATA);
+        let leader = leader.and_then(|leadership| leadership.leader);
+        let mut not_ready = Vec::new();
+        if !*parts.joined.borrow() {
+            not_ready.push("the node has not joined the cluster yet".to_owned());
+        }
+        if leader.is_none() {
+            not_ready.push(NO_LEADER.to_owned());
+        }
+        let checks = vec![
+            check_disk(&parts.storage),
+            check_sealing(parts.storage.sealing_trouble()),
+            check_journal(parts.storage.stalled_for(), parts.storage.slow_for()),
+            check_replicas(&parts.raft.parked_replicas()),
+            check_peers(
+                parts.raft.connected_peers().len(),
+                parts.raft.known_peers().len(),
+            ),
+            check_metadata(leader, self.node),
+        ];
+        (not_ready, checks)
+    }
+}
+
+impl NodeStatus for Status {
+    fn cluster_time(&self) -> Option<Timestamp> {
+        match &*self.phase.read() {
+            Phase::Running(parts) => Some((parts.clock)()),
+            Phase::Starting(_) | Phase::Stopping => None,
+        }
+    }
+
+    fn report(&self) -> StatusReport {
+        let (not_ready, checks) = self.look();
+        StatusReport {
+            node: self.node,
+            cluster: self.cluster,
+            cluster_name: self.cluster_name.clone(),
+            version: env!("CARGO_PKG_VERSION"),
+            uptime: self.started.elapsed(),
+            not_ready,
+            checks,
+        }
+    }
+}
+
+fn check_disk(storage: &Storage) -> Check {
+    let free_mib = storage.usage().disk_free_bytes >> 20;
+    let (outcome, detail) = match storage.write_pressure() {
+        WritePressure::None => (CheckOutcome::Healthy, format!("{free_mib} MiB are free")),
+        WritePressure::JournalFull => {
+            let detail =
+                "the journal exceeds its size limit: produce requests are delayed".to_owned();
+            (CheckOutcome::Degraded, detail)
+        }
+        WritePressure::DiskFull => {
+            let detail = format!(
+                "only {free_mib} MiB are free: produce requests are refused until disk space is freed"
+            );
+            (CheckOutcome::Degraded, detail)
+        }
+    };
+    Check {
+        name: "disk",
+        outcome,
+        detail,
+    }
+}
+
+fn check_sealing(trouble: Option<SealingFailure>) -> Check {
+    let (outcome, detail) = match trouble {
+        None => (
+            CheckOutcome::Healthy,
+            "records move from the journal into segments".to_owned(),
+        ),
+        Some(trouble) => {
+            let seconds = trouble.failing_for.as_secs();
+            let detail = format!("failing for {seconds} s: {}", trouble.cause);
+            (CheckOutcome::Degraded, detail)
+        }
+    };
+    Check {
+        name: "sealing",
+        outcome,
+        detail,
+    }
+}
+
+fn check_journal(stalled: Duration, slow: Duration) -> Check {
+    let (outcome, detail) = if stalled >= SLOW_WRITE {
+        let detail = format!("a write has been waiting for {} ms", stalled.as_millis());
+        (CheckOutcome::Degraded, detail)
+    } else if slow >= SLOW_DISK {
+        let detail = format!(
+            "the disk is slow: each write in the last {} s took longer than 200 ms, so this node transfers its \
+             leaderships to other nodes",
+            slow.as_secs()
+        );
+        (CheckOutcome::Degraded, detail)
+    } else {
+        (CheckOutcome::Healthy, "writes are not delayed".to_owned())
+    };
+    Check {
+        name: "journal",
+        outcome,
+        detail,
+    }
+}
+
+fn check_replicas(parked: &[RaftGroupId]) -> Check {
+    let (outcome, detail) = if parked.is_empty() {
+        (CheckOutcome::Healthy, "no replica is damaged".to_owned())
+    } else {
+        let groups: Vec<_> = parked.iter().map(ToString::to_string).collect();
+        let detail = format!(
+            "{} replicas are damaged and being rebuilt from other nodes: raft groups {}",
+            parked.len(),
+            groups.join(", ")
+        );
+        (CheckOutcome::Degraded, detail)
+    };
+    Check {
+        name: "replicas",
+        outcome,
+        detail,
+    }
+}
+
+/// `connected` and `known` do not include this node.
+fn check_peers(connected: usize, known: usize) -> Check {
+    let nodes = known + 1;
+    let up = (connected + 1).min(nodes);
+    let outcome = if up == nodes {
+        CheckOutcome::Healthy
+    } else if connected > 0 {
+        // Whether a majority is missing depends on the nodes. The check `metadata` detects it.
+        CheckOutcome::Degraded
+    } else {
+        CheckOutcome::Unhealthy
+    };
+    Check {
+        name: "peers",
+        outcome,
+        detail: format!("{up} of {nodes} nodes are connected"),
+    }
+}
+
+fn check_metadata(leader: Option<NodeId>, own: NodeId) -> Check {
+    let (outcome, detail) = match leader {
+        Some(leader) if leader == own => (CheckOutcome::Healthy, "this node leads".to_owned()),
+        Some(leader) => (CheckOutcome::Healthy, format!("node {leader} leads")),
+        None => (CheckOutcome::Unhealthy, NO_LEADER.to_owned()),
+    };
+    Check {
+        name: "metadata",
+        outcome,
+        detail,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_reaches_nobody_is_unhealthy() {
+        assert_eq!(check_peers(2, 2).outcome, CheckOutcome::Healthy);
+        assert_eq!(check_peers(2, 6).outcome, CheckOutcome::Degraded);
+        assert_eq!(check_peers(1, 2).outcome, CheckOutcome::Degraded);
+        assert_eq!(check_peers(0, 2).outcome, CheckOutcome::Unhealthy);
+        assert_eq!(check_peers(0, 0).outcome, CheckOutcome::Healthy);
+        assert_eq!(check_peers(0, 1).outcome, CheckOutcome::Unhealthy);
+    }
+
+    #[test]
+    fn a_node_that_knows_no_metadata_leader_is_unhealthy() {
+        let own = NodeId::new(1);
+        assert_eq!(check_metadata(None, own).outcome, CheckOutcome::Unhealthy);
+        assert_eq!(check_metadata(Some(own), own).detail, "this node leads");
+        assert_eq!(
+            check_metadata(Some(NodeId::new(2)), own).detail,
+            "node 2 leads"
+        );
+    }
+
+    #[test]
+    fn a_slow_disk_shows() {
+        let outcome = |stalled, slow| {
+            let check = check_journal(Duration::from_secs(stalled), Duration::from_secs(slow));
+            check.outcome
+        };
+        assert_eq!(outcome(0, 0), CheckOutcome::Healthy);
+        assert_eq!(outcome(2, 0), CheckOutcome::Degraded);
+        assert_eq!(outcome(0, 1), CheckOutcome::Healthy);
+        assert_eq!(outcome(0, 5), CheckOutcome::Degraded);
+    }
+}

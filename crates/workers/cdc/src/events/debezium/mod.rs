@@ -1,0 +1,343 @@
+//! Debezium's form of events, as Kafka Connect's JSON converter writes them, with schemas or without.
+//!
+//! Events are equal to those of Debezium 3.7, also where these lose information.
+
+mod column;
+mod default_value;
+mod message;
+mod schema;
+mod source;
+mod transaction;
+mod value;
+#[cfg(test)]
+mod value_test;
+mod value_type;
+
+use bytes::Bytes;
+use flotilla_cdc_config::{ConnectorSettings, Operation};
+use flotilla_postgres::pgoutput::OldRow;
+use flotilla_postgres::{Row, Value};
+use uuid::Uuid;
+
+pub(super) use self::message::{heartbeat_event, message_event};
+pub(super) use self::transaction::transaction_event;
+
+use self::column::FieldWriter;
+use self::source::SourceWriter;
+use super::json::{Separator, take, write_integer, write_unsigned};
+use super::table_cache::{SelectedColumns, TableCache};
+use super::topic::{renamed, table_topic};
+use super::value::{ColumnError, latest_value, value_at};
+use super::{code, failed};
+use crate::change::{Change, ChangeKind, Origin, Table};
+use crate::event::{Event, EventError};
+
+/// Which parts of a record have a schema beside them.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Schemas {
+    pub(super) key: bool,
+    pub(super) value: bool,
+}
+
+pub(super) struct DebeziumForm {
+    schemas: Schemas,
+    tables: TableCache<DebeziumTable>,
+    /// Of all events of rows.
+    headers: Vec<(String, Option<Bytes>)>,
+    /// Its memory is used again for each event.
+    buffer: Vec<u8>,
+}
+
+struct DebeziumTable {
+    topic: String,
+    fields: Vec<FieldWriter>,
+    key: Vec<FieldWriter>,
+    /// What comes before and after the key, and the same for the value: their schemas.
+    key_frame: Frame,
+    value_frame: Frame,
+    source: SourceWriter,
+}
+
+struct Frame {
+    start: Vec<u8>,
+    end: &'static [u8],
+}
+
+/// One event of a change. A change of the key has two.
+struct Part<'a> {
+    operation: Operation,
+    before: Option<&'a Row>,
+    after: Option<&'a Row>,
+    key: Option<Vec<u8>>,
+    /// The other key, if it has changed.
+    header: Option<(&'static str, Vec<u8>)>,
+}
+
+impl DebeziumForm {
+    pub(super) fn new(settings: &ConnectorSettings, schemas: Schemas) -> Self {
+        let run = Uuid::new_v4().to_string();
+        let headers = [
+            ("connectorLogicalName", settings.topics.prefix.clone()),
+            ("taskId", "0".to_owned()),
+            ("connectorName", "postgresql".to_owned()),
+            ("runId", run),
+        ];
+        let headers =
+            headers.map(|(name, value)| (format!("__debezium.context.{name}"), Some(value.into())));
+        Self {
+            schemas,
+            tables: TableCache::default(),
+            headers: headers.into(),
+            buffer: Vec::new(),
+        }
+    }
+
+    pub(super) fn write(
+        &mut self,
+        settings: &ConnectorSettings,
+        change: &Change<'_>,
+    ) -> Result<Vec<Event>, EventError> {
+        let schemas = self.schemas;
+        let table = self.tables.get(change.table, || {
+            DebeziumTable::new(settings, schemas, change.table)
+        });
+        let fail = |error| failed(change.table, error);
+        let (old, copied) = match change.kind {
+            ChangeKind::Read { place, .. } => (None, Some(place)),
+            ChangeKind::Update { old, .. } => (old, None),
+            ChangeKind::Delete { old } => (Some(old), None),
+            ChangeKind::Insert { .. } | ChangeKind::Truncate => (None, None),
+        };
+        let mut origin = change.origin;
+        let mut events = Vec::new();
+        for part in table.parts(change.kind).map_err(fail)? {
+            if settings.skipped.contains(&part.operation) {
+                continue;
+            }
+            let out = &mut self.buffer;
+            out.clear();
+            out.extend_from_slice(&table.value_frame.start);
+            out.extend_from_slice(b"{\"before\":");
+            table.write_row(part.before, None, out).map_err(fail)?;
+            out.extend_from_slice(b",\"after\":");
+            table.write_row(part.after, old, out).map_err(fail)?;
+            table.source.write(&origin, copied, out);
+            let has_transaction = settings.has_transaction_events && copied.is_none();
+            write_transaction(&origin, has_transaction, out);
+            write_end(part.operation, &origin, out);
+            out.extend_from_slice(table.value_frame.end);
+
+            let header = part
+                .header
+                .map(|(name, key)| (name.to_owned(), Some(key.into())));
+            let event = Event {
+                topic: table.topic.clone(),
+                key: part.key.map(|key| table.key_frame.around(&key)),
+                value: Some(take(out)),
+                headers: header
+                    .into_iter()
+                    .chain(self.headers.iter().cloned())
+                    .collect(),
+                timestamp_ms: None,
+                partition: None,
+            };
+            let tombstone =
+                (settings.has_tombstones && part.operation == Operation::Delete).then(|| Event {
+                    value: None,
+                    ..event.clone()
+                });
+            events.push(event);
+            events.extend(tombstone);
+            origin.order += 1;
+            origin.order_in_table += 1;
+        }
+        Ok(events)
+    }
+}
+
+impl DebeziumTable {
+    fn new(settings: &ConnectorSettings, schemas: Schemas, table: &Table) -> Self {
+        let selected = SelectedColumns::new(settings, table);
+        let fields = |places: &[usize], is_key| -> Vec<_> {
+            let fields = places
+                .iter()
+                .filter_map(|place| FieldWriter::new(settings, table, *place, is_key));
+            fields.collect()
+        };
+        let (key, fields) = (fields(&selected.key, true), fields(&selected.values, false));
+        let schemas_of = |fields: &[FieldWriter]| {
+            fields
+                .iter()
+                .map(|field| field.schema.clone())
+                .collect::<Vec<_>>()
+        };
+        // Transformations rename the topic, but not the schemas.
+        let name = table_topic(settings, table);
+        let key_schema = schemas.key.then(|| schema::key(&name, &schemas_of(&key)));
+        let value_schema = schemas
+            .value
+            .then(|| schema::envelope(&name, &schemas_of(&fields)));
+        Self {
+            topic: renamed(&settings.topics.renaming, &name),
+            fields,
+            key,
+            key_frame: Frame::new(key_schema.as_ref()),
+            value_frame: Frame::new(value_schema.as_ref()),
+            source: SourceWriter::new(settings, &table.schema, &table.name),
+        }
+    }
+
+    fn parts<'a>(&self, kind: ChangeKind<'a>) -> Result<Vec<Part<'a>>, ColumnError> {
+        let part = |operation, before, after, key| Part {
+            operation,
+            before,
+            after,
+            key,
+            header: None,
+        };
+        Ok(match kind {
+            ChangeKind::Read { row, .. } => {
+                vec![part(
+                    Operation::Read,
+                    None,
+                    Some(row),
+                    self.key(|place| value_at(place, row))?,
+                )]
+            }
+            ChangeKind::Insert { new } => {
+                vec![part(
+                    Operation::Insert,
+                    None,
+                    Some(new),
+                    self.key(|place| value_at(place, new))?,
+                )]
+            }
+            ChangeKind::Update { old, new } => {
+                let new_value = |place| latest_value(place, new, old);
+                // The old row may contain only some columns of the key. The others are taken for unchanged.
+                let old_value = |place| match old.map(|old| value_at(place, old.row())) {
+                    None | Some(Value::Null | Value::Unchanged) => new_value(place),
+                    Some(value) => value,
+                };
+                let before = old.map(OldRow::row);
+                let key = self.key(new_value)?;
+                if self
+                    .key
+                    .iter()
+                    .all(|field| old_value(field.place) == new_value(field.place))
+                {
+                    return Ok(vec![part(Operation::Update, before, Some(new), key)]);
+                }
+                let old_key = self.key(old_value)?;
+                let header =
+                    |name, key: &Option<Vec<u8>>| Some((name, key.clone().unwrap_or_default()));
+                vec![
+                    Part {
+                        header: header("__debezium.newkey", &key),
+                        ..part(Operation::Delete, before, None, old_key.clone())
+                    },
+                    Part {
+                        header: header("__debezium.oldkey", &old_key),
+                        ..part(Operation::Insert, None, Some(new), key)
+                    },
+                ]
+            }
+            ChangeKind::Delete { old } => {
+                let old = old.row();
+                vec![part(
+                    Operation::Delete,
+                    Some(old),
+                    None,
+                    self.key(|place| value_at(place, old))?,
+                )]
+            }
+            ChangeKind::Truncate => vec![part(Operation::Truncate, None, None, None)],
+        })
+    }
+
+    /// The key without its schema.
+    fn key<'a>(&self, value: impl Fn(usize) -> &'a Value) -> Result<Option<Vec<u8>>, ColumnError> {
+        if self.key.is_empty() {
+            return Ok(None);
+        }
+        let mut out = vec![b'{'];
+        let mut separator = Separator::default();
+        for field in &self.key {
+            separator.write(&mut out);
+            field.write(value(field.place), &mut out)?;
+        }
+        out.push(b'}');
+        Ok(Some(out))
+    }
+
+    /// `old` can contain large values that are missing in the new row.
+    fn write_row(
+        &self,
+        row: Option<&Row>,
+        old: Option<&OldRow>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), ColumnError> {
+        let Some(row) = row else {
+            out.extend_from_slice(b"null");
+            return Ok(());
+        };
+        let mut separator = Separator::default();
+        out.push(b'{');
+        for field in &self.fields {
+            separator.write(out);
+            field.write(latest_value(field.place, row, old), out)?;
+        }
+        out.push(b'}');
+        Ok(())
+    }
+}
+
+impl Frame {
+    fn new(schema: Option<&serde_json::Value>) -> Self {
+        match schema {
+            Some(schema) => Self {
+                start: format!(r#"{{"schema":{schema},"payload":"#).into_bytes(),
+                end: b"}",
+            },
+            None => Self {
+                start: Vec::new(),
+                end: b"",
+            },
+        }
+    }
+
+    fn around(&self, payload: &[u8]) -> Bytes {
+        [&self.start, payload, self.end].concat().into()
+    }
+}
+
+fn write_transaction(origin: &Origin, is_included: bool, out: &mut Vec<u8>) {
+    out.extend_from_slice(b",\"transaction\":");
+    let Some(id) = is_included.then(|| transaction::id(origin)).flatten() else {
+        out.extend_from_slice(b"null");
+        return;
+    };
+    out.extend_from_slice(b"{\"id\":\"");
+    out.extend_from_slice(id.as_bytes());
+    out.extend_from_slice(b"\",\"total_order\":");
+    write_unsigned(origin.order, out);
+    out.extend_from_slice(b",\"data_collection_order\":");
+    write_unsigned(origin.order_in_table, out);
+    out.push(b'}');
+}
+
+fn write_end(operation: Operation, origin: &Origin, out: &mut Vec<u8>) {
+    out.extend_from_slice(b",\"op\":\"");
+    out.extend_from_slice(code(operation).as_bytes());
+    out.push(b'"');
+    let now = origin.captured_at_ms;
+    for (label, factor) in [
+        (",\"ts_ms\":", 1),
+        (",\"ts_us\":", 1000),
+        (",\"ts_ns\":", 1_000_000),
+    ] {
+        out.extend_from_slice(label.as_bytes());
+        write_integer(now.saturating_mul(factor), out);
+    }
+    out.push(b'}');
+}

@@ -1,0 +1,164 @@
+//! Distributes events to the partitions of their topics.
+
+use std::collections::BTreeMap;
+
+use flotilla_cdc_config::ConnectorSettings;
+use flotilla_client::admin::{AccessQuestion, NewTopic};
+use flotilla_client::{
+    Client, ErrorCode, Header, PartitionIndex, ProducerRecord, Timestamp, TopicName,
+};
+use flotilla_types::{PrincipalKind, partition_of_key};
+
+use crate::event::Event;
+use crate::lanes::Lanes;
+use crate::position::Part;
+use crate::problem::Problem;
+use crate::queue::Group;
+
+/// Size of a record apart from its key, value and headers.
+const RECORD_OVERHEAD_BYTES: usize = 64;
+
+pub(crate) struct Sink {
+    lanes: Lanes,
+    topics: BTreeMap<String, (TopicName, u32)>,
+    /// Bytes that are sent and not stored yet.
+    pub(crate) in_flight: usize,
+}
+
+impl Sink {
+    pub(crate) fn new(lanes: Lanes) -> Self {
+        Self {
+            lanes,
+            topics: BTreeMap::new(),
+            in_flight: 0,
+        }
+    }
+
+    pub(crate) fn knows(&self, topic: &str) -> bool {
+        self.topics.contains_key(topic)
+    }
+
+    pub(crate) fn learn(&mut self, topic: TopicName, partitions: u32) {
+        self.topics.insert(topic.to_string(), (topic, partitions));
+    }
+
+    /// Sends the events of one change or piece. The topics must be known. `number` distributes records without a key.
+    /// Returns the number of groups.
+    pub(crate) fn send(
+        &mut self,
+        events: Vec<Event>,
+        part: Part,
+        (step, number): (u64, u64),
+        timestamp_ms: i64,
+    ) -> u64 {
+        let mut groups: Vec<((TopicName, PartitionIndex), Group)> = Vec::with_capacity(1);
+        for event in events {
+            let Some((topic, partitions)) = self.topics.get(&event.topic) else {
+                continue;
+            };
+            let partition = match (&event.key, event.partition) {
+                (_, Some(partition)) => PartitionIndex::new(partition % partitions),
+                (Some(key), None) => partition_of_key(key, *partitions),
+                (None, None) => PartitionIndex::new((number % u64::from(*partitions)) as u32),
+            };
+            let bytes = size(&event);
+            self.in_flight += bytes;
+            let timestamp = event.timestamp_ms.unwrap_or(timestamp_ms);
+            let headers = event
+                .headers
+                .into_iter()
+                .map(|(key, value)| Header { key, value });
+            let record = ProducerRecord {
+                topic: topic.clone(),
+                partition: Some(partition),
+                key: event.key,
+                value: event.value,
+                headers: headers.collect(),
+                timestamp: Some(Timestamp::from_millis(timestamp)),
+            };
+            let place = (topic.clone(), partition);
+            match groups.iter_mut().find(|(known, _)| *known == place) {
+                Some((_, group)) => {
+                    group.bytes += bytes;
+                    group.records.push(record);
+                }
+                None => {
+                    let group = Group {
+                        part,
+                        records: vec![record],
+                        step,
+                        bytes,
+                    };
+                    groups.push((place, group));
+                }
+            }
+        }
+        let count = groups.len() as u64;
+        for (place, group) in groups {
+            self.lanes.send(place, group);
+        }
+        count
+    }
+}
+
+fn size(event: &Event) -> usize {
+    let headers = event
+        .headers
+        .iter()
+        .map(|(key, value)| key.len() + value.as_ref().map_or(0, |value| value.len()));
+    let content = [&event.key, &event.value]
+        .into_iter()
+        .flatten()
+        .map(|bytes| bytes.len());
+    RECORD_OVERHEAD_BYTES + headers.sum::<usize>() + content.sum::<usize>()
+}
+
+/// Creates a topic unless it exists, with the rights of the connector's creator, and returns its number of partitions.
+/// Only a topic whose records have keys can be compacted.
+pub(crate) async fn open_topic(
+    client: &Client,
+    creator: &flotilla_client::Principal,
+    settings: &ConnectorSettings,
+    (name, has_keys): (&TopicName, bool),
+) -> Result<u32, Problem> {
+    let admin = client.on_behalf_of(creator.clone()).admin();
+    let described = match admin.describe_topic(name).await {
+        Err(error) if error.code() == ErrorCode::UnknownTopic => {
+            let mut new = NewTopic::new(name.clone());
+            if let Some(partitions) = settings.partitions {
+                new = new.partitions(partitions);
+            }
+            if let Some(replication_factor) = settings.replication_factor {
+                new = new.replication_factor(replication_factor);
+            }
+            if let Some(policy) = settings.cleanup_policy.filter(|_| has_keys) {
+                new = new.config("cleanup_policy", policy);
+            }
+            match admin.create_topic(new).await {
+                Err(error) if error.code() == ErrorCode::TopicExists => {
+                    admin.describe_topic(name).await
+                }
+                created => created,
+            }
+        }
+        described => described,
+    };
+    let described = described?;
+    if creator.kind() != PrincipalKind::Node {
+        // The node writes the records, because only it owns the job. So the permission of the creator is checked here.
+        let question = AccessQuestion {
+            principal: Some(creator.to_string()),
+            scopes: creator.scopes().map(str::to_owned).collect(),
+            claims: BTreeMap::new(),
+            action: "publish".to_owned(),
+            resource: format!("topic:{name}"),
+        };
+        let answer = client.admin().test_access(question).await?;
+        if !answer.allowed {
+            return Err(Problem::Lasting(format!(
+                "{creator}, who has created this connector, may not publish to {name}"
+            )));
+        }
+    }
+    Ok(described.partitions.len() as u32)
+}

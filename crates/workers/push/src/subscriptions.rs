@@ -1,0 +1,182 @@
+//! The subscriptions of a cluster, each delivered by one of its nodes.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_client::admin::SubscriptionDescription;
+use flotilla_client::{
+    Client, ClientError, JobName, NodeId, PartitionIndex, Principal, dead_letter_topic,
+    progress_topic,
+};
+use flotilla_net::OutboundClient;
+use flotilla_otlp::Tracer;
+use flotilla_secrets::SecretKeys;
+use flotilla_types::WorkName;
+use flotilla_worker::{Assignment, Clock, Incarnation, Journal, JournalPlace, Supervisor, Work};
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+
+use crate::delivery::{Delivery, Tools};
+use crate::report::{self, Report};
+use crate::secret::Secrets;
+use crate::trace::{Answers, Recording};
+
+/// How long a change of the configuration is waited for at a time.
+const WATCH_LIMIT: Duration = Duration::from_secs(30);
+/// Before a delivery that has failed starts again.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// What push delivery needs of its node.
+#[derive(Clone)]
+pub struct PushConfig {
+    pub node: NodeId,
+    pub outbound: OutboundClient,
+    pub clock: Clock,
+    pub tracer: Option<Tracer>,
+    /// Where files with secrets of subscriptions are.
+    pub secrets_directory: PathBuf,
+    /// For secrets that are stored encrypted.
+    pub secret_keys: Option<SecretKeys>,
+}
+
+struct Push {
+    client: Client,
+    config: PushConfig,
+    recording: Recording,
+}
+
+/// Delivers the messages of the subscriptions that fall to this node, until `stop` is cancelled. The client has to
+/// act for the node.
+pub async fn run(client: Client, config: PushConfig, stop: CancellationToken) {
+    report::describe_metrics();
+    let (configured, receiver) = watch::channel(Arc::default());
+    let node = config.node;
+    let recording =
+        Recording::new(&client, node).expect("invariant: the settings of the producer are valid");
+    let push = Push {
+        client: client.clone(),
+        config,
+        recording: recording.clone(),
+    };
+    let supervisor = Supervisor::new(Arc::new(push), (client.clone(), node), receiver);
+    let ended = CancellationToken::new();
+    let delivering = async {
+        supervisor.run(stop.clone()).await;
+        ended.cancel();
+    };
+    tokio::join!(
+        delivering,
+        recording.run(ended.clone()),
+        stop.run_until_cancelled(watch_subscriptions(&client, &configured)),
+    );
+}
+
+async fn watch_subscriptions(
+    client: &Client,
+    configured: &watch::Sender<Arc<std::collections::BTreeMap<JobName, SubscriptionDescription>>>,
+) {
+    let mut version = 0;
+    loop {
+        match client
+            .admin()
+            .watch_subscriptions(version, WATCH_LIMIT, true)
+            .await
+        {
+            Ok(view) if view.version == version => {}
+            Ok(view) => {
+                version = view.version;
+                let subscriptions = view.subscriptions.into_iter();
+                let jobs =
+                    subscriptions.map(|subscription| (job_name(&subscription.name), subscription));
+                configured.send_replace(Arc::new(jobs.collect()));
+            }
+            Err(error) => {
+                tracing::debug!(%error, "cannot watch the subscriptions: trying again");
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+}
+
+/// The job and the progress topic of a subscription have the same name.
+fn job_name(name: &WorkName) -> JobName {
+    JobName::parse(progress_topic(name).as_str())
+        .expect("invariant: jobs and topics have the same rules for names")
+}
+
+impl Push {
+    async fn deliver(
+        &self,
+        assignment: &Assignment<SubscriptionDescription>,
+    ) -> Result<(), ClientError> {
+        let subscription = assignment.config.borrow().clone();
+        let name = subscription.name.clone();
+        let creator =
+            Principal::parse(&subscription.creator).unwrap_or_else(|_| Principal::anonymous());
+        let tools = Tools {
+            node_client: self.client.clone(),
+            client: self.client.on_behalf_of(creator),
+            outbound: self.config.outbound.clone(),
+            tracer: self.config.tracer.clone(),
+            clock: Arc::clone(&self.config.clock),
+            secrets: Secrets {
+                subscription: name.clone(),
+                directory: self.config.secrets_directory.clone(),
+                keys: self.config.secret_keys.clone(),
+            },
+            dead_letters: dead_letter_topic(&name),
+        };
+        let owner = assignment.ownership.producer_owner();
+        let progress = JournalPlace {
+            topic: progress_topic(&name),
+            partition: PartitionIndex::new(0),
+            incarnation: Incarnation(subscription.created_at),
+        };
+        let taken_over = Journal::take_over(self.client.clone(), progress, owner).await?;
+        let report = Report::new(
+            Arc::clone(&assignment.ownership),
+            (self.config.node, name),
+            Arc::clone(&self.config.clock),
+        );
+        let (states, state_questions) = mpsc::channel(1);
+        let recorder = self.recording.recorder(subscription.name.clone());
+        let answers = Answers {
+            ownership: Arc::clone(&assignment.ownership),
+            node_client: tools.node_client.clone(),
+            client: tools.client.clone(),
+            clock: Arc::clone(&tools.clock),
+            recorder: recorder.clone(),
+            states,
+        };
+        let delivery = Delivery::new(
+            tools,
+            (subscription, assignment.config.clone()),
+            taken_over,
+            report,
+            (recorder, state_questions),
+        )?;
+        tokio::select! {
+            delivered = delivery.run(assignment.stop.clone()) => delivered,
+            () = answers.run() => Ok(()),
+        }
+    }
+}
+
+impl Work for Push {
+    type Config = SubscriptionDescription;
+
+    async fn run(self: Arc<Self>, assignment: Assignment<SubscriptionDescription>) {
+        while !assignment.stop.is_cancelled() {
+            let delivered = Box::pin(self.deliver(&assignment));
+            if let Err(error) = delivered.await {
+                let subscription = assignment.config.borrow().name.clone();
+                tracing::warn!(%subscription, %error, "delivery starts again");
+                assignment
+                    .stop
+                    .run_until_cancelled(tokio::time::sleep(PAUSE))
+                    .await;
+            }
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! The nodes for the demo: its own processes, or an existing cluster.
+
+use std::fmt;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use flotilla_client::{Client, ClientConfig, NodeId};
+use tokio::process::Command;
+use tokio::time::{Instant, sleep, timeout};
+
+use flotilla_harness::cluster::Cluster;
+
+const NODE_COUNT: u64 = 3;
+/// Time limit until the other nodes see a restarted node as running.
+const START_LIMIT: Duration = Duration::from_secs(60);
+const COMMAND_LIMIT: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_millis(20);
+/// Lines of each node's log that are printed if the demo fails.
+const LOG_LINES: usize = 40;
+
+pub(crate) enum DemoCluster {
+    Own(Cluster),
+    Foreign(ExternalCluster),
+}
+
+/// An existing cluster, and the shell commands that kill and start one of its nodes. In the commands, `{node}` stands
+/// for the node's ID.
+#[derive(Clone, Debug)]
+pub struct ExternalCluster {
+    pub bootstrap: Vec<String>,
+    pub kill_command: String,
+    pub restart_command: String,
+}
+
+impl DemoCluster {
+    pub(crate) async fn start_own() -> Self {
+        Self::Own(Cluster::start(NODE_COUNT).await)
+    }
+
+    pub(crate) async fn client(&self) -> anyhow::Result<Client> {
+        let bootstrap = match self {
+            Self::Own(cluster) => cluster.bootstrap(),
+            Self::Foreign(foreign) => foreign.bootstrap.clone(),
+        };
+        let context = format!("cannot connect to {}", bootstrap.join(","));
+        let client = Client::connect(ClientConfig::new(bootstrap)).await;
+        client.context(context)
+    }
+
+    /// Kills a node without a graceful stop.
+    pub(crate) async fn kill(&mut self, node: NodeId) -> anyhow::Result<()> {
+        match self {
+            Self::Own(cluster) => {
+                cluster.node_mut(node).kill();
+                Ok(())
+            }
+            Self::Foreign(foreign) => run(&foreign.kill_command, node).await,
+        }
+    }
+
+    /// Starts a node again, and returns when it is ready.
+    pub(crate) async fn restart(&mut self, node: NodeId, client: &Client) -> anyhow::Result<()> {
+        match self {
+            Self::Own(cluster) => {
+                cluster.node_mut(node).start();
+                cluster.wait_ready().await;
+                Ok(())
+            }
+            Self::Foreign(foreign) => {
+                run(&foreign.restart_command, node).await?;
+                wait_alive(client, node).await
+            }
+        }
+    }
+
+    /// Prints the end of each node's log to stderr, if the demo has started the nodes.
+    pub(crate) fn show_logs(&self) {
+        if let Self::Own(cluster) = self {
+            for node in cluster.nodes() {
+                eprintln!(
+                    "--- the end of the log of node {}\n{}",
+                    node.id(),
+                    node.log_tail(LOG_LINES)
+                );
+            }
+        }
+    }
+}
+
+impl fmt::Display for DemoCluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Own(cluster) => {
+                let nodes: Vec<_> = cluster
+                    .nodes()
+                    .iter()
+                    .map(|node| format!("{} at {}", node.id(), node.client_address()))
+                    .collect();
+                write!(f, "started nodes, each a process: {}", nodes.join(", "))
+            }
+            Self::Foreign(foreign) => {
+                write!(f, "using the cluster at {}", foreign.bootstrap.join(","))
+            }
+        }
+    }
+}
+
+async fn run(command: &str, node: NodeId) -> anyhow::Result<()> {
+    let command = command.replace("{node}", &node.to_string());
+    let context = || format!("cannot run: {command}");
+    let mut shell = Command::new("sh");
+    // The output of the command is not part of the output of the demo.
+    shell
+        .args(["-c", &command])
+        .stdout(std::process::Stdio::null());
+    let status = timeout(COMMAND_LIMIT, shell.kill_on_drop(true).status()).await;
+    let status = status.with_context(context)?.with_context(context)?;
+    ensure!(status.success(), "{status}: {command}");
+    Ok(())
+}
+
+async fn wait_alive(client: &Client, node: NodeId) -> anyhow::Result<()> {
+    let begun = Instant::now();
+    loop {
+        let cluster = client.admin().describe_cluster().await?;
+        let mut nodes = cluster.nodes.iter();
+        if nodes.any(|member| member.id == node && member.alive) {
+            return Ok(());
+        }
+        ensure!(
+            begun.elapsed() < START_LIMIT,
+            "node {node} is not back after {START_LIMIT:?}"
+        );
+        // Another process cannot notify this one, so it is polled.
+        sleep(PAUSE).await;
+    }
+}

@@ -1,0 +1,13 @@
+# Settings of the example crates/sdk/services/examples/auth_and_profile.rs. docs/services.md describes the keys.
+server:
+  grpc_port: "9000"
+  http_port: "8080"
+
+repositories:
+  postgres:
+    host: "localhost"
+    port: "5432"
+
+flotilla:
+  bootstrap: 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420
+  lease_ms: 3000
