@@ -1,8 +1,9 @@
 //! Encoding, verifying and decoding record batches.
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
+use flotilla_batch::{BatchBuilder, Compression, RecordBatch};
 use flotilla_benches::payloads::Payloads;
-use flotilla_types::{BatchBuilder, Compression, RecordBatch, Timestamp};
+use flotilla_types::Timestamp;
 
 /// Total size of the values in a batch, in bytes.
 const VALUES_BYTES: usize = 64 << 10;

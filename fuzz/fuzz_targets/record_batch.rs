@@ -4,7 +4,7 @@
 #![no_main]
 
 use bytes::Bytes;
-use flotilla_types::{BatchBuilder, BatchError, Record, RecordBatch, RecordFault};
+use flotilla_batch::{BatchBuilder, BatchError, Record, RecordBatch, RecordError};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
@@ -51,7 +51,7 @@ fn read_and_rewrite(batch: &RecordBatch) {
             Err(
                 BatchError::TooLarge { .. }
                 | BatchError::Record {
-                    fault: RecordFault::Timestamp,
+                    fault: RecordError::Timestamp,
                     ..
                 },
             ) => return,

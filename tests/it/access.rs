@@ -8,7 +8,7 @@ use flotilla_client::{
 };
 use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla};
 use flotilla_harness::condition::until;
-use flotilla_harness::http::{HttpAnswer, HttpRequest, ask};
+use flotilla_harness::http::{HttpRequest, HttpResponse, ask};
 use flotilla_harness::phase::phase;
 use flotilla_harness::text::{TextConnection, publication};
 use tempfile::TempDir;
@@ -65,7 +65,7 @@ impl Guarded {
     }
 
     /// Publishes over HTTP through the node with this index.
-    async fn post(&self, number: usize, topic: &str, key: &str) -> HttpAnswer {
+    async fn post(&self, number: usize, topic: &str, key: &str) -> HttpResponse {
         let address = self.cluster.nodes()[number].http_address();
         let request = HttpRequest::post(format!("/publish/{topic}"), "over HTTP");
         let request = request.header("authorization", format!("Bearer {key}"));

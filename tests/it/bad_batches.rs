@@ -5,11 +5,11 @@ use std::io::Write;
 use bytes::Bytes;
 use flate2::Compression as GzipLevel;
 use flate2::write::GzEncoder;
+use flotilla_batch::{BatchBuilder, RecordBatch};
 use flotilla_client::{ApiError, Compression, ErrorCode, NewTopic, OffsetSpec, Timestamp};
 use flotilla_harness::cluster::Cluster;
 use flotilla_harness::phase::phase;
 use flotilla_protocol::v1;
-use flotilla_types::{BatchBuilder, RecordBatch};
 
 use crate::raw_api::{RawNode, batch_request};
 use crate::topics::{FIRST, name};

@@ -70,26 +70,26 @@ async fn members_that_come_and_go_process_everything() {
     phase("one member, then three");
     let first = worker();
     let watcher = {
-        wait_until_settled(&client, &group, (1, 12)).await;
+        wait_until_settled(&client, &group, 1, 12).await;
         Watcher::start(&client, &group)
     };
     fill(&client, &topic, 1, 5_000).await;
     let (second, third) = (worker(), worker());
-    let held = wait_until_settled(&client, &group, (3, 12)).await;
+    let held = wait_until_settled(&client, &group, 3, 12).await;
     assert!(held.values().all(|held| held.len() == 4), "{held:?}");
     fill(&client, &topic, 2, 5_000).await;
     wait_for(&processed, 10_000).await;
 
     phase("the first one leaves while records come");
     let ((), ()) = tokio::join!(fill(&client, &topic, 3, 5_000), first.stop());
-    wait_until_settled(&client, &group, (2, 12)).await;
+    wait_until_settled(&client, &group, 2, 12).await;
     wait_for(&processed, 15_000).await;
     assert_eq!(processed.repeated(), 0, "all handovers were in order");
 
     phase("the second one dies; its session has to run out");
     second.kill();
     fill(&client, &topic, 4, 5_000).await;
-    wait_until_settled(&client, &group, (1, 12)).await;
+    wait_until_settled(&client, &group, 1, 12).await;
     wait_for(&processed, 20_000).await;
     third.stop().await;
     assert_committed_to_the_end(&client, &topic, &processed).await;
@@ -110,7 +110,7 @@ async fn a_group_outlives_its_coordinator() {
     let (group, processed) = (billing(), Processed::default());
     let worker = || Worker::start(&client, &group, &topic, &processed);
     let workers = [worker(), worker()];
-    wait_until_settled(&client, &group, (2, 6)).await;
+    wait_until_settled(&client, &group, 2, 6).await;
     let watcher = Watcher::start(&client, &group);
 
     for round in 1..=3 {
@@ -166,13 +166,13 @@ async fn fifty_members_settle_soon_after_one_joins_or_leaves() {
     let mut members: Vec<_> = (0..50)
         .map(|_| tokio::spawn(poll_for_ever(member(&client, &topic))))
         .collect();
-    let before = wait_until_settled(&client, &billing(), (50, 100)).await;
+    let before = wait_until_settled(&client, &billing(), 50, 100).await;
     assert!(before.values().all(|held| held.len() == 2), "{before:?}");
 
     phase("one joins");
     let began = Instant::now();
     members.push(tokio::spawn(poll_for_ever(member(&client, &topic))));
-    let joined = wait_until_settled(&client, &billing(), (51, 100)).await;
+    let joined = wait_until_settled(&client, &billing(), 51, 100).await;
     phase(format_args!(
         "settled after {} ms",
         began.elapsed().as_millis()
@@ -187,13 +187,13 @@ async fn fifty_members_settle_soon_after_one_joins_or_leaves() {
     members.pop().unwrap().abort();
     let mut leaver = member(&client, &topic);
     leaver.poll(0).await.unwrap();
-    wait_until_settled(&client, &billing(), (52, 100)).await;
+    wait_until_settled(&client, &billing(), 52, 100).await;
     leaver.close().await.unwrap();
     phase(format_args!(
         "left after {} ms",
         began.elapsed().as_millis()
     ));
-    wait_until_settled(&client, &billing(), (50, 100)).await;
+    wait_until_settled(&client, &billing(), 50, 100).await;
     phase(format_args!(
         "the dead one is gone after {} ms",
         began.elapsed().as_millis()
@@ -216,17 +216,17 @@ async fn a_pattern_follows_the_topics() {
     let config = GroupConfig::new(billing(), Subscription::Pattern("orders\\..*".to_owned()));
     let mut consumer = client.group_consumer(config).unwrap();
     let member = tokio::spawn(async move { while consumer.poll(100).await.is_ok() {} });
-    wait_until_settled(&client, &billing(), (1, 0)).await;
+    wait_until_settled(&client, &billing(), 1, 0).await;
     create(&client, &name("orders.eu"), 2, 1).await;
     create(&client, &name("refunds"), 2, 1).await;
-    wait_until_settled(&client, &billing(), (1, 2)).await;
+    wait_until_settled(&client, &billing(), 1, 2).await;
     let admin = client.admin();
     admin.add_partitions(&name("orders.eu"), 5).await.unwrap();
-    wait_until_settled(&client, &billing(), (1, 5)).await;
+    wait_until_settled(&client, &billing(), 1, 5).await;
     create(&client, &name("orders.us"), 1, 1).await;
-    wait_until_settled(&client, &billing(), (1, 6)).await;
+    wait_until_settled(&client, &billing(), 1, 6).await;
     admin.delete_topic(&name("orders.eu")).await.unwrap();
-    let held = wait_until_settled(&client, &billing(), (1, 1)).await;
+    let held = wait_until_settled(&client, &billing(), 1, 1).await;
     let expected = PartitionName::new(name("orders.us"), PartitionIndex::new(0));
     assert!(held.values().all(|held| held.contains(&expected)));
     member.abort();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flotilla_harness::cluster::{Cluster, ClusterOptions, Node};
 use flotilla_harness::condition::until;
-use flotilla_harness::http::{HttpAnswer, HttpRequest, ask};
+use flotilla_harness::http::{HttpRequest, HttpResponse, ask};
 use flotilla_harness::phase::phase;
 use flotilla_harness::postgres::Postgres;
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use crate::interfaces::assert_problem;
 const LIMIT: Duration = Duration::from_secs(90);
 const SHOP: &str = "/v1/connectors/shop";
 
-async fn call(node: &Node, method: &'static str, path: &str, body: Value) -> HttpAnswer {
+async fn call(node: &Node, method: &'static str, path: &str, body: Value) -> HttpResponse {
     let request = match body {
         Value::Null => HttpRequest::new(method, path),
         body => HttpRequest::new(method, path).body(body.to_string()),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flotilla_client::TopicName;
 use flotilla_harness::cluster::{Cluster, Node};
-use flotilla_harness::http::{HttpAnswer, HttpConnection, HttpRequest};
+use flotilla_harness::http::{HttpConnection, HttpRequest, HttpResponse};
 use flotilla_harness::phase::phase;
 use flotilla_harness::replicas::wait_for_leader;
 use futures::future::join_all;
@@ -40,7 +40,7 @@ impl Client {
     }
 
     /// Makes one attempt. `None` means that the outcome is unknown.
-    async fn try_once(&mut self, request: &HttpRequest) -> Option<HttpAnswer> {
+    async fn try_once(&mut self, request: &HttpRequest) -> Option<HttpResponse> {
         if self.connection.is_none() {
             let address = &self.addresses[self.current];
             self.connection = HttpConnection::open(address).await.ok();
@@ -143,7 +143,7 @@ async fn publish_while_the_leader_dies(
     client: &flotilla_client::Client,
     topic: &TopicName,
     body: impl Fn(usize, usize) -> String,
-) -> Vec<(String, HttpAnswer)> {
+) -> Vec<(String, HttpResponse)> {
     let leader = wait_for_leader(client, topic, FIRST).await;
     let other = cluster.nodes().iter().find(|node| node.id() != leader);
     let address = other.unwrap().http_address();

@@ -7,7 +7,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use flotilla_client::NewTopic;
 use flotilla_harness::cluster::{Cluster, ClusterOptions, Node};
-use flotilla_harness::http::{HttpAnswer, HttpConnection, HttpRequest, ask, get};
+use flotilla_harness::http::{HttpConnection, HttpRequest, HttpResponse, ask, get};
 use flotilla_harness::phase::phase;
 use futures::future::join_all;
 use serde_json::{Value, json};
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::interfaces::{assert_problem, place, values};
 use crate::topics::{FIRST, create, name};
 
-async fn post(node: &Node, path: &str, headers: &[(&str, &str)], body: &[u8]) -> HttpAnswer {
+async fn post(node: &Node, path: &str, headers: &[(&str, &str)], body: &[u8]) -> HttpResponse {
     let request = HttpRequest::post(path, body);
     let request = headers.iter().fold(request, |request, (name, value)| {
         request.header(name, *value)

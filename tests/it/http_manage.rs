@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use flotilla_client::{GroupConfig, GroupId, Offset, Subscription};
 use flotilla_harness::cluster::{Cluster, Node};
-use flotilla_harness::http::{HttpAnswer, HttpRequest, ask};
+use flotilla_harness::http::{HttpRequest, HttpResponse, ask};
 use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 
 use crate::interfaces::assert_problem;
 use crate::topics::{create, name};
 
-async fn call(node: &Node, method: &'static str, path: &str, body: Value) -> HttpAnswer {
+async fn call(node: &Node, method: &'static str, path: &str, body: Value) -> HttpResponse {
     let request = HttpRequest::new(method, path);
     let request = match body {
         Value::Null => request,
@@ -23,7 +23,7 @@ async fn call(node: &Node, method: &'static str, path: &str, body: Value) -> Htt
 }
 
 #[track_caller]
-fn names(answer: &HttpAnswer, list: &str, key: &str) -> Vec<String> {
+fn names(answer: &HttpResponse, list: &str, key: &str) -> Vec<String> {
     assert_eq!(answer.status, 200, "{}", answer.text());
     let body = answer.json();
     let lines = body[list].as_array().unwrap().iter();

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use flotilla_client::{Client, NewTopic, PartitionIndex};
 use flotilla_harness::cluster::{Cluster, Node};
-use flotilla_harness::http::{HttpAnswer, HttpConnection, HttpRequest, ask};
+use flotilla_harness::http::{HttpConnection, HttpRequest, HttpResponse, ask};
 use flotilla_harness::phase::phase;
 use futures::future::join_all;
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::interfaces::{assert_problem, header, place, places, records, value, values};
 use crate::topics::{FIRST, create, name};
 
-async fn post(node: &Node, path: &str, body: impl Into<Vec<u8>>) -> HttpAnswer {
+async fn post(node: &Node, path: &str, body: impl Into<Vec<u8>>) -> HttpResponse {
     let request = HttpRequest::post(path, body);
     ask(&node.http_address(), &request).await.unwrap()
 }

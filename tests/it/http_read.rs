@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flotilla_harness::cluster::{Cluster, ClusterOptions, Node};
 use flotilla_harness::condition::until;
-use flotilla_harness::http::{EventStream, HttpAnswer, HttpRequest, ServerEvent, ask, get};
+use flotilla_harness::http::{EventStream, HttpRequest, HttpResponse, ServerEvent, ask, get};
 use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -17,7 +17,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 /// 2023-11-14T22:13:20Z, the timestamp of the first record.
 const FIRST_MS: u64 = 1_700_000_000_000;
 
-async fn look(node: &Node, query: &str) -> HttpAnswer {
+async fn look(node: &Node, query: &str) -> HttpResponse {
     let path = format!("/v1/topics/orders/records{query}");
     get(&node.http_address(), &path).await.unwrap()
 }
@@ -40,7 +40,7 @@ async fn publish_a_second_apart(node: &Node) {
     assert_eq!(answer.status, 200, "{}", answer.text());
 }
 
-fn offsets(answer: &HttpAnswer) -> Vec<u64> {
+fn offsets(answer: &HttpResponse) -> Vec<u64> {
     let body = answer.json();
     let records = body["records"].as_array().unwrap().iter();
     records

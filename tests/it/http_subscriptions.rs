@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flotilla_harness::cluster::{Cluster, ClusterOptions, Node, flotilla};
 use flotilla_harness::condition::until;
-use flotilla_harness::http::{HttpAnswer, HttpRequest, ask};
+use flotilla_harness::http::{HttpRequest, HttpResponse, ask};
 use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -52,7 +52,7 @@ async fn next(bodies: &mut Receiver<String>) -> String {
     timeout(PATIENCE, bodies.recv()).await.unwrap().unwrap()
 }
 
-async fn call(node: &Node, method: &'static str, path: &str, body: Value) -> HttpAnswer {
+async fn call(node: &Node, method: &'static str, path: &str, body: Value) -> HttpResponse {
     let request = match body {
         Value::Null => HttpRequest::new(method, path),
         body => HttpRequest::new(method, path).body(body.to_string()),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flotilla_client::{
     Client, ConsumerRecord, FetchOptions, Offset, OffsetSpec, PartitionIndex, TopicName,
 };
-use flotilla_harness::http::HttpAnswer;
+use flotilla_harness::http::HttpResponse;
 
 /// Every record of a partition.
 pub(crate) async fn records(
@@ -64,7 +64,7 @@ pub(crate) async fn places(
 }
 
 /// The partition and offset in the response to a publish request.
-pub(crate) fn place(answer: &HttpAnswer) -> (u32, u64) {
+pub(crate) fn place(answer: &HttpResponse) -> (u32, u64) {
     let body = answer.json();
     let number = |name: &str| body[name].as_u64().unwrap();
     (number("partition") as u32, number("offset"))
@@ -80,7 +80,7 @@ pub(crate) fn header(record: &ConsumerRecord, name: &str) -> Option<String> {
 
 /// Asserts that the response is a problem document with this status and code.
 #[track_caller]
-pub(crate) fn assert_problem(answer: &HttpAnswer, status: u16, code: &str) {
+pub(crate) fn assert_problem(answer: &HttpResponse, status: u16, code: &str) {
     assert_eq!(answer.status, status, "{}", answer.text());
     let kind = answer.header("content-type");
     assert_eq!(kind, Some("application/problem+json"));

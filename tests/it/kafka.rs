@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use flotilla_batch::{BatchBuilder, Compression, RecordBatch};
 use flotilla_client::{Client, ClientTls, OffsetSpec, ProducerRecord, Publication, Timestamp};
 use flotilla_harness::cluster::{Cluster, ClusterOptions};
 use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
 use flotilla_harness::stream::{Stream, connect};
-use flotilla_types::{BatchBuilder, Compression, RecordBatch};
 use kafka_protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};

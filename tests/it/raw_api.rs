@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use flotilla_batch::{Record, RecordBatch};
 use flotilla_client::{ApiError, NodeId, OffsetSpec, PartitionIndex, TopicName, endpoint};
 use flotilla_harness::cluster::Node;
 use flotilla_harness::history::{Extent, Reading, RecordId, Seen};
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::v1::fetch_client::FetchClient;
@@ -13,8 +15,6 @@ use flotilla_protocol::v1::metadata_client::MetadataClient;
 use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::v1::topic_admin_client::TopicAdminClient;
-use flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX;
-use flotilla_types::{Record, RecordBatch};
 use tonic::transport::Channel;
 
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use flotilla_batch::{BatchBuilder, BatchProducer, Compression};
 use flotilla_client::{OffsetSpec, PartitionIndex, TopicName};
 use flotilla_harness::cluster::Cluster;
 use flotilla_harness::phase::phase;
 use flotilla_harness::replicas::wait_until_caught_up;
 use flotilla_protocol::v1;
-use flotilla_types::batch::{BatchBuilder, BatchProducer, Compression};
 use flotilla_types::{ProducerEpoch, ProducerId, Sequence, Timestamp};
 use futures::StreamExt;
 

@@ -7,7 +7,7 @@ use flotilla_client::{
 };
 use flotilla_harness::cluster::{Cluster, flotilla};
 use flotilla_harness::condition::until;
-use flotilla_harness::http::{HttpAnswer, HttpRequest, ask, get};
+use flotilla_harness::http::{HttpRequest, HttpResponse, ask, get};
 use flotilla_harness::phase::phase;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
@@ -166,7 +166,7 @@ async fn no_failure_of_nodes_ends_a_lease() {
     );
 }
 
-async fn send(address: &str, method: &'static str, path: &str, body: &Value) -> HttpAnswer {
+async fn send(address: &str, method: &'static str, path: &str, body: &Value) -> HttpResponse {
     let request = HttpRequest::new(method, format!("/broker/services/{path}"));
     let request = request
         .header("content-type", "application/json")

@@ -8,7 +8,7 @@ use flotilla_client::{
 };
 use flotilla_harness::cluster::{Certificates, Cluster, ClusterOptions, flotilla};
 use flotilla_harness::condition::until;
-use flotilla_harness::http::{HttpAnswer, HttpRequest, ask, ask_with};
+use flotilla_harness::http::{HttpRequest, HttpResponse, ask, ask_with};
 use flotilla_harness::phase::phase;
 use flotilla_harness::replicas::{wait_for_leader, wait_until_caught_up};
 use flotilla_harness::stream::connect;
@@ -157,7 +157,7 @@ async fn publish(client: &Client, topic: &str) -> Result<(), ClientError> {
     outcomes.pop().unwrap().map(drop)
 }
 
-async fn post(cluster: &Cluster, number: usize, topic: &str, tls: &ClientTls) -> HttpAnswer {
+async fn post(cluster: &Cluster, number: usize, topic: &str, tls: &ClientTls) -> HttpResponse {
     let request = HttpRequest::post(format!("/publish/{topic}"), "over HTTP");
     let address = cluster.nodes()[number].http_address();
     ask_with(&address, Some(tls), &request).await.unwrap()

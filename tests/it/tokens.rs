@@ -8,7 +8,7 @@ use flotilla_client::{
 };
 use flotilla_harness::cluster::{Certificates, Cluster, ClusterOptions};
 use flotilla_harness::condition::until;
-use flotilla_harness::http::{HttpAnswer, HttpRequest, ask};
+use flotilla_harness::http::{HttpRequest, HttpResponse, ask};
 use flotilla_harness::issuer::Issuer;
 use flotilla_harness::phase::phase;
 use flotilla_harness::text::{TextConnection, publication};
@@ -37,7 +37,7 @@ async fn publish(client: &Client, topic: &str) -> Result<(), ClientError> {
     outcomes.pop().unwrap().map(drop)
 }
 
-async fn post(cluster: &Cluster, number: usize, topic: &str, token: &str) -> HttpAnswer {
+async fn post(cluster: &Cluster, number: usize, topic: &str, token: &str) -> HttpResponse {
     let request = HttpRequest::post(format!("/publish/{topic}"), "over HTTP");
     let request = request.header("authorization", format!("Bearer {token}"));
     let address = cluster.nodes()[number].http_address();

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use bytes::Bytes;
 use crossbeam_channel::after;
+use flotilla_state::limits::CHECKPOINT_INTERVAL_BYTES;
 use flotilla_storage::{EntryKind, GroupLog, LogEntry, Seams, Storage, StorageConfig};
-use flotilla_types::limits::CHECKPOINT_INTERVAL_BYTES;
 use flotilla_types::{ClusterId, LogId, LogIndex, NodeId, RaftGroupId, Term};
 use parking_lot::Mutex;
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 use flotilla_net::OutboundClient;
 use flotilla_otlp::Tracer;
 use flotilla_secrets::SecretKeys;
-use flotilla_types::limits::{GROUP_EXPIRY_MS, NODE_PRODUCE_BYTES_IN_FLIGHT_MAX};
 use flotilla_types::{ClusterId, NodeAddresses};
 
 use crate::access::AuthConfig;
+use crate::limits::{GROUP_EXPIRY_MS, NODE_PRODUCE_BYTES_IN_FLIGHT_MAX};
 
 /// Configuration of one node's broker.
 #[derive(Clone, Debug)]

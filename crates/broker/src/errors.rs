@@ -339,10 +339,9 @@ pub(crate) fn no_leader(name: &TopicName, index: PartitionIndex) -> ApiError {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_config::TopicConfigError;
     use flotilla_raft::Leadership;
-    use flotilla_types::{
-        LeaderEpoch, Offset, ProducerEpoch, ProducerId, RaftGroupId, Sequence, TopicConfigError,
-    };
+    use flotilla_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, RaftGroupId, Sequence};
 
     use super::*;
 

@@ -41,6 +41,7 @@ mod joining;
 mod leader_balance;
 mod leader_call;
 mod led;
+mod limits;
 mod manifests;
 mod metadata;
 mod meters;

@@ -4,10 +4,11 @@ use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
 use flotilla_identity::IssuersError;
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::{ApiError, LeaderHint};
 use flotilla_raft::{Leadership, Opaque, Partition, RaftNode};
+use flotilla_state::limits::REPLICATION_FACTOR_DEFAULT;
 use flotilla_state::metadata::MetadataState;
-use flotilla_types::limits::{GRPC_MESSAGE_BYTES_MAX, REPLICATION_FACTOR_DEFAULT};
 use flotilla_types::{ErrorCode, NodeId, Offset, Timestamp, TopicId};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};

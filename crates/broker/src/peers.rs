@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::ApiError;
+use flotilla_protocol::limits::{GRPC_CONNECTION_WINDOW_BYTES, GRPC_STREAM_WINDOW_BYTES};
 use flotilla_raft::RaftNode;
-use flotilla_types::limits::{GRPC_CONNECTION_WINDOW_BYTES, GRPC_STREAM_WINDOW_BYTES};
 use flotilla_types::{ClusterId, ErrorCode, NodeId};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;

@@ -7,9 +7,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_config::TopicConfig;
 use flotilla_raft::Partition;
 use flotilla_state::metadata::FormatLevel;
-use flotilla_types::{PartitionId, TopicConfig};
+use flotilla_types::PartitionId;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::node::Node;

@@ -5,11 +5,12 @@
 
 use std::sync::Arc;
 
+use flotilla_config::TopicConfig;
 use flotilla_protocol::ApiError;
 use flotilla_raft::{Leadership, Partition};
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::{
-    ErrorCode, LeaderEpoch, NodeId, PartitionIndex, RaftGroupId, TopicConfig, TopicId, TopicName,
+    ErrorCode, LeaderEpoch, NodeId, PartitionIndex, RaftGroupId, TopicId, TopicName,
 };
 use futures::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};

@@ -5,6 +5,10 @@ use std::time::Duration;
 
 use flotilla_protocol::internal::v1::kafka_groups_server::KafkaGroupsServer;
 use flotilla_protocol::internal::v1::metadata_link_server::MetadataLinkServer;
+use flotilla_protocol::limits::{
+    GRPC_CONNECTION_WINDOW_BYTES, GRPC_FRAME_BYTES, GRPC_KEEPALIVE_INTERVAL_MS,
+    GRPC_KEEPALIVE_TIMEOUT_MS, GRPC_MESSAGE_BYTES_MAX, GRPC_STREAM_WINDOW_BYTES,
+};
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::access_server::AccessServer;
 use flotilla_protocol::v1::cluster_admin_server::ClusterAdminServer;
@@ -21,11 +25,6 @@ use flotilla_protocol::v1::service_messages_server::ServiceMessagesServer;
 use flotilla_protocol::v1::services_server::ServicesServer;
 use flotilla_protocol::v1::subscriptions_server::SubscriptionsServer;
 use flotilla_protocol::v1::topic_admin_server::TopicAdminServer;
-use flotilla_types::limits::{
-    GRPC_CONCURRENT_STREAMS_MAX, GRPC_CONNECTION_WINDOW_BYTES, GRPC_FRAME_BYTES,
-    GRPC_KEEPALIVE_INTERVAL_MS, GRPC_KEEPALIVE_TIMEOUT_MS, GRPC_MESSAGE_BYTES_MAX,
-    GRPC_STREAM_WINDOW_BYTES,
-};
 use tonic::server::NamedService;
 use tonic::service::Routes;
 use tonic::transport::Server;
@@ -39,6 +38,7 @@ use crate::cluster::ClusterService;
 use crate::connectors::ConnectorService;
 use crate::groups::{GroupService, KafkaGroupService};
 use crate::jobs::JobService;
+use crate::limits::GRPC_CONCURRENT_STREAMS_MAX;
 use crate::manifests::ManifestService;
 use crate::metadata::{MetadataLinkService, MetadataService};
 use crate::node::Node;

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use flotilla_protocol::{
-    ApiError, answers_bare_detail, map_status, public_method, read_timeout, with_bare_detail,
+    ApiError, expects_bare_detail, map_status, public_method, read_timeout, with_bare_detail,
 };
 use flotilla_types::ErrorCode;
 use tokio::time::{Instant, timeout_at};
@@ -79,7 +79,7 @@ where
         request.extensions_mut().insert(self.callers);
         let is_counted = Callers::count_errors_of(request.extensions());
         let is_client = self.callers != Callers::Nodes;
-        let is_bare = answers_bare_detail(request.headers());
+        let is_bare = expects_bare_detail(request.headers());
         // This timer starts before that of the gRPC library, which would end the call with the status
         // "cancelled".
         let limit = read_timeout(request.headers()).filter(|_| is_client);

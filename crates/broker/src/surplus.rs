@@ -9,11 +9,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flotilla_config::TopicConfig;
 use flotilla_protocol::{progress_topic, v1};
 use flotilla_raft::Partition;
+use flotilla_state::limits::CHECKPOINT_INTERVAL_BYTES;
 use flotilla_state::metadata::{MetadataState, WorkKind};
-use flotilla_types::limits::CHECKPOINT_INTERVAL_BYTES;
-use flotilla_types::{Offset, PartitionId, TopicConfig, TopicId};
+use flotilla_types::{Offset, PartitionId, TopicId};
 use tokio::time::timeout;
 
 use crate::node::Node;

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flotilla_protocol::limits::JOB_WAIT_MS_MAX;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{MetadataCommand, MetadataState, WorkCommand, WorkId};
 use flotilla_types::ErrorCode;
-use flotilla_types::limits::JOB_WAIT_MS_MAX;
 use tokio::time::{Instant, timeout};
 
 use crate::metadata::{Accepted, Proposed};

@@ -179,7 +179,8 @@ impl Watcher {
 pub async fn wait_until_settled(
     client: &Client,
     group: &GroupId,
-    (members, partitions): (usize, usize),
+    members: usize,
+    partitions: usize,
 ) -> BTreeMap<MemberId, BTreeSet<PartitionName>> {
     until("the group has settled", LIMIT, async || {
         let described = client.admin().describe_group(group).await.ok()?;

@@ -25,7 +25,7 @@ pub struct HttpRequest {
 
 /// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HttpAnswer {
+pub struct HttpResponse {
     pub status: u16,
     /// Names are in lower case.
     pub headers: Vec<(String, String)>,
@@ -52,7 +52,7 @@ pub struct ServerEvent {
 }
 
 /// Sends a GET request on a new connection.
-pub async fn get(address: &str, path: &str) -> io::Result<HttpAnswer> {
+pub async fn get(address: &str, path: &str) -> io::Result<HttpResponse> {
     ask(address, &HttpRequest::get(path)).await
 }
 
@@ -61,13 +61,13 @@ pub async fn ask_with(
     address: &str,
     tls: Option<&ClientTls>,
     request: &HttpRequest,
-) -> io::Result<HttpAnswer> {
+) -> io::Result<HttpResponse> {
     let mut connection = HttpConnection::open_with(address, tls).await?;
     connection.ask(request).await
 }
 
 /// Sends a request on a new connection.
-pub async fn ask(address: &str, request: &HttpRequest) -> io::Result<HttpAnswer> {
+pub async fn ask(address: &str, request: &HttpRequest) -> io::Result<HttpResponse> {
     HttpConnection::open(address).await?.ask(request).await
 }
 
@@ -114,7 +114,7 @@ impl HttpRequest {
     }
 }
 
-impl HttpAnswer {
+impl HttpResponse {
     pub fn header(&self, name: &str) -> Option<&str> {
         let mut headers = self.headers.iter();
         let found = headers.find(|(found, _)| found == name);
@@ -149,7 +149,7 @@ impl HttpConnection {
     }
 
     /// Sends a request and waits for the response.
-    pub async fn ask(&mut self, request: &HttpRequest) -> io::Result<HttpAnswer> {
+    pub async fn ask(&mut self, request: &HttpRequest) -> io::Result<HttpResponse> {
         let bytes = request.to_bytes(&self.address);
         self.write(&bytes).await?;
         self.answer().await
@@ -177,7 +177,7 @@ impl HttpConnection {
     }
 
     /// Reads the next response.
-    pub async fn answer(&mut self) -> io::Result<HttpAnswer> {
+    pub async fn answer(&mut self) -> io::Result<HttpResponse> {
         within(self.read_answer()).await
     }
 
@@ -188,7 +188,7 @@ impl HttpConnection {
         Ok(rest)
     }
 
-    async fn read_answer(&mut self) -> io::Result<HttpAnswer> {
+    async fn read_answer(&mut self) -> io::Result<HttpResponse> {
         let mut answer = self.read_head().await?;
         while (100..200).contains(&answer.status) {
             answer = self.read_head().await?;
@@ -209,10 +209,10 @@ impl HttpConnection {
         Ok(answer)
     }
 
-    async fn read_head(&mut self) -> io::Result<HttpAnswer> {
+    async fn read_head(&mut self) -> io::Result<HttpResponse> {
         let first = self.read_line().await?;
         let status = first.split(' ').nth(1).and_then(|word| word.parse().ok());
-        let mut answer = HttpAnswer {
+        let mut answer = HttpResponse {
             status: status.ok_or_else(|| unreadable(&first))?,
             headers: Vec::new(),
             body: Vec::new(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use flotilla_client::NodeId;
 use flotilla_net::{
     ClientCertificates, Keyring, KeyringFiles, Listener, NodeDomain, PortKind, PortLimits,
-    Refusals, Security,
+    RefusalMessages, Security,
 };
 use metrics::{Counter, Gauge};
 use tokio::net::TcpListener;
@@ -36,7 +36,7 @@ pub(crate) async fn listen(
         connections_max: 64,
         open: Gauge::noop(),
         refused: Counter::noop(),
-        refusals: Refusals {
+        refusals: RefusalMessages {
             too_many: [].into(),
             plaintext: [].into(),
         },

@@ -1,57 +1,118 @@
-//! `docs/limits.md`: the constants of `flotilla_types::limits`.
+//! `docs/limits.md`: the constants in the `limits.rs` of each crate.
 
-use std::collections::BTreeSet;
+use flotilla_tidy::{RustFile, Workspace, constants};
 
-use flotilla_tidy::Workspace;
-use flotilla_types::limits;
-
-use super::source::doc_comments;
 use super::units::with_unit;
-
-const SOURCE: &str = "crates/base/types/src/limits.rs";
 
 const INTRODUCTION: &str = "\
 # Limits
 
 These limits are fixed, except for those that are a default. A request beyond a limit is refused with an
-[error code](errors.md). The names are those in [`limits.rs`](../crates/base/types/src/limits.rs). Limits that an operator can
-change are on the page [Configuration](configuration.md).
+[error code](errors.md). Each name links to the `limits.rs` that defines it. Limits that an operator can change are on
+the page [Configuration](configuration.md).
 ";
 
-/// A heading, and the name and value of each constant below it.
-type Section = (&'static str, Vec<(&'static str, u64)>);
-
-macro_rules! sections {
-    ($($title:literal: $($name:ident)*;)*) => {
-        vec![$(($title, vec![$((stringify!($name), number(limits::$name))),*])),*]
-    };
-}
+/// The headings of the page, each with the names of its constants.
+const SECTIONS: &[(&str, &str)] = &[
+    (
+        "Topics and partitions",
+        "NAME_BYTES_MAX TOPIC_PARTITIONS_MAX REPLICATION_FACTOR_DEFAULT REPLICATION_FACTOR_MAX NODE_REPLICAS_MAX \
+         TOPICS_PER_REQUEST_MAX MANIFEST_TOPICS_MAX TOPICS_FILE_BYTES_MAX",
+    ),
+    (
+        "Records and batches",
+        "RECORD_BYTES_DEFAULT RECORD_BYTES_MAX RECORD_HEADERS_MAX BATCH_BYTES_MAX BATCH_DECOMPRESSED_BYTES_MAX \
+         BATCH_RECORDS_MAX BATCH_HEADERS_MAX PACKED_BATCH_BYTES_MAX",
+    ),
+    (
+        "Producers and message IDs",
+        "PRODUCE_TIMEOUT_MS_DEFAULT PRODUCE_TIMEOUT_MS_MAX PRODUCE_STREAM_IN_FLIGHT_MAX \
+         NODE_PRODUCE_BYTES_IN_FLIGHT_MAX PRODUCER_BATCHES_IN_FLIGHT_MAX PARTITION_PRODUCERS_MAX \
+         PRODUCER_EXPIRY_MS PRODUCER_EPOCH_MAX PARTITION_OWNERS_MAX SOURCE_POSITION_BYTES_MAX MESSAGE_ID_BYTES_MAX \
+         PARTITION_MESSAGE_IDS_MAX DEDUPLICATION_WINDOW_MS_DEFAULT DEDUPLICATION_WINDOW_MS_MAX",
+    ),
+    (
+        "Fetch requests",
+        "FETCH_BYTES_DEFAULT FETCH_BYTES_MAX FETCH_WAIT_MS_MAX",
+    ),
+    (
+        "Consumer groups and jobs",
+        "SESSION_TIMEOUT_MS_DEFAULT SESSION_TIMEOUT_MS_MIN SESSION_TIMEOUT_MS_MAX GROUP_EXPIRY_MS \
+         GROUP_MEMBERS_MAX GROUP_OFFSETS_MAX OFFSET_COMMITS_PER_REQUEST_MAX OFFSET_METADATA_BYTES_MAX \
+         SUBSCRIPTION_TOPICS_MAX SUBSCRIPTION_PATTERN_BYTES_MAX JOB_WAIT_MS_MAX JOB_EXPIRY_MS \
+         GROUP_METADATA_BYTES_MAX GROUP_PROTOCOLS_MAX COORDINATORS COORDINATOR_GROUPS_MAX COORDINATOR_JOBS_MAX \
+         GROUP_COMMAND_BYTES_MAX JOB_QUESTION_BYTES_MAX JOB_RESPONSE_BYTES_MAX JOB_QUESTIONS_MAX",
+    ),
+    (
+        "Services",
+        "COORDINATOR_SERVICES_MAX COORDINATOR_INSTANCES_MAX INSTANCE_DESCRIPTION_BYTES_MAX \
+         INSTANCE_ERROR_BYTES_MAX INBOX_PARTITIONS INBOX_DEDUPLICATION_MS SERVICE_MESSAGES_PER_REQUEST_MAX \
+         SERVICE_MESSAGE_NAME_BYTES_MAX SERVICE_ERROR_BYTES_MAX SERVICE_CALL_MS_DEFAULT SERVICE_CALL_MS_MAX \
+         NODE_SERVICE_CALLS_MAX SERVICE_GRAPH_EDGES_MAX SERVICE_GRAPH_PERIOD_MS_MAX SERVICE_LIST_BYTES_MAX",
+    ),
+    (
+        "Subscriptions",
+        "WORK_MAX WORK_NAME_BYTES_MAX WORK_CONFIG_BYTES_MAX WORK_REQUESTS_MAX JOB_REPORT_BYTES_MAX \
+         ENDPOINT_BYTES_MAX SUBSCRIPTION_OPEN_MAX SUBSCRIPTION_IN_FLIGHT_MAX DELIVERY_ATTEMPTS_MAX \
+         DELIVERY_TIMEOUT_MS_MAX RETRY_DELAY_MS_MAX PAUSE_AFTER_MS_MAX SECRETS_PER_SUBSCRIPTION_MAX \
+         FILTER_BYTES_MAX FILTER_DEPTH_MAX RESPONSE_EXCERPT_BYTES_MAX ATTEMPTS_PARTITIONS \
+         ATTEMPTS_PARTITION_BYTES_MAX ATTEMPTS_RETENTION_MS TRACE_STEPS_MAX",
+    ),
+    (
+        "Scheduled messages",
+        "SCHEDULED_DELAY_MIN_MS_DEFAULT SCHEDULED_DELAY_MS_MAX SCHEDULED_MESSAGE_BYTES_MAX SCHEDULED_PARTITIONS \
+         SCHEDULED_PER_PARTITION_MAX SCHEDULED_LIST_MAX",
+    ),
+    (
+        "Schemas",
+        "SCHEMA_BYTES_MAX SCHEMA_VERSIONS_MAX CLUSTER_SCHEMA_BYTES_MAX SCHEMA_DEPTH_MAX SCHEMA_NODES_MAX \
+         SCHEMA_REFERENCES_DEPTH_MAX SCHEMA_REFERRED_NODES_MAX SCHEMA_UNEVALUATED_DEPTH_MAX SCHEMA_PATTERNS_MAX \
+         SCHEMA_PATTERN_BYTES_MAX SCHEMA_PATTERN_PROGRAM_BYTES_MAX SCHEMA_PROGRAMS_BYTES_MAX \
+         SCHEMA_COMPARISON_STEPS_MAX VIOLATIONS_MAX",
+    ),
+    (
+        "Principals, access rules and keys",
+        "PRINCIPAL_NAME_BYTES_MAX PRINCIPAL_SCOPES_MAX PRINCIPAL_CLAIMS_MAX PRINCIPAL_CLAIM_BYTES_MAX \
+         ACCESS_RULES_MAX ACCESS_RULE_BYTES_MAX NEAREST_ACCESS_RULES_MAX KEYS_MAX KEY_ID_BYTES_MAX",
+    ),
+    (
+        "gRPC connections",
+        "GRPC_MESSAGE_BYTES_MAX GRPC_RECEIVED_BYTES_DEFAULT GRPC_CONNECTIONS_MAX GRPC_CONCURRENT_STREAMS_MAX \
+         GRPC_HANDSHAKE_TIMEOUT_MS GRPC_KEEPALIVE_INTERVAL_MS GRPC_KEEPALIVE_TIMEOUT_MS GRPC_FRAME_BYTES \
+         GRPC_STREAM_WINDOW_BYTES GRPC_CONNECTION_WINDOW_BYTES",
+    ),
+    (
+        "Replicated log",
+        "CHECKPOINT_INTERVAL_BYTES OFFSET_INDEX_INTERVAL_BYTES OFFSET_INDEX_INTERVAL_ENTRIES \
+         METADATA_COMMAND_BYTES_MAX",
+    ),
+];
 
 pub(super) fn page(workspace: &Workspace) -> String {
-    let source = workspace.read(SOURCE);
-    let meanings = doc_comments(&source, |line| {
-        line.strip_prefix("pub const ")?.split(':').next()
-    });
-    let sections = sections();
-    let listed = sections.iter().flat_map(|(_, limits)| limits);
-    let listed: BTreeSet<_> = listed.map(|(name, _)| *name).collect();
-    let missing: Vec<_> = meanings
-        .keys()
-        .filter(|name| !listed.contains(*name))
-        .collect();
-    assert!(missing.is_empty(), "add to a section here: {missing:?}");
+    let files = workspace.files(&["limits.rs"]).into_iter();
+    let files = files
+        .filter(|file| file.path.starts_with("crates/") && file.path.ends_with("/src/limits.rs"));
+    let files: Vec<_> = files.map(|file| RustFile::parse(&file).unwrap()).collect();
+    let mut limits = constants::read(&files).unwrap();
 
     let mut page = String::from(INTRODUCTION);
-    for (title, limits) in sections {
+    for (title, names) in SECTIONS {
         page.push_str(&format!(
             "\n## {title}\n\n| Limit | Value | Name |\n|---|---|---|\n"
         ));
-        for (name, value) in limits {
-            let meaning = without_unit(&meanings[name]);
-            let value = with_unit(name, value);
-            page.push_str(&format!("| {meaning} | {value} | `{name}` |\n"));
+        for name in names.split_whitespace() {
+            let limit = limits.remove(name);
+            let limit = limit.unwrap_or_else(|| panic!("no `limits.rs` defines {name}"));
+            let meaning = without_unit(&limit.description);
+            let value = with_unit(name, limit.value);
+            let path = limit.path;
+            page.push_str(&format!(
+                "| {meaning} | {value} | [`{name}`](../{path}) |\n"
+            ));
         }
     }
+    let missing: Vec<_> = limits.keys().collect();
+    assert!(missing.is_empty(), "add to a section here: {missing:?}");
     page
 }
 
@@ -61,66 +122,4 @@ fn without_unit(meaning: &str) -> String {
     let meaning = meaning.replace(", in bytes", "");
     let meaning = meaning.replace(", in milliseconds", "");
     meaning.replace('|', "\\|")
-}
-
-fn number(limit: impl TryInto<u64>) -> u64 {
-    let Ok(number) = limit.try_into() else {
-        panic!("a limit is not negative");
-    };
-    number
-}
-
-fn sections() -> Vec<Section> {
-    sections! {
-        "Topics and partitions":
-            NAME_BYTES_MAX TOPIC_PARTITIONS_MAX REPLICATION_FACTOR_DEFAULT REPLICATION_FACTOR_MAX
-            NODE_REPLICAS_MAX TOPICS_PER_REQUEST_MAX MANIFEST_TOPICS_MAX TOPICS_FILE_BYTES_MAX;
-        "Records and batches":
-            RECORD_BYTES_DEFAULT RECORD_BYTES_MAX RECORD_HEADERS_MAX BATCH_BYTES_MAX
-            BATCH_DECOMPRESSED_BYTES_MAX BATCH_RECORDS_MAX BATCH_HEADERS_MAX PACKED_BATCH_BYTES_MAX;
-        "Producers and message IDs":
-            PRODUCE_TIMEOUT_MS_DEFAULT PRODUCE_TIMEOUT_MS_MAX PRODUCE_STREAM_IN_FLIGHT_MAX
-            NODE_PRODUCE_BYTES_IN_FLIGHT_MAX PRODUCER_BATCHES_IN_FLIGHT_MAX PARTITION_PRODUCERS_MAX
-            PRODUCER_EXPIRY_MS PRODUCER_EPOCH_MAX PARTITION_OWNERS_MAX SOURCE_POSITION_BYTES_MAX MESSAGE_ID_BYTES_MAX
-            PARTITION_MESSAGE_IDS_MAX DEDUPLICATION_WINDOW_MS_DEFAULT DEDUPLICATION_WINDOW_MS_MAX;
-        "Fetch requests":
-            FETCH_BYTES_DEFAULT FETCH_BYTES_MAX FETCH_WAIT_MS_MAX;
-        "Consumer groups and jobs":
-            SESSION_TIMEOUT_MS_DEFAULT SESSION_TIMEOUT_MS_MIN SESSION_TIMEOUT_MS_MAX GROUP_EXPIRY_MS
-            GROUP_MEMBERS_MAX GROUP_OFFSETS_MAX OFFSET_COMMITS_PER_REQUEST_MAX OFFSET_METADATA_BYTES_MAX
-            SUBSCRIPTION_TOPICS_MAX SUBSCRIPTION_PATTERN_BYTES_MAX JOB_WAIT_MS_MAX JOB_EXPIRY_MS
-            GROUP_METADATA_BYTES_MAX GROUP_PROTOCOLS_MAX
-            COORDINATORS COORDINATOR_GROUPS_MAX COORDINATOR_JOBS_MAX GROUP_COMMAND_BYTES_MAX
-            JOB_QUESTION_BYTES_MAX JOB_ANSWER_BYTES_MAX JOB_QUESTIONS_MAX;
-        "Services":
-            COORDINATOR_SERVICES_MAX COORDINATOR_INSTANCES_MAX INSTANCE_DESCRIPTION_BYTES_MAX INSTANCE_ERROR_BYTES_MAX
-            INBOX_PARTITIONS INBOX_DEDUPLICATION_MS SERVICE_MESSAGES_PER_REQUEST_MAX SERVICE_MESSAGE_NAME_BYTES_MAX
-            SERVICE_ERROR_BYTES_MAX SERVICE_CALL_MS_DEFAULT SERVICE_CALL_MS_MAX NODE_SERVICE_CALLS_MAX
-            SERVICE_GRAPH_EDGES_MAX SERVICE_GRAPH_PERIOD_MS_MAX
-            SERVICE_LIST_BYTES_MAX;
-        "Subscriptions":
-            WORK_MAX WORK_NAME_BYTES_MAX WORK_CONFIG_BYTES_MAX WORK_REQUESTS_MAX JOB_REPORT_BYTES_MAX
-            ENDPOINT_BYTES_MAX SUBSCRIPTION_OPEN_MAX SUBSCRIPTION_IN_FLIGHT_MAX DELIVERY_ATTEMPTS_MAX
-            DELIVERY_TIMEOUT_MS_MAX RETRY_DELAY_MS_MAX PAUSE_AFTER_MS_MAX SECRETS_PER_SUBSCRIPTION_MAX
-            FILTER_BYTES_MAX FILTER_DEPTH_MAX ANSWER_EXCERPT_BYTES_MAX
-            ATTEMPTS_PARTITIONS ATTEMPTS_PARTITION_BYTES_MAX ATTEMPTS_RETENTION_MS TRACE_STEPS_MAX;
-        "Scheduled messages":
-            SCHEDULED_DELAY_MIN_MS_DEFAULT SCHEDULED_DELAY_MS_MAX SCHEDULED_MESSAGE_BYTES_MAX SCHEDULED_PARTITIONS
-            SCHEDULED_PER_PARTITION_MAX SCHEDULED_LIST_MAX;
-        "Schemas":
-            SCHEMA_BYTES_MAX SCHEMA_VERSIONS_MAX CLUSTER_SCHEMA_BYTES_MAX SCHEMA_DEPTH_MAX SCHEMA_NODES_MAX
-            SCHEMA_REFERENCES_DEPTH_MAX SCHEMA_REFERRED_NODES_MAX SCHEMA_UNEVALUATED_DEPTH_MAX
-            SCHEMA_PATTERNS_MAX SCHEMA_PATTERN_BYTES_MAX SCHEMA_PATTERN_PROGRAM_BYTES_MAX
-            SCHEMA_PROGRAMS_BYTES_MAX SCHEMA_COMPARISON_STEPS_MAX VIOLATIONS_MAX;
-        "Principals, access rules and keys":
-            PRINCIPAL_NAME_BYTES_MAX PRINCIPAL_SCOPES_MAX PRINCIPAL_CLAIMS_MAX PRINCIPAL_CLAIM_BYTES_MAX
-            ACCESS_RULES_MAX ACCESS_RULE_BYTES_MAX NEAREST_ACCESS_RULES_MAX KEYS_MAX KEY_ID_BYTES_MAX;
-        "gRPC connections":
-            GRPC_MESSAGE_BYTES_MAX GRPC_RECEIVED_BYTES_DEFAULT GRPC_CONNECTIONS_MAX
-            GRPC_CONCURRENT_STREAMS_MAX GRPC_HANDSHAKE_LIMIT_MS GRPC_KEEPALIVE_INTERVAL_MS
-            GRPC_KEEPALIVE_TIMEOUT_MS GRPC_FRAME_BYTES GRPC_STREAM_WINDOW_BYTES GRPC_CONNECTION_WINDOW_BYTES;
-        "Replicated log":
-            CHECKPOINT_INTERVAL_BYTES OFFSET_INDEX_INTERVAL_BYTES OFFSET_INDEX_INTERVAL_ENTRIES
-            METADATA_COMMAND_BYTES_MAX;
-    }
 }

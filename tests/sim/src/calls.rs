@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use flotilla_batch::RecordBatch;
 use flotilla_raft::{
     AppendError, Coordinator, Partition, ProposeError, RaftNode, ReadError, Submitted,
 };
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, CoordinatorState};
 use flotilla_state::partition::{IdentifiedRecord, KnownRecord, Rejection};
 use flotilla_types::{
-    FencingToken, JobName, NodeId, Offset, ProducerEpoch, RaftGroupId, RecordBatch, Timestamp,
+    FencingToken, JobName, NodeId, Offset, ProducerEpoch, RaftGroupId, Timestamp,
 };
 use tokio::sync::oneshot;
 
@@ -116,7 +117,7 @@ pub(crate) async fn carry_out(node: &RaftNode, request: Request, now: Timestamp)
             Err(answer) => answer,
         },
         Request::AppendIdentified(group, batch, window_ms, ids) => match partition(node, group) {
-            Ok(partition) => append_identified(&partition, &batch, (window_ms, &ids), now).await,
+            Ok(partition) => append_identified(&partition, &batch, window_ms, &ids, now).await,
             Err(answer) => answer,
         },
         Request::Read {
@@ -174,10 +175,14 @@ async fn append(partition: &Partition, batch: &RecordBatch, now: Timestamp) -> A
 async fn append_identified(
     partition: &Partition,
     batch: &RecordBatch,
-    ids: (u32, &[IdentifiedRecord]),
+    window_ms: u32,
+    ids: &[IdentifiedRecord],
     now: Timestamp,
 ) -> Answer {
-    let outcome = match partition.submit_identified(batch, ids, now).await {
+    let outcome = match partition
+        .submit_identified(batch, window_ms, ids, now)
+        .await
+    {
         Ok(Submitted::Known(known)) => return Answer::Known(known),
         Ok(Submitted::Accepted(ticket)) => ticket.wait().await,
         Err(error) => return of_append_error(&error),

@@ -6,12 +6,13 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
+use flotilla_config::{CleanupPolicy, TopicConfig};
 use flotilla_raft::{CompactionPlan, GroupKind, GroupSpec, RaftConfig, RaftNode};
 use flotilla_storage::{
     CrashStyle, Fault, MemoryTables, Seams, SimDisk, Storage, StorageConfig, TablesFactory,
     Threads, Worker,
 };
-use flotilla_types::{CleanupPolicy, ClusterId, NodeId, RaftGroupId, Timestamp, TopicConfig};
+use flotilla_types::{ClusterId, NodeId, RaftGroupId, Timestamp};
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand::rngs::StdRng;

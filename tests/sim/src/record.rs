@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use flotilla_batch::BatchProducer;
+use flotilla_batch::{BatchBuilder, Compression, Header, RecordBatch};
 use flotilla_checker::History;
 use flotilla_checker::history::{
     Action, Draft, Nanos, Offset, Operation, ProcessNumber, Produce, RecordKey, RecordValue,
     Request, SeenRecord,
 };
-use flotilla_types::batch::BatchProducer;
-use flotilla_types::{BatchBuilder, Compression, Header, RaftGroupId, RecordBatch, Timestamp};
+use flotilla_types::{RaftGroupId, Timestamp};
 use parking_lot::Mutex;
 
 use crate::clients::named;

@@ -24,13 +24,13 @@ pub fn check_links(pages: &[TextFile], exists: impl Fn(&Path) -> bool) -> Vec<Fi
     findings
 }
 
-/// Checks that the page mentions every crate, as `crates/<name>`.
-pub fn check_map(page: &TextFile, crates: &[String]) -> Vec<Finding> {
-    let is_missing = |name: &&String| !page.text.contains(&format!("`crates/{name}`"));
+/// Checks that the page mentions the directory of every crate.
+pub fn check_map(page: &TextFile, crates: &[&str]) -> Vec<Finding> {
+    let is_missing = |name: &&&str| !page.text.contains(&format!("`{name}`"));
     crates
         .iter()
         .filter(is_missing)
-        .map(|name| Finding::new(&page.path, format!("does not show `crates/{name}`")))
+        .map(|name| Finding::new(&page.path, format!("does not show `{name}`")))
         .collect()
 }
 
@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn a_crate_that_the_map_does_not_show_is_found() {
         let page = TextFile::new("MAP.md", "| `crates/types` | words |");
-        let crates = ["types".to_owned(), "type".to_owned()];
+        let crates = ["crates/types", "crates/type"];
         assert_eq!(check_map(&page, &crates).len(), 1);
         assert_eq!(check_map(&page, &crates[..1]), []);
     }

@@ -3,8 +3,15 @@
 //! Each function is tested with invalid samples in its own file. `tests/it/tidy.rs` contains the tables and applies
 //! the rules to the repository. No rule changes a file.
 
+pub mod constants;
+pub mod cycles;
 pub mod documents;
+pub mod identifiers;
 pub mod manifests;
+#[cfg(test)]
+mod repository;
+mod rust_file;
+pub mod shapes;
 pub mod sizes;
 pub mod sources;
 pub mod words;
@@ -12,6 +19,7 @@ mod workspace;
 
 use std::fmt;
 
+pub use rust_file::RustFile;
 pub use workspace::{TextFile, Workspace};
 
 /// A violation of a rule, with its place.

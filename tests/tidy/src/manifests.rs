@@ -14,7 +14,7 @@ pub type Rows<'a> = [(&'a str, &'a [&'a str])];
 pub struct Manifest {
     path: String,
     /// Short name of the crate: `types` for the package `flotilla-types`, `server` for the binary.
-    house_name: String,
+    short_name: String,
     /// Dependencies of the product, including those of build scripts.
     product: BTreeSet<String>,
     /// Dependencies of tests, examples and benches.
@@ -39,7 +39,7 @@ impl Manifest {
         let lints = table.get("lints").and_then(|lints| lints.get("workspace"));
         let mut manifest = Self {
             path: file.path.clone(),
-            house_name: house_name(package).unwrap_or(package).to_owned(),
+            short_name: short_name(package).unwrap_or(package).to_owned(),
             product: BTreeSet::new(),
             tests: BTreeSet::new(),
             own_versions: BTreeSet::new(),
@@ -52,8 +52,18 @@ impl Manifest {
         Ok(manifest)
     }
 
-    pub fn house_name(&self) -> &str {
-        &self.house_name
+    pub fn short_name(&self) -> &str {
+        &self.short_name
+    }
+
+    /// The directory of the crate, relative to the root.
+    pub fn directory(&self) -> &str {
+        self.path.trim_end_matches("/Cargo.toml")
+    }
+
+    /// The directory below `crates` that contains the crate.
+    fn folder(&self) -> &str {
+        self.path.split('/').nth(1).unwrap_or_default()
     }
 
     fn read_sections(&mut self, table: &Table) {
@@ -74,16 +84,16 @@ impl Manifest {
         }
     }
 
-    fn arrows(&self) -> BTreeSet<&str> {
+    fn own_crates(&self) -> BTreeSet<&str> {
         self.product
             .iter()
-            .filter_map(|name| house_name(name))
+            .filter_map(|name| short_name(name))
             .collect()
     }
 }
 
 /// The short name of a Flotilla package. `None` for third-party packages.
-fn house_name(package: &str) -> Option<&str> {
+fn short_name(package: &str) -> Option<&str> {
     match package {
         "flotilla" => Some("server"),
         _ => package.strip_prefix("flotilla-"),
@@ -97,48 +107,70 @@ fn tables_of(value: Option<&Value>) -> impl Iterator<Item = &Table> {
         .flat_map(|table| table.values().filter_map(Value::as_table))
 }
 
-/// Checks that the dependencies between our crates are exactly those in the table `house`, and that every row belongs
+/// Checks that the dependencies between our crates are exactly those in `table`, and that every row belongs
 /// to a crate. Tests of a crate may also use its indirect dependencies.
-pub fn check_arrows(manifests: &[Manifest], house: &Rows<'_>) -> Vec<Finding> {
-    let rows: BTreeMap<_, _> = house.iter().copied().collect();
+pub fn check_dependencies(manifests: &[Manifest], table: &Rows<'_>) -> Vec<Finding> {
+    let rows: BTreeMap<_, _> = table.iter().copied().collect();
     let mut findings = Vec::new();
     for manifest in manifests {
-        let name = manifest.house_name();
+        let name = manifest.short_name();
         let Some(row) = rows.get(name) else {
             findings.push(Finding::new(
                 &manifest.path,
-                format!("{name} has no row in the house"),
+                format!("{name} has no row in the table"),
             ));
             continue;
         };
         let allowed: BTreeSet<_> = row.iter().copied().collect();
-        let arrows = manifest.arrows();
-        for extra in arrows.difference(&allowed) {
+        let used = manifest.own_crates();
+        for extra in used.difference(&allowed) {
             findings.push(Finding::new(
                 &manifest.path,
                 format!("{name} may not use {extra}"),
             ));
         }
-        for missing in allowed.difference(&arrows) {
-            let what = format!("{name} does not use {missing}: take the arrow out of the house");
+        for missing in allowed.difference(&used) {
+            let what = format!("{name} does not use {missing}: remove it from the table");
             findings.push(Finding::new(&manifest.path, what));
         }
         let below = closure(name, &rows);
-        let ours = manifest.tests.iter().filter_map(|name| house_name(name));
+        let ours = manifest.tests.iter().filter_map(|name| short_name(name));
         for extra in ours.filter(|test| !below.contains(test)) {
             let what = format!("tests of {name} may not use {extra}, which is not below it");
             findings.push(Finding::new(&manifest.path, what));
         }
     }
-    for (name, _) in house {
+    for (name, _) in table {
         if !manifests
             .iter()
-            .any(|manifest| manifest.house_name() == *name)
+            .any(|manifest| manifest.short_name() == *name)
         {
             findings.push(Finding::new(
                 *name,
-                "is in the house, but there is no such crate",
+                "is in the table, but there is no such crate",
             ));
+        }
+    }
+    findings
+}
+
+/// Checks that each crate is in one of the `folders`, and uses only crates of its own folder and of those in its row.
+pub fn check_folders(manifests: &[Manifest], folders: &Rows<'_>) -> Vec<Finding> {
+    let folders: BTreeMap<_, _> = folders.iter().copied().collect();
+    let mut findings = Vec::new();
+    for manifest in manifests {
+        let Some(below) = folders.get(manifest.folder()) else {
+            findings.push(Finding::new(&manifest.path, "is in an unknown folder"));
+            continue;
+        };
+        let used = manifest.own_crates();
+        for other in manifests {
+            let folder = other.folder();
+            let is_allowed = folder == manifest.folder() || below.contains(&folder);
+            if used.contains(other.short_name()) && !is_allowed {
+                let message = format!("{} may not use crates of {folder}", manifest.folder());
+                findings.push(Finding::new(&manifest.path, message));
+            }
         }
     }
     findings
@@ -166,7 +198,7 @@ pub fn check_owners(manifests: &[Manifest], owners: &Rows<'_>) -> Vec<Finding> {
             let Some(row) = owners.get(dependency.as_str()) else {
                 continue;
             };
-            if !row.contains(&manifest.house_name()) {
+            if !row.contains(&manifest.short_name()) {
                 let what = format!("only {} may name {dependency}", row.join(" and "));
                 findings.push(Finding::new(&manifest.path, what));
             }
@@ -177,14 +209,14 @@ pub fn check_owners(manifests: &[Manifest], owners: &Rows<'_>) -> Vec<Finding> {
 
 /// Checks that pure crates have no dependency that provides a clock, randomness, I/O or a runtime.
 pub fn check_pure(manifests: &[Manifest], pure: &[&str], impure: &[&str]) -> Vec<Finding> {
-    let is_pure = |manifest: &&Manifest| pure.contains(&manifest.house_name());
+    let is_pure = |manifest: &&Manifest| pure.contains(&manifest.short_name());
     let mut findings = Vec::new();
     for manifest in manifests.iter().filter(is_pure) {
         for dependency in &manifest.product {
             if impure.contains(&dependency.as_str()) {
                 let what = format!(
                     "{} is pure and may not use {dependency}",
-                    manifest.house_name()
+                    manifest.short_name()
                 );
                 findings.push(Finding::new(&manifest.path, what));
             }
@@ -215,7 +247,7 @@ pub fn check_inheritance(manifests: &[Manifest]) -> Vec<Finding> {
 mod tests {
     use super::*;
 
-    const HOUSE: &Rows<'_> = &[
+    const TABLE: &Rows<'_> = &[
         ("types", &[]),
         ("storage", &["types"]),
         ("raft", &["storage"]),
@@ -244,14 +276,14 @@ mod tests {
     fn replaced(package: &str, sections: &str) -> Vec<Manifest> {
         let new = manifest(package, sections);
         let mut all = house();
-        all.retain(|manifest| manifest.house_name() != new.house_name());
+        all.retain(|manifest| manifest.short_name() != new.short_name());
         all.push(new);
         all
     }
 
     #[test]
     fn a_house_that_equals_its_table_has_no_findings() {
-        assert_eq!(check_arrows(&house(), HOUSE), []);
+        assert_eq!(check_dependencies(&house(), TABLE), []);
         assert_eq!(check_inheritance(&house()), []);
     }
 
@@ -265,7 +297,7 @@ mod tests {
         ] {
             let up = format!("[{section}]\nflotilla-raft.workspace = true");
             assert_eq!(
-                check_arrows(&replaced("flotilla-types", &up), HOUSE).len(),
+                check_dependencies(&replaced("flotilla-types", &up), TABLE).len(),
                 1,
                 "{section}"
             );
@@ -277,16 +309,22 @@ mod tests {
         let sections = "[dependencies]\nflotilla-storage.workspace = true\n\
                         [dev-dependencies]\nflotilla-types.workspace = true";
         assert_eq!(
-            check_arrows(&replaced("flotilla-raft", sections), HOUSE),
+            check_dependencies(&replaced("flotilla-raft", sections), TABLE),
             []
         );
     }
 
     #[test]
     fn an_unused_arrow_a_missing_row_and_a_missing_crate_are_found() {
-        assert_eq!(check_arrows(&replaced("flotilla-raft", ""), HOUSE).len(), 1);
-        assert_eq!(check_arrows(&replaced("flotilla-push", ""), HOUSE).len(), 1);
-        assert_eq!(check_arrows(&house()[..2], HOUSE).len(), 1);
+        assert_eq!(
+            check_dependencies(&replaced("flotilla-raft", ""), TABLE).len(),
+            1
+        );
+        assert_eq!(
+            check_dependencies(&replaced("flotilla-push", ""), TABLE).len(),
+            1
+        );
+        assert_eq!(check_dependencies(&house()[..2], TABLE).len(), 1);
     }
 
     #[test]
@@ -324,5 +362,26 @@ mod tests {
     fn a_manifest_that_does_not_parse_is_a_finding() {
         assert!(Manifest::parse(&TextFile::new("Cargo.toml", "[package")).is_err());
         assert!(Manifest::parse(&TextFile::new("Cargo.toml", "[workspace]")).is_err());
+    }
+
+    #[test]
+    fn dependencies_on_higher_folders_are_found() {
+        let manifest = |path: &str, name: &str, dependency: &str| {
+            let text = format!(
+                "package.name = 'flotilla-{name}'\ndependencies.flotilla-{dependency} = {{}}"
+            );
+            Manifest::parse(&TextFile::new(path, &text)).unwrap()
+        };
+        let manifests = [
+            manifest("crates/base/types/Cargo.toml", "types", "raft"),
+            manifest("crates/log/raft/Cargo.toml", "raft", "types"),
+            manifest("crates/stray/Cargo.toml", "stray", "types"),
+        ];
+        let findings = check_folders(&manifests, &[("base", &[]), ("log", &["base"])]);
+        let expected = [
+            Finding::new(&manifests[0].path, "base may not use crates of log"),
+            Finding::new(&manifests[2].path, "is in an unknown folder"),
+        ];
+        assert_eq!(findings, expected);
     }
 }

@@ -87,6 +87,21 @@ pub fn check_directory(files: &[TextFile], directory: &str, lines_max: usize) ->
     )]
 }
 
+/// Checks that no directory contains more than `files_max` of the files.
+pub fn check_directory_listings(files: &[TextFile], files_max: usize) -> Vec<Finding> {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for file in files {
+        *counts.entry(file.directory()).or_default() += 1;
+    }
+    let crowded = counts.into_iter().filter(|(_, count)| *count > files_max);
+    crowded
+        .map(|(directory, count)| {
+            let message = format!("{count} files, and the budget is {files_max}: group them");
+            Finding::new(directory, message)
+        })
+        .collect()
+}
+
 /// Whether a file contains only tests, benchmarks, examples or code for them.
 pub(crate) fn is_test_file(path: &str) -> bool {
     path.ends_with("_test.rs")
@@ -178,5 +193,12 @@ mod tests {
         ];
         assert_eq!(check_directory(&files, "crates/a/", 4), []);
         assert_eq!(check_directory(&files, "crates/a/", 3).len(), 1);
+    }
+
+    #[test]
+    fn crowded_directories_are_found() {
+        let files = ["a/x.rs", "a/y.rs", "a/b/z.rs"].map(|path| TextFile::new(path, ""));
+        assert_eq!(check_directory_listings(&files, 2), []);
+        assert_eq!(check_directory_listings(&files, 1).len(), 1);
     }
 }

@@ -15,10 +15,13 @@ const EMPTY_NAMES: [&str; 8] = [
 ];
 
 /// Banned words, each with the term from the glossary that replaces it.
-const BANNED_WORDS: [(&str, &str); 6] = [
+const BANNED_WORDS: [(&str, &str); 9] = [
     ("DLQ", "dead-letter topic"),
     ("DLQs", "dead-letter topics"),
     ("ISR", "replicas, or lag"),
+    ("also after", "even after"),
+    ("also if", "even if"),
+    ("also while", "even while"),
     ("in-sync", "lag"),
     ("low watermark", "log start offset"),
     ("message queue", "topic"),

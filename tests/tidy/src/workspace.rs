@@ -30,20 +30,19 @@ impl TextFile {
     }
 }
 
-/// The checkout that these tests were built from.
+/// A checkout of the repository.
 pub struct Workspace {
     root: PathBuf,
 }
 
 impl Workspace {
+    /// The checkout that contains the working directory.
     pub fn here() -> Self {
-        let package = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let root = package
-            .ancestors()
-            .nth(2)
-            .expect("the package is two levels below the root");
+        let directory = std::env::current_dir().expect("the working directory exists");
+        let mut directories = directory.ancestors();
+        let root = directories.find(|path| path.join("ARCHITECTURE.md").is_file());
         Self {
-            root: root.to_owned(),
+            root: root.expect("tests run inside the repository").to_owned(),
         }
     }
 
@@ -62,17 +61,6 @@ impl Workspace {
         self.collect(&self.root, endings, &mut files);
         files.sort_by(|a, b| a.path.cmp(&b.path));
         files
-    }
-
-    /// The names of the directories in `path`, sorted.
-    pub fn directories(&self, path: &str) -> Vec<String> {
-        let mut names: Vec<_> = entries(&self.root.join(path))
-            .into_iter()
-            .filter(|entry| entry.is_dir())
-            .filter_map(|entry| Some(entry.file_name()?.to_str()?.to_owned()))
-            .collect();
-        names.sort();
-        names
     }
 
     fn collect(&self, directory: &Path, endings: &[&str], files: &mut Vec<TextFile>) {

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use flotilla_types::{NotText, read_text};
+use flotilla_encoding::{NotText, read_text};
 use serde_json::{Map, Value};
 
 use crate::{Properties, PropertyErrors, PropertyMessage};

@@ -4,9 +4,9 @@
 //! therefore see only one element at a time, and cannot build new lists.
 
 use cel::common::ast::{ComprehensionExpr, EntryExpr, Expr, IdedExpr};
-use flotilla_types::limits::FILTER_DEPTH_MAX;
 
 use crate::facts::NAMES;
+use crate::limits::FILTER_DEPTH_MAX;
 
 /// Operators and functions that expressions can use. The names of operators are those of the library.
 const FUNCTIONS: [&str; 23] = [

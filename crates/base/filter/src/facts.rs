@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use cel::objects::{Key, Map};
 use cel::{Context, Value};
-use flotilla_types::{Header, Timestamp};
+use flotilla_batch::Header;
+use flotilla_types::Timestamp;
 use serde_json::Value as Json;
 
 pub(crate) const HEADERS: &str = "headers";

@@ -5,9 +5,10 @@ use std::sync::{Arc, LazyLock};
 
 use cel::parser::ParseErrors;
 use cel::{Context, Env, IdedExpr, Value};
-use flotilla_types::limits::{FILTER_BYTES_MAX, FILTER_DEPTH_MAX};
+use flotilla_types::limits::FILTER_BYTES_MAX;
 
 use crate::check::{check, too_deep};
+use crate::limits::FILTER_DEPTH_MAX;
 use crate::{Facts, FilterError};
 
 static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
@@ -93,7 +94,8 @@ fn first_of(errors: &ParseErrors) -> FilterError {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_types::{Header, Timestamp};
+    use flotilla_batch::Header;
+    use flotilla_types::Timestamp;
     use proptest::prelude::*;
 
     use super::*;

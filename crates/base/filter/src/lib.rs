@@ -8,6 +8,7 @@ mod check;
 mod error;
 mod facts;
 mod filter;
+mod limits;
 
 pub use error::FilterError;
 pub use facts::Facts;

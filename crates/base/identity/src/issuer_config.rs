@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_types::pem_certificates;
+use flotilla_encoding::pem_certificates;
 use reqwest::Url;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;

@@ -30,8 +30,8 @@ pub use database::{DatabaseTls, ServerCheck};
 pub use dial::{Source, connect_tcp};
 pub use error::TlsError;
 pub use keyring::{ClientCertificates, KeyFiles, Keyring, KeyringFiles, PortKind, Security};
-pub use listener::{Connection, Listener, PortLimits, Refusals};
+pub use listener::{Connection, Listener, PortLimits, RefusalMessages};
 pub use outbound::{
-    AllowedNetworks, FoundAddresses, HostLookup, NamedPem, NetworkError, OutboundAnswer,
-    OutboundCertificates, OutboundClient, OutboundError, OutboundRequest, SystemLookup, check_url,
+    AllowedNetworks, FoundAddresses, HostLookup, NamedPem, NetworkError, OutboundCertificates,
+    OutboundClient, OutboundError, OutboundRequest, OutboundResponse, SystemLookup, check_url,
 };

@@ -32,7 +32,7 @@ const REFUSAL_BYTES_MAX: u64 = 64 << 10;
 
 /// The messages of a port to refused clients, in its protocol.
 #[derive(Clone, Debug)]
-pub struct Refusals {
+pub struct RefusalMessages {
     /// For connections above the limit.
     pub too_many: Arc<[u8]>,
     /// For unencrypted connections to a port that requires TLS.
@@ -48,7 +48,7 @@ pub struct PortLimits {
     pub open: Gauge,
     /// Number of connections that were refused because of the limit.
     pub refused: Counter,
-    pub refusals: Refusals,
+    pub refusals: RefusalMessages,
     /// Time limit for the TLS handshake.
     pub handshake_limit: Duration,
 }

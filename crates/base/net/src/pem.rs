@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use flotilla_types::{PemFault, pem_certificates, pem_private_key};
+use flotilla_encoding::{PemError, pem_certificates, pem_private_key};
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -93,11 +93,11 @@ fn blocks(file: &Path, text: &[u8]) -> Result<Vec<(usize, CertificateDer<'static
     found.collect()
 }
 
-fn unusable(file: &Path, fault: &PemFault) -> TlsError {
+fn unusable(file: &Path, fault: &PemError) -> TlsError {
     let file = file.to_owned();
     match fault {
-        PemFault::NoCertificate => TlsError::NoCertificate { file },
-        PemFault::NoKey => TlsError::NoKey { file },
+        PemError::NoCertificate => TlsError::NoCertificate { file },
+        PemError::NoKey => TlsError::NoKey { file },
         fault => TlsError::Certificate {
             file,
             reason: fault.to_string(),

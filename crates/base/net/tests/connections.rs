@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use flotilla_net::{
     ClientCertificates, ClientTls, ClientTlsFiles, Connection, DevAuthority, IssuedFor, KeyFiles,
-    Keyring, KeyringFiles, Listener, NodeDomain, PortKind, PortLimits, Refusals, Security,
+    Keyring, KeyringFiles, Listener, NodeDomain, PortKind, PortLimits, RefusalMessages, Security,
     TlsError,
 };
 use flotilla_types::{ErrorChain, NodeId};
@@ -49,7 +49,7 @@ async fn listen_for(
         connections_max,
         open: Gauge::noop(),
         refused: Counter::noop(),
-        refusals: Refusals {
+        refusals: RefusalMessages {
             too_many: b"one too many".as_slice().into(),
             plaintext: b"TLS please".as_slice().into(),
         },

@@ -3,8 +3,9 @@
 use std::ops::Range;
 use std::sync::LazyLock;
 
+use flotilla_batch::{Compression, RecordBatch};
 use flotilla_protocol::TraceParent;
-use flotilla_types::{Compression, Offset, PartitionIndex, RecordBatch, TopicName};
+use flotilla_types::{Offset, PartitionIndex, TopicName};
 use memchr::memmem::Finder;
 use tokio::time::Instant;
 

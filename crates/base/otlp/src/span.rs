@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
+use flotilla_batch::Header;
 use flotilla_protocol::TraceParent;
-use flotilla_types::{Header, Offset, PartitionIndex, TopicName};
+use flotilla_types::{Offset, PartitionIndex, TopicName};
 use tokio::time::Instant;
 
 #[derive(Clone, Debug)]

@@ -5,7 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_types::{Offset, PartitionIndex, RecordBatch, TopicName};
+use flotilla_batch::RecordBatch;
+use flotilla_types::{Offset, PartitionIndex, TopicName};
 use metrics::{Counter, counter, describe_counter};
 use parking_lot::Mutex;
 use tokio::time::Instant;

@@ -168,7 +168,7 @@ pub fn fetch_request(request: &FetchRequest) -> http::Request<tonic::body::Body>
 
 /// The responses of a call.
 #[derive(Debug)]
-pub struct FetchAnswers {
+pub struct FetchResponses {
     body: tonic::body::Body,
     /// The received part of the next message.
     received: Pieces,
@@ -180,7 +180,7 @@ pub struct FetchAnswers {
     has_ended: bool,
 }
 
-impl FetchAnswers {
+impl FetchResponses {
     /// Reads the response headers.
     pub fn open(
         response: http::Response<tonic::body::Body>,
@@ -352,7 +352,7 @@ mod tests {
         }
         frames.extend(trailers.map(Frame::trailers));
         let response = http::Response::new(tonic::body::Body::new(Cut(frames)));
-        let mut answers = FetchAnswers::open(response, 10_000).unwrap();
+        let mut answers = FetchResponses::open(response, 10_000).unwrap();
         let mut read = Vec::new();
         let mut context = Context::from_waker(std::task::Waker::noop());
         loop {

@@ -17,6 +17,7 @@ mod fetch_stream;
 mod grpc_timeout;
 mod hello;
 mod history;
+pub mod limits;
 mod message_format;
 mod methods;
 mod offset_spec;
@@ -40,7 +41,7 @@ pub use connector_question::ConnectorQuestion;
 pub use connector_topics::connector_progress_topic;
 pub use delivery_order::DeliveryOrder;
 pub use fetch_stream::{
-    FETCH_PATH, FetchAnswers, fetch_request, fetch_response, read_fetch_request,
+    FETCH_PATH, FetchResponses, fetch_request, fetch_response, read_fetch_request,
 };
 pub use grpc_timeout::{read_timeout, write_timeout};
 pub use history::{HISTORY_PERIOD, history_topic};
@@ -50,7 +51,7 @@ pub use offset_spec::OffsetSpec;
 pub use pieces::{Pieces, PiecesWriter};
 pub use records::MESSAGE_ID_HEADER;
 pub use retry_policy::RetryPolicy;
-pub use rich_status::{answers_bare_detail, with_bare_detail};
+pub use rich_status::{expects_bare_detail, with_bare_detail};
 pub use scheduled_topics::{
     schedule_dead_letter_topic, schedule_job, schedule_progress_topic, scheduled_topic,
 };

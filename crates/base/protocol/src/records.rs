@@ -1,6 +1,7 @@
 //! Conversions of plain records and batch errors.
 
-use flotilla_types::{BatchError, ErrorChain, Header};
+use flotilla_batch::{BatchError, Header};
+use flotilla_types::ErrorChain;
 
 use crate::{ApiError, v1};
 

@@ -3,7 +3,7 @@
 //! The trailer contains a `google.rpc.Status`, as the gRPC libraries of all languages expect. It repeats the
 //! code and the message of the call, and its details contain the `ErrorDetail`. Earlier versions sent an
 //! `ErrorDetail` alone. Clients and nodes of these versions cannot read the new form, because the fields of the
-//! two messages conflict, so they still get the old one; see [`answers_bare_detail`]. Both forms can be read.
+//! two messages conflict, so they still get the old one; see [`expects_bare_detail`]. Both forms can be read.
 
 use std::collections::BTreeMap;
 
@@ -104,7 +104,7 @@ pub(crate) fn read(status: &Status) -> Option<v1::ErrorDetail> {
 }
 
 /// Whether a client with these headers expects an `ErrorDetail` alone.
-pub fn answers_bare_detail(request: &HeaderMap) -> bool {
+pub fn expects_bare_detail(request: &HeaderMap) -> bool {
     let agent = request.get(USER_AGENT).map(HeaderValue::as_bytes);
     agent.is_some_and(|agent| agent.starts_with(EARLIER_USER_AGENT))
 }
@@ -181,7 +181,7 @@ mod tests {
     fn only_callers_without_a_user_agent_of_their_own_get_the_bare_detail() {
         let is_bare = |agent: &'static str| {
             let agent = HeaderValue::from_static(agent);
-            answers_bare_detail(&HeaderMap::from_iter([(USER_AGENT, agent)]))
+            expects_bare_detail(&HeaderMap::from_iter([(USER_AGENT, agent)]))
         };
         assert!(is_bare("tonic/0.14.9"));
         for other in [
@@ -191,7 +191,7 @@ mod tests {
         ] {
             assert!(!is_bare(other), "{other}");
         }
-        assert!(!answers_bare_detail(&HeaderMap::new()));
+        assert!(!expects_bare_detail(&HeaderMap::new()));
     }
 
     #[test]

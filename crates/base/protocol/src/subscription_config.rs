@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use flotilla_types::limits::{
-    DELIVERY_ATTEMPTS_MAX, DELIVERY_TIMEOUT_MS_MAX, FILTER_BYTES_MAX, PAUSE_AFTER_MS_MAX,
-    RETRY_DELAY_MS_MAX, SECRETS_PER_SUBSCRIPTION_MAX, SUBSCRIPTION_IN_FLIGHT_MAX,
-};
+use flotilla_types::limits::FILTER_BYTES_MAX;
 
+use crate::limits::{
+    DELIVERY_ATTEMPTS_MAX, DELIVERY_TIMEOUT_MS_MAX, PAUSE_AFTER_MS_MAX, RETRY_DELAY_MS_MAX,
+    SECRETS_PER_SUBSCRIPTION_MAX, SUBSCRIPTION_IN_FLIGHT_MAX,
+};
 use crate::subscription_values::{
     OFF, delay, endpoint, list, millis, number, or_off, pem, secret, words,
 };

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_types::limits::{ENDPOINT_BYTES_MAX, RETRY_DELAY_MS_MAX};
-
+use crate::limits::{ENDPOINT_BYTES_MAX, RETRY_DELAY_MS_MAX};
 use crate::{SubscriptionConfigError, SubscriptionSecret};
 
 pub(crate) const OFF: &str = "off";

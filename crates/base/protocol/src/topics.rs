@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_types::{ErrorCode, NameError, TopicConfig, TopicConfigError};
+use flotilla_config::{TopicConfig, TopicConfigError};
+use flotilla_types::{ErrorCode, NameError};
 
 use crate::ApiError;
 

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use flotilla_types::limits::SCHEMA_PATTERN_PROGRAM_BYTES_MAX;
 use jsonschema::{PatternOptions, ValidationOptions, Validator};
 use serde_json::Value;
 
 use crate::document::{Document, TARGET};
 use crate::draft::Draft;
+use crate::limits::SCHEMA_PATTERN_PROGRAM_BYTES_MAX;
 use crate::pointer::DisplayPointer;
 use crate::targets::{CompiledTarget, Link, Targets};
 use crate::unique_items;

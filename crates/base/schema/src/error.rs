@@ -1,12 +1,11 @@
 //! Errors in the text of a schema.
 
-use flotilla_types::limits::{
+use crate::bounded_text::bounded;
+use crate::draft::Draft;
+use crate::limits::{
     SCHEMA_BYTES_MAX, SCHEMA_DEPTH_MAX, SCHEMA_NODES_MAX, SCHEMA_PATTERN_BYTES_MAX,
     SCHEMA_PATTERNS_MAX, SCHEMA_UNEVALUATED_DEPTH_MAX,
 };
-
-use crate::bounded_text::bounded;
-use crate::draft::Draft;
 use crate::pointer::DisplayPointer;
 use crate::references::Unresolved;
 

@@ -3,9 +3,9 @@
 use std::time::Instant;
 
 use flotilla_types::SchemaCompatibility;
-use flotilla_types::limits::{SCHEMA_UNEVALUATED_DEPTH_MAX, VIOLATIONS_MAX};
 use serde_json::{Value, json};
 
+use crate::limits::{SCHEMA_UNEVALUATED_DEPTH_MAX, VIOLATIONS_MAX};
 use crate::{Schema, SchemaError, check_compatible};
 
 fn parse(schema: &Value) -> Schema {

@@ -17,6 +17,7 @@ mod engine;
 mod error;
 mod formats;
 mod keywords;
+pub mod limits;
 mod meta_schema;
 mod numbers;
 mod patterns;

@@ -1,11 +1,11 @@
 //! Valid schemas, and refused ones with the pointer in the error.
 
-use flotilla_types::limits::{
+use serde_json::{Value, json};
+
+use crate::limits::{
     SCHEMA_BYTES_MAX, SCHEMA_DEPTH_MAX, SCHEMA_NODES_MAX, SCHEMA_PATTERN_BYTES_MAX,
     SCHEMA_PATTERNS_MAX,
 };
-use serde_json::{Value, json};
-
 use crate::{Schema, SchemaError};
 
 const DRAFT_7: &str = "http://json-schema.org/draft-07/schema#";

@@ -5,12 +5,12 @@
 //! Schemas of properties and items apply to other values and are not counted. A type may therefore refer to itself
 //! there.
 
-use flotilla_types::limits::{SCHEMA_REFERENCES_DEPTH_MAX, SCHEMA_REFERRED_NODES_MAX};
 use serde_json::Value;
 
 use crate::SchemaError;
 use crate::document::{Document, linked};
 use crate::keywords::Keyword;
+use crate::limits::{SCHEMA_REFERENCES_DEPTH_MAX, SCHEMA_REFERRED_NODES_MAX};
 use crate::subschemas::subschemas;
 
 /// Returns an error if references form a loop without a property or an item, or if their targets are too large.

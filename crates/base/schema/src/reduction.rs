@@ -10,15 +10,13 @@
 
 use std::collections::{HashMap, HashSet};
 
-use flotilla_types::limits::{
-    SCHEMA_NODES_MAX, SCHEMA_REFERENCES_DEPTH_MAX, SCHEMA_UNEVALUATED_DEPTH_MAX,
-};
 use serde_json::{Map, Value};
 
 use crate::SchemaError;
 use crate::document::{Document, Target, link};
 use crate::draft::Draft;
 use crate::keywords::Keyword;
+use crate::limits::{SCHEMA_NODES_MAX, SCHEMA_REFERENCES_DEPTH_MAX, SCHEMA_UNEVALUATED_DEPTH_MAX};
 use crate::patterns::Patterns;
 use crate::pointer::join;
 use crate::references::References;

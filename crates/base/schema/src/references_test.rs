@@ -1,8 +1,8 @@
 //! References within a schema: their meaning and their cost.
 
-use flotilla_types::limits::{SCHEMA_REFERENCES_DEPTH_MAX, VIOLATIONS_MAX};
 use serde_json::{Map, Value, json};
 
+use crate::limits::{SCHEMA_REFERENCES_DEPTH_MAX, VIOLATIONS_MAX};
 use crate::{Schema, SchemaError};
 
 const DRAFT_7: &str = "http://json-schema.org/draft-07/schema#";

@@ -3,15 +3,13 @@
 use std::fmt;
 use std::sync::Arc;
 
-use flotilla_types::limits::{
-    SCHEMA_BYTES_MAX, SCHEMA_DEPTH_MAX, SCHEMA_NODES_MAX, VIOLATIONS_MAX,
-};
 use serde_json::Value;
 
 use crate::bounded_text::bounded;
 use crate::document::{Document, TARGET};
 use crate::draft::Draft;
 use crate::duplicates::Duplicate;
+use crate::limits::{SCHEMA_BYTES_MAX, SCHEMA_DEPTH_MAX, SCHEMA_NODES_MAX, VIOLATIONS_MAX};
 use crate::pointer::join;
 use crate::targets::{Targets, TooDeep};
 use crate::{

@@ -5,13 +5,13 @@
 
 use std::fmt;
 
-use flotilla_types::limits::VIOLATIONS_MAX;
 use serde_json::{Map, Value};
 
 use crate::bounded_text::bounded;
 use crate::document::Document;
 use crate::draft::Draft;
 use crate::keywords::Keyword;
+use crate::limits::VIOLATIONS_MAX;
 use crate::pointer::{DisplayPointer, join};
 use crate::subschemas::subschemas;
 

@@ -1,8 +1,8 @@
 //! Accepted and refused payloads, with the reported violations.
 
-use flotilla_types::limits::VIOLATIONS_MAX;
 use serde_json::{Value, json};
 
+use crate::limits::VIOLATIONS_MAX;
 use crate::{Schema, Violation, Violations};
 
 fn schema(schema: &Value) -> Schema {

@@ -14,7 +14,7 @@ use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use flotilla_types::read_text;
+use flotilla_encoding::read_text;
 
 pub use reference::{read_secret_file, read_secret_variable};
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use flotilla_types::read_text;
+use flotilla_encoding::read_text;
 
 /// Maximum length of a secret, in bytes. A larger file is unlikely to be a secret.
 const BYTES_MAX: u64 = 64 << 10;

@@ -1,9 +1,8 @@
-//! Common types of Flotilla: names, ids, log positions, record batches, limits and error codes.
+//! Common types of Flotilla: names, ids, log positions, error codes, and the limits that several crates share.
 //!
 //! All other crates use these types. This crate does no I/O, has no clock and no async runtime, and depends on
 //! no other crate of the workspace.
 
-pub mod batch;
 mod caller_credentials;
 mod cluster;
 mod defect;
@@ -17,20 +16,11 @@ mod log;
 mod memory;
 mod message_id;
 mod names;
-mod pem;
 mod principal;
 mod schema_compatibility;
 mod source_position;
-mod text;
 mod time;
-mod topic_config;
-mod topic_profile;
-mod utf16;
 
-pub use batch::{
-    BatchBuilder, BatchContents, BatchError, BatchProducer, Compression, Header, Record,
-    RecordBatch, RecordFault, StoredRecord, TimestampType,
-};
 pub use caller_credentials::{CallerCredentials, CertificateIdentity, bearer};
 pub use cluster::{NodeAddresses, NodeDuty, PartitionStatus};
 pub use defect::Defect;
@@ -49,12 +39,7 @@ pub use names::{
     GroupId, InstanceId, JobName, KeyName, MemberId, NameError, NameFault, NameKind, ServiceType,
     TopicName, WorkName,
 };
-pub use pem::{PemBlock, PemFault, pem_certificates, pem_private_key};
 pub use principal::{Principal, PrincipalError, PrincipalKind};
 pub use schema_compatibility::{SchemaCompatibility, SchemaCompatibilityError};
 pub use source_position::{SourcePosition, SourcePositionError};
-pub use text::{NotText, UTF_8_MARK, read_text};
 pub use time::Timestamp;
-pub use topic_config::{CleanupPolicy, TopicConfig, TopicConfigError, Visibility};
-pub use topic_profile::{TopicProfile, TopicProfileError};
-pub use utf16::Utf16Decoder;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::cluster_admin_client::ClusterAdminClient;
 use flotilla_types::NodeId;
-use flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX;
 use futures::future::join_all;
 
 use crate::node::Node;

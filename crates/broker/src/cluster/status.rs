@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::cluster_admin_client::ClusterAdminClient;
 use flotilla_raft::Partition;
 use flotilla_state::metadata::{self, MetadataState};
-use flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_types::{NodeId, Offset, PartitionId, RaftGroupId, TopicId};
 use futures::StreamExt;
 use futures::future::join_all;

@@ -10,7 +10,6 @@ use flotilla_state::groups::kafka::KafkaCommand;
 use flotilla_state::groups::services::ServiceCommand;
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorState, Group, JobCommand};
 use flotilla_state::metadata::{FormatLevel, MetadataState};
-use flotilla_types::limits::JOB_EXPIRY_MS;
 use flotilla_types::{Generation, GroupId, LeaderEpoch, RaftGroupId, Timestamp, TopicId};
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -18,6 +17,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::sessions::{Known, Session};
 use crate::groups::rebalance;
+use crate::limits::JOB_EXPIRY_MS;
 use crate::node::Node;
 use crate::services::leases;
 

@@ -3,13 +3,13 @@
 use std::fmt::Display;
 
 use flotilla_protocol::ApiError;
+use flotilla_protocol::limits::{GRPC_MESSAGE_BYTES_MAX, SERVICE_LIST_BYTES_MAX};
 use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_protocol::v1::services_client::ServicesClient;
 use flotilla_raft::Coordinator;
 use flotilla_state::access::Resource;
 use flotilla_state::metadata::{MetadataCommand, Partition};
-use flotilla_types::limits::{GRPC_MESSAGE_BYTES_MAX, SERVICE_LIST_BYTES_MAX};
 use flotilla_types::{ErrorCode, GroupId, JobName, NameError, ServiceType};
 use futures::future::BoxFuture;
 use tokio::time::Instant;

@@ -1,9 +1,8 @@
 //! Validates the session settings of members and job owners.
 
 use flotilla_protocol::ApiError;
-use flotilla_types::limits::{
-    NAME_BYTES_MAX, SESSION_TIMEOUT_MS_DEFAULT, SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN,
-};
+use flotilla_protocol::limits::SESSION_TIMEOUT_MS_DEFAULT;
+use flotilla_types::limits::{NAME_BYTES_MAX, SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
 
 use crate::errors;
 

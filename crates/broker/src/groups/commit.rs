@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::OFFSET_COMMITS_PER_REQUEST_MAX;
 use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::{ApiError, OffsetRange, OffsetSpec, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::AccessAction;
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, OffsetCommit};
-use flotilla_types::limits::{OFFSET_COMMITS_PER_REQUEST_MAX, OFFSET_METADATA_BYTES_MAX};
+use flotilla_types::limits::OFFSET_METADATA_BYTES_MAX;
 use flotilla_types::{
     ErrorCode, Generation, GroupId, MemberId, Offset, PartitionId, PartitionIndex, TopicName,
 };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::{SUBSCRIPTION_PATTERN_BYTES_MAX, SUBSCRIPTION_TOPICS_MAX};
 use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_raft::Coordinator;
@@ -10,9 +11,7 @@ use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::{
     CoordinatorCommand, CoordinatorOutcome, CoordinatorState, Member, Subscription,
 };
-use flotilla_types::limits::{
-    SESSION_TIMEOUT_MS_MAX, SUBSCRIPTION_PATTERN_BYTES_MAX, SUBSCRIPTION_TOPICS_MAX,
-};
+use flotilla_types::limits::SESSION_TIMEOUT_MS_MAX;
 use flotilla_types::{GroupId, MemberId, TopicName};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::JOB_WAIT_MS_MAX;
 use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::AccessAction;
 use flotilla_state::groups::{JobCommand, JobOutcome};
-use flotilla_types::limits::JOB_WAIT_MS_MAX;
 use flotilla_types::{ErrorCode, FencingToken, JobName, MemberId};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};

@@ -7,7 +7,6 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::AccessAction;
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, JobCommand, JobOutcome};
-use flotilla_types::limits::JOB_REPORT_BYTES_MAX;
 use flotilla_types::{FencingToken, JobName, MemberId};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
@@ -15,6 +14,7 @@ use tonic::{Request, Response, Status};
 use super::token::number_of;
 use crate::coordinators::{CoordinatorCall, Session};
 use crate::errors;
+use crate::limits::JOB_REPORT_BYTES_MAX;
 use crate::node::Node;
 
 impl CoordinatorCall for v1::RenewJobRequest {

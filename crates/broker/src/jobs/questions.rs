@@ -8,13 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use flotilla_protocol::limits::JOB_WAIT_MS_MAX;
 use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::AccessAction;
-use flotilla_types::limits::{
-    JOB_ANSWER_BYTES_MAX, JOB_QUESTION_BYTES_MAX, JOB_QUESTIONS_MAX, JOB_WAIT_MS_MAX,
-};
 use flotilla_types::{ErrorCode, FencingToken, JobName, MemberId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
@@ -25,6 +23,7 @@ use tonic::{Request, Response, Status};
 use super::ownership::{is_ours, session_of};
 use crate::coordinators::{ANSWER_TIME, CoordinatorCall, not_leader, without};
 use crate::errors;
+use crate::limits::{JOB_QUESTION_BYTES_MAX, JOB_QUESTIONS_MAX, JOB_RESPONSE_BYTES_MAX};
 use crate::node::{Node, shutting_down};
 
 /// The open questions to the owners of jobs whose coordinators this node leads.
@@ -254,7 +253,7 @@ impl CoordinatorCall for v1::AnswerQuestionRequest {
         _: &Coordinator,
         job: JobName,
     ) -> Result<Self::Answer, ApiError> {
-        check_bytes("the answer", &self.answer, JOB_ANSWER_BYTES_MAX)?;
+        check_bytes("the answer", &self.answer, JOB_RESPONSE_BYTES_MAX)?;
         node.questions.answer(&job, self.number, self.answer);
         Ok(v1::AnswerQuestionResponse {})
     }

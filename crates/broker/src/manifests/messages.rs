@@ -1,10 +1,11 @@
 //! Converts the cluster's topics, subscriptions and connectors, and plans, to API messages.
 
 use flotilla_cdc_config::shown;
+use flotilla_config::TopicConfig;
 use flotilla_protocol::v1::topic_change::Kind;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{MetadataState, Topic, Work, WorkId, WorkKind};
-use flotilla_types::{TopicConfig, TopicName};
+use flotilla_types::TopicName;
 
 use super::plan::{Change, ChangeKind, Field, Plan};
 use super::work::WorkChange;

@@ -4,12 +4,13 @@
 use std::borrow::Cow;
 
 use flotilla_cdc_config::TopicPatterns;
+use flotilla_config::TopicConfig;
 use flotilla_protocol::ApiError;
 use flotilla_secrets::SecretKeys;
 use flotilla_state::metadata::{
     FormatLevel, MetadataCommand, MetadataOutcome, MetadataState, Topic,
 };
-use flotilla_types::{Timestamp, TopicConfig, TopicName};
+use flotilla_types::{Timestamp, TopicName};
 
 use super::connectors::kept_topics;
 use super::messages::Versions;

@@ -1,10 +1,10 @@
 //! Plans: what they say and do, and that they lead to what the manifest asks for.
 
 use flotilla_protocol::{ApiError, v1};
+use flotilla_state::limits::NODE_REPLICAS_MAX;
 use flotilla_state::metadata::{
     FormatLevel, MetadataChange, MetadataCommand, MetadataOutcome, MetadataState, NodeDuty,
 };
-use flotilla_types::limits::NODE_REPLICAS_MAX;
 use flotilla_types::{ErrorCode, Lineage, NodeAddresses, NodeId, Timestamp, TopicName};
 use proptest::prelude::*;
 

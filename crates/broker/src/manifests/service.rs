@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::manifests_server::Manifests;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataState, WorkKind};
-use flotilla_types::limits::{GRPC_MESSAGE_BYTES_MAX, METADATA_COMMAND_BYTES_MAX};
 use flotilla_types::{ClusterId, ErrorCode, TopicName};
 use futures::StreamExt;
 use tokio::sync::Semaphore;
@@ -19,6 +19,7 @@ use super::plan::{ChangeKind, Plan, Rules};
 use super::subscriptions::TopicEnds;
 use super::wanted::{Wanted, invalid};
 use crate::audit;
+use crate::limits::METADATA_COMMAND_BYTES_MAX;
 use crate::node::Node;
 use crate::origin::Origin;
 use crate::subscriptions::work_id;

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_cdc_config::Properties;
+use flotilla_config::TopicConfig;
 use flotilla_protocol::SubscriptionConfig;
 use flotilla_protocol::topics::parse_config;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{WorkId, WorkKind};
 use flotilla_types::limits::MANIFEST_TOPICS_MAX;
-use flotilla_types::{ErrorCode, TopicConfig, TopicName, WorkName};
+use flotilla_types::{ErrorCode, TopicName, WorkName};
 
 use super::work::about;
 use crate::{connectors, errors};

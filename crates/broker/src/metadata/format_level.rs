@@ -65,7 +65,7 @@ async fn raise(node: &Node) {
 
 /// Whether every node of the cluster is reachable and supports the same format level as this node.
 fn all_read(node: &Node, state: &MetadataState) -> bool {
-    let answering = node.raft.answering_peers();
+    let answering = node.raft.responsive_peers();
     let mut members = state.nodes().filter(|one| one.duty != NodeDuty::Removed);
     let voters = node.metadata.voters();
     members.all(|member| member.id == node.id || reads(node, &answering, member.id))

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flotilla_config::{TopicConfig, TopicProfile};
 use flotilla_protocol::ApiError;
 use flotilla_state::access::ResourceKind;
 use flotilla_state::metadata::{FormatLevel, MetadataCommand};
-use flotilla_types::{ErrorCode, TopicConfig, TopicProfile};
+use flotilla_types::ErrorCode;
 use tokio::time::timeout;
 
 use crate::node::Node;

@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::metadata_client::MetadataClient;
 use flotilla_raft::Leadership;
 use flotilla_state::metadata::MetadataState;
-use flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_types::{LeaderEpoch, NodeId, PartitionIndex, RaftGroupId, TopicId};
 use futures::future::BoxFuture;
 use futures::future::join_all;
@@ -39,7 +39,7 @@ impl Node {
                 return leaders.clone();
             }
             // Nodes that do not answer are skipped, because a node that has just failed would delay all callers.
-            let mut peers = self.raft.answering_peers();
+            let mut peers = self.raft.responsive_peers();
             if peers.is_empty() {
                 // Directly after the start, no node has had time to answer.
                 peers = self.raft.unheard_peers();

@@ -37,7 +37,7 @@ async fn keep_members(node: &Node) {
     if metadata.leadership().leader != Some(node.id) || metadata.wait_settled().await.is_err() {
         return;
     }
-    let answering = node.raft.answering_peers();
+    let answering = node.raft.responsive_peers();
     let (voters, learners) = members(&node.state(), &metadata.lasting_voters(), &answering);
     if !metadata.has_replicas(&voters, &learners) {
         metadata.move_replicas(&voters, &learners).await;

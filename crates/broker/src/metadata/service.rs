@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use flotilla_protocol::limits::TOPICS_PER_REQUEST_MAX;
 use flotilla_protocol::v1::metadata_server::Metadata;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Leadership;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataState, NodeDuty, Partition, Topic};
-use flotilla_types::limits::TOPICS_PER_REQUEST_MAX;
 use flotilla_types::{ErrorCode, LeaderEpoch, RaftGroupId, TopicName};
 use tonic::{Request, Response, Status};
 

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use flotilla_protocol::limits::PRODUCE_TIMEOUT_MS_DEFAULT;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::limits::{PRODUCE_TIMEOUT_MS_DEFAULT, PRODUCE_TIMEOUT_MS_MAX};
+use flotilla_types::limits::PRODUCE_TIMEOUT_MS_MAX;
 use flotilla_types::{ErrorCode, PartitionIndex, TopicName};
 use metrics::Gauge;
 use tokio::sync::OwnedSemaphorePermit;

@@ -8,12 +8,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::fetch_client::FetchClient;
 use flotilla_protocol::v1::fetch_server::Fetch;
 use flotilla_protocol::{ApiError, OffsetRange, OffsetSpec, v1};
 use flotilla_raft::Partition;
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_types::{ErrorCode, NodeId, Offset, TopicName};
 use futures::{Stream, StreamExt, TryStreamExt};
 use tokio::time::{Instant, sleep, timeout_at};

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use flotilla_protocol::limits::{FETCH_BYTES_DEFAULT, PACKED_BATCH_BYTES_MAX};
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
-use flotilla_types::limits::{
-    FETCH_BYTES_DEFAULT, FETCH_BYTES_MAX, FETCH_WAIT_MS_MAX, GRPC_RECEIVED_BYTES_DEFAULT,
-    PACKED_BATCH_BYTES_MAX,
-};
+use flotilla_types::limits::FETCH_BYTES_MAX;
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, TopicId, TopicName};
+
+use crate::limits::{FETCH_WAIT_MS_MAX, GRPC_RECEIVED_BYTES_DEFAULT};
 
 /// Size at which a response is full, in bytes. The last batch may exceed it, so this leaves space for one batch
 /// within the default message limit of gRPC clients.

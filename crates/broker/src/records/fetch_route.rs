@@ -5,9 +5,9 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::fetch_server::{Fetch, FetchServer};
 use flotilla_protocol::{FETCH_PATH, fetch_response, read_fetch_request};
-use flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::metadata::MetadataMap;

@@ -6,9 +6,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::limits::{GRPC_MESSAGE_BYTES_MAX, PRODUCE_STREAM_IN_FLIGHT_MAX};
 use flotilla_types::{ErrorCode, NodeId};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
@@ -16,6 +16,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
 use super::answer::Outcome;
+use crate::limits::PRODUCE_STREAM_IN_FLIGHT_MAX;
 use crate::node::Node;
 use crate::origin::Origin;
 

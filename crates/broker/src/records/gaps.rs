@@ -2,12 +2,13 @@
 
 use std::collections::VecDeque;
 
+use flotilla_batch::RecordBatch;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::limits::GRPC_RECEIVED_BYTES_DEFAULT;
-use flotilla_types::{Offset, RecordBatch};
+use flotilla_types::Offset;
 
 use super::payload;
 use super::plain_answers::take_batch;
+use crate::limits::GRPC_RECEIVED_BYTES_DEFAULT;
 
 /// Size from which on a response is full, in bytes. Batches become larger when they are divided.
 const FULL_BYTES: usize = GRPC_RECEIVED_BYTES_DEFAULT / 2;

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_types::limits::PRODUCE_STREAM_IN_FLIGHT_MAX;
 use flotilla_types::{ErrorCode, PartitionIndex, TopicName};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout_at};
@@ -17,6 +16,7 @@ use super::answer::Answer;
 use super::arrival::{Arrival, Parsed, Room};
 use super::payload;
 use super::pipeline::{Pipeline, PipelineKey};
+use crate::limits::PRODUCE_STREAM_IN_FLIGHT_MAX;
 use crate::node::{Node, shutting_down};
 use crate::origin::Origin;
 use crate::unreadable;

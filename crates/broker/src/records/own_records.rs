@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::PRODUCE_TIMEOUT_MS_DEFAULT;
 use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
-use flotilla_types::limits::PRODUCE_TIMEOUT_MS_DEFAULT;
 use flotilla_types::{PartitionIndex, TopicName};
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};

@@ -9,13 +9,16 @@
 //! Only the leader checks the records. Followers check only the checksums.
 
 use bytes::Bytes;
+use flotilla_batch::limits::BATCH_RECORDS_MAX;
+use flotilla_batch::{
+    BatchBuilder, BatchContents, BatchError, Compression, Header, Record, RecordBatch,
+    TimestampType,
+};
+use flotilla_config::TopicConfig;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, RefusedRecord, v1};
-use flotilla_types::limits::BATCH_RECORDS_MAX;
 use flotilla_types::{
-    BatchBuilder, BatchContents, BatchError, Compression, ErrorCode, Header, MessageId,
-    PartitionIndex, Record, RecordBatch, SourcePosition, Timestamp, TimestampType, TopicConfig,
-    partition_of_key,
+    ErrorCode, MessageId, PartitionIndex, SourcePosition, Timestamp, partition_of_key,
 };
 
 /// Compressed batches above this size are checked on a blocking thread, in bytes.

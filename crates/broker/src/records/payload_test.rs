@@ -1,8 +1,8 @@
 use std::io::Write;
 
 use flate2::write::GzEncoder;
-use flotilla_types::BatchProducer;
-use flotilla_types::limits::{BATCH_BYTES_MAX, BATCH_DECOMPRESSED_BYTES_MAX};
+use flotilla_batch::BatchProducer;
+use flotilla_batch::limits::{BATCH_BYTES_MAX, BATCH_DECOMPRESSED_BYTES_MAX};
 
 use super::*;
 

@@ -7,8 +7,9 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 
 use bytes::Bytes;
+use flotilla_batch::{Record, RecordBatch};
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::{Offset, Record, RecordBatch};
+use flotilla_types::Offset;
 use futures::{Stream, StreamExt};
 use tonic::Status;
 
@@ -148,8 +149,9 @@ fn to_message(record: Record) -> v1::FetchedRecord {
 #[cfg(test)]
 mod tests {
     use bytes::BytesMut;
+    use flotilla_batch::{BatchBuilder, Compression};
     use flotilla_protocol::OffsetSpec;
-    use flotilla_types::{BatchBuilder, Compression, LeaderEpoch, Timestamp};
+    use flotilla_types::{LeaderEpoch, Timestamp};
 
     use super::*;
 

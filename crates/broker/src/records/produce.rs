@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::produce_server::Produce;
-use flotilla_types::limits::PRODUCE_STREAM_IN_FLIGHT_MAX;
 use futures::{Stream, StreamExt};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::intake::{Intake, Patience};
+use crate::limits::PRODUCE_STREAM_IN_FLIGHT_MAX;
 use crate::meters::count_error;
 use crate::node::{Node, shutting_down};
 use crate::origin::Origin;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use flotilla_batch::RecordBatch;
 use flotilla_protocol::{ApiError, Pieces, v1};
 use flotilla_raft::{Batches, Cursor, Partition};
-use flotilla_types::limits::GRPC_RECEIVED_BYTES_DEFAULT;
-use flotilla_types::{ErrorCode, Offset, RecordBatch};
+use flotilla_types::{ErrorCode, Offset};
 use futures::Stream;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
@@ -22,6 +22,7 @@ use tonic::Status;
 use super::fetch_request::FetchOptions;
 use super::gaps;
 use crate::errors;
+use crate::limits::GRPC_RECEIVED_BYTES_DEFAULT;
 use crate::node::Node;
 use crate::router::Located;
 

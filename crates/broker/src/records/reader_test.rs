@@ -1,8 +1,7 @@
 use bytes::BytesMut;
+use flotilla_batch::{BatchBuilder, Compression};
 use flotilla_protocol::OffsetSpec;
-use flotilla_types::{
-    BatchBuilder, Compression, LeaderEpoch, PartitionIndex, Timestamp, TopicName,
-};
+use flotilla_types::{LeaderEpoch, PartitionIndex, Timestamp, TopicName};
 
 use super::*;
 

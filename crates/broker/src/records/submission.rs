@@ -5,13 +5,13 @@
 
 use std::collections::HashMap;
 
+use flotilla_batch::RecordBatch;
+use flotilla_config::TopicConfig;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::{AppendError, Appended, Partition, Submitted, Ticket};
 use flotilla_state::partition::IdentifiedRecord;
-use flotilla_types::{
-    MessageId, Offset, RecordBatch, SourcePosition, Term, Timestamp, TopicConfig,
-};
+use flotilla_types::{MessageId, Offset, SourcePosition, Term, Timestamp};
 
 use super::answer::{RecordPlace, Stored};
 use super::payload;
@@ -208,8 +208,10 @@ impl IdentifiedRecords {
                 Some(IdentifiedRecord { position, id })
             });
             let identified: Vec<_> = identified.collect();
-            let ids = (self.config.deduplication_window_ms, &identified[..]);
-            let submitted = partition.submit_identified(&batch, ids, now).await;
+            let window_ms = self.config.deduplication_window_ms;
+            let submitted = partition
+                .submit_identified(&batch, window_ms, &identified, now)
+                .await;
             match submitted.map_err(Fault::Append)? {
                 Submitted::Accepted(ticket) => {
                     return Ok(Taken {

@@ -7,10 +7,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use flotilla_batch::{Compression, RecordBatch};
+use flotilla_config::Visibility;
 use flotilla_protocol::{ApiError, RefusedRecord};
 use flotilla_schema::Schema;
 use flotilla_state::metadata::Topic;
-use flotilla_types::{Compression, ErrorCode, RecordBatch, TopicId, TopicName, Visibility};
+use flotilla_types::{ErrorCode, TopicId, TopicName};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 

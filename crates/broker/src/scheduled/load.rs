@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::internal::v1::ScheduleAnswer;
+use flotilla_protocol::limits::SCHEDULED_PER_PARTITION_MAX;
 use flotilla_protocol::{ApiError, schedule_job, v1};
-use flotilla_types::limits::{SCHEDULED_PARTITIONS, SCHEDULED_PER_PARTITION_MAX};
 use flotilla_types::{ErrorCode, PartitionIndex};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::limits::SCHEDULED_PARTITIONS;
 use crate::node::Node;
 use crate::origin::Origin;
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_config::limits::SCHEDULED_DELAY_MS_MAX;
 use flotilla_protocol::internal::v1::schedule_question::Question;
 use flotilla_protocol::internal::v1::{ListWaiting, ScheduleAnswer, WaitingMessage};
 use flotilla_protocol::v1::produce_request::Payload;
@@ -11,9 +12,6 @@ use flotilla_protocol::v1::schedule_message_request::Due;
 use flotilla_protocol::v1::scheduled_messages_server::ScheduledMessages;
 use flotilla_protocol::{ApiError, MESSAGE_ID_HEADER, OffsetSpec, scheduled_topic, v1};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_types::limits::{
-    SCHEDULED_DELAY_MS_MAX, SCHEDULED_LIST_MAX, SCHEDULED_MESSAGE_BYTES_MAX, SCHEDULED_PARTITIONS,
-};
 use flotilla_types::{ErrorCode, MessageId, Offset, PartitionIndex, Timestamp, TopicName};
 use futures::future::try_join_all;
 use tokio::time::Instant;
@@ -23,6 +21,7 @@ use super::answers::{ANSWER_LIMIT_MS, ask};
 use super::place::{Place, unknown};
 use crate::audit;
 use crate::errors;
+use crate::limits::{SCHEDULED_LIST_MAX, SCHEDULED_MESSAGE_BYTES_MAX, SCHEDULED_PARTITIONS};
 use crate::node::Node;
 use crate::origin::Origin;
 use crate::records::{produce_one, record_bytes, refuse_record};

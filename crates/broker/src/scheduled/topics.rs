@@ -1,8 +1,9 @@
 //! The internal topics for scheduled messages. The first scheduled message creates them.
 
 use flotilla_protocol::{ApiError, schedule_progress_topic, scheduled_topic};
-use flotilla_types::limits::{RECORD_BYTES_MAX, SCHEDULED_MESSAGE_BYTES_MAX, SCHEDULED_PARTITIONS};
+use flotilla_types::limits::RECORD_BYTES_MAX;
 
+use crate::limits::{SCHEDULED_MESSAGE_BYTES_MAX, SCHEDULED_PARTITIONS};
 use crate::node::Node;
 use crate::topics::InternalTopic;
 

@@ -1,9 +1,10 @@
 //! Checks whether a schema can be the next version of a topic's schema.
 
+use flotilla_config::TopicConfig;
 use flotilla_protocol::ApiError;
 use flotilla_schema::{Schema, SchemaError, check_compatible};
 use flotilla_state::metadata::{FormatLevel, SchemaVersion};
-use flotilla_types::{ErrorCode, SchemaCompatibility, TopicConfig};
+use flotilla_types::{ErrorCode, SchemaCompatibility};
 
 use crate::errors;
 
@@ -94,8 +95,8 @@ fn refuse(code: ErrorCode, message: &str) -> ApiError {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_schema::limits::SCHEMA_BYTES_MAX;
     use flotilla_types::Timestamp;
-    use flotilla_types::limits::SCHEMA_BYTES_MAX;
 
     use super::*;
 

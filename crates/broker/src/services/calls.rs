@@ -3,14 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::SERVICE_CALL_MS_MAX;
 use flotilla_protocol::services::{
     ALL_INSTANCES, CORRELATION_HEADER, DEADLINE_HEADER, inbox_topic, request_slot,
 };
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
-use flotilla_types::limits::{
-    SERVICE_CALL_MS_DEFAULT, SERVICE_CALL_MS_MAX, SERVICE_ERROR_BYTES_MAX,
-    SERVICE_MESSAGE_NAME_BYTES_MAX,
-};
+use flotilla_types::limits::SERVICE_CALL_MS_DEFAULT;
 use flotilla_types::{
     ErrorCode, InstanceId, MessageId, NodeId, Offset, PartitionIndex, ServiceType, Timestamp,
 };
@@ -22,6 +20,7 @@ use super::messages::{Route, header};
 use super::traffic::Counts;
 use super::{inbox, replies};
 use crate::errors;
+use crate::limits::{SERVICE_ERROR_BYTES_MAX, SERVICE_MESSAGE_NAME_BYTES_MAX};
 use crate::node::{Node, shutting_down};
 use crate::origin::Origin;
 use crate::records::ReadUntil;

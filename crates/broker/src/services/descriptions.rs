@@ -1,13 +1,14 @@
 //! Validates what instances say about themselves, and converts services to messages.
 
+use flotilla_protocol::limits::INSTANCE_DESCRIPTION_BYTES_MAX;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::groups::services::{Instance, InstanceDescription, InstanceKey, Service};
 use flotilla_types::InstanceId;
-use flotilla_types::limits::{INSTANCE_DESCRIPTION_BYTES_MAX, INSTANCE_ERROR_BYTES_MAX};
 use semver::{Version, VersionReq};
 
 use super::check::Check;
 use crate::errors;
+use crate::limits::INSTANCE_ERROR_BYTES_MAX;
 
 /// The versions that a caller wants.
 pub(super) struct VersionRange(Option<VersionReq>);

@@ -10,7 +10,7 @@ use flotilla_protocol::services::{
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataCommand, Topic};
-use flotilla_types::limits::{INBOX_DEDUPLICATION_MS, INBOX_PARTITIONS, RECORD_BYTES_MAX};
+use flotilla_types::limits::RECORD_BYTES_MAX;
 use flotilla_types::{
     ErrorCode, GroupId, InstanceId, Offset, PartitionIndex, ServiceType, TopicName,
 };
@@ -18,10 +18,12 @@ use tokio::time::Instant;
 
 use crate::coordinators::route;
 use crate::errors;
+use crate::limits::INBOX_DEDUPLICATION_MS;
 use crate::node::Node;
 use crate::origin::Origin;
 use crate::subscriptions::DEAD_LETTER_RETENTION_MS;
 use crate::topics::InternalTopic;
+use flotilla_protocol::limits::INBOX_PARTITIONS;
 
 const LIMIT: Duration = Duration::from_secs(10);
 

@@ -7,11 +7,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::JOB_WAIT_MS_MAX;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::Resource;
 use flotilla_types::ServiceType;
-use flotilla_types::limits::JOB_WAIT_MS_MAX;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
 use tonic::transport::Channel;

@@ -3,18 +3,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use flotilla_protocol::limits::SERVICE_MESSAGES_PER_REQUEST_MAX;
 use flotilla_protocol::services::{
     ALL_INSTANCES, FROM_HEADER, INSTANCE_HEADER, INSTANCES_PARTITION, TYPE_HEADER, inbox_topic,
 };
 use flotilla_protocol::{ApiError, MESSAGE_ID_HEADER, TraceParent, v1};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_types::limits::{SERVICE_MESSAGE_NAME_BYTES_MAX, SERVICE_MESSAGES_PER_REQUEST_MAX};
 use flotilla_types::{InstanceId, MessageId, PartitionIndex, ServiceType, partition_of_key};
 use futures::future::join_all;
 
 use super::inbox;
 use super::traffic::{Counts, Edge};
 use crate::errors;
+use crate::limits::SERVICE_MESSAGE_NAME_BYTES_MAX;
 use crate::node::Node;
 use crate::origin::Origin;
 

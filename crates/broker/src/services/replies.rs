@@ -7,15 +7,14 @@ use std::time::Duration;
 
 use flotilla_protocol::services::replies_topic;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
-use flotilla_types::limits::{
-    INBOX_DEDUPLICATION_MS, NODE_SERVICE_CALLS_MAX, RECORD_BYTES_DEFAULT,
-};
+use flotilla_types::limits::RECORD_BYTES_DEFAULT;
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp};
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::time::sleep;
 
+use crate::limits::{INBOX_DEDUPLICATION_MS, NODE_SERVICE_CALLS_MAX};
 use crate::node::Node;
 use crate::records::ReadUntil;
 use crate::topics::InternalTopic;

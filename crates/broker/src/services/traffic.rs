@@ -7,13 +7,12 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::SERVICE_GRAPH_EDGES_MAX;
 use flotilla_protocol::services::traffic_topic;
 use flotilla_protocol::v1::TrafficKind;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_state::access::Resource;
-use flotilla_types::limits::{
-    RECORD_BYTES_MAX, SERVICE_GRAPH_EDGES_MAX, SERVICE_GRAPH_PERIOD_MS_MAX,
-};
+use flotilla_types::limits::RECORD_BYTES_MAX;
 use flotilla_types::{PartitionIndex, ServiceType};
 use futures::TryStreamExt;
 use metrics::{Counter, Histogram, Unit, counter, describe_counter, describe_histogram, histogram};
@@ -22,6 +21,7 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::errors;
+use crate::limits::SERVICE_GRAPH_PERIOD_MS_MAX;
 use crate::node::Node;
 use crate::origin::Origin;
 use crate::records::ReadUntil;

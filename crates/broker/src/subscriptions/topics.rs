@@ -1,16 +1,16 @@
 //! The topics that are created and deleted together with a subscription.
 
+use flotilla_config::CleanupPolicy;
 use flotilla_protocol::{
     ApiError, attempts_topic, dead_letter_topic, progress_topic, schedule_dead_letter_topic,
 };
 use flotilla_state::metadata::{MetadataCommand, MetadataState, WorkKind};
-use flotilla_types::limits::{
-    ATTEMPTS_PARTITION_BYTES_MAX, ATTEMPTS_PARTITIONS, ATTEMPTS_RETENTION_MS, RECORD_BYTES_MAX,
-};
-use flotilla_types::{CleanupPolicy, ErrorCode, TopicName, WorkName};
+use flotilla_types::limits::{ATTEMPTS_RETENTION_MS, RECORD_BYTES_MAX};
+use flotilla_types::{ErrorCode, TopicName, WorkName};
 
 use super::work_id;
 use crate::errors;
+use crate::limits::{ATTEMPTS_PARTITION_BYTES_MAX, ATTEMPTS_PARTITIONS};
 
 /// Dead letters are kept for 30 days.
 pub(crate) const DEAD_LETTER_RETENTION_MS: &str = "2592000000";

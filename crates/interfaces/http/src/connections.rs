@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::Router;
 use flotilla_client::ErrorCode;
-use flotilla_net::{Connection, Listener, PortLimits, Refusals, Security};
+use flotilla_net::{Connection, Listener, PortLimits, RefusalMessages, Security};
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -82,7 +82,7 @@ impl Connections {
     }
 }
 
-fn refusals(connections_max: usize) -> Refusals {
+fn refusals(connections_max: usize) -> RefusalMessages {
     let detail = format!(
         "this node has {connections_max} HTTP connections, which is the limit: try another node, or try again \
          later"
@@ -92,7 +92,7 @@ fn refusals(connections_max: usize) -> Refusals {
         ProblemCode::TlsRequired,
         "this port speaks TLS: write https instead of http",
     );
-    Refusals {
+    RefusalMessages {
         too_many: answer("503 Service Unavailable\r\nretry-after: 1", &too_many),
         plaintext: answer("400 Bad Request", &plaintext.into_json()),
     }

@@ -1,6 +1,6 @@
 //! Errors as problem details (RFC 9457), with a code that never changes its meaning.
 
-use flotilla_ingress::{Refusal, told_errors};
+use flotilla_ingress::{AuthenticationError, told_errors};
 use std::borrow::Cow;
 
 use axum::Json;
@@ -233,14 +233,14 @@ impl From<ClientError> for Problem {
     }
 }
 
-impl From<Refusal> for Problem {
-    fn from(refusal: Refusal) -> Self {
+impl From<AuthenticationError> for Problem {
+    fn from(refusal: AuthenticationError) -> Self {
         match refusal {
-            Refusal::Starting => Self::new(
+            AuthenticationError::Starting => Self::new(
                 ProblemCode::NodeStarting,
                 "the node opens its data and joins its cluster: /health shows the progress",
             ),
-            Refusal::Refused(error) => error.into(),
+            AuthenticationError::Refused(error) => error.into(),
         }
     }
 }

@@ -75,7 +75,7 @@ impl OwnedCredentials {
 }
 
 /// The reason why a caller is refused.
-pub enum Refusal {
+pub enum AuthenticationError {
     /// The node is starting.
     Starting,
     Refused(ClientError),
@@ -115,22 +115,34 @@ impl Callers {
     }
 
     /// Authenticates a caller and returns its clients.
-    pub async fn enter(&self, shown: CallerCredentials<'_>) -> Result<Arc<CallerClient>, Refusal> {
-        let client = self.shared.client.get().ok_or(Refusal::Starting)?;
+    pub async fn enter(
+        &self,
+        shown: CallerCredentials<'_>,
+    ) -> Result<Arc<CallerClient>, AuthenticationError> {
+        let client = self
+            .shared
+            .client
+            .get()
+            .ok_or(AuthenticationError::Starting)?;
         let principal = self
             .shared
             .authenticator
             .identify(shown)
             .await
-            .map_err(Refusal::Refused)?;
+            .map_err(AuthenticationError::Refused)?;
         self.caller(client, principal)
     }
 
     /// What SCRAM needs to check the API key with this name.
-    pub fn scram_key(&self, name: &str) -> Result<ScramKey, Refusal> {
-        self.shared.client.get().ok_or(Refusal::Starting)?;
+    pub fn scram_key(&self, name: &str) -> Result<ScramKey, AuthenticationError> {
+        self.shared
+            .client
+            .get()
+            .ok_or(AuthenticationError::Starting)?;
         let found = self.shared.authenticator.scram_key(name);
-        found.map(|(_, key)| key).map_err(Refusal::Refused)
+        found
+            .map(|(_, key)| key)
+            .map_err(AuthenticationError::Refused)
     }
 
     /// Returns the clients of a caller that has proved with SCRAM that it has this key, if the key still exists.
@@ -138,19 +150,27 @@ impl Callers {
         &self,
         name: &str,
         proven: &ScramKey,
-    ) -> Result<Arc<CallerClient>, Refusal> {
-        let client = self.shared.client.get().ok_or(Refusal::Starting)?;
+    ) -> Result<Arc<CallerClient>, AuthenticationError> {
+        let client = self
+            .shared
+            .client
+            .get()
+            .ok_or(AuthenticationError::Starting)?;
         let found = self.shared.authenticator.scram_key(name);
-        let (principal, key) = found.map_err(Refusal::Refused)?;
+        let (principal, key) = found.map_err(AuthenticationError::Refused)?;
         if key != *proven {
             let message = format!("the API key {name} was deleted, and another one has its name");
             let error = ApiError::new(ErrorCode::Unauthenticated, message);
-            return Err(Refusal::Refused(error.into()));
+            return Err(AuthenticationError::Refused(error.into()));
         }
         self.caller(client, principal)
     }
 
-    fn caller(&self, client: &Client, principal: Principal) -> Result<Arc<CallerClient>, Refusal> {
+    fn caller(
+        &self,
+        client: &Client,
+        principal: Principal,
+    ) -> Result<Arc<CallerClient>, AuthenticationError> {
         let mut open = self.shared.open.lock();
         if let Some(caller) = open.get(&principal) {
             return Ok(Arc::clone(caller));
@@ -160,7 +180,7 @@ impl Callers {
         let publisher = Publisher::new(client.clone(), self.shared.publish_limit);
         let caller = Arc::new(CallerClient {
             principal: principal.clone(),
-            publisher: publisher.map_err(Refusal::Refused)?,
+            publisher: publisher.map_err(AuthenticationError::Refused)?,
             client,
             node,
         });

@@ -10,10 +10,11 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 /// Serves each connection in a task of its own until `stop` is cancelled. Then it accepts no more, and waits for those that
-/// are open. Returns false if some were closed after `drain_limit`.
+/// are open. Returns false if some were closed after `drain_timeout`.
 pub async fn serve_connections<F>(
     mut listener: Listener,
-    (stop, drain_limit): (CancellationToken, Duration),
+    stop: CancellationToken,
+    drain_timeout: Duration,
     on_failed_handshake: fn(SocketAddr, &io::Error),
     serve: impl Fn(Connection) -> F + Clone + Send + 'static,
 ) -> bool
@@ -34,5 +35,5 @@ where
     }
     drop(listener);
     let finished = async { while tasks.join_next().await.is_some() {} };
-    timeout(drain_limit, finished).await.is_ok()
+    timeout(drain_timeout, finished).await.is_ok()
 }

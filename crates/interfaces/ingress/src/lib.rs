@@ -13,7 +13,7 @@ mod connections;
 mod publisher;
 pub mod told_errors;
 
-pub use callers::{Authenticator, CallerClient, Callers, OwnedCredentials, Refusal};
+pub use callers::{AuthenticationError, Authenticator, CallerClient, Callers, OwnedCredentials};
 pub use connections::serve_connections;
 pub use flotilla_identity::ScramKey;
 pub use publisher::{Publisher, Submitted};

@@ -18,7 +18,7 @@ use flotilla_client::{
     ApiError, Client, ClientError, Delivery, ErrorCode, PartitionName, Producer, ProducerConfig,
     Publication, Published,
 };
-use flotilla_types::limits;
+use flotilla_types::limits::PRODUCE_TIMEOUT_MS_MAX;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -79,7 +79,7 @@ struct Waiting {
 impl Publisher {
     /// `limit` is the time limit for publishing a record, including retries.
     pub fn new(client: Client, limit: Duration) -> Result<Self, ClientError> {
-        let longest = Duration::from_millis(limits::PRODUCE_TIMEOUT_MS_MAX.into());
+        let longest = Duration::from_millis(PRODUCE_TIMEOUT_MS_MAX.into());
         let producer = client.producer(ProducerConfig {
             linger: LINGER,
             request_timeout: limit.min(longest),

@@ -29,7 +29,7 @@ pub(crate) fn empty_batch(start: Offset, count: u64) -> Bytes {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_types::RecordBatch;
+    use flotilla_batch::RecordBatch;
 
     use super::*;
 

@@ -2,7 +2,7 @@
 //! closes the connection if a response exceeds `receive.message.max.bytes`, which may be only 512 bytes higher.
 
 use bytes::Bytes;
-use flotilla_types::RecordBatch;
+use flotilla_batch::RecordBatch;
 
 /// Removes the batches of each partition from the first one on that does not fit. As in Kafka, the first batch of the response
 /// always stays, so that the consumer makes progress. A batch may be divided among several pieces.
@@ -52,7 +52,8 @@ fn truncate(pieces: &mut Vec<Bytes>, mut left: usize) {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_types::{BatchBuilder, Compression, Offset, Timestamp};
+    use flotilla_batch::{BatchBuilder, Compression};
+    use flotilla_types::{Offset, Timestamp};
     use proptest::collection::vec;
     use proptest::prelude::*;
 

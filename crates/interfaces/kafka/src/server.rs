@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use flotilla_client::NodeId;
 use flotilla_ingress::{Callers, serve_connections};
-use flotilla_net::{Connection, Listener, PortLimits, Refusals, RemoteCertificate, Security};
+use flotilla_net::{
+    Connection, Listener, PortLimits, RefusalMessages, RemoteCertificate, Security,
+};
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
@@ -92,19 +94,27 @@ impl KafkaServer {
                 open: meters.connections,
                 refused: meters.connections_refused,
                 // Kafka's protocol has no words for a client that has not asked anything.
-                refusals: Refusals {
+                refusals: RefusalMessages {
                     too_many: Arc::default(),
                     plaintext: Arc::default(),
                 },
                 handshake_limit: config.unfinished_limit,
             };
             let listener = Listener::new(listener, security, limits);
-            let end = (stop.clone(), config.drain_limit);
+            let (stopping, drain_timeout) = (stop.clone(), config.drain_limit);
             let serve = move |connection: Connection| {
                 let remote = (connection.address(), connection.remote().clone());
                 self.serve_connection(connection, remote, stop.clone())
             };
-            if !serve_connections(listener, end, on_failed_handshake, serve).await {
+            if !serve_connections(
+                listener,
+                stopping,
+                drain_timeout,
+                on_failed_handshake,
+                serve,
+            )
+            .await
+            {
                 tracing::warn!("closed connections of Kafka's clients with requests in progress");
             }
         })

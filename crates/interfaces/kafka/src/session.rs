@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::{ApiError, BatchWriter, Client, ClientError, ErrorCode};
-use flotilla_ingress::{CallerClient, Callers, OwnedCredentials, Refusal, ScramKey};
+use flotilla_ingress::{AuthenticationError, CallerClient, Callers, OwnedCredentials, ScramKey};
 use flotilla_net::RemoteCertificate;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -138,12 +138,12 @@ impl Session {
     }
 }
 
-fn explain(refusal: Refusal) -> ClientError {
+fn explain(refusal: AuthenticationError) -> ClientError {
     match refusal {
-        Refusal::Starting => {
+        AuthenticationError::Starting => {
             let message = "the node is starting: try again in a moment";
             ApiError::new(ErrorCode::LeaderNotAvailable, message).into()
         }
-        Refusal::Refused(error) => error,
+        AuthenticationError::Refused(error) => error,
     }
 }

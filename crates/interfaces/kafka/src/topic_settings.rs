@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_batch::TimestampType;
 use flotilla_client::admin::TopicSettings;
-use flotilla_types::TimestampType;
 
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 const TIMESTAMP_TYPES: [(&str, &str); 2] = [

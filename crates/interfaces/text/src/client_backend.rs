@@ -1,6 +1,6 @@
 //! Executes the commands of the text protocol through the client of the caller.
 
-use flotilla_ingress::{CallerClient, Callers, OwnedCredentials, Refusal};
+use flotilla_ingress::{AuthenticationError, CallerClient, Callers, OwnedCredentials};
 use std::sync::Arc;
 
 use flotilla_client::{
@@ -28,11 +28,11 @@ impl ClientBackend {
             .enter(speaker.borrowed())
             .await
             .map_err(|refusal| match refusal {
-                Refusal::Starting => {
+                AuthenticationError::Starting => {
                     let message = "the node is starting: try again in a moment";
                     ApiError::new(ErrorCode::LeaderNotAvailable, message).into()
                 }
-                Refusal::Refused(error) => error,
+                AuthenticationError::Refused(error) => error,
             })
     }
 }

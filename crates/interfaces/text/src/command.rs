@@ -3,7 +3,8 @@
 use std::fmt;
 
 use flotilla_client::{OffsetSpec, PartitionIndex};
-use flotilla_types::{Offset, TopicName, limits};
+use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
+use flotilla_types::{Offset, TopicName};
 
 use crate::error::{TextCode, TextError};
 
@@ -285,7 +286,7 @@ fn parse_topic(word: &[u8]) -> Result<(TopicName, Option<PartitionIndex>), TextE
     let topic = TopicName::parse(topic)?;
     let number = parse_number(number.as_bytes())
         .and_then(|number| u32::try_from(number).ok())
-        .filter(|number| *number < limits::TOPIC_PARTITIONS_MAX);
+        .filter(|number| *number < TOPIC_PARTITIONS_MAX);
     let Some(number) = number else {
         let text = format!("the partition must be a number from 0, for example {topic}/0");
         return Err(TextError::bad_arguments(text));

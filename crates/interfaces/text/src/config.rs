@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use flotilla_types::limits;
+use flotilla_types::limits::{RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX};
 
 /// Maximum length of a line with a token, in bytes.
 pub(crate) const TOKEN_LINE_BYTES_MAX: usize = 16 << 10;
 /// A refused payload up to this size is read and discarded. For a larger one, the connection is closed.
-pub(crate) const THROWN_AWAY_BYTES_MAX: u64 = limits::RECORD_BYTES_MAX as u64;
+pub(crate) const THROWN_AWAY_BYTES_MAX: u64 = RECORD_BYTES_MAX as u64;
 /// Maximum number of records in one response.
 pub(crate) const FETCH_RECORDS_MAX: usize = 1_000;
 /// Maximum size of the records in one response. The first record is returned even if it is larger.
@@ -48,7 +48,7 @@ impl Default for TextConfig {
     fn default() -> Self {
         Self {
             line_bytes_max: 4 << 10,
-            payload_bytes_max: limits::RECORD_BYTES_DEFAULT,
+            payload_bytes_max: RECORD_BYTES_DEFAULT,
             create_topics: true,
             connections_max: 4_096,
             commands_in_flight_max: 128,
@@ -63,4 +63,4 @@ impl Default for TextConfig {
     }
 }
 
-const _: () = assert!(limits::RECORD_BYTES_DEFAULT as u64 <= THROWN_AWAY_BYTES_MAX);
+const _: () = assert!(RECORD_BYTES_DEFAULT as u64 <= THROWN_AWAY_BYTES_MAX);

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use flotilla_ingress::serve_connections;
-use flotilla_net::{Connection, Listener, PortLimits, Refusals, RemoteCertificate, Security};
+use flotilla_net::{
+    Connection, Listener, PortLimits, RefusalMessages, RemoteCertificate, Security,
+};
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
@@ -60,7 +62,7 @@ impl<B: TextBackend> TextServer<B> {
                 handshake_limit: self.config.unfinished_limit,
             };
             let listener = Listener::new(listener, security, limits);
-            let end = (stop.clone(), self.config.drain_limit);
+            let (stopping, drain_timeout) = (stop.clone(), self.config.drain_limit);
             let serve = move |connection: Connection| {
                 let (server, stop) = (self.clone(), stop.clone());
                 async move {
@@ -71,7 +73,7 @@ impl<B: TextBackend> TextServer<B> {
                 }
             };
             // A client without TLS is told so on its connection.
-            if !serve_connections(listener, end, |_, _| {}, serve).await {
+            if !serve_connections(listener, stopping, drain_timeout, |_, _| {}, serve).await {
                 tracing::warn!(
                     "closed text protocol connections with commands in progress after node.drain_limit_ms"
                 );
@@ -95,11 +97,11 @@ impl<B: TextBackend> TextServer<B> {
     }
 }
 
-fn refusals(connections_max: usize) -> Refusals {
+fn refusals(connections_max: usize) -> RefusalMessages {
     let too_many = format!(
         "this node has {connections_max} connections, which is the limit: try another node, or try again later"
     );
-    Refusals {
+    RefusalMessages {
         too_many: last_words(TextCode::TooManyConnections, too_many),
         plaintext: last_words(TextCode::TlsRequired, "this port speaks TLS".to_owned()),
     }

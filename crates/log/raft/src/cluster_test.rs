@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use flotilla_batch::BatchProducer;
+use flotilla_batch::{BatchBuilder, Compression, RecordBatch};
+use flotilla_config::TopicConfig;
 use flotilla_net::Source;
 use flotilla_storage::{MonotonicClock, RealClock, Seams, Storage, StorageConfig};
-use flotilla_types::batch::BatchProducer;
 use flotilla_types::{
-    BatchBuilder, ClusterId, Compression, LogIndex, NodeId, Offset, ProducerEpoch, ProducerId,
-    RaftGroupId, RecordBatch, Sequence, Timestamp, TopicConfig,
+    ClusterId, LogIndex, NodeId, Offset, ProducerEpoch, ProducerId, RaftGroupId, Sequence,
+    Timestamp,
 };
 use tempfile::TempDir;
 use tokio::net::TcpListener;

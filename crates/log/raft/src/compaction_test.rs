@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_types::{BatchBuilder, CleanupPolicy, Compression, Offset, RecordBatch, TopicConfig};
+use flotilla_batch::{BatchBuilder, Compression, RecordBatch};
+use flotilla_config::{CleanupPolicy, TopicConfig};
+use flotilla_types::Offset;
 use tokio::time::timeout;
 
 use crate::cluster_test::{Cluster, LIMIT, now};

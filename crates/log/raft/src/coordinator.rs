@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, CoordinatorState};
-use flotilla_types::limits::GROUP_COMMAND_BYTES_MAX;
 use flotilla_types::{NodeId, RaftGroupId};
 use tokio::sync::watch;
 
 use crate::group::{Group, Leadership, ProposeError, ReplicaProgress};
+use crate::limits::GROUP_COMMAND_BYTES_MAX;
 use crate::machine::CoordinatorCell;
 use crate::opaque::Opaque;
 use crate::type_config::Reply;

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_storage::GroupLog;
-use flotilla_types::limits::GROUP_COMMAND_BYTES_MAX;
 use flotilla_types::{Defect, LeaderEpoch, LogIndex, NodeId, RaftGroupId, Term};
 use futures::future::BoxFuture;
 use openraft::async_runtime::{Instant, WatchReceiver};
@@ -18,6 +17,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
 use crate::exclusion::Exclusion;
+use crate::limits::GROUP_COMMAND_BYTES_MAX;
 use crate::opaque::Opaque;
 use crate::quiescence::Quiescence;
 use crate::removal::{ENTRIES_BEHIND_MAX, Leaving};

@@ -23,6 +23,7 @@ mod fencing;
 mod group;
 mod groups;
 mod ledger;
+mod limits;
 mod log_store;
 mod machine;
 mod metadata;

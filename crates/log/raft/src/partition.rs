@@ -10,13 +10,12 @@
 
 use std::sync::Arc;
 
+use flotilla_batch::RecordBatch;
 use flotilla_state::partition::{
     Admission, IdAdmission, IdentifiedRecord, Outcome, PartitionCommand, PartitionState, Rejection,
     Stamp, encode_append, encode_identified_append, encode_positioned_append,
 };
-use flotilla_types::{
-    Defect, LogIndex, Offset, RaftGroupId, RecordBatch, SourcePosition, Term, Timestamp,
-};
+use flotilla_types::{Defect, LogIndex, Offset, RaftGroupId, SourcePosition, Term, Timestamp};
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
@@ -254,7 +253,8 @@ impl Partition {
     pub fn submit_identified<'a>(
         &'a self,
         batch: &'a RecordBatch,
-        (window_ms, records): (u32, &'a [IdentifiedRecord]),
+        window_ms: u32,
+        records: &'a [IdentifiedRecord],
         now: Timestamp,
     ) -> BoxFuture<'a, Result<Submitted, AppendError>> {
         Box::pin(async move {
@@ -371,7 +371,7 @@ impl Partition {
         let command = match extra {
             Extra::None => encode_append(batch, stamp),
             Extra::Ids(window_ms, records) => {
-                encode_identified_append(batch, stamp, (window_ms, records))
+                encode_identified_append(batch, stamp, window_ms, records)
             }
             Extra::Position(position) => encode_positioned_append(batch, stamp, position),
         };

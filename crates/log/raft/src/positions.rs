@@ -7,9 +7,10 @@
 use std::io;
 
 use bytes::Bytes;
+use flotilla_batch::RecordBatch;
 use flotilla_state::partition::append_time;
 use flotilla_storage::{GroupLog, LogEntry, StorageError};
-use flotilla_types::{LogIndex, Offset, RecordBatch, Timestamp};
+use flotilla_types::{LogIndex, Offset, Timestamp};
 
 use crate::blocking::blocking;
 use crate::compaction::first_kept;
@@ -370,7 +371,7 @@ fn check_range(offset: Offset, published: Published) -> Result<(), ReadError> {
     Ok(())
 }
 
-pub(crate) fn corrupt(error: flotilla_types::BatchError) -> ReadError {
+pub(crate) fn corrupt(error: flotilla_batch::BatchError) -> ReadError {
     ReadError::Storage(io::Error::other(error))
 }
 

@@ -1,7 +1,8 @@
 //! Deletes the oldest records of a partition.
 
+use flotilla_config::TopicConfig;
 use flotilla_state::partition::{Outcome, PartitionCommand, PartitionState, RetentionStep};
-use flotilla_types::{Offset, Timestamp, TopicConfig};
+use flotilla_types::{Offset, Timestamp};
 
 use crate::Partition;
 use crate::partition::AppendError;

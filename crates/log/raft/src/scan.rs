@@ -1,9 +1,10 @@
 //! Collects the batches of one read.
 
 use bytes::Bytes;
+use flotilla_batch::RecordBatch;
 use flotilla_state::partition::batch_bytes;
 use flotilla_storage::{EntryKind, GroupLog, LogEntry};
-use flotilla_types::{Offset, RecordBatch};
+use flotilla_types::Offset;
 
 use crate::compaction::batches_at;
 use crate::machine::PartitionCell;

@@ -1,7 +1,7 @@
 //! Batches that were submitted to the appender of a partition, and their outcomes.
 
+use flotilla_batch::BatchProducer;
 use flotilla_state::partition::{Admission, KnownRecord, Outcome, PendingBatches};
-use flotilla_types::batch::BatchProducer;
 use flotilla_types::{Offset, RaftGroupId, Term};
 use tokio::sync::oneshot;
 

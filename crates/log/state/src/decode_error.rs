@@ -1,6 +1,6 @@
 //! Errors in the encoding of a command or a state image.
 
-use flotilla_types::BatchError;
+use flotilla_batch::BatchError;
 
 /// Committed bytes that cannot be decoded come from a newer release, or from damage that no checksum detected. The
 /// replica must stop, because a guess would make its state differ from that of the other replicas.

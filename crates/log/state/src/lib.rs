@@ -11,6 +11,7 @@
 pub mod access;
 mod decode_error;
 pub mod groups;
+pub mod limits;
 pub mod metadata;
 pub mod partition;
 mod wire;

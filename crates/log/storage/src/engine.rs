@@ -21,7 +21,7 @@ use crate::rows::{RowQueue, RowWork};
 use crate::scrub::ScrubMeter;
 use crate::sealed::SealedLog;
 use crate::sealer_queue::{SealerQueue, SealerTask};
-use crate::sealing_failures::{SealingFailure, SealingFailures};
+use crate::sealing_failures::{SealingError, SealingFailures};
 use crate::space::Space;
 use crate::tables::{Change, Durability, RowFamily, Tables, TablesError, keys, values};
 use crate::usage::Usage;
@@ -202,7 +202,7 @@ impl Engine {
             .max(self.rows.stalled_for(self.clock.now()))
     }
 
-    pub(crate) fn sealing_trouble(&self) -> Option<SealingFailure> {
+    pub(crate) fn sealing_trouble(&self) -> Option<SealingError> {
         self.sealing_failures.present(self.clock.now())
     }
 

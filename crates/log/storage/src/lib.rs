@@ -81,7 +81,7 @@ pub use entry::{Completion, EntryKind, LogBounds, LogEntry};
 pub use error::{Corruption, IoFailure, OpenError, StorageError, TablesFailure};
 pub use group::{GroupLog, Row};
 pub use identity::Identity;
-pub use sealing_failures::SealingFailure;
+pub use sealing_failures::SealingError;
 pub use seams::{Seams, TablesFactory, Threads, Worker};
 pub use storage::Storage;
 pub use tables::KeyValue;

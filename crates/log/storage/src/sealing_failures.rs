@@ -8,7 +8,7 @@ use crate::error::StorageError;
 
 /// The current failures of the sealer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SealingFailure {
+pub struct SealingError {
     /// Time since the first failure after the last success.
     pub failing_for: Duration,
     /// Number of failed attempts since then.
@@ -51,9 +51,9 @@ impl SealingFailures {
         *self.0.lock() = None;
     }
 
-    pub(crate) fn present(&self, now: Duration) -> Option<SealingFailure> {
+    pub(crate) fn present(&self, now: Duration) -> Option<SealingError> {
         let failing = self.0.lock();
-        failing.as_ref().map(|failing| SealingFailure {
+        failing.as_ref().map(|failing| SealingError {
             failing_for: now.saturating_sub(failing.since),
             failures: failing.failures,
             cause: failing.last.chain().to_string(),

@@ -14,7 +14,7 @@ use crate::error::{OpenError, StorageError};
 use crate::group::GroupLog;
 use crate::identity::Identity;
 use crate::open;
-use crate::sealing_failures::SealingFailure;
+use crate::sealing_failures::SealingError;
 use crate::seams::{Seams, Worker};
 use crate::tables::{Change, Durability, RowFamily, keys, values};
 use crate::usage::Usage;
@@ -202,7 +202,7 @@ impl Storage {
 
     /// Since when sealing has been failing, and why. `None` if it works. No data is lost while sealing fails, but
     /// the journal grows, and eventually producers must wait.
-    pub fn sealing_trouble(&self) -> Option<SealingFailure> {
+    pub fn sealing_trouble(&self) -> Option<SealingError> {
         self.engine.sealing_trouble()
     }
 

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use flotilla_protocol::{FetchAnswers, OffsetSpec, v1};
+use flotilla_protocol::{FetchResponses, OffsetSpec, v1};
 use flotilla_types::{Offset, PartitionIndex, TopicName};
 use tonic::Response;
 
@@ -29,7 +29,7 @@ pub struct BatchQuery {
 
 /// Follows the replica of a partition on one node.
 pub struct BatchReader {
-    answers: FetchAnswers,
+    answers: FetchResponses,
 }
 
 /// The next batches of a partition.

@@ -9,7 +9,11 @@ use std::time::Duration;
 
 use flotilla_net::{ClientTls, Source, connect_tcp};
 use flotilla_protocol::ApiError;
-use flotilla_types::{ErrorCode, limits};
+use flotilla_protocol::limits::{
+    GRPC_CONNECTION_WINDOW_BYTES, GRPC_FRAME_BYTES, GRPC_KEEPALIVE_INTERVAL_MS,
+    GRPC_KEEPALIVE_TIMEOUT_MS, GRPC_STREAM_WINDOW_BYTES,
+};
+use flotilla_types::ErrorCode;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tonic::Status;
@@ -113,11 +117,11 @@ pub fn endpoint(address: &str, connect_timeout: Duration) -> Result<Endpoint, Cl
     Ok(endpoint
         .connect_timeout(connect_timeout)
         .tcp_nodelay(true)
-        .max_frame_size(limits::GRPC_FRAME_BYTES)
-        .initial_stream_window_size(limits::GRPC_STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(limits::GRPC_CONNECTION_WINDOW_BYTES)
-        .http2_keep_alive_interval(Duration::from_millis(limits::GRPC_KEEPALIVE_INTERVAL_MS))
-        .keep_alive_timeout(Duration::from_millis(limits::GRPC_KEEPALIVE_TIMEOUT_MS))
+        .max_frame_size(GRPC_FRAME_BYTES)
+        .initial_stream_window_size(GRPC_STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(GRPC_CONNECTION_WINDOW_BYTES)
+        .http2_keep_alive_interval(Duration::from_millis(GRPC_KEEPALIVE_INTERVAL_MS))
+        .keep_alive_timeout(Duration::from_millis(GRPC_KEEPALIVE_TIMEOUT_MS))
         .keep_alive_while_idle(true))
 }
 

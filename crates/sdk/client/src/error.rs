@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use flotilla_batch::BatchError;
 use flotilla_protocol::ApiError;
-use flotilla_types::{BatchError, ErrorCode};
+use flotilla_types::ErrorCode;
 
 /// Why an operation failed.
 ///

@@ -5,10 +5,11 @@ use std::future::poll_fn;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use flotilla_protocol::{ApiError, FetchAnswers, OffsetSpec, Pieces, fetch_request, v1};
-use flotilla_types::{
-    BatchError, NodeId, Offset, PartitionIndex, Record, RecordBatch, TopicName, limits,
-};
+use flotilla_batch::{BatchError, Record, RecordBatch};
+use flotilla_protocol::limits::{FETCH_BYTES_DEFAULT, GRPC_MESSAGE_BYTES_MAX};
+use flotilla_protocol::{ApiError, FetchResponses, OffsetSpec, Pieces, fetch_request, v1};
+use flotilla_types::limits::FETCH_BYTES_MAX;
+use flotilla_types::{NodeId, Offset, PartitionIndex, TopicName};
 use tokio::time::Instant;
 use tonic::codegen::Service;
 use tonic::{Response, Status};
@@ -59,7 +60,7 @@ impl FetchOptions {
             partition,
             start,
             records_max: 1_000,
-            bytes_max: limits::FETCH_BYTES_DEFAULT,
+            bytes_max: FETCH_BYTES_DEFAULT,
             wait: Duration::ZERO,
             replica: None,
         }
@@ -69,7 +70,7 @@ impl FetchOptions {
         if self.records_max == 0 {
             return Err(ClientError::invalid("records_max must be at least 1"));
         }
-        if !(1..=limits::FETCH_BYTES_MAX).contains(&self.bytes_max) {
+        if !(1..=FETCH_BYTES_MAX).contains(&self.bytes_max) {
             return Err(ClientError::invalid("bytes_max must be 1 to 8388608"));
         }
         Ok(())
@@ -130,12 +131,12 @@ async fn look(
 pub(crate) async fn open(
     mut channel: NodeChannel,
     request: &v1::FetchRequest,
-) -> Result<FetchAnswers, Status> {
+) -> Result<FetchResponses, Status> {
     let failed = |error: tonic::transport::Error| Status::from_error(error.into());
     let ready = poll_fn(|context| channel.poll_ready(context)).await;
     ready.map_err(failed)?;
     let response = channel.call(fetch_request(request)).await.map_err(failed)?;
-    FetchAnswers::open(response, limits::GRPC_MESSAGE_BYTES_MAX)
+    FetchResponses::open(response, GRPC_MESSAGE_BYTES_MAX)
 }
 
 /// Parses the batches of a response. A batch is copied only if it arrived in several pieces.
@@ -155,7 +156,7 @@ pub(crate) fn read_batches(mut pieces: Pieces) -> Result<VecDeque<RecordBatch>, 
 /// Reads until the stream ends or the requested number of records or bytes is reached.
 async fn read_answers(
     options: &FetchOptions,
-    mut answers: FetchAnswers,
+    mut answers: FetchResponses,
 ) -> Result<FetchedRecords, Status> {
     let mut fetched: Option<FetchedRecords> = None;
     let mut room = options.bytes_max;

@@ -12,9 +12,9 @@ pub use flotilla_protocol::internal::v1::{
     KafkaOffset, KafkaOutcome, MemberClaim, MemberSettings, SyncClassicRequest,
     SyncClassicResponse, TopicPartitions, consumer_heartbeat_request,
 };
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 pub use flotilla_protocol::v1::GroupSummary;
 use flotilla_protocol::v1::ListGroupsRequest;
-use flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX;
 
 use crate::ClientError;
 use crate::client::{Core, within};

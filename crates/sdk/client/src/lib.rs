@@ -114,6 +114,8 @@ pub use services::{
     ServiceTraffic, TrafficKind,
 };
 
+pub use flotilla_batch::{Compression, Header};
+pub use flotilla_config::TopicConfig;
 pub use flotilla_kbroker_config::{KavakConfig, KavakError};
 pub use flotilla_net::{ClientTls, ClientTlsFiles, KeyFiles, TlsError};
 pub use flotilla_protocol::{
@@ -122,9 +124,9 @@ pub use flotilla_protocol::{
     dead_letter_topic,
 };
 pub use flotilla_types::{
-    Compression, ErrorCode, FencingToken, Generation, GroupId, Header, InstanceId, JobName,
-    MemberId, NodeDuty, NodeId, Offset, PartitionIndex, Principal, ServiceType, SourcePosition,
-    SourcePositionError, Timestamp, TopicConfig, TopicId, TopicName, WorkName,
+    ErrorCode, FencingToken, Generation, GroupId, InstanceId, JobName, MemberId, NodeDuty, NodeId,
+    Offset, PartitionIndex, Principal, ServiceType, SourcePosition, SourcePositionError, Timestamp,
+    TopicId, TopicName, WorkName,
 };
 
 // Used only by the nodes.

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::{GRPC_MESSAGE_BYTES_MAX, TOPICS_PER_REQUEST_MAX};
 use flotilla_protocol::v1::metadata_client::MetadataClient;
 use flotilla_protocol::{ApiError, LeaderHint, v1};
-use flotilla_types::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName, limits};
+use flotilla_types::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName};
 use parking_lot::{Mutex, RwLock};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -439,12 +440,11 @@ async fn ask(
     let channel = channels
         .get(address)
         .map_err(|error| ApiError::new(ErrorCode::LeaderNotAvailable, error.to_string()))?;
-    let mut client =
-        MetadataClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+    let mut client = MetadataClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
     // An empty list requests all topics, unless only the nodes are needed.
     let request = v1::GetMetadataRequest {
         nodes_only: topics.is_empty(),
-        topics: if topics.len() > limits::TOPICS_PER_REQUEST_MAX {
+        topics: if topics.len() > TOPICS_PER_REQUEST_MAX {
             Vec::new()
         } else {
             topics.iter().map(TopicName::to_string).collect()

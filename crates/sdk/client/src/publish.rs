@@ -7,10 +7,14 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use flotilla_batch::limits::BATCH_RECORDS_MAX;
+use flotilla_batch::{BatchError, Header};
+use flotilla_protocol::limits::PACKED_BATCH_BYTES_MAX;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::v1::produce_request::Payload;
-use flotilla_types::{BatchError, Header, MessageId, Offset, PartitionIndex, TopicName, limits};
+use flotilla_types::limits::{PRODUCE_TIMEOUT_MS_MAX, RECORD_BYTES_MAX};
+use flotilla_types::{MessageId, Offset, PartitionIndex, TopicName};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
@@ -23,7 +27,7 @@ use crate::{ClientError, MESSAGE_ID_HEADER, ProducerRecord};
 const BATCH_OVERHEAD_BYTES: usize = 61;
 const RECORD_OVERHEAD_BYTES: usize = 20;
 const HEADER_OVERHEAD_BYTES: usize = 6;
-const PART_BYTES_MAX: usize = limits::PACKED_BATCH_BYTES_MAX - BATCH_OVERHEAD_BYTES;
+const PART_BYTES_MAX: usize = PACKED_BATCH_BYTES_MAX - BATCH_OVERHEAD_BYTES;
 
 /// A record with an optional message id.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -146,8 +150,8 @@ pub(crate) async fn choose_partition(
     if let Some(id) = &publication.message_id {
         MessageId::check(id).map_err(|error| ClientError::invalid(error.to_string()))?;
     }
-    if publication.bytes() > limits::RECORD_BYTES_MAX {
-        let (bytes, bytes_max) = (publication.bytes(), limits::RECORD_BYTES_MAX);
+    if publication.bytes() > RECORD_BYTES_MAX {
+        let (bytes, bytes_max) = (publication.bytes(), RECORD_BYTES_MAX);
         return Err(BatchError::TooLarge { bytes, bytes_max }.into());
     }
     let (topic, partition) = (&publication.record.topic, publication.record.partition);
@@ -178,7 +182,7 @@ fn in_parts(publications: Vec<(usize, Publication)>) -> Vec<Vec<(usize, Publicat
     for (number, publication) in publications {
         let bytes = publication.packed_bytes();
         match parts.last_mut() {
-            Some(part) if bytes <= room && part.len() < limits::BATCH_RECORDS_MAX => {
+            Some(part) if bytes <= room && part.len() < BATCH_RECORDS_MAX => {
                 room -= bytes;
                 part.push((number, publication));
             }
@@ -242,9 +246,7 @@ async fn send(
     let deadline = core.deadline();
     let doubts = Doubts::default();
     let call = |channel, limit: std::time::Duration| {
-        let limit_ms = limit
-            .as_millis()
-            .clamp(1, limits::PRODUCE_TIMEOUT_MS_MAX.into());
+        let limit_ms = limit.as_millis().clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
         let request = v1::ProduceRequest {
             topic: topic.to_string(),
             partition: Some(partition.get()),
@@ -279,7 +281,8 @@ fn published(answer: &v1::ProduceResponse, partition: PartitionIndex, position: 
 
 #[cfg(test)]
 mod tests {
-    use flotilla_types::{BatchBuilder, Compression, Timestamp};
+    use flotilla_batch::{BatchBuilder, Compression};
+    use flotilla_types::Timestamp;
 
     use super::*;
 
@@ -317,7 +320,7 @@ mod tests {
             let numbers = parts.iter().flatten().map(|(number, _)| *number);
             assert!(numbers.eq(0..count), "all, in order");
             for part in &parts {
-                assert!(batch_bytes(part) < limits::PACKED_BATCH_BYTES_MAX);
+                assert!(batch_bytes(part) < PACKED_BATCH_BYTES_MAX);
             }
         }
     }

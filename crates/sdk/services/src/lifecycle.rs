@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::{Client, ClientError, ErrorCode, Inbox, NewInstance, Registration};
-use flotilla_types::limits::INSTANCE_DESCRIPTION_BYTES_MAX;
+use flotilla_protocol::limits::INSTANCE_DESCRIPTION_BYTES_MAX;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;

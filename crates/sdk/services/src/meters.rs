@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_client::{ServiceTraffic, TrafficKind};
-use flotilla_types::limits::SERVICE_GRAPH_EDGES_MAX;
+use flotilla_protocol::limits::SERVICE_GRAPH_EDGES_MAX;
 use parking_lot::Mutex;
 use prometheus::core::Collector;
 use prometheus::{

@@ -8,7 +8,8 @@ use clap::Args;
 use flotilla_client::{
     Admin, Client, ClientConfig, ClientError, ClientTls, ClientTlsFiles, Credentials, KeyFiles,
 };
-use flotilla_types::{ErrorChain, Timestamp, read_text};
+use flotilla_encoding::read_text;
+use flotilla_types::{ErrorChain, Timestamp};
 
 use crate::failure::Failure;
 use crate::output::OutputFormat;

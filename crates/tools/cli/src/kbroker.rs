@@ -3,7 +3,7 @@
 //! The commands are the same as without `kbroker`, except that `topic create` uses the profile `kbroker`.
 
 use clap::Subcommand;
-use flotilla_types::TopicProfile;
+use flotilla_config::TopicProfile;
 
 use crate::connectors::{self, ConnectorCommand};
 use crate::failure::Failure;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_client::{ClientError, ErrorCode};
-use flotilla_types::TopicProfile;
+use flotilla_config::TopicProfile;
 
 /// What the user is told when it was done.
 pub(crate) const NOTE: &str = "schema_references=false of the profile is left out, because a node does not know this setting yet: set it after \

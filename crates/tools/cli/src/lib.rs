@@ -29,6 +29,7 @@ mod jobs;
 mod json_text;
 mod kbroker;
 mod later_settings;
+mod limits;
 mod manifests;
 pub mod notation;
 mod output;

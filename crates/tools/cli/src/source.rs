@@ -4,9 +4,8 @@ use std::fmt;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use flotilla_types::limits::TOPICS_FILE_BYTES_MAX;
-
 use crate::failure::Failure;
+use crate::limits::TOPICS_FILE_BYTES_MAX;
 
 /// The source of a text.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +80,7 @@ fn read_text(from: impl Read, name: &str) -> Result<String, Failure> {
             "{name} is too large: the limit is {TOPICS_FILE_BYTES_MAX} bytes"
         )));
     }
-    let text = flotilla_types::read_text(&bytes);
+    let text = flotilla_encoding::read_text(&bytes);
     let text =
         text.map_err(|error| Failure::file(format!("{name} is not a text file: {error}")))?;
     Ok(text.into_owned())

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use flotilla_types::{Compression, NodeId, PartitionIndex};
+use flotilla_batch::Compression;
+use flotilla_types::{NodeId, PartitionIndex};
 
 /// `KEY=VALUE`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,6 +5,7 @@ mod client_command;
 mod config;
 mod dev;
 mod exit;
+mod limits;
 mod node;
 mod server_command;
 mod telemetry;

@@ -60,7 +60,7 @@ pub async fn run(client: Client, config: CaptureConfig, stop: CancellationToken)
         client: client.clone(),
         config,
     };
-    let supervisor = Supervisor::new(Arc::new(connectors), (client.clone(), node), receiver);
+    let supervisor = Supervisor::new(Arc::new(connectors), client.clone(), node, receiver);
     tokio::join!(
         supervisor.run(stop.clone()),
         stop.run_until_cancelled(watch_connectors(&client, &configured)),

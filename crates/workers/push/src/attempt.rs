@@ -9,11 +9,11 @@ use flotilla_client::{
     ConsumerRecord, MESSAGE_ID_HEADER, MessageFormat, Offset, PartitionIndex, SubscriptionConfig,
     Timestamp, TopicName,
 };
-use flotilla_net::{OutboundAnswer, OutboundClient, OutboundError, OutboundRequest};
-use flotilla_types::limits::ANSWER_EXCERPT_BYTES_MAX;
+use flotilla_net::{OutboundClient, OutboundError, OutboundRequest, OutboundResponse};
 
 use crate::access_token::{AccessTokens, TokenError, TokenSource};
 use crate::cloud_event;
+use crate::limits::RESPONSE_EXCERPT_BYTES_MAX;
 use crate::secret::Secret;
 use crate::signature::sign;
 use crate::window::Health;
@@ -161,7 +161,7 @@ impl Recipient {
         client: &OutboundClient,
         record: &ConsumerRecord,
         occasion: Occasion,
-    ) -> Result<OutboundAnswer, PostError> {
+    ) -> Result<OutboundResponse, PostError> {
         let client = self.client.as_ref().unwrap_or(client);
         let access_token = match &self.access_tokens {
             Some((source, tokens)) => Some(tokens.get(client, source).await?),
@@ -300,7 +300,7 @@ fn health_of(error: &PostError) -> Health {
     }
 }
 
-fn judge(answer: &OutboundAnswer, now: DateTime<Utc>) -> Ended {
+fn judge(answer: &OutboundResponse, now: DateTime<Utc>) -> Ended {
     let is_success = (200..300).contains(&answer.status);
     let asked = answer.header(DISPOSITION).map(str::to_ascii_lowercase);
     let verdict = match asked.as_deref() {
@@ -332,16 +332,16 @@ fn judge(answer: &OutboundAnswer, now: DateTime<Utc>) -> Ended {
 }
 
 /// The beginning of the response.
-fn excerpt(answer: &OutboundAnswer) -> String {
-    let excerpt = &answer.body[..answer.body.len().min(ANSWER_EXCERPT_BYTES_MAX)];
+fn excerpt(answer: &OutboundResponse) -> String {
+    let excerpt = &answer.body[..answer.body.len().min(RESPONSE_EXCERPT_BYTES_MAX)];
     let text = String::from_utf8_lossy(excerpt);
     // Bytes that are not UTF-8 have become longer.
-    let end = text.floor_char_boundary(ANSWER_EXCERPT_BYTES_MAX);
+    let end = text.floor_char_boundary(RESPONSE_EXCERPT_BYTES_MAX);
     text[..end].trim().to_owned()
 }
 
 /// Seconds or a date (RFC 9110, section 10.2.3).
-fn retry_after(answer: &OutboundAnswer, now: DateTime<Utc>) -> Option<Duration> {
+fn retry_after(answer: &OutboundResponse, now: DateTime<Utc>) -> Option<Duration> {
     let text = answer.header("retry-after")?.trim();
     let after = match text.parse() {
         Ok(seconds) => Duration::from_secs(seconds),

@@ -24,6 +24,7 @@ mod failing;
 mod lag;
 mod ledger;
 mod letters;
+mod limits;
 mod messages;
 mod progress;
 mod queue;

@@ -59,7 +59,7 @@ pub async fn run(client: Client, config: PushConfig, stop: CancellationToken) {
         config,
         recording: recording.clone(),
     };
-    let supervisor = Supervisor::new(Arc::new(push), (client.clone(), node), receiver);
+    let supervisor = Supervisor::new(Arc::new(push), client.clone(), node, receiver);
     let ended = CancellationToken::new();
     let delivering = async {
         supervisor.run(stop.clone()).await;

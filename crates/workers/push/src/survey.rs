@@ -7,7 +7,7 @@ use flotilla_client::admin::SizeDeletion;
 use flotilla_client::{
     Client, ClientError, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicId, TopicName,
 };
-use flotilla_types::CleanupPolicy;
+use flotilla_config::CleanupPolicy;
 
 use crate::expiry::Kept;
 

@@ -278,7 +278,8 @@ fn read_numbers(pairs: &[(u64, u64)]) -> Vec<(Offset, Offset)> {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_types::limits::{RECORD_BYTES_MAX, SCHEDULED_PER_PARTITION_MAX};
+    use flotilla_protocol::limits::SCHEDULED_PER_PARTITION_MAX;
+    use flotilla_types::limits::RECORD_BYTES_MAX;
 
     use super::*;
 

@@ -9,7 +9,7 @@ use flotilla_client::{
     SourceWriter, TopicName,
 };
 use flotilla_protocol::internal::v1::WaitingMessage;
-use flotilla_types::limits::PACKED_BATCH_BYTES_MAX;
+use flotilla_protocol::limits::PACKED_BATCH_BYTES_MAX;
 
 use crate::dispatcher::Tools;
 use crate::index::{Id, Round};

@@ -41,7 +41,7 @@ pub async fn run(client: Client, config: ScheduleConfig, stop: CancellationToken
         client: client.clone(),
         config,
     };
-    let supervisor = Supervisor::new(Arc::new(schedule), (client, node), receiver);
+    let supervisor = Supervisor::new(Arc::new(schedule), client, node, receiver);
     let configure = async {
         loop {
             let count = *partitions.borrow_and_update();

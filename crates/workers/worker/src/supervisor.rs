@@ -82,7 +82,8 @@ struct Nodes {
 impl<W: Work> Supervisor<W> {
     pub fn new(
         work: Arc<W>,
-        (client, node): (Client, NodeId),
+        client: Client,
+        node: NodeId,
         configured: watch::Receiver<Arc<Configured<W::Config>>>,
     ) -> Self {
         Self {

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use flotilla_checker::history::{ClientKind, Offset, Place, Produce, Produced, RecordValue};
 use flotilla_client::{ClientConfig, PartitionIndex, ServiceType};
+use flotilla_protocol::limits::INBOX_PARTITIONS;
 use flotilla_protocol::services::inbox_topic;
 use flotilla_services::{BoxError, Broker, Config, Context, Message, Service, async_trait};
-use flotilla_types::limits::INBOX_PARTITIONS;
 use flotilla_types::partition_of_key;
 use futures::FutureExt;
 use parking_lot::Mutex;

@@ -1,11 +1,11 @@
 //! Processes that compete for a job. The owner writes records for it, and continues when another process may
 //! already own the job. These writes must fail.
 
+use flotilla_batch::BatchProducer;
 use flotilla_checker::history::{
     FencingToken as Token, JobAcquire, JobAcquired, JobGuard, JobRelease, Produce,
 };
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, JobCommand, JobOutcome};
-use flotilla_types::batch::BatchProducer;
 use flotilla_types::{
     FencingToken, JobName, MemberId, ProducerEpoch, ProducerId, RaftGroupId, Sequence,
 };

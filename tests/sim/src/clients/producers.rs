@@ -1,11 +1,11 @@
 //! Producers: idempotent ones, producers with message IDs, and producers with neither.
 
+use flotilla_batch::BatchProducer;
 use flotilla_checker::history::{
     Offset, Place, Produce, Produced, ProducerEpoch as Epoch, ProducerId as Id, ProducerStamp,
     RecordValue, SentRecord, Sequence as Number,
 };
 use flotilla_state::partition::IdentifiedRecord;
-use flotilla_types::batch::BatchProducer;
 use flotilla_types::{MessageId, ProducerEpoch, ProducerId, RaftGroupId, Sequence};
 use rand::RngExt;
 use rand::seq::IndexedRandom;

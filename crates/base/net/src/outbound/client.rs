@@ -42,7 +42,7 @@ pub struct OutboundRequest {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OutboundAnswer {
+pub struct OutboundResponse {
     pub status: u16,
     headers: HeaderMap,
     /// The beginning of the body.
@@ -144,7 +144,7 @@ impl OutboundClient {
         Err(failure)
     }
 
-    pub async fn post(&self, request: OutboundRequest) -> Result<OutboundAnswer, OutboundError> {
+    pub async fn post(&self, request: OutboundRequest) -> Result<OutboundResponse, OutboundError> {
         let url = self.checked(&request.url)?;
         let sending = self.client.post(url).headers(header_map(request.headers));
         Self::exchange(sending.body(request.body), request.time_limit).await
@@ -154,14 +154,14 @@ impl OutboundClient {
         &self,
         url: &str,
         time_limit: Duration,
-    ) -> Result<OutboundAnswer, OutboundError> {
+    ) -> Result<OutboundResponse, OutboundError> {
         Self::exchange(self.client.get(self.checked(url)?), time_limit).await
     }
 
     async fn exchange(
         request: RequestBuilder,
         time_limit: Duration,
-    ) -> Result<OutboundAnswer, OutboundError> {
+    ) -> Result<OutboundResponse, OutboundError> {
         let exchange = async {
             let mut response = request.send().await?;
             let mut body = Vec::new();
@@ -172,7 +172,7 @@ impl OutboundClient {
                     break;
                 }
             }
-            Ok::<_, reqwest::Error>(OutboundAnswer {
+            Ok::<_, reqwest::Error>(OutboundResponse {
                 status: response.status().as_u16(),
                 headers: std::mem::take(response.headers_mut()),
                 body,
@@ -221,7 +221,7 @@ impl std::fmt::Debug for OutboundClient {
     }
 }
 
-impl OutboundAnswer {
+impl OutboundResponse {
     /// The value of a header, if it is text.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()

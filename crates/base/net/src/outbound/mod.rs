@@ -10,6 +10,6 @@ mod networks;
 mod resolver;
 
 pub use certificates::{NamedPem, OutboundCertificates};
-pub use client::{OutboundAnswer, OutboundClient, OutboundError, OutboundRequest, check_url};
+pub use client::{OutboundClient, OutboundError, OutboundRequest, OutboundResponse, check_url};
 pub use networks::{AllowedNetworks, NetworkError};
 pub use resolver::{FoundAddresses, HostLookup, SystemLookup};

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 
-use flotilla_types::limits::{SCHEMA_COMPARISON_STEPS_MAX, VIOLATIONS_MAX};
 use serde_json::Value;
 
 use super::Incompatibility;
@@ -13,6 +12,7 @@ use super::types::TypeSet;
 use super::writer::Writer;
 use crate::Schema;
 use crate::document::{Document, linked};
+use crate::limits::{SCHEMA_COMPARISON_STEPS_MAX, VIOLATIONS_MAX};
 use crate::pointer::join;
 
 /// Maximum depth of nested comparisons. The nesting of schemas is smaller, but every choice adds a level.

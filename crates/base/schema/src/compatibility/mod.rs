@@ -61,9 +61,9 @@ mod rules_test;
 use std::fmt;
 
 use flotilla_types::SchemaCompatibility;
-use flotilla_types::limits::VIOLATIONS_MAX;
 
 use crate::Schema;
+use crate::limits::VIOLATIONS_MAX;
 use crate::pointer::DisplayPointer;
 use crate::violation::write_list;
 use judge::{Judge, Reads};

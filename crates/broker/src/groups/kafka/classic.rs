@@ -2,14 +2,15 @@
 
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_state::groups::kafka::{
-    AssignmentProtocol, ClassicShare, KafkaCommand, KafkaRefusal, MemberClaim, Phase,
+    AssignmentProtocol, ClassicShare, KafkaCommand, KafkaRejection, MemberClaim, Phase,
 };
 use flotilla_state::groups::{Group, Subscription};
-use flotilla_types::limits::{GROUP_PROTOCOLS_MAX, NAME_BYTES_MAX};
+use flotilla_types::limits::NAME_BYTES_MAX;
 use flotilla_types::{MemberId, TopicName};
 
 use super::led_group::{Failure, LedGroup};
 use super::messages::{read_applicant, read_claim, read_partitions};
+use crate::limits::GROUP_PROTOCOLS_MAX;
 
 impl LedGroup<'_> {
     pub(super) async fn join_classic(
@@ -20,7 +21,7 @@ impl LedGroup<'_> {
         if request.protocols.len() > GROUP_PROTOCOLS_MAX
             || !(1..=NAME_BYTES_MAX).contains(&request.protocol_type.len())
         {
-            return Err(KafkaRefusal::InconsistentProtocol.into());
+            return Err(KafkaRejection::InconsistentProtocol.into());
         }
         let topics = request
             .topics
@@ -105,7 +106,7 @@ impl LedGroup<'_> {
         let phase = self.look(|group| Ok(group.classic_member(&claim)?.0.phase))?;
         self.note_heartbeat(&claim.member);
         if phase.collects_members() {
-            return Err(KafkaRefusal::RebalanceInProgress.into());
+            return Err(KafkaRejection::RebalanceInProgress.into());
         }
         Ok(internal::KafkaOutcome::default())
     }
@@ -122,7 +123,7 @@ fn join_again() -> internal::JoinClassicResponse {
 fn joined(
     group: &Group,
     claim: &MemberClaim,
-) -> Result<Option<internal::JoinClassicResponse>, KafkaRefusal> {
+) -> Result<Option<internal::JoinClassicResponse>, KafkaRejection> {
     let current = MemberClaim {
         generation: group.generation(),
         ..claim.clone()
@@ -159,10 +160,10 @@ fn joined(
 fn assigned(
     group: &Group,
     claim: &MemberClaim,
-) -> Result<Option<internal::SyncClassicResponse>, KafkaRefusal> {
+) -> Result<Option<internal::SyncClassicResponse>, KafkaRejection> {
     let (classic, member) = group.classic_member(claim)?;
     match classic.phase {
-        Phase::Gathering | Phase::Joining => Err(KafkaRefusal::RebalanceInProgress),
+        Phase::Gathering | Phase::Joining => Err(KafkaRejection::RebalanceInProgress),
         Phase::Syncing => Ok(None),
         Phase::Stable => Ok(Some(internal::SyncClassicResponse {
             protocol_type: classic.protocol_type.clone(),

@@ -3,7 +3,7 @@
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::groups::Subscription;
-use flotilla_state::groups::kafka::{Assignor, KafkaCommand, KafkaRefusal, MemberClaim};
+use flotilla_state::groups::kafka::{Assignor, KafkaCommand, KafkaRejection, MemberClaim};
 use flotilla_types::Generation;
 
 use super::led_group::{Failure, LedGroup};
@@ -70,7 +70,7 @@ impl LedGroup<'_> {
         rebalance(self.node, self.coordinator, &self.id, None).await;
         Ok(self.look(|group| {
             let consumer = group.kafka_member(&claim.member, None)?.consumer();
-            Ok(consumer.ok_or(KafkaRefusal::UnknownMember)?.epoch)
+            Ok(consumer.ok_or(KafkaRejection::UnknownMember)?.epoch)
         })?)
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_raft::Coordinator;
-use flotilla_state::groups::kafka::{KafkaCommand, KafkaRefusal};
+use flotilla_state::groups::kafka::{KafkaCommand, KafkaRejection};
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, Group};
 use flotilla_types::{GroupId, MemberId};
 use tokio::time::Instant;
@@ -25,12 +25,12 @@ pub(super) struct LedGroup<'a> {
 
 pub(super) enum Failure {
     /// Becomes a part of the response.
-    Refused(KafkaRefusal),
+    Refused(KafkaRejection),
     Error(ApiError),
 }
 
-impl From<KafkaRefusal> for Failure {
-    fn from(refusal: KafkaRefusal) -> Self {
+impl From<KafkaRejection> for Failure {
+    fn from(refusal: KafkaRejection) -> Self {
         Self::Refused(refusal)
     }
 }
@@ -52,7 +52,7 @@ impl LedGroup<'_> {
             // An administrator removes a static member by its instance id.
             let named = MemberId::parse(&claim.member_id).ok();
             let member = named.or_else(|| group.member_with_instance(instance?).cloned());
-            let member = member.ok_or(KafkaRefusal::UnknownMember)?;
+            let member = member.ok_or(KafkaRejection::UnknownMember)?;
             group.kafka_member(&member, instance).map(|_| member)
         })?;
         if request.comes_back {
@@ -81,10 +81,10 @@ impl LedGroup<'_> {
     /// Reads the group on behalf of a member.
     pub(super) fn look<T>(
         &self,
-        at: impl FnOnce(&Group) -> Result<T, KafkaRefusal>,
-    ) -> Result<T, KafkaRefusal> {
+        at: impl FnOnce(&Group) -> Result<T, KafkaRejection>,
+    ) -> Result<T, KafkaRejection> {
         self.coordinator
-            .look(|state| at(state.group(&self.id).ok_or(KafkaRefusal::UnknownMember)?))
+            .look(|state| at(state.group(&self.id).ok_or(KafkaRejection::UnknownMember)?))
     }
 
     /// Keeps the session of a member alive, and returns its timeout. `None` if it is not a member.
@@ -99,7 +99,7 @@ impl LedGroup<'_> {
     pub(super) async fn wait<T>(
         &self,
         member: &MemberId,
-        answer: impl Fn(&Group) -> Result<Option<T>, KafkaRefusal>,
+        answer: impl Fn(&Group) -> Result<Option<T>, KafkaRejection>,
     ) -> Result<Option<T>, Failure> {
         let session_timeout = self.note_heartbeat(member).unwrap_or_default();
         let deadline = Instant::now() + WAIT_MAX.min(session_timeout / 3);

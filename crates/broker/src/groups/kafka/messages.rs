@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1::{self as internal, Refusal};
 use flotilla_state::groups::Subscription;
-use flotilla_state::groups::kafka::{Applicant, KafkaRefusal, MemberClaim};
+use flotilla_state::groups::kafka::{Applicant, KafkaRejection, MemberClaim};
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::limits::NAME_BYTES_MAX;
 use flotilla_types::{Generation, MemberId, PartitionId, PartitionIndex, TopicId, TopicName};
@@ -15,10 +15,10 @@ use crate::errors;
 
 pub(super) fn read_claim(
     claim: Option<internal::MemberClaim>,
-) -> Result<MemberClaim, KafkaRefusal> {
+) -> Result<MemberClaim, KafkaRejection> {
     let claim = claim.unwrap_or_default();
     Ok(MemberClaim {
-        member: MemberId::parse(&claim.member_id).map_err(|_| KafkaRefusal::UnknownMember)?,
+        member: MemberId::parse(&claim.member_id).map_err(|_| KafkaRejection::UnknownMember)?,
         instance: claim.instance_id,
         generation: Generation::new(claim.generation),
     })
@@ -86,18 +86,18 @@ pub(super) fn partition_messages(
     topics.collect()
 }
 
-pub(super) const fn refusal_message(refusal: KafkaRefusal) -> Refusal {
+pub(super) const fn refusal_message(refusal: KafkaRejection) -> Refusal {
     match refusal {
-        KafkaRefusal::FencedEpoch => Refusal::FencedEpoch,
-        KafkaRefusal::FencedInstance => Refusal::FencedInstance,
-        KafkaRefusal::GroupFull => Refusal::GroupFull,
-        KafkaRefusal::IllegalGeneration => Refusal::IllegalGeneration,
-        KafkaRefusal::InconsistentProtocol => Refusal::InconsistentProtocol,
-        KafkaRefusal::RebalanceInProgress => Refusal::RebalanceInProgress,
-        KafkaRefusal::StaleEpoch => Refusal::StaleEpoch,
-        KafkaRefusal::SubscribedToTopic => Refusal::SubscribedToTopic,
-        KafkaRefusal::UnknownGroup => Refusal::UnknownGroup,
-        KafkaRefusal::UnknownMember => Refusal::UnknownMember,
-        KafkaRefusal::UnreleasedInstance => Refusal::UnreleasedInstance,
+        KafkaRejection::FencedEpoch => Refusal::FencedEpoch,
+        KafkaRejection::FencedInstance => Refusal::FencedInstance,
+        KafkaRejection::GroupFull => Refusal::GroupFull,
+        KafkaRejection::IllegalGeneration => Refusal::IllegalGeneration,
+        KafkaRejection::InconsistentProtocol => Refusal::InconsistentProtocol,
+        KafkaRejection::RebalanceInProgress => Refusal::RebalanceInProgress,
+        KafkaRejection::StaleEpoch => Refusal::StaleEpoch,
+        KafkaRejection::SubscribedToTopic => Refusal::SubscribedToTopic,
+        KafkaRejection::UnknownGroup => Refusal::UnknownGroup,
+        KafkaRejection::UnknownMember => Refusal::UnknownMember,
+        KafkaRejection::UnreleasedInstance => Refusal::UnreleasedInstance,
     }
 }

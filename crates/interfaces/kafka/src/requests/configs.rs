@@ -1,7 +1,7 @@
 //! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs: the settings of topics. Those of nodes are in their own files.
 
 use flotilla_client::Client;
-use flotilla_types::TopicConfig;
+use flotilla_config::TopicConfig;
 
 use super::fault::{Fault, parse_name, write_fault};
 use super::{Call, Exchange, Handled};

@@ -11,12 +11,12 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_batch::{BatchError, RecordBatch, StoredRecord};
+use flotilla_config::TopicConfig;
 use flotilla_state::partition::{
     Cleanable, CompactedLog, CompactionRun, PartitionCommand, Rewrite, RewrittenBatch,
 };
-use flotilla_types::{
-    BatchError, Defect, Offset, RecordBatch, StoredRecord, Timestamp, TopicConfig,
-};
+use flotilla_types::{Defect, Offset, Timestamp};
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
 

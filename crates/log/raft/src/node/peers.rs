@@ -138,7 +138,7 @@ impl RaftNode {
     }
 
     /// The peers whose processes have responded recently.
-    pub fn answering_peers(&self) -> Vec<NodeId> {
+    pub fn responsive_peers(&self) -> Vec<NodeId> {
         let limit = self.config.leadership_doubt();
         self.peers_where(|link| link.is_answering(limit))
     }
@@ -167,7 +167,7 @@ impl RaftNode {
                 return group.is_confirmed_leader(self.config.leadership_doubt());
             }
             let heard = if *leader == self.node {
-                self.answering_peers()
+                self.responsive_peers()
             } else {
                 self.connected_peers()
             };

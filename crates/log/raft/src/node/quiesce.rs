@@ -75,7 +75,7 @@ impl Watch {
             let groups = &node.groups;
             self.idle_since.retain(|id, _| groups.get(*id).is_some());
         }
-        let reachable = node.answering_peers();
+        let reachable = node.responsive_peers();
         let (mut pending, mut waking) = (Vec::new(), Vec::new());
         for replica in node.groups.all() {
             let group = replica.group();

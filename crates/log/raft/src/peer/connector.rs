@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_net::{Keyring, Source, connect_tcp};
-use flotilla_types::NodeId;
-use flotilla_types::limits::{
+use flotilla_protocol::limits::{
     GRPC_CONNECTION_WINDOW_BYTES, GRPC_FRAME_BYTES, GRPC_STREAM_WINDOW_BYTES,
 };
+use flotilla_types::NodeId;
 use hyper_util::rt::TokioIo;
 use tokio::time::timeout;
 use tonic::codegen::http::Uri;

@@ -1,10 +1,11 @@
 //! Encodes Raft requests and responses as frame bodies.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use flotilla_batch::RecordBatch;
 use flotilla_protocol::Pieces;
 use flotilla_state::partition::{batch_bytes, rewritten_batches};
 use flotilla_storage::{EntryKind, LogEntry};
-use flotilla_types::{RaftGroupId, RecordBatch};
+use flotilla_types::RaftGroupId;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult,
     TransferLeaderRequest, VoteRequest, VoteResponse,

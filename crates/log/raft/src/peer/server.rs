@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use flotilla_state::limits::NODE_REPLICAS_MAX;
 use flotilla_storage::Storage;
-use flotilla_types::limits::NODE_REPLICAS_MAX;
 use flotilla_types::{NodeId, RaftGroupId};
 use futures::StreamExt;
 use futures::future::BoxFuture;

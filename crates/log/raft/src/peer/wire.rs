@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use flotilla_protocol::PiecesWriter;
-use flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX;
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::time::timeout;
 

@@ -1,9 +1,9 @@
 //! Explains why an action is allowed or denied.
 
-use flotilla_types::limits::NEAREST_ACCESS_RULES_MAX;
 use flotilla_types::{Principal, PrincipalKind};
 
 use super::{AccessAction, AccessRule, AccessRules, Resource};
+use crate::limits::NEAREST_ACCESS_RULES_MAX;
 
 /// The result of an access check, with its reason.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use flotilla_types::limits::KEY_ID_BYTES_MAX;
 use flotilla_types::{KeyName, Principal, PrincipalKind, Timestamp};
+
+use crate::limits::KEY_ID_BYTES_MAX;
 
 /// The public part of a key. The key is looked up by it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

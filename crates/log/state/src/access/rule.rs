@@ -3,9 +3,9 @@
 use std::fmt;
 
 use flotilla_types::Principal;
-use flotilla_types::limits::ACCESS_RULE_BYTES_MAX;
 
 use super::{AccessAction, AccessRuleError, PrincipalPattern, Resource, ResourcePattern};
+use crate::limits::ACCESS_RULE_BYTES_MAX;
 
 /// An access rule: allows principals an action on resources. Its text consists of these three words, and rules are
 /// stored as text. Future releases must therefore accept every rule that was ever valid.

@@ -1,9 +1,10 @@
 //! Errors in the text of an access rule, with advice on how to correct it.
 
 use flotilla_types::PrincipalError;
-use flotilla_types::limits::{ACCESS_RULE_BYTES_MAX, PRINCIPAL_CLAIM_BYTES_MAX};
+use flotilla_types::limits::PRINCIPAL_CLAIM_BYTES_MAX;
 
 use super::{AccessAction, ResourceKind};
+use crate::limits::ACCESS_RULE_BYTES_MAX;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AccessRuleError {

@@ -1,7 +1,7 @@
 use flotilla_types::Principal;
-use flotilla_types::limits::ACCESS_RULE_BYTES_MAX;
 
 use super::{AccessRule, Resource};
+use crate::limits::ACCESS_RULE_BYTES_MAX;
 
 fn rule(text: &str) -> AccessRule {
     AccessRule::parse(text).unwrap()

@@ -1,7 +1,7 @@
 use flotilla_types::Principal;
-use flotilla_types::limits::NEAREST_ACCESS_RULES_MAX;
 
 use super::{AccessAction, AccessRule, AccessRules, Explanation, Miss, Resource, ResourceKind};
+use crate::limits::NEAREST_ACCESS_RULES_MAX;
 
 fn rules(texts: &[&str]) -> AccessRules {
     texts

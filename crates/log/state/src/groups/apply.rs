@@ -3,7 +3,6 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_types::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 use flotilla_types::{Defect, Generation, GroupId, MemberId, PartitionId, Timestamp, TopicId};
 
 use super::kafka::GroupProtocol;
@@ -11,6 +10,7 @@ use super::{
     CommitFault, CommittedOffset, CoordinatorCommand, CoordinatorOutcome, CoordinatorState, Group,
     GroupRejection, Member, OffsetCommit, Subscription,
 };
+use crate::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 
 type Effect = Result<CoordinatorOutcome, GroupRejection>;
 

@@ -1,4 +1,3 @@
-use flotilla_types::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 use flotilla_types::{ErrorCode, Offset};
 
 use super::test_commands::{
@@ -9,6 +8,7 @@ use super::{
     CommitFault, CoordinatorCommand, CoordinatorOutcome, CoordinatorState, GroupRejection,
     OffsetCommit, Subscription,
 };
+use crate::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 
 /// The rejection of a command, which must have left the state as it was.
 fn rejected(state: &mut CoordinatorState, command: &CoordinatorCommand) -> GroupRejection {

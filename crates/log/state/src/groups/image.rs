@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_types::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 use flotilla_types::{
     Defect, Generation, GroupId, MemberId, Offset, PartitionId, Timestamp, TopicId,
 };
@@ -20,6 +19,7 @@ use super::kafka::{GroupProtocol, KafkaMember};
 use super::services::Services;
 use super::settling::Settled;
 use super::{CommittedOffset, CoordinatorState, Group, Member};
+use crate::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 use crate::{DecodeError, wire};
 
 const FORMAT: u8 = 1;

@@ -1,11 +1,11 @@
 //! The outcomes of commands for consumer groups.
 
-use flotilla_types::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 use flotilla_types::{ErrorCode, Generation, GroupId, MemberId};
 
 use super::jobs::JobOutcome;
-use super::kafka::KafkaRefusal;
+use super::kafka::KafkaRejection;
 use super::services::ServiceRejection;
+use crate::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 
 /// The outcome of one command. Only `Rejected`, `Stale` and `Unchanged` mean that nothing has changed. The other
 /// outcomes are also returned if the command had nothing left to do.
@@ -38,7 +38,7 @@ pub enum CoordinatorOutcome {
     /// The outcome of a command for a job.
     Job(JobOutcome),
     /// The outcome of a command for Kafka's clients. A refused command has changed nothing.
-    Kafka(Result<(), KafkaRefusal>),
+    Kafka(Result<(), KafkaRejection>),
     /// The outcome of a command for a service.
     Service(Result<(), ServiceRejection>),
     Rejected(GroupRejection),

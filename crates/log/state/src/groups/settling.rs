@@ -6,10 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_types::limits::GROUP_OFFSETS_MAX;
 use flotilla_types::{Offset, PartitionId, Timestamp, TopicId, TopicName};
 
 use super::{CommittedOffset, Group, Subscription};
+use crate::limits::GROUP_OFFSETS_MAX;
 
 /// A topic or pattern to which a group subscribes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

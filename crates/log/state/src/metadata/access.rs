@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_types::KeyName;
-use flotilla_types::limits::{ACCESS_RULES_MAX, KEYS_MAX};
 
 use super::apply::Effect;
 use super::{MetadataChange, MetadataOutcome, MetadataRejection, MetadataState};
 use crate::access::{AccessKey, AccessRule};
+use crate::limits::{ACCESS_RULES_MAX, KEYS_MAX};
 
 impl MetadataState {
     /// Granting an existing rule or revoking a missing one is not an error, so that a request without a response

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use flotilla_types::limits::{ACCESS_RULES_MAX, KEYS_MAX};
 use flotilla_types::{KeyName, Timestamp};
 use minicbor::bytes::{ByteArray, ByteVec};
 use minicbor::{Decode, Encode};
@@ -11,6 +10,7 @@ use super::MetadataState;
 use super::image::{self, ensure};
 use crate::DecodeError;
 use crate::access::{AccessKey, AccessKeys, AccessRule, AccessRules, KeyHash, KeyId, ScramDigests};
+use crate::limits::{ACCESS_RULES_MAX, KEYS_MAX};
 
 #[derive(Encode, Decode)]
 pub(super) struct AccessImage {

@@ -1,11 +1,11 @@
 use std::sync::Arc;
 
-use flotilla_types::limits::{ACCESS_RULES_MAX, KEYS_MAX};
 use flotilla_types::{ErrorCode, KeyName, Principal, Timestamp};
 
 use super::test_commands::{access, add_key, apply, cluster, create, key};
 use super::{MetadataChange, MetadataCommand, MetadataOutcome, MetadataRejection, MetadataState};
 use crate::access::{AccessAction, KeyId, Resource};
+use crate::limits::{ACCESS_RULES_MAX, KEYS_MAX};
 
 const WEATHER: &str = "token:weather publish topic:weather";
 const CI: &str = "key:ci all topic:test-*";

@@ -4,13 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use flotilla_types::limits::{
-    CLUSTER_SCHEMA_BYTES_MAX, COORDINATORS, NODE_REPLICAS_MAX, REPLICATION_FACTOR_MAX,
-    SCHEMA_VERSIONS_MAX, TOPIC_PARTITIONS_MAX,
-};
+use flotilla_config::TopicConfig;
+use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 use flotilla_types::{
-    FoundingId, Lineage, NodeAddresses, NodeId, ProducerId, RaftGroupId, Timestamp, TopicConfig,
-    TopicId, TopicName,
+    FoundingId, Lineage, NodeAddresses, NodeId, ProducerId, RaftGroupId, Timestamp, TopicId,
+    TopicName,
 };
 
 use super::placement::{NodeLoad, place};
@@ -18,6 +16,9 @@ use super::state::partition_id;
 use super::{
     Applied, FormatLevel, MetadataChange, MetadataCommand, MetadataOutcome, MetadataRejection,
     MetadataState, Node, NodeDuty, Partition, SchemaVersion, Topic,
+};
+use crate::limits::{
+    CLUSTER_SCHEMA_BYTES_MAX, COORDINATORS, NODE_REPLICAS_MAX, SCHEMA_VERSIONS_MAX,
 };
 
 /// Greater IDs are reserved for the owners of jobs.

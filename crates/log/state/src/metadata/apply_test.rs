@@ -1,16 +1,17 @@
 use std::collections::BTreeSet;
 
-use flotilla_types::limits::{
-    CLUSTER_SCHEMA_BYTES_MAX, COORDINATORS, NODE_REPLICAS_MAX, SCHEMA_VERSIONS_MAX,
-    TOPIC_PARTITIONS_MAX,
-};
+use flotilla_config::TopicConfig;
+use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 use flotilla_types::{
     ErrorCode, GroupId, Lineage, NodeId, PartitionId, PartitionIndex, ProducerId, RaftGroupId,
-    Timestamp, TopicConfig, TopicId,
+    Timestamp, TopicId,
 };
 
 use super::test_commands::{apply, cluster, create, delete, name, pairs, register};
 use super::{MetadataChange, MetadataCommand, MetadataOutcome, MetadataRejection, MetadataState};
+use crate::limits::{
+    CLUSTER_SCHEMA_BYTES_MAX, COORDINATORS, NODE_REPLICAS_MAX, SCHEMA_VERSIONS_MAX,
+};
 
 fn group(id: u32) -> RaftGroupId {
     RaftGroupId::new(id)

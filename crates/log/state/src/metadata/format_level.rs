@@ -7,7 +7,6 @@
 ///
 /// | level | adds |
 /// |---|---|
-///
 /// | 0 | everything before format levels existed |
 /// | 1 | the founding ID of a cluster, initial offsets of groups, groups that are kept longer, clocks in pings, corrected clocks of partitions, references in schemas, groups of Kafka's clients |
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_types::limits::{COORDINATORS, SCHEMA_VERSIONS_MAX, TOPIC_PARTITIONS_MAX};
+use flotilla_config::TopicConfig;
+use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 use flotilla_types::{
-    FoundingId, Incarnation, NodeAddresses, NodeId, ProducerId, RaftGroupId, Timestamp,
-    TopicConfig, TopicId, TopicName,
+    FoundingId, Incarnation, NodeAddresses, NodeId, ProducerId, RaftGroupId, Timestamp, TopicId,
+    TopicName,
 };
 use minicbor::{Decode, Encode};
 
@@ -15,6 +16,7 @@ use super::state::partition_id;
 use super::topic::is_same_set;
 use super::work::WorkImage;
 use super::{FormatLevel, MetadataState, Node, NodeDuty, Partition, SchemaVersion, Topic};
+use crate::limits::{COORDINATORS, SCHEMA_VERSIONS_MAX};
 use crate::{DecodeError, wire};
 
 const FORMAT: u8 = 1;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_types::limits::{NODE_REPLICAS_MAX, REPLICATION_FACTOR_MAX};
+use flotilla_types::limits::REPLICATION_FACTOR_MAX;
 use flotilla_types::{NodeId, RaftGroupId};
 
 use super::apply::Effect;
@@ -11,6 +11,7 @@ use super::outcome::InvalidMove;
 use super::{
     MetadataChange, MetadataOutcome, MetadataRejection, MetadataState, NodeDuty, Partition,
 };
+use crate::limits::NODE_REPLICAS_MAX;
 
 impl MetadataState {
     pub(super) fn change_placement(

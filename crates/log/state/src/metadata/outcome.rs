@@ -2,18 +2,18 @@
 
 use std::ops::Range;
 
-use flotilla_types::limits::{
-    ACCESS_RULES_MAX, CLUSTER_SCHEMA_BYTES_MAX, KEYS_MAX, NODE_REPLICAS_MAX,
-    REPLICATION_FACTOR_MAX, SCHEMA_VERSIONS_MAX, TOPIC_PARTITIONS_MAX, WORK_CONFIG_BYTES_MAX,
-    WORK_MAX, WORK_REQUESTS_MAX,
-};
+use flotilla_config::TopicConfigError;
+use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 use flotilla_types::{
-    ErrorCode, Incarnation, KeyName, NodeId, ProducerId, RaftGroupId, TopicConfigError, TopicId,
-    TopicName,
+    ErrorCode, Incarnation, KeyName, NodeId, ProducerId, RaftGroupId, TopicId, TopicName,
 };
 
 use super::{FormatLevel, WorkId, WorkKind};
 use crate::access::KeyId;
+use crate::limits::{
+    ACCESS_RULES_MAX, CLUSTER_SCHEMA_BYTES_MAX, KEYS_MAX, NODE_REPLICAS_MAX, SCHEMA_VERSIONS_MAX,
+    WORK_CONFIG_BYTES_MAX, WORK_MAX, WORK_REQUESTS_MAX,
+};
 
 /// The result of one command.
 #[must_use]

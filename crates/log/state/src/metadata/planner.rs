@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_types::limits::REPLICATION_FACTOR_DEFAULT;
 use flotilla_types::{ErrorCode, NodeId, PartitionId, RaftGroupId};
 
 use super::balance::Balance;
 use super::{MetadataCommand, MetadataState, NodeDuty};
+use crate::limits::REPLICATION_FACTOR_DEFAULT;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flotilla_types::limits::COORDINATORS;
 use flotilla_types::{
     FoundingId, NodeId, PartitionId, PartitionIndex, ProducerId, RaftGroupId, TopicId, TopicName,
     partition_of_key,
@@ -11,6 +10,7 @@ use flotilla_types::{
 
 use super::{FormatLevel, Node, NodeDuty, Partition, Topic, WorkTable};
 use crate::access::{AccessKeys, AccessRules};
+use crate::limits::COORDINATORS;
 
 /// The metadata of the cluster. All nodes have the same state after the same entries. Initially it is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct MetadataState {
     pub(super) next_topic: TopicId,
     pub(super) next_raft_group: RaftGroupId,
     pub(super) next_producer: ProducerId,
-    /// Either empty, or exactly [`COORDINATORS`](flotilla_types::limits::COORDINATORS) elements.
+    /// Either empty, or exactly [`COORDINATORS`](crate::limits::COORDINATORS) elements.
     pub(super) coordinators: Vec<Partition>,
     pub(super) format_level: FormatLevel,
     /// `None` until every node supports format level 1.

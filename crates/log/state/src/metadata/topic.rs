@@ -3,10 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flotilla_types::{
-    NodeId, PartitionIndex, RaftGroupId, Timestamp, TopicConfig, TopicConfigError, TopicId,
-    TopicName,
-};
+use flotilla_config::{TopicConfig, TopicConfigError};
+use flotilla_types::{NodeId, PartitionIndex, RaftGroupId, Timestamp, TopicId, TopicName};
 
 use super::FormatLevel;
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use flotilla_types::batch::BatchProducer;
+use flotilla_batch::BatchProducer;
 use flotilla_types::limits::PRODUCER_BATCHES_IN_FLIGHT_MAX;
 use flotilla_types::{MessageId, Offset, ProducerEpoch, ProducerId, Timestamp};
 

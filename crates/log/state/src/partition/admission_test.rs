@@ -1,7 +1,7 @@
 use std::collections::VecDeque;
 
+use flotilla_batch::BatchProducer;
 use flotilla_types::Offset;
-use flotilla_types::batch::BatchProducer;
 use proptest::prelude::*;
 
 use super::test_batches::{Replica, append_at, millis, producer, small_batch};

@@ -25,9 +25,10 @@
 //! The batch is at the end of its entry, so that a fetch can return it without a copy.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use flotilla_types::limits::BATCH_RECORDS_MAX;
+use flotilla_batch::RecordBatch;
+use flotilla_batch::limits::BATCH_RECORDS_MAX;
 use flotilla_types::{
-    FencingToken, JobName, LeaderEpoch, MessageId, Offset, RecordBatch, SourcePosition, Timestamp,
+    FencingToken, JobName, LeaderEpoch, MessageId, Offset, SourcePosition, Timestamp,
 };
 use minicbor::{Decode, Encode};
 
@@ -289,7 +290,8 @@ pub fn encode_append(batch: &RecordBatch, stamp: Stamp) -> Bytes {
 pub fn encode_identified_append(
     batch: &RecordBatch,
     stamp: Stamp,
-    (window_ms, records): (u32, &[IdentifiedRecord]),
+    window_ms: u32,
+    records: &[IdentifiedRecord],
 ) -> Bytes {
     let mut out = identified_envelope(stamp.timestamp, (window_ms, records), batch.len());
     batch.stamp_into(stamp.base_offset, stamp.leader_epoch, &mut out);

@@ -45,7 +45,7 @@ fn a_batch_with_message_ids_is_cut_out_without_a_copy_as_well() {
         id: MessageId::of(id).unwrap(),
     });
     let stamp = stamp(millis(8), Offset::new(9));
-    let payload = encode_identified_append(&batch, stamp, (600, &records));
+    let payload = encode_identified_append(&batch, stamp, 600, &records);
     assert_eq!(append_time(&payload), Some(millis(8)));
     assert_eq!(
         payload[1..22],
@@ -72,7 +72,7 @@ fn a_batch_with_message_ids_is_cut_out_without_a_copy_as_well() {
         position: 3,
         ..records[0]
     }];
-    let stray = encode_identified_append(&batch, stamp, (600, &stray));
+    let stray = encode_identified_append(&batch, stamp, 600, &stray);
     assert!(matches!(
         PartitionCommand::decode(&stray),
         Err(DecodeError::Contradiction { .. })

@@ -14,7 +14,8 @@
 //! A tombstone first has to survive a run, so that every replica and every consumer that has seen an older record of its
 //! key can see the deletion. A later run removes it.
 
-use flotilla_types::{LogIndex, Offset, Timestamp, TopicConfig};
+use flotilla_config::TopicConfig;
+use flotilla_types::{LogIndex, Offset, Timestamp};
 
 use super::{Change, Outcome, PartitionState, Rejection, Rewrite, RewrittenBatch};
 

@@ -1,4 +1,5 @@
-use flotilla_types::{CleanupPolicy, LogIndex, Offset, TopicConfig};
+use flotilla_config::{CleanupPolicy, TopicConfig};
+use flotilla_types::{LogIndex, Offset};
 
 use super::test_batches::{Replica, millis, small_batch};
 use super::{Outcome, PartitionCommand, PartitionState, Rejection, Rewrite, RewrittenBatch};

@@ -5,8 +5,9 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use flotilla_types::limits::PARTITION_MESSAGE_IDS_MAX;
 use flotilla_types::{MessageId, Offset, Timestamp};
+
+use crate::limits::PARTITION_MESSAGE_IDS_MAX;
 
 /// A record with a message ID, and its position in the batch, from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,12 +1,12 @@
 use std::collections::BTreeMap;
 
-use flotilla_types::limits::PARTITION_MESSAGE_IDS_MAX;
 use flotilla_types::{MessageId, Offset, Timestamp};
 use proptest::prelude::*;
 
 use super::message_ids::{MessageIds, Remembered};
 use super::test_batches::{Replica, appended, identified, millis, small_batch};
 use super::{IdAdmission, KnownRecord, Outcome, PartitionState, PendingBatches, Rejection};
+use crate::limits::PARTITION_MESSAGE_IDS_MAX;
 
 const WINDOW_MS: u32 = 1_000;
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_types::limits::PRODUCER_EXPIRY_MS;
 use flotilla_types::{LogIndex, Offset, Timestamp};
 use proptest::prelude::*;
 
 use super::test_batches::{appended, duplicate, millis, producer, small_batch, stamp};
 use super::{Outcome, PartitionCommand, PartitionState, Rejection, encode_append};
+use crate::limits::PRODUCER_EXPIRY_MS;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 

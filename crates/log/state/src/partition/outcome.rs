@@ -1,11 +1,11 @@
 //! The outcomes of partition commands, and the changes that the caller must execute.
 
-use flotilla_types::limits::PARTITION_OWNERS_MAX;
 use flotilla_types::{
     ErrorCode, FencingToken, LogIndex, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
 };
 
 use super::Checkpoint;
+use crate::limits::PARTITION_OWNERS_MAX;
 
 /// The result of one command.
 #[must_use]

@@ -18,13 +18,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_types::batch::BatchProducer;
-use flotilla_types::limits::{PARTITION_OWNERS_MAX, PRODUCER_EPOCH_MAX};
+use flotilla_batch::BatchProducer;
 use flotilla_types::{
     Defect, FencingToken, JobName, Offset, ProducerEpoch, ProducerId, SourcePosition,
 };
 
 use super::Rejection;
+use crate::limits::{PARTITION_OWNERS_MAX, PRODUCER_EPOCH_MAX};
 
 /// The last owner of each job, up to a maximum number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

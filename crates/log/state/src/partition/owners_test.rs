@@ -1,6 +1,5 @@
 use std::collections::BTreeMap;
 
-use flotilla_types::limits::PARTITION_OWNERS_MAX;
 use flotilla_types::{
     FencingToken, JobName, Offset, ProducerEpoch, ProducerId, SourcePosition, Timestamp,
 };
@@ -11,6 +10,7 @@ use super::{
     Admission, Outcome, PartitionCommand, PartitionState, PendingBatches, Rejection, batch_bytes,
     encode_positioned_append,
 };
+use crate::limits::PARTITION_OWNERS_MAX;
 
 fn job(name: &str) -> JobName {
     JobName::parse(name).unwrap()

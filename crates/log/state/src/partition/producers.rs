@@ -11,13 +11,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_types::batch::BatchProducer;
-use flotilla_types::limits::{
-    PARTITION_PRODUCERS_MAX, PRODUCER_BATCHES_IN_FLIGHT_MAX, PRODUCER_EXPIRY_MS,
-};
+use flotilla_batch::BatchProducer;
+use flotilla_types::limits::PRODUCER_BATCHES_IN_FLIGHT_MAX;
 use flotilla_types::{Defect, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 use super::Rejection;
+use crate::limits::{PARTITION_PRODUCERS_MAX, PRODUCER_EXPIRY_MS};
 
 /// An appended batch, with the data that is needed to recognise a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,9 +1,9 @@
-use flotilla_types::limits::{PARTITION_PRODUCERS_MAX, PRODUCER_EXPIRY_MS};
 use flotilla_types::{Offset, ProducerEpoch, ProducerId, Sequence};
 
 use super::producers::{KnownProducer, RememberedBatch, Verdict, judge};
 use super::test_batches::{Replica, appended, duplicate, millis, producer, small_batch};
 use super::{Outcome, Rejection};
+use crate::limits::{PARTITION_PRODUCERS_MAX, PRODUCER_EXPIRY_MS};
 
 const EXPIRY_MS: i64 = PRODUCER_EXPIRY_MS as i64;
 

@@ -11,7 +11,8 @@
 //! clock can therefore neither keep a record forever nor lose it immediately. The clocks of the nodes matter: if a
 //! clock is ahead, records are hidden earlier by this difference.
 
-use flotilla_types::{Offset, Timestamp, TopicConfig};
+use flotilla_config::TopicConfig;
+use flotilla_types::{Offset, Timestamp};
 
 use super::{PartitionCommand, PartitionState};
 

@@ -1,4 +1,5 @@
-use flotilla_types::{Offset, TopicConfig};
+use flotilla_config::TopicConfig;
+use flotilla_types::Offset;
 use proptest::prelude::*;
 
 use super::test_batches::{Replica, millis, small_batch};

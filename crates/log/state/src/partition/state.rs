@@ -2,12 +2,9 @@
 
 use std::collections::VecDeque;
 
-use flotilla_types::limits::{
-    CHECKPOINT_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_ENTRIES,
-};
+use flotilla_batch::RecordBatch;
 use flotilla_types::{
-    Defect, FencingToken, JobName, LogIndex, Offset, ProducerId, RecordBatch, SourcePosition,
-    Timestamp,
+    Defect, FencingToken, JobName, LogIndex, Offset, ProducerId, SourcePosition, Timestamp,
 };
 
 use super::compaction::Compaction;
@@ -17,6 +14,9 @@ use super::producers::{KnownProducer, ProducerTable, RememberedBatch, Verdict, j
 use super::{
     Applied, Change, Checkpoint, IdentifiedAppend, IdentifiedRecord, Outcome, PartitionCommand,
     Rejection,
+};
+use crate::limits::{
+    CHECKPOINT_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_ENTRIES,
 };
 
 /// The state of a partition. All replicas have the same state after the same entries. Initially it is empty, at

@@ -1,12 +1,13 @@
-use flotilla_types::limits::{
-    CHECKPOINT_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_ENTRIES,
-};
-use flotilla_types::{LogIndex, Offset, TopicConfig};
+use flotilla_config::TopicConfig;
+use flotilla_types::{LogIndex, Offset};
 
 use super::test_batches::{
     Replica, append_at, appended, large_batch, millis, producer, small_batch,
 };
 use super::{Applied, Change, Outcome, PartitionCommand, PartitionState, Rejection, RetentionStep};
+use crate::limits::{
+    CHECKPOINT_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_ENTRIES,
+};
 
 const LARGE_BYTES: usize = 4 << 20;
 

@@ -1,7 +1,7 @@
 //! Batches and short cuts that the tests of this module share.
 
 use bytes::Bytes;
-use flotilla_types::batch::{BatchBuilder, BatchProducer, Compression, RecordBatch};
+use flotilla_batch::{BatchBuilder, BatchProducer, Compression, RecordBatch};
 use flotilla_types::{
     LeaderEpoch, LogIndex, MessageId, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
 };
@@ -105,7 +105,7 @@ impl Replica {
     ) -> Outcome {
         let batch = small_batch(ids.len() as u32, now, None);
         let stamp = stamp(now, self.state.next_offset());
-        let payload = encode_identified_append(&batch, stamp, (window_ms, &identified(ids)));
+        let payload = encode_identified_append(&batch, stamp, window_ms, &identified(ids));
         self.apply(&PartitionCommand::decode(&payload).unwrap().1, now)
             .outcome
     }

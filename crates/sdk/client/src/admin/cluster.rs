@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::cluster_admin_client::ClusterAdminClient;
 use flotilla_protocol::v1::metadata_client::MetadataClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{
     ClusterId, LeaderEpoch, NodeAddresses, NodeDuty, NodeId, Offset, PartitionIndex, RaftGroupId,
-    TopicName, limits,
+    TopicName,
 };
 
 use super::Admin;
@@ -226,7 +227,7 @@ impl Admin {
 }
 
 pub(super) fn cluster_client(channel: NodeChannel) -> ClusterAdminClient<NodeChannel> {
-    ClusterAdminClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX)
+    ClusterAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
 }
 
 fn read_cluster(answer: v1::DescribeClusterResponse) -> Result<ClusterDescription, ClientError> {

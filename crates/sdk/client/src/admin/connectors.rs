@@ -295,7 +295,7 @@ impl ConnectorFinding {
 
 fn connectors_client(channel: NodeChannel) -> ConnectorsClient<NodeChannel> {
     ConnectorsClient::new(channel)
-        .max_decoding_message_size(flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX)
+        .max_decoding_message_size(flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX)
 }
 
 fn read_answer(connector: Option<v1::Connector>) -> Result<ConnectorDescription, ClientError> {

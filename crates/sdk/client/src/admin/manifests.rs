@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::manifests_client::ManifestsClient;
 use flotilla_protocol::v1::topic_change::Kind;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::{ErrorCode, TopicName, WorkName, limits};
+use flotilla_types::{ErrorCode, TopicName, WorkName};
 
 use super::Admin;
 use crate::client::{Repeat, within};
@@ -253,7 +254,7 @@ fn ignored_work(dry_run: bool) -> ApiError {
 }
 
 fn manifest_client(channel: NodeChannel) -> ManifestsClient<NodeChannel> {
-    ManifestsClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX)
+    ManifestsClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
 }
 
 fn write_manifest(manifest: &Manifest) -> v1::Manifest {

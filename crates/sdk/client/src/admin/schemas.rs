@@ -1,8 +1,9 @@
 //! Schemas: validation of the records of a topic.
 
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::schema_admin_client::SchemaAdminClient;
-use flotilla_types::{Timestamp, TopicName, limits};
+use flotilla_types::{Timestamp, TopicName};
 
 use super::Admin;
 use crate::client::{Repeat, within};
@@ -126,5 +127,5 @@ impl Admin {
 }
 
 fn schema_client(channel: NodeChannel) -> SchemaAdminClient<NodeChannel> {
-    SchemaAdminClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX)
+    SchemaAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
 }

@@ -293,7 +293,7 @@ impl Admin {
 
 pub(super) fn subscriptions_client(channel: NodeChannel) -> SubscriptionsClient<NodeChannel> {
     SubscriptionsClient::new(channel)
-        .max_decoding_message_size(flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX)
+        .max_decoding_message_size(flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX)
 }
 
 fn read_answer(

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::topic_admin_client::TopicAdminClient;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::{Offset, PartitionIndex, TopicId, TopicName, limits};
+use flotilla_types::{Offset, PartitionIndex, TopicId, TopicName};
 use tonic::Request;
 
 use super::Admin;
@@ -239,7 +240,7 @@ impl Admin {
 }
 
 fn topic_client(channel: NodeChannel) -> TopicAdminClient<NodeChannel> {
-    TopicAdminClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX)
+    TopicAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
 }
 
 fn read_description(

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use flotilla_types::limits;
+use flotilla_protocol::limits::FETCH_BYTES_DEFAULT;
+use flotilla_types::limits::FETCH_BYTES_MAX;
 
 use crate::ClientError;
 
@@ -49,7 +50,7 @@ impl Default for ConsumerConfig {
             until: Until::Forever,
             out_of_range: OutOfRange::Fail,
             prefetch_bytes: 32 << 20,
-            fetch_bytes: limits::FETCH_BYTES_DEFAULT,
+            fetch_bytes: FETCH_BYTES_DEFAULT,
             retry_timeout: Duration::from_secs(30),
         }
     }
@@ -62,7 +63,7 @@ impl ConsumerConfig {
                 "prefetch_bytes must be 1 to 4294967295",
             ));
         }
-        if !(1..=limits::FETCH_BYTES_MAX).contains(&self.fetch_bytes) {
+        if !(1..=FETCH_BYTES_MAX).contains(&self.fetch_bytes) {
             return Err(ClientError::invalid("fetch_bytes must be 1 to 8388608"));
         }
         Ok(())

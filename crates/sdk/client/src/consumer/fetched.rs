@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-use flotilla_types::{Offset, RecordBatch};
+use flotilla_batch::RecordBatch;
+use flotilla_types::Offset;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::{ClientError, PartitionName};

@@ -4,8 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::{ApiError, FetchAnswers, OffsetSpec, v1};
-use flotilla_types::{BatchError, ErrorCode, Offset, TopicId};
+use flotilla_batch::BatchError;
+use flotilla_protocol::{ApiError, FetchResponses, OffsetSpec, v1};
+use flotilla_types::{ErrorCode, Offset, TopicId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
 use tracing::debug;
@@ -120,7 +121,7 @@ impl Fetcher {
     }
 
     /// Opens the stream, and returns which node it uses.
-    async fn open(&mut self) -> Result<(RequestTarget, FetchAnswers), ApiError> {
+    async fn open(&mut self) -> Result<(RequestTarget, FetchResponses), ApiError> {
         let PartitionName { topic, partition } = &self.source;
         let metadata = &self.core.metadata;
         let view = metadata.topic(topic, self.look_up_deadline()).await;

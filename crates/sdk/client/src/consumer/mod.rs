@@ -14,8 +14,9 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
+use flotilla_batch::{BatchError, Record};
 use flotilla_protocol::OffsetSpec;
-use flotilla_types::{BatchError, Offset, PartitionIndex, Record, TopicId, TopicName};
+use flotilla_types::{Offset, PartitionIndex, TopicId, TopicName};
 use futures::Stream;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::task::AbortOnDropHandle;

@@ -1,7 +1,8 @@
 //! Consumed records.
 
 use bytes::Bytes;
-use flotilla_types::{Header, Offset, PartitionIndex, Record, Timestamp, TopicName};
+use flotilla_batch::{Header, Record};
+use flotilla_types::{Offset, PartitionIndex, Timestamp, TopicName};
 
 /// A record with its partition and offset.
 #[derive(Clone, Debug, PartialEq, Eq)]

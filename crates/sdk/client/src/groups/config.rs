@@ -2,15 +2,19 @@
 
 use std::time::Duration;
 
+use flotilla_protocol::limits::{
+    SESSION_TIMEOUT_MS_DEFAULT, SUBSCRIPTION_PATTERN_BYTES_MAX, SUBSCRIPTION_TOPICS_MAX,
+};
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
-use flotilla_types::{GroupId, TopicName, limits};
+use flotilla_types::limits::{NAME_BYTES_MAX, SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
+use flotilla_types::{GroupId, TopicName};
 
 use crate::{ClientError, ConsumerConfig, Until};
 
 /// Maximum value of `poll_interval_max`: one day.
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 const AUTO_COMMIT_MIN: Duration = Duration::from_millis(1);
-const CLIENT_NAME_BYTES_MAX: usize = limits::NAME_BYTES_MAX;
+const CLIENT_NAME_BYTES_MAX: usize = NAME_BYTES_MAX;
 
 /// Settings of one [`GroupConsumer`](crate::GroupConsumer).
 #[derive(Clone, Debug)]
@@ -54,7 +58,7 @@ impl GroupConfig {
             group,
             subscription,
             client_name: String::new(),
-            session_timeout: Duration::from_millis(limits::SESSION_TIMEOUT_MS_DEFAULT.into()),
+            session_timeout: Duration::from_millis(SESSION_TIMEOUT_MS_DEFAULT.into()),
             poll_interval_max: Duration::from_secs(5 * 60),
             start: OffsetSpec::Earliest,
             auto_commit: Some(Duration::from_secs(5)),
@@ -65,8 +69,8 @@ impl GroupConfig {
     /// Checks the settings. The coordinator checks the syntax of the pattern.
     pub fn validate(&self) -> Result<(), ClientError> {
         self.subscription.validate()?;
-        let session_min = Duration::from_millis(limits::SESSION_TIMEOUT_MS_MIN.into());
-        let session_max = Duration::from_millis(limits::SESSION_TIMEOUT_MS_MAX.into());
+        let session_min = Duration::from_millis(SESSION_TIMEOUT_MS_MIN.into());
+        let session_max = Duration::from_millis(SESSION_TIMEOUT_MS_MAX.into());
         if !(session_min..=session_max).contains(&self.session_timeout) {
             return Err(ClientError::invalid(
                 "session_timeout must be 1 s to 30 min",
@@ -106,15 +110,11 @@ impl GroupConfig {
 impl Subscription {
     fn validate(&self) -> Result<(), ClientError> {
         match self {
-            Self::Topics(topics)
-                if !(1..=limits::SUBSCRIPTION_TOPICS_MAX).contains(&topics.len()) =>
-            {
-                Err(ClientError::invalid(
-                    "a subscription must have 1 to 1000 topics",
-                ))
-            }
+            Self::Topics(topics) if !(1..=SUBSCRIPTION_TOPICS_MAX).contains(&topics.len()) => Err(
+                ClientError::invalid("a subscription must have 1 to 1000 topics"),
+            ),
             Self::Pattern(pattern)
-                if !(1..=limits::SUBSCRIPTION_PATTERN_BYTES_MAX).contains(&pattern.len()) =>
+                if !(1..=SUBSCRIPTION_PATTERN_BYTES_MAX).contains(&pattern.len()) =>
             {
                 Err(ClientError::invalid("a pattern must have 1 to 1000 bytes"))
             }

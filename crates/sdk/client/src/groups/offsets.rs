@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flotilla_protocol::limits::{GRPC_MESSAGE_BYTES_MAX, OFFSET_COMMITS_PER_REQUEST_MAX};
 use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::{
-    GroupId, MemberId, Offset, PartitionIndex, Timestamp, TopicId, TopicName, limits,
-};
+use flotilla_types::{GroupId, MemberId, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 use tokio::time::Instant;
 
 use crate::PartitionName;
@@ -32,7 +31,7 @@ pub struct CommittedOffset {
 pub(crate) type CommitOutcomes = Vec<Result<(), ClientError>>;
 
 pub(crate) fn groups_client(channel: NodeChannel) -> ConsumerGroupsClient<NodeChannel> {
-    ConsumerGroupsClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX)
+    ConsumerGroupsClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
 }
 
 /// Commits offsets, as a member or not. The call is idempotent, so it is retried until `deadline` after errors
@@ -45,7 +44,7 @@ pub(crate) async fn commit(
     deadline: Instant,
 ) -> Result<CommitOutcomes, ClientError> {
     let mut outcomes = Vec::with_capacity(commits.len());
-    for part in commits.chunks(limits::OFFSET_COMMITS_PER_REQUEST_MAX) {
+    for part in commits.chunks(OFFSET_COMMITS_PER_REQUEST_MAX) {
         let request = v1::CommitOffsetsRequest {
             group_id: group.to_string(),
             member_id: member.map_or_else(String::new, MemberId::to_string),

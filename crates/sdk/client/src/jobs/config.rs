@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use flotilla_types::{JobName, limits};
+use flotilla_protocol::limits::SESSION_TIMEOUT_MS_DEFAULT;
+use flotilla_types::JobName;
+use flotilla_types::limits::{NAME_BYTES_MAX, SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
 
 use crate::ClientError;
 
@@ -23,20 +25,20 @@ impl JobConfig {
         Self {
             job,
             client_name: String::new(),
-            session_timeout: Duration::from_millis(limits::SESSION_TIMEOUT_MS_DEFAULT.into()),
+            session_timeout: Duration::from_millis(SESSION_TIMEOUT_MS_DEFAULT.into()),
         }
     }
 
     /// Checks the settings.
     pub fn validate(&self) -> Result<(), ClientError> {
-        let session_min = Duration::from_millis(limits::SESSION_TIMEOUT_MS_MIN.into());
-        let session_max = Duration::from_millis(limits::SESSION_TIMEOUT_MS_MAX.into());
+        let session_min = Duration::from_millis(SESSION_TIMEOUT_MS_MIN.into());
+        let session_max = Duration::from_millis(SESSION_TIMEOUT_MS_MAX.into());
         if !(session_min..=session_max).contains(&self.session_timeout) {
             return Err(ClientError::invalid(
                 "session_timeout must be 1 s to 30 min",
             ));
         }
-        if self.client_name.len() > limits::NAME_BYTES_MAX {
+        if self.client_name.len() > NAME_BYTES_MAX {
             return Err(ClientError::invalid(
                 "client_name must have at most 249 bytes",
             ));

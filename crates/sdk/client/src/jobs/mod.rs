@@ -98,5 +98,5 @@ impl Jobs {
 
 fn jobs_client(channel: NodeChannel) -> JobsClient<NodeChannel> {
     JobsClient::new(channel)
-        .max_decoding_message_size(flotilla_types::limits::GRPC_MESSAGE_BYTES_MAX)
+        .max_decoding_message_size(flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX)
 }

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use flotilla_protocol::limits::JOB_WAIT_MS_MAX;
 use flotilla_protocol::v1;
-use flotilla_types::{JobName, limits};
+use flotilla_types::JobName;
 use tokio::time::Instant;
 
 use super::{Claim, Jobs, jobs_client};
@@ -88,5 +89,5 @@ pub(super) async fn answer(
 /// Leaves time for the response.
 fn wait_ms(left: Duration) -> u32 {
     let wait_ms = (left - left / 10).as_millis();
-    wait_ms.min(limits::JOB_WAIT_MS_MAX.into()) as u32
+    wait_ms.min(JOB_WAIT_MS_MAX.into()) as u32
 }

@@ -14,8 +14,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use flotilla_batch::{BatchBuilder, BatchError, Compression};
 use flotilla_types::limits::RECORD_BYTES_MAX;
-use flotilla_types::{BatchBuilder, BatchError, Compression, PartitionIndex, Timestamp};
+use flotilla_types::{PartitionIndex, Timestamp};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 

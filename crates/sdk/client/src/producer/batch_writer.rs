@@ -9,7 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::{ErrorCode, PartitionIndex, TopicName, limits};
+use flotilla_types::limits::PRODUCE_TIMEOUT_MS_MAX;
+use flotilla_types::{ErrorCode, PartitionIndex, TopicName};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -52,7 +53,7 @@ impl BatchWriter {
         limit: Duration,
     ) -> Result<SentBatch, ClientError> {
         let limit_ms = limit.as_millis();
-        let limit_ms = limit_ms.clamp(1, limits::PRODUCE_TIMEOUT_MS_MAX.into());
+        let limit_ms = limit_ms.clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
         let request = v1::ProduceRequest {
             topic: topic.to_string(),
             partition: Some(partition.get()),

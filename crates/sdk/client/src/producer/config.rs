@@ -2,7 +2,12 @@
 
 use std::time::Duration;
 
-use flotilla_types::{Compression, FencingToken, JobName, limits};
+use flotilla_batch::Compression;
+use flotilla_protocol::limits::PRODUCE_TIMEOUT_MS_DEFAULT;
+use flotilla_types::limits::{
+    PRODUCE_TIMEOUT_MS_MAX, PRODUCER_BATCHES_IN_FLIGHT_MAX, RECORD_BYTES_MAX,
+};
+use flotilla_types::{FencingToken, JobName};
 
 use crate::ClientError;
 
@@ -52,8 +57,8 @@ impl Default for ProducerConfig {
             compression: Compression::None,
             idempotent: true,
             buffer_bytes: 64 << 20,
-            batches_in_flight_max: limits::PRODUCER_BATCHES_IN_FLIGHT_MAX,
-            request_timeout: Duration::from_millis(limits::PRODUCE_TIMEOUT_MS_DEFAULT.into()),
+            batches_in_flight_max: PRODUCER_BATCHES_IN_FLIGHT_MAX,
+            request_timeout: Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT.into()),
             delivery_timeout: Duration::from_secs(120),
             owner: None,
         }
@@ -62,14 +67,14 @@ impl Default for ProducerConfig {
 
 impl ProducerConfig {
     pub(super) fn validate(&self) -> Result<(), ClientError> {
-        let request_timeout_max = Duration::from_millis(limits::PRODUCE_TIMEOUT_MS_MAX.into());
-        if !(1..=limits::RECORD_BYTES_MAX).contains(&self.batch_bytes) {
+        let request_timeout_max = Duration::from_millis(PRODUCE_TIMEOUT_MS_MAX.into());
+        if !(1..=RECORD_BYTES_MAX).contains(&self.batch_bytes) {
             return Err(ClientError::invalid("batch_bytes must be 1 to 8388608"));
         }
         if !(1..=u32::MAX as usize).contains(&self.buffer_bytes) {
             return Err(ClientError::invalid("buffer_bytes must be 1 to 4294967295"));
         }
-        if !(1..=limits::PRODUCER_BATCHES_IN_FLIGHT_MAX).contains(&self.batches_in_flight_max) {
+        if !(1..=PRODUCER_BATCHES_IN_FLIGHT_MAX).contains(&self.batches_in_flight_max) {
             return Err(ClientError::invalid("batches_in_flight_max must be 1 to 5"));
         }
         if self.request_timeout < Duration::from_millis(1)

@@ -11,9 +11,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName, limits};
+use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -129,8 +130,7 @@ impl Link {
             waiters: HashMap::new(),
             silent_since: Instant::now(),
         }));
-        let client =
-            ProduceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+        let client = ProduceClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
         let reader = tokio::spawn({
             let pending = Arc::clone(&pending);
             async move {

@@ -1,7 +1,7 @@
 //! Batches from the records of other batches.
 
+use flotilla_batch::{BatchBuilder, BatchError, Compression, Record, RecordBatch};
 use flotilla_protocol::RefusedRecord;
-use flotilla_types::{BatchBuilder, BatchError, Compression, Record, RecordBatch};
 
 pub(super) fn pack(
     compression: Compression,

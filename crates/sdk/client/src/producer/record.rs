@@ -1,7 +1,8 @@
 //! Records to be produced.
 
 use bytes::Bytes;
-use flotilla_types::{Header, PartitionIndex, Timestamp, TopicName};
+use flotilla_batch::Header;
+use flotilla_types::{PartitionIndex, Timestamp, TopicName};
 
 /// A record with its destination.
 #[derive(Clone, Debug, PartialEq, Eq)]

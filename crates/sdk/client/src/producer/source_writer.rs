@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_batch::{BatchBuilder, BatchProducer, Compression};
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::v1::produce_request::Payload;
-use flotilla_types::{
-    BatchBuilder, BatchProducer, Compression, Offset, PartitionIndex, Sequence, SourcePosition,
-    TopicName, limits,
-};
+use flotilla_types::limits::PRODUCE_TIMEOUT_MS_MAX;
+use flotilla_types::{Offset, PartitionIndex, Sequence, SourcePosition, TopicName};
 
 use super::config::ProducerOwner;
 use super::identities::fence;
@@ -83,7 +82,7 @@ impl SourceWriter {
         };
         let send = |channel, limit: Duration| {
             let limit_ms = limit.as_millis();
-            let limit_ms = limit_ms.clamp(1, limits::PRODUCE_TIMEOUT_MS_MAX.into());
+            let limit_ms = limit_ms.clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
             let request = v1::ProduceRequest {
                 topic: self.topic.to_string(),
                 partition: Some(self.partition.get()),

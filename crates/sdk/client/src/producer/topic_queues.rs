@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 
 use flotilla_protocol::ApiError;
-use flotilla_types::{PartitionIndex, limits};
+use flotilla_types::PartitionIndex;
+use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 use parking_lot::RwLock;
 
 use super::partition_queue::PartitionQueue;
@@ -24,7 +25,7 @@ impl TopicQueues {
     pub(super) fn new() -> Self {
         Self {
             queues: RwLock::default(),
-            sticky: AtomicU32::new(rand::random_range(0..limits::TOPIC_PARTITIONS_MAX)),
+            sticky: AtomicU32::new(rand::random_range(0..TOPIC_PARTITIONS_MAX)),
             sticky_bytes: AtomicUsize::new(0),
         }
     }

@@ -24,11 +24,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use flotilla_batch::{BatchBuilder, BatchError, BatchProducer, Compression, RecordBatch};
 use flotilla_protocol::ApiError;
-use flotilla_types::{
-    BatchBuilder, BatchError, BatchProducer, Compression, Offset, ProducerEpoch, ProducerId,
-    RecordBatch, Sequence,
-};
+use flotilla_types::{Offset, ProducerEpoch, ProducerId, Sequence};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 

@@ -3,11 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_batch::{BatchBuilder, Compression, RecordBatch};
 use flotilla_protocol::{ApiError, RefusedRecord};
-use flotilla_types::{
-    BatchBuilder, Compression, ErrorCode, Offset, PartitionIndex, ProducerEpoch, ProducerId,
-    RecordBatch, Timestamp,
-};
+use flotilla_types::{ErrorCode, Offset, PartitionIndex, ProducerEpoch, ProducerId, Timestamp};
 use futures::FutureExt;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;

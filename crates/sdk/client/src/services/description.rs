@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flotilla_protocol::limits::SESSION_TIMEOUT_MS_DEFAULT;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::limits::SESSION_TIMEOUT_MS_DEFAULT;
 use flotilla_types::{InstanceId, ServiceType, Timestamp};
 
 use crate::ClientError;

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::services::request_slot;
-use flotilla_protocol::v1::service_messages_client::ServiceMessagesClient;
-use flotilla_protocol::{ApiError, v1};
-use flotilla_types::limits::{
+use flotilla_protocol::limits::{
     GRPC_MESSAGE_BYTES_MAX, PACKED_BATCH_BYTES_MAX, SERVICE_CALL_MS_MAX,
     SERVICE_MESSAGES_PER_REQUEST_MAX,
 };
+use flotilla_protocol::services::request_slot;
+use flotilla_protocol::v1::service_messages_client::ServiceMessagesClient;
+use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, Offset, PartitionIndex};
 use tokio::time::Instant;
 

@@ -11,10 +11,10 @@ mod registration;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::SERVICE_LIST_BYTES_MAX;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::services_client::ServicesClient;
 use flotilla_types::ServiceType;
-use flotilla_types::limits::SERVICE_LIST_BYTES_MAX;
 
 pub use description::{
     InstanceDescription, InstanceLease, NewInstance, ServiceDescription, ServiceHealth,

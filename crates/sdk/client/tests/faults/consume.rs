@@ -3,11 +3,11 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use flotilla_batch::BatchBuilder;
 use flotilla_client::{
     Compression, Consumer, ConsumerConfig, ErrorCode, Offset, OffsetSpec, OutOfRange, Timestamp,
     Until,
 };
-use flotilla_types::BatchBuilder;
 use futures::{FutureExt, TryStreamExt};
 
 use crate::fake_cluster::{FakeCluster, FetchFault, TOPIC, partition, topic};

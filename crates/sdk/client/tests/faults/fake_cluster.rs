@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::{Client, ClientConfig, PartitionIndex, TopicName};
+use flotilla_protocol::limits::{GRPC_FRAME_BYTES, GRPC_MESSAGE_BYTES_MAX};
 use flotilla_protocol::v1::consumer_groups_server::ConsumerGroupsServer;
 use flotilla_protocol::v1::fetch_server::FetchServer;
 use flotilla_protocol::v1::jobs_server::JobsServer;
@@ -13,7 +14,7 @@ use flotilla_protocol::v1::metadata_server::MetadataServer;
 use flotilla_protocol::v1::produce_server::ProduceServer;
 use flotilla_protocol::v1::topic_admin_server::TopicAdminServer;
 use flotilla_protocol::{ApiError, LeaderHint};
-use flotilla_types::{ErrorCode, LeaderEpoch, NodeId, limits};
+use flotilla_types::{ErrorCode, LeaderEpoch, NodeId};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -108,11 +109,11 @@ impl FakeCluster {
                 shared: Arc::clone(&shared),
             };
             let server = Server::builder()
-                .max_frame_size(limits::GRPC_FRAME_BYTES)
+                .max_frame_size(GRPC_FRAME_BYTES)
                 .add_service(MetadataServer::new(node.clone()))
                 .add_service(
                     ProduceServer::new(node.clone())
-                        .max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX),
+                        .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX),
                 )
                 .add_service(FetchServer::new(node.clone()))
                 .add_service(TopicAdminServer::new(node.clone()))

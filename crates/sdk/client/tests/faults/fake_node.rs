@@ -4,12 +4,14 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use flotilla_batch::RecordBatch;
+use flotilla_config::TopicConfig;
 use flotilla_protocol::v1::fetch_server::Fetch;
 use flotilla_protocol::v1::metadata_server::Metadata;
 use flotilla_protocol::v1::produce_server::Produce;
 use flotilla_protocol::v1::topic_admin_server::TopicAdmin;
 use flotilla_protocol::{ApiError, OffsetRange, OffsetSpec, topics, v1};
-use flotilla_types::{ErrorCode, Offset, RecordBatch, TopicConfig};
+use flotilla_types::{ErrorCode, Offset};
 use futures::Stream;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt;

@@ -3,11 +3,11 @@
 use std::collections::{HashMap, VecDeque};
 
 use bytes::{Bytes, BytesMut};
+use flotilla_batch::BatchProducer;
+use flotilla_batch::{Record, RecordBatch};
 use flotilla_protocol::{ApiError, OffsetSpec};
-use flotilla_types::batch::BatchProducer;
 use flotilla_types::{
-    ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Record, RecordBatch, Sequence,
-    Timestamp,
+    ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
 };
 
 /// As many as `PRODUCER_BATCHES_IN_FLIGHT_MAX` says.

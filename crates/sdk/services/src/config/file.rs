@@ -8,8 +8,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use flotilla_client::{ClientTls, ClientTlsFiles, Credentials, KeyFiles};
-use flotilla_types::limits::{SERVICE_CALL_MS_MAX, SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
-use flotilla_types::{ErrorChain, read_text};
+use flotilla_encoding::read_text;
+use flotilla_protocol::limits::SERVICE_CALL_MS_MAX;
+use flotilla_types::ErrorChain;
+use flotilla_types::limits::{SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 

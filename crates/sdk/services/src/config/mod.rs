@@ -8,7 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_types::limits::{SERVICE_CALL_MS_DEFAULT, SESSION_TIMEOUT_MS_DEFAULT};
+use flotilla_protocol::limits::SESSION_TIMEOUT_MS_DEFAULT;
+use flotilla_types::limits::SERVICE_CALL_MS_DEFAULT;
 use serde::de::DeserializeOwned;
 
 pub use file::ConfigError;

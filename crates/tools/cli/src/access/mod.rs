@@ -6,8 +6,8 @@ mod render;
 use std::io::Read;
 
 use flotilla_client::{AccessQuestion, Admin};
+use flotilla_encoding::read_text;
 use flotilla_identity::ApiKey;
-use flotilla_types::read_text;
 
 pub(crate) use arguments::{AclCommand, AuthCommand, KeyCommand};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_types::{TopicConfig, TopicProfile};
+use flotilla_config::{TopicConfig, TopicProfile};
 
 use super::fault::{Faults, Place};
 use super::node::{Key, Node};

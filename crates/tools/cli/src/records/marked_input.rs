@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, Read};
 
 use bytes::Bytes;
-use flotilla_types::{UTF_8_MARK, Utf16Decoder};
+use flotilla_encoding::{UTF_8_MARK, Utf16Decoder};
 
 /// Reads bytes without changes, except that a byte-order mark of UTF-8 is removed. Input with a byte-order mark of
 /// UTF-16 is converted to UTF-8.

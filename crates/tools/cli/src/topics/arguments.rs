@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use flotilla_client::{Offset, PartitionIndex, TopicName};
-use flotilla_types::TopicProfile;
+use flotilla_config::TopicProfile;
 
 use crate::prompt::Confirmation;
 use crate::values::{KeyValue, parse_key_value, parse_partition};

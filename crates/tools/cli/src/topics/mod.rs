@@ -7,7 +7,7 @@ mod render;
 use std::collections::BTreeMap;
 
 use flotilla_client::{Admin, ErrorCode, NewTopic, TopicDescription, TopicName};
-use flotilla_types::CleanupPolicy;
+use flotilla_config::CleanupPolicy;
 
 pub(crate) use arguments::TopicCommand;
 use arguments::{AlterArgs, Before, DeleteArgs, DeleteRecordsArgs, DescribeArgs};

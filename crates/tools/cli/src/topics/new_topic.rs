@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use flotilla_client::{NewTopic, TopicName};
+use flotilla_config::{TopicProfile, TopicProfileError, Visibility};
 use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
-use flotilla_types::{TopicProfile, TopicProfileError, Visibility};
 
 use super::arguments::CreateArgs;
 use super::pairs;

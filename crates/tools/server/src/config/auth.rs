@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use flotilla_broker::{ApiKey, AuthConfig, BootstrapKey, IssuerConfig, TokenAlgorithm};
-use flotilla_types::{Principal, pem_certificates, read_text};
+use flotilla_encoding::{pem_certificates, read_text};
+use flotilla_types::Principal;
 
 use super::checked::Checked;
 use super::error::ConfigError;

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use flotilla_raft::RaftConfig;
 use flotilla_storage::StorageConfig;
-use flotilla_types::limits;
 use tempfile::TempDir;
 
 use super::{Loaded, ServerConfig, Sources, load, to_toml};
+use crate::limits::{GRPC_CONNECTIONS_MAX, GRPC_HANDSHAKE_TIMEOUT_MS};
 
 struct Case {
     directory: TempDir,
@@ -115,10 +115,10 @@ fn broker_defaults_are_those_of_the_broker() {
 #[test]
 fn connection_defaults_are_the_limits_of_the_types() {
     let ours = Case::new().config().connections;
-    assert_eq!(ours.connections_max, limits::GRPC_CONNECTIONS_MAX);
+    assert_eq!(ours.connections_max, GRPC_CONNECTIONS_MAX);
     assert_eq!(
         ours.handshake_limit,
-        Duration::from_millis(limits::GRPC_HANDSHAKE_LIMIT_MS)
+        Duration::from_millis(GRPC_HANDSHAKE_TIMEOUT_MS)
     );
 }
 

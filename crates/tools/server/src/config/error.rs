@@ -4,8 +4,8 @@ use std::io;
 use std::path::PathBuf;
 
 use flotilla_cli::notation::ExpansionError;
+use flotilla_encoding::NotText;
 use flotilla_secrets::SecretKeysError;
-use flotilla_types::NotText;
 
 use super::Origin;
 

@@ -3,7 +3,8 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use flotilla_types::{ErrorChain, read_text};
+use flotilla_encoding::read_text;
+use flotilla_types::ErrorChain;
 
 use super::error::ConfigError;
 use super::foreign_files;

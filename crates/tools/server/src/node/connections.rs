@@ -5,7 +5,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use flotilla_net::{Connection, Listener, PortLimits, Refusals, RemoteCertificate, Security};
+use flotilla_net::{
+    Connection, Listener, PortLimits, RefusalMessages, RemoteCertificate, Security,
+};
 use futures::Stream;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
@@ -91,12 +93,12 @@ impl GrpcConnection {
     }
 }
 
-fn refusals(connections_max: usize) -> Refusals {
+fn refusals(connections_max: usize) -> RefusalMessages {
     let too_many = format!(
         "OVERLOADED: this node has {connections_max} connections, which is the limit: try another node, or \
          try again later"
     );
-    Refusals {
+    RefusalMessages {
         too_many: refusal(ENHANCE_YOUR_CALM, &too_many).into(),
         // Released clients search for "speaks TLS".
         plaintext: refusal(INADEQUATE_SECURITY, "this port speaks TLS").into(),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_http::{Check, CheckOutcome, NodeStatus, StatusReport};
 use flotilla_raft::RaftNode;
-use flotilla_storage::{SealingFailure, Storage, WritePressure};
+use flotilla_storage::{SealingError, Storage, WritePressure};
 use flotilla_types::{ClusterId, NodeId, RaftGroupId, Timestamp};
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -157,7 +157,7 @@ fn check_disk(storage: &Storage) -> Check {
     }
 }
 
-fn check_sealing(trouble: Option<SealingFailure>) -> Check {
+fn check_sealing(trouble: Option<SealingError>) -> Check {
     let (outcome, detail) = match trouble {
         None => (
             CheckOutcome::Healthy,

@@ -7,13 +7,13 @@ use flotilla_client::DeliveryOrder;
 use flotilla_client::{
     Client, ClientError, ConsumerRecord, FetchedRecords, Offset, PartitionIndex, TopicId, TopicName,
 };
-use flotilla_types::limits::SUBSCRIPTION_OPEN_MAX;
 use tokio::time::Instant;
 
 use super::sorting::Sorting;
 use super::{Delivery, PAUSE, Tools};
 use crate::dead_letter;
 use crate::ledger::{Event, MessagePlace, Origin, Source};
+use crate::limits::SUBSCRIPTION_OPEN_MAX;
 use crate::messages::Message;
 use crate::queue::Group;
 use crate::refetches::{Refetched, Refetches, is_gone};

@@ -6,9 +6,10 @@ use flotilla_client::{
     attempts_topic,
 };
 use flotilla_types::WorkName;
-use flotilla_types::limits::{ATTEMPTS_RETENTION_MS, FETCH_BYTES_MAX, TRACE_STEPS_MAX};
+use flotilla_types::limits::{ATTEMPTS_RETENTION_MS, FETCH_BYTES_MAX};
 
 use super::entry::{Block, Entry};
+use crate::limits::TRACE_STEPS_MAX;
 
 /// Clocks of publishers can be ahead by this much without steps being missed.
 const CLOCK_SLACK_MS: u64 = 10 * 60 * 1_000;

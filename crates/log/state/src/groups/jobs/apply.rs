@@ -1,9 +1,9 @@
 //! Applies commands to jobs. Each command is first checked completely, and then executed completely.
 
-use flotilla_types::limits::COORDINATOR_JOBS_MAX;
 use flotilla_types::{Defect, JobName, MemberId, Timestamp};
 
 use super::{Job, JobCommand, JobOutcome, JobOwner, JobRejection, Jobs};
+use crate::limits::COORDINATOR_JOBS_MAX;
 
 /// The information that an owner sends about itself.
 struct Introduction<'a> {

@@ -1,9 +1,9 @@
-use flotilla_types::limits::COORDINATOR_JOBS_MAX;
 use flotilla_types::{ErrorCode, JobName, MemberId};
 
 use super::{Job, JobCommand, JobOutcome, JobRejection, Jobs};
 use crate::groups::test_commands::{at, member_id};
 use crate::groups::{CoordinatorCommand, CoordinatorState};
+use crate::limits::COORDINATOR_JOBS_MAX;
 
 pub(super) fn job_name(text: &str) -> JobName {
     JobName::parse(text).unwrap()

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_types::limits::COORDINATOR_JOBS_MAX;
 use flotilla_types::{JobName, Timestamp};
 use minicbor::{Decode, Encode};
 
@@ -11,6 +10,7 @@ use super::{Job, JobOwner, Jobs};
 use crate::DecodeError;
 use crate::groups::bodies::{job_name, member_id};
 use crate::groups::image::{COUNT_MAX, WHAT, ascending, ensure};
+use crate::limits::COORDINATOR_JOBS_MAX;
 
 #[derive(Encode, Decode)]
 pub(in crate::groups) struct JobsImage {

@@ -1,7 +1,8 @@
 //! The outcomes of commands for jobs.
 
-use flotilla_types::limits::COORDINATOR_JOBS_MAX;
 use flotilla_types::{ErrorCode, JobName, MemberId};
+
+use crate::limits::COORDINATOR_JOBS_MAX;
 
 /// The outcome of one command. `Rejected` and `Stale` mean that nothing has changed.
 #[must_use]

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_types::limits::GROUP_OFFSETS_MAX;
 use flotilla_types::{GroupId, MemberId, PartitionId, Timestamp};
 
 use super::{
-    Applicant, GroupProtocol, KafkaCommand, KafkaCommit, KafkaMember, KafkaRefusal, MemberClaim,
+    Applicant, GroupProtocol, KafkaCommand, KafkaCommit, KafkaMember, KafkaRejection, MemberClaim,
     Phase, Role,
 };
 use crate::groups::apply::Introduction;
 use crate::groups::{CommittedOffset, CoordinatorState, Group, Member};
+use crate::limits::GROUP_OFFSETS_MAX;
 
-pub(super) type Applied = Result<(), KafkaRefusal>;
+pub(super) type Applied = Result<(), KafkaRejection>;
 
 impl CoordinatorState {
     pub(in crate::groups) fn apply_kafka(
@@ -23,10 +23,10 @@ impl CoordinatorState {
     ) -> Applied {
         let is_new = !self.groups.contains_key(id);
         if is_new && matches!(command, KafkaCommand::DeleteOffsets { .. }) {
-            return Err(KafkaRefusal::UnknownGroup);
+            return Err(KafkaRejection::UnknownGroup);
         }
         self.refuse_one_too_many(id)
-            .map_err(|_| KafkaRefusal::GroupFull)?;
+            .map_err(|_| KafkaRejection::GroupFull)?;
         let group = self.groups.entry(id.clone());
         let group = group.or_insert_with(|| Group::new(now));
         let applied = group.apply_kafka(command, &mut self.joins, now);
@@ -53,13 +53,13 @@ impl Group {
         &self,
         id: &MemberId,
         instance: Option<&str>,
-    ) -> Result<&Member, KafkaRefusal> {
+    ) -> Result<&Member, KafkaRejection> {
         let holder = instance.and_then(|instance| self.member_with_instance(instance));
         if holder.is_some_and(|holder| holder != id) {
-            return Err(KafkaRefusal::FencedInstance);
+            return Err(KafkaRejection::FencedInstance);
         }
         let member = self.members.get(id).filter(|member| member.kafka.is_some());
-        member.ok_or(KafkaRefusal::UnknownMember)
+        member.ok_or(KafkaRejection::UnknownMember)
     }
 
     /// Whether all members use the protocol of the group.
@@ -75,14 +75,14 @@ impl Group {
     pub(super) fn predecessor(
         &self,
         applicant: &Applicant,
-    ) -> Result<Option<MemberId>, KafkaRefusal> {
+    ) -> Result<Option<MemberId>, KafkaRejection> {
         let instance = applicant.instance.as_deref();
         if self.members.contains_key(&applicant.member) {
             self.kafka_member(&applicant.member, instance)?;
             return Ok(Some(applicant.member.clone()));
         }
         match instance.and_then(|instance| self.member_with_instance(instance)) {
-            None if self.is_full_for(&applicant.member) => Err(KafkaRefusal::GroupFull),
+            None if self.is_full_for(&applicant.member) => Err(KafkaRejection::GroupFull),
             holder => Ok(holder.cloned()),
         }
     }
@@ -150,11 +150,11 @@ impl Group {
     fn allow_commit(&self, claim: Option<&MemberClaim>, commits: &[KafkaCommit]) -> Applied {
         match (claim, &self.protocol) {
             (None, _) if self.members.is_empty() => Ok(()),
-            (None, _) | (_, GroupProtocol::Flotilla) => Err(KafkaRefusal::UnknownMember),
+            (None, _) | (_, GroupProtocol::Flotilla) => Err(KafkaRejection::UnknownMember),
             (Some(claim), GroupProtocol::Consumer) => self.allow_consumer_commit(claim, commits),
             // While the others join, a member commits the offsets of the partitions that it gives up.
             (Some(claim), GroupProtocol::Classic(_)) => match self.classic_member(claim)?.0.phase {
-                Phase::Syncing => Err(KafkaRefusal::RebalanceInProgress),
+                Phase::Syncing => Err(KafkaRejection::RebalanceInProgress),
                 Phase::Gathering | Phase::Joining | Phase::Stable => Ok(()),
             },
         }
@@ -163,7 +163,7 @@ impl Group {
     fn store_all(&mut self, commits: &[KafkaCommit], now: Timestamp) -> Applied {
         let is_added = |commit: &&KafkaCommit| !self.offsets.contains_key(&commit.partition);
         if self.offsets.len() + commits.iter().filter(is_added).count() > GROUP_OFFSETS_MAX {
-            return Err(KafkaRefusal::GroupFull);
+            return Err(KafkaRejection::GroupFull);
         }
         for commit in commits {
             let committed = commit.offset.map(|offset| CommittedOffset {
@@ -182,7 +182,7 @@ impl Group {
     fn delete_offsets(&mut self, partitions: &BTreeSet<PartitionId>) -> Applied {
         let mut held = self.members.values().flat_map(Member::holdings);
         if held.any(|(partition, _)| partitions.contains(&partition)) {
-            return Err(KafkaRefusal::SubscribedToTopic);
+            return Err(KafkaRejection::SubscribedToTopic);
         }
         drop(held);
         self.offsets.retain(|of, _| !partitions.contains(of));

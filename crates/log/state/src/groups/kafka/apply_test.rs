@@ -13,7 +13,7 @@ use crate::groups::{CoordinatorCommand, CoordinatorOutcome, CoordinatorState, as
 const PARTITIONS: u32 = 6;
 
 /// Applies a command as a replica does, and checks what holds for all commands.
-fn apply(state: &mut CoordinatorState, command: KafkaCommand) -> Result<(), KafkaRefusal> {
+fn apply(state: &mut CoordinatorState, command: KafkaCommand) -> Result<(), KafkaRejection> {
     let command = CoordinatorCommand::Kafka {
         group: group_id("g"),
         command,
@@ -135,11 +135,11 @@ fn a_member_that_joins_too_late_cannot_commit() {
     time_out(&mut state);
     assert_eq!(
         apply(&mut state, commit(claim("b", first))),
-        Err(KafkaRefusal::UnknownMember)
+        Err(KafkaRejection::UnknownMember)
     );
     assert_eq!(
         apply(&mut state, commit(claim("a", first))),
-        Err(KafkaRefusal::IllegalGeneration)
+        Err(KafkaRejection::IllegalGeneration)
     );
     assert_eq!(
         the_group(&state).classic().unwrap().leader,
@@ -164,7 +164,7 @@ fn a_static_member_restarts_without_a_rebalance_and_fences_its_predecessor() {
     };
     assert_eq!(
         apply(&mut state, commit(old)),
-        Err(KafkaRefusal::FencedInstance)
+        Err(KafkaRejection::FencedInstance)
     );
 }
 
@@ -178,7 +178,7 @@ fn only_a_group_without_members_changes_its_protocol() {
     ] {
         assert_eq!(
             apply(&mut state, other),
-            Err(KafkaRefusal::InconsistentProtocol)
+            Err(KafkaRejection::InconsistentProtocol)
         );
     }
     assert!(matches!(
@@ -199,7 +199,7 @@ fn a_static_consumer_is_replaced_only_after_it_has_stopped() {
     let successor = join_consumer("a2", Some("pod"));
     assert_eq!(
         apply(&mut state, successor.clone()),
-        Err(KafkaRefusal::UnreleasedInstance)
+        Err(KafkaRejection::UnreleasedInstance)
     );
     apply(
         &mut state,

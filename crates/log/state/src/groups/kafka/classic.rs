@@ -13,15 +13,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use flotilla_types::MemberId;
-use flotilla_types::limits::GROUP_METADATA_BYTES_MAX;
 use minicbor::{Decode, Encode};
 
 use super::apply::Applied;
 use super::{
-    Applicant, AssignmentProtocol, ClassicMember, ClassicShare, GroupProtocol, KafkaRefusal,
+    Applicant, AssignmentProtocol, ClassicMember, ClassicShare, GroupProtocol, KafkaRejection,
     MemberClaim, Role, stored,
 };
 use crate::groups::{Group, Member};
+use crate::limits::GROUP_METADATA_BYTES_MAX;
 
 /// How long a new group waits for further members, so that members which start together need only one rebalance.
 const GATHERING_MS: u32 = 250;
@@ -75,12 +75,12 @@ impl Group {
     pub fn classic_member(
         &self,
         claim: &MemberClaim,
-    ) -> Result<(&Classic, &ClassicMember), KafkaRefusal> {
+    ) -> Result<(&Classic, &ClassicMember), KafkaRejection> {
         let member = self.kafka_member(&claim.member, claim.instance.as_deref())?;
         let found = self.classic().zip(member.classic());
-        let found = found.ok_or(KafkaRefusal::UnknownMember)?;
+        let found = found.ok_or(KafkaRejection::UnknownMember)?;
         if claim.generation != self.generation {
-            return Err(KafkaRefusal::IllegalGeneration);
+            return Err(KafkaRejection::IllegalGeneration);
         }
         Ok(found)
     }
@@ -108,7 +108,7 @@ impl Group {
             .classic()
             .is_some_and(|classic| classic.protocol_type == protocol_type);
         if !is_same_type && !self.members.is_empty() {
-            return Err(KafkaRefusal::InconsistentProtocol);
+            return Err(KafkaRejection::InconsistentProtocol);
         }
         let predecessor = self.predecessor(applicant)?;
         let predecessor = predecessor.as_ref();
@@ -173,7 +173,7 @@ impl Group {
     /// Goes on without the members that are late. Static members stay until their sessions end.
     pub(super) fn end_phase(&mut self, step: u64) -> Applied {
         let classic = self.classic().filter(|classic| classic.step == step);
-        let classic = classic.ok_or(KafkaRefusal::IllegalGeneration)?;
+        let classic = classic.ok_or(KafkaRejection::IllegalGeneration)?;
         match (classic.phase, classic.leader.clone()) {
             (Phase::Gathering | Phase::Joining, _) => {
                 self.members
@@ -213,7 +213,7 @@ impl Group {
             .filter(|(id, _)| Some(*id) != predecessor);
         let others: Vec<_> = others.filter_map(|(_, member)| member.classic()).collect();
         if first_common(protocols, &others).is_none() {
-            return Err(KafkaRefusal::InconsistentProtocol);
+            return Err(KafkaRejection::InconsistentProtocol);
         }
         let all = others
             .iter()
@@ -221,7 +221,7 @@ impl Group {
             .chain(protocols);
         let bytes: usize = all.map(|one| one.name.len() + one.metadata.len()).sum();
         if bytes > GROUP_METADATA_BYTES_MAX {
-            return Err(KafkaRefusal::GroupFull);
+            return Err(KafkaRejection::GroupFull);
         }
         Ok(())
     }

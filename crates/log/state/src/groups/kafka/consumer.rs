@@ -10,7 +10,7 @@ use flotilla_types::{MemberId, PartitionId};
 
 use super::apply::Applied;
 use super::{
-    Applicant, Assignor, ConsumerMember, GroupProtocol, KafkaCommit, KafkaRefusal, MemberClaim,
+    Applicant, Assignor, ConsumerMember, GroupProtocol, KafkaCommit, KafkaRejection, MemberClaim,
     Role,
 };
 use crate::groups::{Group, Member, Subscription};
@@ -20,12 +20,12 @@ impl Group {
     pub fn consumer_member(
         &self,
         claim: &MemberClaim,
-    ) -> Result<(&Member, &ConsumerMember), KafkaRefusal> {
+    ) -> Result<(&Member, &ConsumerMember), KafkaRejection> {
         let member = self.kafka_member(&claim.member, claim.instance.as_deref())?;
-        let consumer = member.consumer().ok_or(KafkaRefusal::UnknownMember)?;
+        let consumer = member.consumer().ok_or(KafkaRejection::UnknownMember)?;
         let epochs = consumer.first_epoch..=consumer.epoch;
         if consumer.is_suspended || !epochs.contains(&claim.generation) {
-            return Err(KafkaRefusal::FencedEpoch);
+            return Err(KafkaRejection::FencedEpoch);
         }
         Ok((member, consumer))
     }
@@ -48,13 +48,13 @@ impl Group {
         joins: &mut u64,
     ) -> Applied {
         if self.protocol != GroupProtocol::Consumer && !self.members.is_empty() {
-            return Err(KafkaRefusal::InconsistentProtocol);
+            return Err(KafkaRejection::InconsistentProtocol);
         }
         let predecessor = self.predecessor(applicant)?;
         let replaced = predecessor.as_ref().filter(|id| **id != applicant.member);
         let replaced = replaced.and_then(|id| self.members.get(id)?.consumer());
         if replaced.is_some_and(|replaced| !replaced.is_suspended) {
-            return Err(KafkaRefusal::UnreleasedInstance);
+            return Err(KafkaRejection::UnreleasedInstance);
         }
         self.protocol = GroupProtocol::Consumer;
         let epoch = self.next_generation();
@@ -133,7 +133,7 @@ impl Group {
         let (member, consumer) = self
             .consumer_member(claim)
             .map_err(|refusal| match refusal {
-                KafkaRefusal::FencedEpoch => KafkaRefusal::StaleEpoch,
+                KafkaRejection::FencedEpoch => KafkaRejection::StaleEpoch,
                 other => other,
             })?;
         let was_held = |commit: &KafkaCommit| {
@@ -144,12 +144,12 @@ impl Group {
         if claim.generation == consumer.epoch || commits.iter().all(was_held) {
             return Ok(());
         }
-        Err(KafkaRefusal::StaleEpoch)
+        Err(KafkaRejection::StaleEpoch)
     }
 
-    fn consumer_mut(&mut self, id: &MemberId) -> Result<&mut ConsumerMember, KafkaRefusal> {
+    fn consumer_mut(&mut self, id: &MemberId) -> Result<&mut ConsumerMember, KafkaRejection> {
         let member = self.members.get_mut(id).and_then(Member::consumer_mut);
-        member.ok_or(KafkaRefusal::UnknownMember)
+        member.ok_or(KafkaRejection::UnknownMember)
     }
 }
 

@@ -26,4 +26,4 @@ pub use command::{
     Applicant, AssignmentProtocol, ClassicShare, KafkaCommand, KafkaCommit, MemberClaim,
 };
 pub use member::{Assignor, ClassicMember, ConsumerMember, GroupProtocol, KafkaMember, Role};
-pub use refusal::KafkaRefusal;
+pub use refusal::KafkaRejection;

@@ -2,7 +2,7 @@
 
 /// A refusal that is part of Kafka's group protocols: each one tells the client what to do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KafkaRefusal {
+pub enum KafkaRejection {
     /// Another member has taken over the instance id.
     FencedInstance,
     /// The epoch does not belong to this membership.

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_types::limits::{COORDINATOR_INSTANCES_MAX, COORDINATOR_SERVICES_MAX};
 use flotilla_types::{ServiceType, Timestamp};
 
 use super::{Instance, InstanceKey, ServiceCommand, ServiceRejection, Services};
+use crate::limits::{COORDINATOR_INSTANCES_MAX, COORDINATOR_SERVICES_MAX};
 
 impl Services {
     pub(in crate::groups) fn apply(

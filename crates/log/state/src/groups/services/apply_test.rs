@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_types::limits::COORDINATOR_INSTANCES_MAX;
 use flotilla_types::{ErrorCode, ServiceType, Timestamp};
 use proptest::prelude::*;
 
 use super::{InstanceDescription, InstanceKey, ServiceCommand, Services};
 use crate::groups::{CoordinatorCommand, CoordinatorOutcome, CoordinatorState};
+use crate::limits::COORDINATOR_INSTANCES_MAX;
 
 const NOW: Timestamp = Timestamp::from_millis(7);
 

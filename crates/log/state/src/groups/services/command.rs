@@ -1,10 +1,10 @@
 //! The commands for a service. The numbers of variants and fields must never change.
 
-use flotilla_types::limits::{COORDINATOR_INSTANCES_MAX, COORDINATOR_SERVICES_MAX};
 use flotilla_types::{ErrorCode, ServiceType};
 use minicbor::{Decode, Encode};
 
 use super::{InstanceDescription, InstanceKey};
+use crate::limits::{COORDINATOR_INSTANCES_MAX, COORDINATOR_SERVICES_MAX};
 
 /// A command for one service that every replica of its coordinator applies.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

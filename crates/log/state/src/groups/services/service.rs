@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_types::limits::{COORDINATOR_INSTANCES_MAX, COORDINATOR_SERVICES_MAX};
 use flotilla_types::{InstanceId, ServiceType};
 use minicbor::{Decode, Encode};
 
 use crate::DecodeError;
 use crate::groups::image::{COUNT_MAX, ensure};
+use crate::limits::{COORDINATOR_INSTANCES_MAX, COORDINATOR_SERVICES_MAX};
 
 /// The services of one coordinator. Initially there are none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]

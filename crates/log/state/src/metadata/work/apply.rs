@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_types::limits::{WORK_CONFIG_BYTES_MAX, WORK_MAX, WORK_REQUESTS_MAX};
-
 use super::{Work, WorkCommand, WorkId, WorkTable};
+use crate::limits::{WORK_CONFIG_BYTES_MAX, WORK_MAX, WORK_REQUESTS_MAX};
 use crate::metadata::apply::Effect;
 use crate::metadata::{MetadataChange, MetadataOutcome, MetadataRejection};
 

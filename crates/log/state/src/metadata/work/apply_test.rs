@@ -1,9 +1,9 @@
 use std::collections::BTreeMap;
 
-use flotilla_types::limits::WORK_REQUESTS_MAX;
 use flotilla_types::{ErrorCode, Timestamp, WorkName};
 
 use super::{WorkCommand, WorkId, WorkKind};
+use crate::limits::WORK_REQUESTS_MAX;
 use crate::metadata::{MetadataCommand, MetadataOutcome, MetadataState};
 
 fn id() -> WorkId {

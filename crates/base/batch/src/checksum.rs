@@ -1,0 +1,26 @@
+//! The checksum of a batch: CRC-32C over all bytes after the checksum field.
+
+use crate::BatchError;
+use crate::header::BatchHeader;
+
+/// Whether the checksum must be verified, or was already verified by the source of the bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ChecksumCheck {
+    Compute,
+    Skip,
+}
+
+/// Computes the checksum of a whole batch. The value of its checksum field is ignored.
+pub(crate) fn compute(batch: &[u8]) -> u32 {
+    crc32c::crc32c(&batch[BatchHeader::CHECKSUMMED_START..])
+}
+
+/// Compares the checksum of a whole batch with the stored one.
+pub(crate) fn verify(batch: &[u8], stored: u32) -> Result<(), BatchError> {
+    let computed = compute(batch);
+    if computed == stored {
+        Ok(())
+    } else {
+        Err(BatchError::Checksum { stored, computed })
+    }
+}

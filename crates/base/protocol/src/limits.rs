@@ -1,0 +1,73 @@
+//! Limits of the gRPC API that both nodes and clients enforce. `docs/limits.md` lists them.
+
+use flotilla_batch::limits::BATCH_BYTES_MAX;
+
+/// Maximum number of topics in one list, describe or metadata request.
+pub const TOPICS_PER_REQUEST_MAX: usize = 1_000;
+
+/// Maximum size of a batch that is built from individually sent records, in bytes. A batch with a single record
+/// can be larger. Every gRPC client can receive a batch of this size.
+pub const PACKED_BATCH_BYTES_MAX: usize = 1 << 20;
+
+/// Maximum number of scheduled messages that wait in one partition. Further ones are refused with `OVERLOADED`.
+pub const SCHEDULED_PER_PARTITION_MAX: usize = 640_000;
+
+/// Maximum size of a message on a gRPC connection, in bytes.
+pub const GRPC_MESSAGE_BYTES_MAX: usize = 16 << 20;
+/// Size of HTTP/2 frames on gRPC connections, in bytes. Both sides request it.
+pub const GRPC_FRAME_BYTES: u32 = 1 << 20;
+/// HTTP/2 flow control window of one stream, in bytes.
+pub const GRPC_STREAM_WINDOW_BYTES: u32 = 4 << 20;
+/// HTTP/2 flow control window of one connection, in bytes.
+pub const GRPC_CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
+/// Idle time after which a gRPC connection is pinged, in milliseconds. A node that loses power does not close
+/// its connections. A producer detects this after this time plus the timeout of the ping.
+pub const GRPC_KEEPALIVE_INTERVAL_MS: u64 = 4_000;
+/// Time after which a gRPC connection is closed if its ping is not answered, in milliseconds.
+pub const GRPC_KEEPALIVE_TIMEOUT_MS: u64 = 4_000;
+
+/// Default time that a produce request waits for a majority, in milliseconds.
+pub const PRODUCE_TIMEOUT_MS_DEFAULT: u32 = 30_000;
+/// Default size of one fetch response, in bytes.
+pub const FETCH_BYTES_DEFAULT: usize = 1 << 20;
+
+/// Maximum number of partitions in one offset commit.
+pub const OFFSET_COMMITS_PER_REQUEST_MAX: usize = 10_000;
+/// Maximum number of topics that one member can name in its subscription.
+pub const SUBSCRIPTION_TOPICS_MAX: usize = 1_000;
+/// Maximum length of the pattern of a subscription, in bytes.
+pub const SUBSCRIPTION_PATTERN_BYTES_MAX: usize = 1_000;
+/// Maximum size of the version, the address, the endpoints, the metadata and the check of an instance together, in bytes.
+pub const INSTANCE_DESCRIPTION_BYTES_MAX: usize = 2 << 10;
+/// Maximum size of the list of all services, in bytes. It is sufficient if all coordinators are full.
+pub const SERVICE_LIST_BYTES_MAX: usize = 128 << 20;
+/// Number of partitions of the inbox of a service. One is for all instances; as many instances as there are others can share the work.
+pub const INBOX_PARTITIONS: u32 = 8;
+/// Maximum number of messages for a service in one request.
+pub const SERVICE_MESSAGES_PER_REQUEST_MAX: usize = 1_000;
+/// Maximum time that a call of a service can wait for its reply, in milliseconds.
+pub const SERVICE_CALL_MS_MAX: u32 = 60_000;
+/// Maximum number of combinations of sender, addressee and kind whose traffic a node counts separately.
+pub const SERVICE_GRAPH_EDGES_MAX: usize = 2_000;
+/// Maximum time to wait for a job that another process owns, in milliseconds.
+pub const JOB_WAIT_MS_MAX: u32 = 60_000;
+
+/// Default session timeout of a consumer group member or a job owner, in milliseconds.
+pub const SESSION_TIMEOUT_MS_DEFAULT: u32 = 10_000;
+
+/// Maximum length of the URL of an endpoint, in bytes.
+pub const ENDPOINT_BYTES_MAX: usize = 2_048;
+/// Maximum number of attempts to deliver a message, and of its redrives without force.
+pub const DELIVERY_ATTEMPTS_MAX: u32 = 1_000;
+/// Maximum time that an attempt can wait for a response, in milliseconds.
+pub const DELIVERY_TIMEOUT_MS_MAX: u32 = 600_000;
+/// Maximum pause before a retry, in milliseconds.
+pub const RETRY_DELAY_MS_MAX: u32 = 7 * 24 * 60 * 60 * 1_000;
+/// Maximum time without a successful attempt after which a subscription pauses itself, in milliseconds.
+pub const PAUSE_AFTER_MS_MAX: u32 = 30 * 24 * 60 * 60 * 1_000;
+/// Maximum number of requests of a subscription that are in flight.
+pub const SUBSCRIPTION_IN_FLIGHT_MAX: u32 = 1_024;
+/// Maximum number of secrets that sign the messages of a subscription.
+pub const SECRETS_PER_SUBSCRIPTION_MAX: usize = 4;
+
+const _: () = assert!(BATCH_BYTES_MAX < GRPC_MESSAGE_BYTES_MAX);

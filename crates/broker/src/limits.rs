@@ -1,0 +1,71 @@
+//! The limits that this crate enforces. `docs/limits.md` lists them.
+
+use flotilla_batch::limits::BATCH_BYTES_MAX;
+use flotilla_protocol::limits::{GRPC_MESSAGE_BYTES_MAX, PACKED_BATCH_BYTES_MAX};
+use flotilla_schema::limits::SCHEMA_BYTES_MAX;
+use flotilla_state::limits::{ACCESS_RULE_BYTES_MAX, SCHEMA_VERSIONS_MAX};
+
+/// Maximum size of a question to the owner of a job, in bytes.
+pub(crate) const JOB_QUESTION_BYTES_MAX: usize = 64 << 10;
+/// Maximum size of the answer of a job owner, in bytes.
+pub(crate) const JOB_RESPONSE_BYTES_MAX: usize = 1 << 20;
+/// Maximum number of questions that wait for the owner of one job.
+pub(crate) const JOB_QUESTIONS_MAX: usize = 256;
+
+/// Maximum size of a scheduled message, in bytes: payload, key and headers.
+pub(crate) const SCHEDULED_MESSAGE_BYTES_MAX: usize = 64 << 10;
+/// Number of partitions in which scheduled messages wait.
+pub(crate) const SCHEDULED_PARTITIONS: u32 = 8;
+/// Maximum number of scheduled messages in one list.
+pub(crate) const SCHEDULED_LIST_MAX: u32 = 1_000;
+
+/// Number of partitions of the internal topic for delivery attempts.
+pub(crate) const ATTEMPTS_PARTITIONS: u32 = 8;
+/// Maximum size of each of these partitions, in bytes. This also limits how much is read to trace a message.
+pub(crate) const ATTEMPTS_PARTITION_BYTES_MAX: u64 = 64 << 20;
+
+/// Default limit of gRPC libraries for received messages, in bytes.
+pub(crate) const GRPC_RECEIVED_BYTES_DEFAULT: usize = 4 << 20;
+/// Maximum number of concurrent streams on one gRPC connection.
+pub(crate) const GRPC_CONCURRENT_STREAMS_MAX: u32 = 1_024;
+
+/// Maximum total size of the produce requests in progress on one node, in bytes. Further requests fail with
+/// `OVERLOADED`.
+pub(crate) const NODE_PRODUCE_BYTES_IN_FLIGHT_MAX: usize = 256 << 20;
+/// Maximum number of requests in flight on one produce stream.
+pub(crate) const PRODUCE_STREAM_IN_FLIGHT_MAX: usize = 256;
+/// Maximum time that a fetch request can wait for records, in milliseconds.
+pub(crate) const FETCH_WAIT_MS_MAX: u32 = 60_000;
+
+/// Maximum number of assignment strategies of a member of a group with Kafka's classic protocol.
+pub(crate) const GROUP_PROTOCOLS_MAX: usize = 16;
+/// Length at which the error of an unhealthy instance is cut, in bytes.
+pub(crate) const INSTANCE_ERROR_BYTES_MAX: usize = 512;
+/// Time for which the inbox of a service recognises the id of a message that is sent again, in milliseconds.
+pub(crate) const INBOX_DEDUPLICATION_MS: u32 = 120_000;
+/// Maximum length of the type and of the key of a message for a service, and of the code of its error, in bytes.
+pub(crate) const SERVICE_MESSAGE_NAME_BYTES_MAX: usize = 256;
+/// Length at which the error message of a service is cut, in bytes.
+pub(crate) const SERVICE_ERROR_BYTES_MAX: usize = 4_096;
+/// Maximum number of calls of services that wait for their replies on one node. Further calls fail with `OVERLOADED`.
+pub(crate) const NODE_SERVICE_CALLS_MAX: usize = 20_000;
+/// Time for which the counts of the traffic between services are kept, in milliseconds.
+pub(crate) const SERVICE_GRAPH_PERIOD_MS_MAX: u32 = 86_400_000;
+/// Time after which a job without an owner is deleted, in milliseconds.
+pub(crate) const JOB_EXPIRY_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
+
+/// Default time after which a consumer group without members and without new offset commits is deleted, in
+/// milliseconds.
+pub(crate) const GROUP_EXPIRY_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
+
+/// Maximum size of a command of the metadata group, in bytes. A log entry is replicated in a single message.
+pub(crate) const METADATA_COMMAND_BYTES_MAX: usize = 8 << 20;
+
+/// Maximum size of the state that the owner of a job reports, in bytes.
+pub(crate) const JOB_REPORT_BYTES_MAX: usize = 64 << 10;
+
+const _: () = assert!(ACCESS_RULE_BYTES_MAX < METADATA_COMMAND_BYTES_MAX);
+const _: () = assert!(SCHEMA_BYTES_MAX < METADATA_COMMAND_BYTES_MAX);
+const _: () = assert!(SCHEMA_VERSIONS_MAX * SCHEMA_BYTES_MAX < GRPC_MESSAGE_BYTES_MAX);
+const _: () = assert!(METADATA_COMMAND_BYTES_MAX <= BATCH_BYTES_MAX);
+const _: () = assert!(PACKED_BATCH_BYTES_MAX < GRPC_RECEIVED_BYTES_DEFAULT);

@@ -1,0 +1,69 @@
+//! The limits that this crate enforces. `docs/limits.md` lists them.
+
+/// Maximum number of access rules in a cluster.
+pub const ACCESS_RULES_MAX: usize = 10_000;
+/// Maximum length of an access rule, in bytes of its text.
+pub const ACCESS_RULE_BYTES_MAX: usize = 1_024;
+/// Maximum number of similar rules that are shown when no access rule allows an operation.
+pub const NEAREST_ACCESS_RULES_MAX: usize = 5;
+/// Maximum number of API keys in a cluster.
+pub const KEYS_MAX: usize = 10_000;
+/// Maximum length of the id of an API key, in bytes.
+pub const KEY_ID_BYTES_MAX: usize = 64;
+/// Default replication factor. If the cluster has fewer nodes, the default is the number of nodes.
+pub const REPLICATION_FACTOR_DEFAULT: u32 = 3;
+/// Maximum number of replicas that are placed on one node. An idle replica uses memory but no CPU time. All
+/// replicas are opened when the node starts.
+pub const NODE_REPLICAS_MAX: u32 = 4_000;
+
+/// Maximum number of producers that one partition remembers. If there are more, the one that has been idle
+/// longest is removed.
+pub const PARTITION_PRODUCERS_MAX: usize = 10_000;
+/// Time after which an idle producer may be removed, in milliseconds.
+pub const PRODUCER_EXPIRY_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
+/// Maximum producer epoch. The field is signed in the wire format.
+pub const PRODUCER_EPOCH_MAX: u16 = (1 << 15) - 1;
+/// Maximum number of job owners whose producers one partition remembers.
+pub const PARTITION_OWNERS_MAX: usize = 1_000;
+
+/// Maximum number of message ids that one partition remembers. While this number is reached, the partition
+/// refuses records with a new message id.
+pub const PARTITION_MESSAGE_IDS_MAX: usize = 500_000;
+
+/// Size of the records between two checkpoints of a partition, in bytes.
+pub const CHECKPOINT_INTERVAL_BYTES: u64 = 32 << 20;
+/// Size of the records between two entries of the sparse offset index, in bytes.
+pub const OFFSET_INDEX_INTERVAL_BYTES: u64 = 256 << 10;
+/// Number of log entries between two entries of the sparse offset index.
+pub const OFFSET_INDEX_INTERVAL_ENTRIES: u32 = 512;
+
+/// Number of coordinators (raft groups) among which the consumer groups, jobs and services of a cluster are distributed.
+pub const COORDINATORS: u32 = 16;
+/// Maximum number of members of one consumer group.
+pub const GROUP_MEMBERS_MAX: usize = 1_000;
+/// Maximum size of the metadata of all members of a group with Kafka's classic protocol, in bytes.
+pub const GROUP_METADATA_BYTES_MAX: usize = 6 << 20;
+/// Maximum number of consumer groups per coordinator.
+pub const COORDINATOR_GROUPS_MAX: usize = 10_000;
+/// Maximum number of committed offsets of one consumer group.
+pub const GROUP_OFFSETS_MAX: usize = 100_000;
+/// Maximum number of types of services per coordinator.
+pub const COORDINATOR_SERVICES_MAX: usize = 1_000;
+/// Maximum number of instances of services per coordinator. All instances of one type have the same coordinator.
+pub const COORDINATOR_INSTANCES_MAX: usize = 2_000;
+/// Maximum number of jobs per coordinator.
+pub const COORDINATOR_JOBS_MAX: usize = 10_000;
+
+/// Maximum number of versions of one topic's schema.
+pub const SCHEMA_VERSIONS_MAX: usize = 100;
+/// Maximum total size of all schema versions in a cluster, in bytes.
+pub const CLUSTER_SCHEMA_BYTES_MAX: usize = 64 << 20;
+
+/// Maximum number of subscriptions in a cluster.
+pub const WORK_MAX: usize = 10_000;
+/// Maximum size of the configuration of a subscription, in bytes.
+pub const WORK_CONFIG_BYTES_MAX: usize = 64 << 10;
+/// Maximum number of rewinds and redrives of a subscription that wait to be carried out.
+pub const WORK_REQUESTS_MAX: usize = 16;
+
+const _: () = assert!(OFFSET_INDEX_INTERVAL_BYTES < CHECKPOINT_INTERVAL_BYTES);

@@ -1,0 +1,327 @@
+//! Checks the repository against its own rules. This file contains the tables, and applies the rules to the files.
+
+use crate::manifests::{self, Manifest, Rows};
+use crate::sizes::{self, Budget};
+use crate::{
+    RustFile, TextFile, Workspace, assert_none, cycles, documents, identifiers, shapes, sources,
+    words,
+};
+
+/// The folders in `crates`, each with the folders whose crates it may use.
+const FOLDERS: &Rows<'_> = &[
+    ("base", &[]),
+    ("log", &["base"]),
+    ("broker", &["base", "log"]),
+    ("sdk", &["base"]),
+    ("interfaces", &["base", "sdk"]),
+    ("workers", &["base", "sdk"]),
+    (
+        "tools",
+        &["base", "log", "broker", "sdk", "interfaces", "workers"],
+    ),
+];
+
+/// The dependencies between our crates: each crate, with the crates that it uses.
+#[rustfmt::skip]
+const DEPENDENCIES: &Rows<'_> = &[
+    // base
+    ("batch", &["types"]),
+    ("cdc-config", &["encoding"]),
+    ("config", &["batch", "types"]),
+    ("encoding", &[]),
+    ("filter", &["batch", "types"]),
+    ("identity", &["encoding", "types"]),
+    ("net", &["encoding", "types"]),
+    ("otlp", &["batch", "net", "protocol", "types"]),
+    ("protocol", &["batch", "config", "types"]),
+    ("schema", &["types"]),
+    ("secrets", &["encoding"]),
+    ("types", &[]),
+    // log
+    ("raft", &["batch", "config", "net", "protocol", "state", "storage", "types"]),
+    ("state", &["batch", "config", "types"]),
+    ("storage", &["types"]),
+    // broker
+    ("broker", &["batch", "cdc-config", "config", "filter", "identity", "net", "otlp", "protocol", "raft", "schema", "secrets", "state", "types"]),
+    // sdk
+    ("client", &["batch", "config", "kbroker-config", "net", "protocol", "types"]),
+    ("kbroker-config", &[]),
+    ("receiver", &["identity", "kbroker-config", "types"]),
+    ("services", &["client", "encoding", "protocol", "types"]),
+    // interfaces
+    ("doctor", &["client", "types"]),
+    ("http", &["cdc-config", "client", "doctor", "filter", "ingress", "net", "types"]),
+    ("ingress", &["client", "identity", "net", "types"]),
+    ("kafka", &["batch", "client", "config", "identity", "ingress", "net", "types"]),
+    ("text", &["client", "ingress", "net", "types"]),
+    // workers
+    ("cdc", &["cdc-config", "client", "net", "postgres", "protocol", "secrets", "types", "worker"]),
+    ("monitor", &["client"]),
+    ("postgres", &["net", "types"]),
+    ("push", &["client", "config", "filter", "net", "otlp", "secrets", "types", "worker"]),
+    ("scheduler", &["client", "protocol", "types", "worker"]),
+    ("worker", &["client", "types"]),
+    // tools
+    ("cli", &["batch", "cdc-config", "client", "config", "doctor", "encoding", "identity", "net", "schema", "types"]),
+    ("server", &["broker", "cdc", "cli", "client", "encoding", "http", "ingress", "kafka", "monitor", "net", "otlp", "push", "raft", "scheduler", "secrets", "storage", "text", "types"]),
+];
+
+/// Third-party crates that only some of our crates may use.
+const OWNERS: &Rows<'_> = &[
+    ("anyhow", &["server", "cli"]),
+    ("axum", &["http", "receiver", "services"]),
+    ("cel", &["filter"]),
+    ("clap", &["cli", "server"]),
+    ("clap_complete", &["cli"]),
+    ("clap_mangen", &["cli"]),
+    ("fallible-iterator", &["postgres"]),
+    ("ipnet", &["net"]),
+    ("jsonschema", &["schema"]),
+    ("jsonwebtoken", &["identity"]),
+    ("openraft", &["raft"]),
+    ("openraft-macros", &["raft"]),
+    ("openraft-rt", &["raft"]),
+    ("openraft-rt-tokio", &["raft"]),
+    ("opentelemetry-proto", &["otlp"]),
+    ("postgres-protocol", &["postgres"]),
+    ("prometheus", &["monitor", "services"]),
+    ("prost", &["protocol", "otlp"]),
+    ("prost-types", &["protocol"]),
+    ("protox", &["protocol"]),
+    ("rcgen", &["identity", "net"]),
+    ("reqwest", &["identity", "net"]),
+    ("rocksdb", &["storage"]),
+    ("rustls", &["identity", "net"]),
+    ("semver", &["broker", "services"]),
+    (
+        "serde",
+        &[
+            "cli",
+            "http",
+            "identity",
+            "kbroker-config",
+            "receiver",
+            "server",
+            "services",
+        ],
+    ),
+    ("tokio-postgres", &["postgres"]),
+    ("tokio-rustls", &["identity", "net"]),
+    ("tonic-health", &["broker", "services"]),
+    ("tonic-prost", &["protocol"]),
+    ("tonic-prost-build", &["protocol"]),
+    ("tonic-reflection", &["broker"]),
+    ("x509-parser", &["net"]),
+];
+
+/// Deterministic crates, and the dependencies that they must not have.
+const PURE: &[&str] = &[
+    "types",
+    "batch",
+    "config",
+    "encoding",
+    "state",
+    "schema",
+    "filter",
+    "cdc-config",
+];
+const IMPURE: &[&str] = &[
+    "crossbeam-channel",
+    "futures",
+    "metrics",
+    "rand",
+    "rustix",
+    "tempfile",
+    "tokio",
+    "tokio-stream",
+    "tokio-util",
+    "tonic",
+    "tracing",
+    "uuid",
+];
+
+const BUDGET: Budget = Budget {
+    production_lines_max: 500,
+    test_lines_max: 800,
+};
+
+/// Maximum number of lines in `types`, which contains only shared types and their rules. Without a limit, all shared
+/// code would be moved there.
+const TYPES_LINES_MAX: usize = 1_700;
+
+/// Maximum number of Rust files in one directory.
+const DIRECTORY_FILES_MAX: usize = 25;
+
+/// Maximum number of files with inherent methods of one type.
+const IMPL_FILES_MAX: usize = 5;
+
+/// Types whose methods are the public API of the client, with one file for each resource.
+const FACADES: &[&str] = &["Admin", "Client"];
+
+/// Directories below the top level of a crate whose modules form no cycle either.
+const LAYERED_DIRECTORIES: &[&str] = &[
+    "crates/broker/src/api",
+    "crates/broker/src/controllers",
+    "crates/broker/src/core",
+];
+
+fn manifests() -> Vec<Manifest> {
+    let files = Workspace::here().files(&["Cargo.toml"]).into_iter();
+    let files = files.filter(|file| file.path.starts_with("crates/"));
+    files.map(|file| Manifest::parse(&file).unwrap()).collect()
+}
+
+fn parsed_files() -> Vec<RustFile> {
+    let files = rust_files().into_iter();
+    files.map(|file| RustFile::parse(&file).unwrap()).collect()
+}
+
+fn rust_files() -> Vec<TextFile> {
+    Workspace::here().files(&[".rs"])
+}
+
+fn written_files() -> Vec<TextFile> {
+    Workspace::here().files(&[".rs", ".proto", ".md", ".toml", ".yml", ".yaml", ".sh"])
+}
+
+#[test]
+fn dependencies_between_crates_match_the_tables() {
+    assert_none(&manifests::check_dependencies(&manifests(), DEPENDENCIES));
+    assert_none(&manifests::check_folders(&manifests(), FOLDERS));
+}
+
+/// Checks that planted defects are available only in the simulated cluster, and in a broker that is built with them.
+#[test]
+fn only_the_simulation_turns_defects_on() {
+    let manifests = Workspace::here().files(&["Cargo.toml"]).into_iter();
+    let named = manifests.filter(|manifest| manifest.text.contains("planted-defects"));
+    let mut paths: Vec<_> = named.map(|manifest| manifest.path).collect();
+    paths.sort();
+    let expected = [
+        "crates/base/types/Cargo.toml",
+        "crates/tools/server/Cargo.toml",
+        "tests/sim/Cargo.toml",
+    ];
+    assert_eq!(paths, expected);
+}
+
+#[test]
+fn third_party_crates_are_used_only_by_their_owners() {
+    assert_none(&manifests::check_owners(&manifests(), OWNERS));
+}
+
+#[test]
+fn pure_crates_have_no_clock_randomness_or_runtime() {
+    assert_none(&manifests::check_pure(&manifests(), PURE, IMPURE));
+}
+
+#[test]
+fn lints_and_versions_come_from_the_workspace() {
+    assert_none(&manifests::check_inheritance(&manifests()));
+}
+
+#[test]
+fn files_are_within_their_size_budgets() {
+    let ratchet = sizes::parse_ratchet(&Workspace::here().read("tests/tidy/sizes.txt"));
+    assert_none(&sizes::check_files(
+        &rust_files(),
+        BUDGET,
+        &ratchet.unwrap(),
+    ));
+}
+
+#[test]
+fn types_crate_stays_small() {
+    assert_none(&sizes::check_directory(
+        &rust_files(),
+        "crates/base/types/",
+        TYPES_LINES_MAX,
+    ));
+}
+
+#[test]
+fn file_names_describe_their_content() {
+    assert_none(&words::check_names(&written_files()));
+}
+
+#[test]
+fn words_come_from_the_glossary() {
+    assert_none(&words::check_words(&written_files()));
+}
+
+#[test]
+fn notes_name_an_issue() {
+    assert_none(&words::check_notes(&written_files()));
+}
+
+#[test]
+fn module_roots_begin_with_their_doc() {
+    assert_none(&sources::check_module_docs(&rust_files()));
+}
+
+#[test]
+fn every_file_is_in_the_module_tree() {
+    assert_none(&sources::check_module_tree(&rust_files()));
+}
+
+#[test]
+fn tests_wait_for_conditions() {
+    assert_none(&sources::check_sleeps(&rust_files()));
+}
+
+#[test]
+fn relative_links_have_a_target() {
+    let workspace = Workspace::here();
+    let exists = |path: &std::path::Path| workspace.root().join(path).exists();
+    assert_none(&documents::check_links(&workspace.files(&[".md"]), exists));
+}
+
+#[test]
+fn architecture_page_lists_every_crate() {
+    let workspace = Workspace::here();
+    let page = TextFile::new("ARCHITECTURE.md", &workspace.read("ARCHITECTURE.md"));
+    let manifests = manifests();
+    let crates: Vec<_> = manifests.iter().map(Manifest::directory).collect();
+    assert_none(&documents::check_map(&page, &crates));
+}
+
+#[test]
+fn directories_have_few_files() {
+    let files = rust_files();
+    assert_none(&sizes::check_directory_listings(
+        &files,
+        DIRECTORY_FILES_MAX,
+    ));
+}
+
+#[test]
+fn modules_form_no_cycles() {
+    let manifests = Workspace::here().files(&["Cargo.toml"]);
+    let sources = manifests
+        .iter()
+        .map(|file| format!("{}/src", file.directory()));
+    let directories = sources.chain(LAYERED_DIRECTORIES.iter().map(ToString::to_string));
+    let files = parsed_files();
+    let findings = directories.flat_map(|directory| cycles::check_cycles(&files, &directory));
+    assert_none(&findings.collect::<Vec<_>>());
+}
+
+#[test]
+fn methods_of_a_type_are_in_few_files() {
+    let files = parsed_files();
+    let findings = manifests().into_iter().flat_map(|manifest| {
+        shapes::check_impl_spread(&files, manifest.directory(), IMPL_FILES_MAX, FACADES)
+    });
+    assert_none(&findings.collect::<Vec<_>>());
+}
+
+#[test]
+fn parameters_are_no_tuple_patterns() {
+    assert_none(&shapes::check_parameters(&parsed_files()));
+}
+
+#[test]
+fn identifiers_use_the_usual_terms() {
+    let table = Workspace::here().read("tests/tidy/exempt_names.txt");
+    assert_none(&identifiers::check_identifiers(&parsed_files(), &table));
+}
