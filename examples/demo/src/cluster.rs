@@ -74,6 +74,10 @@ impl DemoCluster {
     }
 
     /// Prints the end of each node's log to stderr, if the demo has started the nodes.
+    #[expect(
+        clippy::print_stderr,
+        reason = "stdout has the progress and the verdict"
+    )]
     pub(crate) fn show_logs(&self) {
         if let Self::Own(cluster) = self {
             for node in cluster.nodes() {

@@ -30,11 +30,12 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("config", &["batch", "types"]),
     ("encoding", &[]),
     ("filter", &["batch", "types"]),
-    ("identity", &["encoding", "types"]),
+    ("identity", &["encoding", "json", "types"]),
+    ("json", &[]),
     ("net", &["encoding", "types"]),
     ("otlp", &["batch", "net", "protocol", "types"]),
     ("protocol", &["batch", "config", "types"]),
-    ("schema", &["types"]),
+    ("schema", &["json", "types"]),
     ("secrets", &["encoding"]),
     ("types", &[]),
     // log
@@ -50,20 +51,20 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("services", &["client", "encoding", "protocol", "types"]),
     // interfaces
     ("doctor", &["client", "types"]),
-    ("http", &["cdc-config", "client", "doctor", "filter", "ingress", "net", "types"]),
+    ("http", &["cdc-config", "client", "doctor", "filter", "ingress", "json", "net", "types"]),
     ("ingress", &["client", "identity", "net", "types"]),
     ("kafka", &["batch", "client", "config", "identity", "ingress", "net", "types"]),
     ("text", &["client", "ingress", "net", "types"]),
     // workers
-    ("cdc", &["cdc-config", "client", "net", "postgres", "protocol", "secrets", "types", "worker"]),
+    ("cdc", &["cdc-config", "client", "json", "net", "postgres", "protocol", "secrets", "types", "worker"]),
     ("monitor", &["client"]),
     ("postgres", &["net", "types"]),
     ("push", &["client", "config", "filter", "net", "otlp", "secrets", "types", "worker"]),
     ("scheduler", &["client", "protocol", "types", "worker"]),
     ("worker", &["client", "types"]),
     // tools
-    ("cli", &["batch", "cdc-config", "client", "config", "doctor", "encoding", "identity", "net", "schema", "types"]),
-    ("server", &["broker", "cdc", "cli", "client", "encoding", "http", "ingress", "kafka", "monitor", "net", "otlp", "push", "raft", "scheduler", "secrets", "storage", "text", "types"]),
+    ("cli", &["batch", "cdc-config", "client", "config", "doctor", "encoding", "identity", "json", "net", "schema", "types"]),
+    ("server", &["broker", "cdc", "cli", "client", "encoding", "http", "ingress", "json", "kafka", "monitor", "net", "otlp", "push", "raft", "scheduler", "secrets", "storage", "text", "types"]),
 ];
 
 /// Third-party crates that only some of our crates may use.
@@ -99,6 +100,7 @@ const OWNERS: &Rows<'_> = &[
             "cli",
             "http",
             "identity",
+            "json",
             "kbroker-config",
             "receiver",
             "server",

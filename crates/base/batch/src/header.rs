@@ -64,7 +64,7 @@ impl TimestampType {
         }
     }
 
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let mut all = [Self::Create, Self::LogAppend].into_iter();
         all.find(|kind| kind.as_str() == text)
     }

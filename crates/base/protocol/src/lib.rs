@@ -12,52 +12,41 @@ mod caller;
 mod codec;
 mod connector_question;
 mod connector_topics;
-mod delivery_order;
 mod fetch_stream;
 mod grpc_timeout;
 mod hello;
 mod history;
 pub mod limits;
-mod message_format;
 mod methods;
 mod offset_spec;
 mod pieces;
 mod records;
-mod retry_policy;
 mod rich_status;
 mod scheduled_topics;
 pub mod services;
 mod status_map;
 mod stored_messages;
-mod subscription_config;
-mod subscription_secret;
 mod subscription_topics;
-mod subscription_values;
 pub mod topics;
 mod trace_parent;
 
 pub use api_error::{ApiError, ErrorFacts, LeaderHint, OffsetRange, RefusedRecord};
 pub use connector_question::ConnectorQuestion;
 pub use connector_topics::connector_progress_topic;
-pub use delivery_order::DeliveryOrder;
 pub use fetch_stream::{
     FETCH_PATH, FetchResponses, fetch_request, fetch_response, read_fetch_request,
 };
 pub use grpc_timeout::{read_timeout, write_timeout};
 pub use history::{HISTORY_PERIOD, history_topic};
-pub use message_format::MessageFormat;
 pub use methods::public_method;
 pub use offset_spec::OffsetSpec;
 pub use pieces::{Pieces, PiecesWriter};
 pub use records::MESSAGE_ID_HEADER;
-pub use retry_policy::RetryPolicy;
 pub use rich_status::{expects_bare_detail, with_bare_detail};
 pub use scheduled_topics::{
     schedule_dead_letter_topic, schedule_job, schedule_progress_topic, scheduled_topic,
 };
 pub use status_map::map_status;
-pub use subscription_config::{SubscriptionConfig, SubscriptionConfigError};
-pub use subscription_secret::SubscriptionSecret;
 pub use subscription_topics::{attempts_topic, dead_letter_topic, progress_topic};
 pub use trace_parent::TraceParent;
 

@@ -55,19 +55,4 @@ pub const JOB_WAIT_MS_MAX: u32 = 60_000;
 /// Default session timeout of a consumer group member or a job owner, in milliseconds.
 pub const SESSION_TIMEOUT_MS_DEFAULT: u32 = 10_000;
 
-/// Maximum length of the URL of an endpoint, in bytes.
-pub const ENDPOINT_BYTES_MAX: usize = 2_048;
-/// Maximum number of attempts to deliver a message, and of its redrives without force.
-pub const DELIVERY_ATTEMPTS_MAX: u32 = 1_000;
-/// Maximum time that an attempt can wait for a response, in milliseconds.
-pub const DELIVERY_TIMEOUT_MS_MAX: u32 = 600_000;
-/// Maximum pause before a retry, in milliseconds.
-pub const RETRY_DELAY_MS_MAX: u32 = 7 * 24 * 60 * 60 * 1_000;
-/// Maximum time without a successful attempt after which a subscription pauses itself, in milliseconds.
-pub const PAUSE_AFTER_MS_MAX: u32 = 30 * 24 * 60 * 60 * 1_000;
-/// Maximum number of requests of a subscription that are in flight.
-pub const SUBSCRIPTION_IN_FLIGHT_MAX: u32 = 1_024;
-/// Maximum number of secrets that sign the messages of a subscription.
-pub const SECRETS_PER_SUBSCRIPTION_MAX: usize = 4;
-
 const _: () = assert!(BATCH_BYTES_MAX < GRPC_MESSAGE_BYTES_MAX);

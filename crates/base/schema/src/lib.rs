@@ -12,7 +12,6 @@ mod bounded_text;
 mod compatibility;
 mod document;
 mod draft;
-mod duplicates;
 mod engine;
 mod error;
 mod formats;

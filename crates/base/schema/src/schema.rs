@@ -3,18 +3,18 @@
 use std::fmt;
 use std::sync::Arc;
 
+use flotilla_json::{DuplicateKey, find_duplicate};
 use serde_json::Value;
 
 use crate::bounded_text::bounded;
 use crate::document::{Document, TARGET};
 use crate::draft::Draft;
-use crate::duplicates::Duplicate;
 use crate::limits::{SCHEMA_BYTES_MAX, SCHEMA_DEPTH_MAX, SCHEMA_NODES_MAX, VIOLATIONS_MAX};
 use crate::pointer::join;
 use crate::targets::{Targets, TooDeep};
 use crate::{
-    SchemaError, Violation, Violations, Warning, duplicates, engine, meta_schema, reach, reduction,
-    targets, unused, violation,
+    SchemaError, Violation, Violations, Warning, engine, meta_schema, reach, reduction, targets,
+    unused, violation,
 };
 
 /// Maximum size of a payload, in bytes, for which all violations are reported. The library stores every violation,
@@ -102,10 +102,11 @@ impl Schema {
     /// Additional checks for schemas that are not stored yet: no object may have a duplicate key. Stored schemas
     /// with duplicate keys remain valid.
     pub fn check_new(&self) -> Result<(), SchemaError> {
-        match duplicates::find(&self.text) {
-            Some(Duplicate { pointer, line }) => Err(SchemaError::DuplicateKey { pointer, line }),
-            None => Ok(()),
-        }
+        let Some(DuplicateKey { path, line, .. }) = find_duplicate(&self.text) else {
+            return Ok(());
+        };
+        let pointer = path.iter().fold(String::new(), |at, step| join(&at, step));
+        Err(SchemaError::DuplicateKey { pointer, line })
     }
 
     /// Parts of the schema that have no effect, probably by mistake.

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_protocol::{
-    ApiError, SubscriptionConfig, dead_letter_topic, schedule_dead_letter_topic,
-};
+use flotilla_config::SubscriptionConfig;
+use flotilla_protocol::{ApiError, dead_letter_topic, schedule_dead_letter_topic};
 use flotilla_state::metadata::{MetadataCommand, MetadataState, Work, WorkCommand, WorkKind};
 use flotilla_types::{TopicName, WorkName};
 

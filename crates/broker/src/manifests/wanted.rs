@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_cdc_config::Properties;
+use flotilla_config::SubscriptionConfig;
 use flotilla_config::TopicConfig;
-use flotilla_protocol::SubscriptionConfig;
 use flotilla_protocol::topics::parse_config;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{WorkId, WorkKind};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_config::SubscriptionConfig;
 use flotilla_filter::Filter;
-use flotilla_protocol::SubscriptionConfig;
 use flotilla_protocol::v1::subscription_request::rewind::To;
 use flotilla_protocol::v1::subscription_request::{Kind, Mode, Redrive, Test};
 use flotilla_protocol::{ApiError, v1};

@@ -17,9 +17,10 @@ mod trace;
 
 use std::collections::BTreeMap;
 
+use flotilla_config::{SubscriptionConfig, SubscriptionConfigError};
 use flotilla_filter::Filter;
 use flotilla_net::check_url;
-use flotilla_protocol::{ApiError, SubscriptionConfig, SubscriptionConfigError};
+use flotilla_protocol::ApiError;
 use flotilla_state::metadata::{WorkId, WorkKind};
 use flotilla_types::{ErrorCode, WorkName};
 

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_protocol::{ApiError, SubscriptionConfig, SubscriptionSecret};
+use flotilla_config::{SubscriptionConfig, SubscriptionSecret};
+use flotilla_protocol::ApiError;
 use flotilla_secrets::{SecretKeys, subscription_place};
 use flotilla_types::{ErrorCode, WorkName};
 

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use flotilla_config::SubscriptionConfig;
 use flotilla_protocol::v1::subscriptions_server::Subscriptions;
-use flotilla_protocol::{ApiError, SubscriptionConfig, progress_topic, v1};
+use flotilla_protocol::{ApiError, progress_topic, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataCommand, WorkCommand, WorkKind};
 use flotilla_types::{ErrorCode, PrincipalKind, WorkName};

@@ -116,11 +116,13 @@ pub use services::{
 
 pub use flotilla_batch::{Compression, Header};
 pub use flotilla_config::TopicConfig;
+pub use flotilla_config::{
+    DeliveryOrder, MessageFormat, RetryPolicy, SubscriptionConfig, SubscriptionSecret,
+};
 pub use flotilla_kbroker_config::{KavakConfig, KavakError};
 pub use flotilla_net::{ClientTls, ClientTlsFiles, KeyFiles, TlsError};
 pub use flotilla_protocol::{
-    ApiError, DeliveryOrder, ErrorFacts, LeaderHint, MESSAGE_ID_HEADER, MessageFormat, OffsetRange,
-    OffsetSpec, RetryPolicy, SubscriptionConfig, SubscriptionSecret, TraceParent,
+    ApiError, ErrorFacts, LeaderHint, MESSAGE_ID_HEADER, OffsetRange, OffsetSpec, TraceParent,
     dead_letter_topic,
 };
 pub use flotilla_types::{

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use flotilla_cdc_config::{DeletedRows, EventField, RowEvents};
+use flotilla_json::{Node, NodeKind, quoted, unquoted};
 
 use crate::event::{Event, EventError};
-use crate::json::{Node, NodeKind, quoted, read_event, unquoted};
+use crate::json::read_event;
 
 /// The name of the field that marks deleted rows.
 const DELETED: &str = "__deleted";
@@ -102,7 +103,7 @@ impl<'a> Change<'a> {
     /// The schema of `after`, with those of the other fields.
     fn row_schema(&self, settings: &RowEvents, is_marked: bool) -> Option<String> {
         let schema = self.schema.as_ref()?;
-        let after = schema.field_schema("after")?;
+        let after = field_schema(schema, "after")?;
         let mut added = Vec::new();
         if is_marked {
             added.push(format!(
@@ -113,11 +114,15 @@ impl<'a> Change<'a> {
             let part = field
                 .part
                 .as_ref()
-                .and_then(|part| schema.field_schema(part));
-            let found = part.and_then(|part| part.field_schema(&field.field));
-            if let Some(found) = found.or_else(|| schema.field_schema(&field.field)) {
+                .and_then(|part| field_schema(schema, part));
+            let found = part.and_then(|part| field_schema(part, &field.field));
+            if let Some(found) = found.or_else(|| field_schema(schema, &field.field)) {
                 let name = format!("\"optional\":true,\"field\":{}", quoted(&field.name));
-                added.push(found.without(&["\"optional\"", "\"default\"", "\"field\""], name));
+                added.push(without(
+                    found,
+                    &["\"optional\"", "\"default\"", "\"field\""],
+                    name,
+                ));
             }
         }
         let fields = after.get("fields")?;
@@ -128,34 +133,32 @@ impl<'a> Change<'a> {
             ","
         };
         let fields = format!("\"fields\":{fields}{separator}{}]", added.join(","));
-        Some(after.without(&["\"fields\"", "\"field\""], fields))
+        Some(without(after, &["\"fields\"", "\"field\""], fields))
     }
 }
 
-impl<'a> Node<'a> {
-    /// The schema of a field of a struct, within the schema of the struct.
-    fn field_schema(&self, name: &str) -> Option<&Node<'a>> {
-        let NodeKind::Array(fields) = &self.get("fields")?.kind else {
-            return None;
-        };
-        let is_field = |schema: &&Node<'_>| {
-            schema
-                .get("field")
-                .is_some_and(|field| unquoted(field.text) == name)
-        };
-        fields.iter().find(is_field)
-    }
+/// The schema of a field of a struct, within the schema of the struct.
+fn field_schema<'a>(schema: &'a Node<'a>, name: &str) -> Option<&'a Node<'a>> {
+    let NodeKind::Array(fields) = &schema.get("fields")?.kind else {
+        return None;
+    };
+    let is_field = |schema: &&Node<'_>| {
+        schema
+            .get("field")
+            .is_some_and(|field| unquoted(field.text) == name)
+    };
+    fields.iter().find(is_field)
+}
 
-    /// The object with other fields in place of some. The names have quotes.
-    fn without(&self, names: &[&str], others: String) -> String {
-        let NodeKind::Object(fields) = &self.kind else {
-            return self.text.to_owned();
-        };
-        let fields = fields.iter().filter(|(name, _)| !names.contains(name));
-        let fields = fields.map(|(name, value)| format!("{name}:{}", value.text));
-        let fields: Vec<_> = fields.chain([others]).collect();
-        format!("{{{}}}", fields.join(","))
-    }
+/// The object with other fields in place of some. The names have quotes.
+fn without(object: &Node<'_>, names: &[&str], others: String) -> String {
+    let NodeKind::Object(fields) = &object.kind else {
+        return object.text.to_owned();
+    };
+    let fields = fields.iter().filter(|(name, _)| !names.contains(name));
+    let fields = fields.map(|(name, value)| format!("{name}:{}", value.text));
+    let fields: Vec<_> = fields.chain([others]).collect();
+    format!("{{{}}}", fields.join(","))
 }
 
 /// A row with more fields. A deleted row without a replica identity has no columns.

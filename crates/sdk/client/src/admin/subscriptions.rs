@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_protocol::SubscriptionConfig;
+use flotilla_config::SubscriptionConfig;
 use flotilla_protocol::v1::create_subscription_request::{Earliest, Start};
 use flotilla_protocol::v1::subscriptions_client::SubscriptionsClient;
 use flotilla_protocol::{ApiError, v1};

@@ -11,7 +11,6 @@ use flotilla_client::{ExportedManifest, Manifest, TopicSpec};
 use serde_json::{Map, Value, json};
 
 use crate::failure::Failure;
-use crate::json_text;
 use crate::output::OutputFormat;
 
 /// For files with secrets of connectors.
@@ -130,7 +129,7 @@ fn write_topic(topic: &TopicSpec, text: &mut String) -> std::fmt::Result {
     }
     if let Some(schema) = &topic.schema {
         writeln!(text, "    schema: |")?;
-        for line in json_text::lay_out(schema).lines() {
+        for line in flotilla_json::lay_out(schema).lines() {
             writeln!(text, "      {line}")?;
         }
     }
@@ -279,11 +278,11 @@ mod tests {
             assert_eq!(file.manifest.subscriptions, Some(vec![subscription()]));
             assert_eq!(file.manifest.connectors, Some(vec![connector()]));
             let topics = file.manifest.topics.into_iter().map(|topic| TopicSpec {
-                schema: topic.schema.map(|schema| json_text::compact(&schema)),
+                schema: topic.schema.map(|schema| flotilla_json::compact(&schema)),
                 ..topic
             });
             let mut expected = exported().manifest.topics;
-            expected[0].schema = Some(json_text::compact(SCHEMA));
+            expected[0].schema = Some(flotilla_json::compact(SCHEMA));
             assert_eq!(topics.collect::<Vec<_>>(), expected, "{text}");
         }
     }

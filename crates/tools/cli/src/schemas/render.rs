@@ -7,7 +7,6 @@ use serde_json::value::RawValue;
 
 use crate::Output;
 use crate::failure::Failure;
-use crate::json_text;
 use crate::output::{OutputFormat, Table};
 
 #[derive(Serialize)]
@@ -101,7 +100,7 @@ pub(super) fn schema(
     output: &mut Output,
 ) -> Result<(), Failure> {
     match format {
-        OutputFormat::Table => output.line(json_text::lay_out(&version.schema)),
+        OutputFormat::Table => output.line(flotilla_json::lay_out(&version.schema)),
         OutputFormat::Json => output.json(&VersionsJson {
             topic: topic.as_str(),
             versions: vec![version_json(version)],
@@ -110,7 +109,7 @@ pub(super) fn schema(
 }
 
 fn version_json(version: &SchemaVersion) -> VersionJson {
-    let schema = RawValue::from_string(json_text::compact(&version.schema));
+    let schema = RawValue::from_string(flotilla_json::compact(&version.schema));
     let schema = schema.or_else(|_| serde_json::value::to_raw_value(&version.schema));
     VersionJson {
         version: version.version,

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use flotilla_cli::notation::whole;
-use flotilla_cli::{read_json, read_yaml};
+use flotilla_cli::read_yaml;
+use flotilla_json::parse_strict;
 use serde_json::Value as Tree;
 
 use super::error::ConfigError;
@@ -20,7 +21,10 @@ pub(super) enum Language {
 impl Language {
     pub(super) fn parse(self, file: &Path, text: &str) -> Result<Tree, ConfigError> {
         let (language, parsed) = match self {
-            Self::Json => ("JSON", read_json(text)),
+            Self::Json => (
+                "JSON",
+                parse_strict(text).map_err(|error| error.to_string()),
+            ),
             Self::Yaml => ("YAML", read_yaml(text)),
         };
         parsed.map_err(|detail| syntax(file, language, detail))

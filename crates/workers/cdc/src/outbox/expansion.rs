@@ -1,9 +1,10 @@
 //! Payloads that are text with JSON become JSON. Fields keep their order, and numbers their digits.
 
+use flotilla_json::{Node, NodeKind, quoted, unquoted};
 use serde_json::{Value, json};
 
 use super::field::named;
-use crate::json::{Node, NodeKind, quoted, read, unquoted};
+use crate::json::{connect_type, read};
 
 /// Makes JSON of text, with the schema that Debezium finds in it.
 pub(super) struct Expansion {
@@ -70,7 +71,7 @@ impl Expansion {
                     fields: shapes,
                 })
             }
-            scalar => Some(Shape::Scalar(scalar.type_name())),
+            scalar => Some(Shape::Scalar(connect_type(scalar))),
         })
     }
 
@@ -144,7 +145,9 @@ impl Shape {
                 }
                 written.push('}');
             }
-            (Self::Scalar(name), kind) if *name == kind.type_name() => written.push_str(node.text),
+            (Self::Scalar(name), kind) if *name == connect_type(kind) => {
+                written.push_str(node.text)
+            }
             _ => return Err("the elements of an array have different types".to_owned()),
         }
         Ok(())

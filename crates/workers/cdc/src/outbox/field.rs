@@ -6,13 +6,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use flotilla_cdc_config::OutboxForm;
+use flotilla_json::{Node, NodeKind, quoted};
 use flotilla_postgres::{Row, Value};
 use serde_json::json;
 
 use super::time;
 use crate::change::{Column, Table};
 use crate::event::EventError;
-use crate::json::{Node, NodeKind, quoted};
 
 /// What an event is made of.
 pub(super) enum Record<'a> {

@@ -15,11 +15,12 @@ use std::iter;
 use bytes::Bytes;
 use flotilla_cdc_config::{OnInvalidOperation, Outbox, OutboxField, OutboxForm, OutboxPlacement};
 use flotilla_client::TopicName;
+use flotilla_json::quoted;
 use serde_json::json;
 
 use crate::change::{Change, ChangeKind, Origin, Table};
 use crate::event::{Event, EventError};
-use crate::json::{quoted, read_object};
+use crate::json::read_object;
 use expansion::Expansion;
 use field::{Field, Kind, Record};
 

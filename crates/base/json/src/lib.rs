@@ -1,0 +1,14 @@
+//! JSON as it is written: for callers that must keep digits and the order of keys, or refuse duplicate keys.
+//!
+//! `serde_json` decides what is valid. One tokenizer then serves everything that needs the original text.
+
+mod duplicates;
+mod layout;
+mod readable;
+mod tokens;
+mod tree;
+
+pub use duplicates::{DuplicateKey, StrictError, find_duplicate, parse_strict};
+pub use layout::{compact, lay_out, without_spaces};
+pub use readable::check_readable;
+pub use tree::{Node, NodeKind, quoted, unquoted};
