@@ -7,6 +7,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use flotilla_dial::KeyFiles;
 use flotilla_encoding::pem_private_key;
 use flotilla_types::NodeId;
 use rcgen::{
@@ -15,7 +16,6 @@ use rcgen::{
 };
 
 use crate::certificate::NodeDomain;
-use crate::keyring::KeyFiles;
 
 const NAME: &str = "Flotilla development authority";
 /// Certificates are valid from slightly before their creation, because the clocks of machines differ.

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use flotilla_dial::{KeyFiles, TlsError, pem, server_name};
 use flotilla_types::{ErrorChain, NodeId, Timestamp};
 use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
 use parking_lot::RwLock;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -21,20 +22,11 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::sync::CancellationToken;
 
 use crate::certificate::{CertificateNames, NodeDomain};
-use crate::error::TlsError;
-use crate::pem;
 
 const HTTP_1: &[u8] = b"http/1.1";
 pub(crate) const HTTP_2: &[u8] = b"h2";
 const EXPIRY: &str = "flotilla_tls_certificate_expires_timestamp_seconds";
 const FAILED: &str = "flotilla_tls_handshakes_failed_total";
-
-/// A certificate, followed by those of intermediate authorities, and its private key. Both are in PEM format.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyFiles {
-    pub certificate: PathBuf,
-    pub key: PathBuf,
-}
 
 /// The certificate files of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -262,12 +254,6 @@ impl Keyring {
             ))
         }
     }
-}
-
-/// The name that the certificate of the other end must contain.
-pub(crate) fn server_name(host: &str) -> io::Result<ServerName<'static>> {
-    ServerName::try_from(host.to_owned())
-        .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, format!("{host:?}: {error}")))
 }
 
 impl KeyringFiles {

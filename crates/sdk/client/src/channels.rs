@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_net::{ClientTls, Source, connect_tcp};
+use flotilla_dial::{ClientTls, Source, connect_tcp};
 use flotilla_protocol::ApiError;
 use flotilla_protocol::limits::{
     GRPC_CONNECTION_WINDOW_BYTES, GRPC_FRAME_BYTES, GRPC_KEEPALIVE_INTERVAL_MS,

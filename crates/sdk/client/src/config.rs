@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use flotilla_dial::ClientTls;
 use flotilla_kbroker_config::KavakConfig;
-use flotilla_net::ClientTls;
 use flotilla_types::{ErrorCode, Timestamp};
 use tonic::metadata::{Ascii, MetadataValue};
 

@@ -119,8 +119,8 @@ pub use flotilla_config::TopicConfig;
 pub use flotilla_config::{
     DeliveryOrder, MessageFormat, RetryPolicy, SubscriptionConfig, SubscriptionSecret,
 };
+pub use flotilla_dial::{ClientTls, ClientTlsFiles, KeyFiles, TlsError};
 pub use flotilla_kbroker_config::{KavakConfig, KavakError};
-pub use flotilla_net::{ClientTls, ClientTlsFiles, KeyFiles, TlsError};
 pub use flotilla_protocol::{
     ApiError, ErrorFacts, LeaderHint, MESSAGE_ID_HEADER, OffsetRange, OffsetSpec, TraceParent,
     dead_letter_topic,

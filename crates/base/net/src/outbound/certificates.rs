@@ -3,11 +3,10 @@
 use std::fmt;
 use std::path::Path;
 
+use flotilla_dial::{TlsError, pem};
 use rustls::{ClientConfig, RootCertStore};
 
 use super::client;
-use crate::error::TlsError;
-use crate::pem;
 
 /// Text in PEM format, and the setting that it comes from. Errors contain the name.
 #[derive(Clone, PartialEq, Eq)]

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_dial::{TlsError, pem};
 use flotilla_types::ErrorChain;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Client, RequestBuilder, Url, redirect};
@@ -14,8 +15,6 @@ use tokio::time::timeout;
 
 use super::resolver::{GuardedResolver, check_port};
 use super::{AllowedNetworks, HostLookup, OutboundCertificates, SystemLookup};
-use crate::error::TlsError;
-use crate::pem;
 
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 /// Load balancers close idle connections after 60 seconds or later.

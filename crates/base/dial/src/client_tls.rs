@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::error::TlsError;
-use crate::keyring::{KeyFiles, server_name};
 use crate::pem;
 
 /// The certificate files of a client.
@@ -21,6 +21,13 @@ pub struct ClientTlsFiles {
     pub authorities: Option<PathBuf>,
     /// The client certificate and its key. Default: none.
     pub own: Option<KeyFiles>,
+}
+
+/// A certificate, followed by those of intermediate authorities, and its private key. Both are in PEM format.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyFiles {
+    pub certificate: PathBuf,
+    pub key: PathBuf,
 }
 
 /// TLS settings for connections to nodes. Cheap to clone.
@@ -74,4 +81,10 @@ impl fmt::Debug for ClientTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("ClientTls")
     }
+}
+
+/// The name that the certificate of the other end must contain.
+pub fn server_name(host: &str) -> io::Result<ServerName<'static>> {
+    ServerName::try_from(host.to_owned())
+        .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, format!("{host:?}: {error}")))
 }

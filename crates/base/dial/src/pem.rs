@@ -12,11 +12,11 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use crate::error::TlsError;
 
 /// The cryptography provider of all TLS connections and signatures.
-pub(crate) fn provider() -> Arc<CryptoProvider> {
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }
 
-pub(crate) fn read(file: &Path) -> Result<Vec<u8>, TlsError> {
+fn read(file: &Path) -> Result<Vec<u8>, TlsError> {
     std::fs::read(file).map_err(|source| TlsError::Read {
         file: file.to_owned(),
         source,
@@ -24,25 +24,22 @@ pub(crate) fn read(file: &Path) -> Result<Vec<u8>, TlsError> {
 }
 
 /// Reads a certificate followed by those of intermediate authorities.
-pub(crate) fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     certificates_in(file, &read(file)?)
 }
 
 /// Like [`certificates`], for a text. Errors contain the name.
-pub(crate) fn certificates_in(
-    name: &Path,
-    text: &[u8],
-) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub fn certificates_in(name: &Path, text: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let blocks = blocks(name, text)?.into_iter();
     Ok(blocks.map(|(_, found)| found).collect())
 }
 
-pub(crate) fn key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+pub fn key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     key_in(file, &read(file)?)
 }
 
 /// Like [`key`], for a text.
-pub(crate) fn key_in(file: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
+pub fn key_in(file: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
     let found = pem_private_key(text).map_err(|fault| unusable(file, &fault))?;
     PrivateKeyDer::from_pem_slice(found.text.as_bytes()).map_err(|_| TlsError::Certificate {
         file: file.to_owned(),
@@ -54,14 +51,14 @@ pub(crate) fn key_in(file: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>,
 }
 
 /// Reads all certificates of a file as trusted authorities.
-pub(crate) fn authorities(file: &Path) -> Result<Arc<RootCertStore>, TlsError> {
+pub fn authorities(file: &Path) -> Result<Arc<RootCertStore>, TlsError> {
     let mut roots = RootCertStore::empty();
     add_authorities(&mut roots, file, &read(file)?)?;
     Ok(Arc::new(roots))
 }
 
 /// Adds all certificates of a text as trusted authorities. Errors contain the name.
-pub(crate) fn add_authorities(
+pub fn add_authorities(
     roots: &mut RootCertStore,
     file: &Path,
     text: &[u8],
@@ -106,7 +103,7 @@ fn unusable(file: &Path, fault: &PemError) -> TlsError {
 }
 
 /// The trusted authorities of the operating system.
-pub(crate) fn system_authorities() -> Result<Arc<RootCertStore>, TlsError> {
+pub fn system_authorities() -> Result<Arc<RootCertStore>, TlsError> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     if roots.is_empty() {
