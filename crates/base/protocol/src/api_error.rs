@@ -6,7 +6,9 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use flotilla_types::{ErrorCode, LeaderEpoch, NodeId, Offset};
+use prost::Message;
 use tonic::{Code, Status};
 
 use crate::{rich_status, v1};
@@ -149,6 +151,13 @@ impl ApiError {
         };
         Self::new(code, status.message())
     }
+}
+
+/// Converts a status to the form with an `ErrorDetail` alone.
+pub fn with_bare_detail(status: &Status) -> Status {
+    let detail = v1::ErrorDetail::from(ApiError::from_status(status));
+    let detail = Bytes::from(detail.encode_to_vec());
+    Status::with_details(status.code(), status.message(), detail)
 }
 
 impl From<ApiError> for Status {
@@ -340,8 +349,6 @@ fn on_the_wire(code: ErrorCode) -> (v1::ErrorCode, Code) {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-
     use super::*;
 
     #[test]

@@ -30,7 +30,9 @@ mod subscription_topics;
 pub mod topics;
 mod trace_parent;
 
-pub use api_error::{ApiError, ErrorFacts, LeaderHint, OffsetRange, RefusedRecord};
+pub use api_error::{
+    ApiError, ErrorFacts, LeaderHint, OffsetRange, RefusedRecord, with_bare_detail,
+};
 pub use connector_question::ConnectorQuestion;
 pub use connector_topics::connector_progress_topic;
 pub use fetch_stream::{
@@ -42,7 +44,7 @@ pub use methods::public_method;
 pub use offset_spec::OffsetSpec;
 pub use pieces::{Pieces, PiecesWriter};
 pub use records::MESSAGE_ID_HEADER;
-pub use rich_status::{expects_bare_detail, with_bare_detail};
+pub use rich_status::expects_bare_detail;
 pub use scheduled_topics::{
     schedule_dead_letter_topic, schedule_job, schedule_progress_topic, scheduled_topic,
 };

@@ -5,7 +5,7 @@
 //! `ErrorDetail` alone. Clients and nodes of these versions cannot read the new form, because the fields of the
 //! two messages conflict, so they still get the old one; see [`expects_bare_detail`]. Both forms can be read.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use bytes::Bytes;
 use flotilla_types::ErrorCode;
@@ -14,8 +14,9 @@ use prost_types::Any;
 use tonic::codegen::http::header::USER_AGENT;
 use tonic::codegen::http::{HeaderMap, HeaderValue};
 use tonic::{Code, Status};
+use tonic_types::pb::{ErrorInfo, RetryInfo, Status as RpcStatus};
 
-use crate::{ApiError, v1};
+use crate::v1;
 
 const ERROR_DETAIL: &str = "type.googleapis.com/flotilla.v1.ErrorDetail";
 const ERROR_INFO: &str = "type.googleapis.com/google.rpc.ErrorInfo";
@@ -37,32 +38,6 @@ const MESSAGE_HEADER_BYTES_MAX: usize = 2_700;
 /// message.
 const DETAIL_MESSAGE_BYTES_MAX: usize = 500;
 
-#[derive(Clone, PartialEq, Message)]
-struct RpcStatus {
-    #[prost(int32, tag = "1")]
-    code: i32,
-    #[prost(string, tag = "2")]
-    message: String,
-    #[prost(message, repeated, tag = "3")]
-    details: Vec<Any>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct ErrorInfo {
-    #[prost(string, tag = "1")]
-    reason: String,
-    #[prost(string, tag = "2")]
-    domain: String,
-    #[prost(btree_map = "string, string", tag = "3")]
-    metadata: BTreeMap<String, String>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct RetryInfo {
-    #[prost(message, optional, tag = "1")]
-    retry_delay: Option<prost_types::Duration>,
-}
-
 /// Creates the status for a call that fails with this error.
 pub(crate) fn write(code: Code, reason: ErrorCode, mut detail: v1::ErrorDetail) -> Status {
     let message = within(&detail.message, MESSAGE_HEADER_BYTES_MAX, header_bytes);
@@ -72,7 +47,7 @@ pub(crate) fn write(code: Code, reason: ErrorCode, mut detail: v1::ErrorDetail) 
     let info = ErrorInfo {
         reason: reason.as_str().to_owned(),
         domain: DOMAIN.to_owned(),
-        metadata: BTreeMap::new(),
+        metadata: HashMap::new(),
     };
     // Libraries may automatically retry requests whose error has this detail.
     let retry = (detail.definite && detail.retryable).then_some(RetryInfo {
@@ -109,13 +84,6 @@ pub fn expects_bare_detail(request: &HeaderMap) -> bool {
     agent.is_some_and(|agent| agent.starts_with(EARLIER_USER_AGENT))
 }
 
-/// Converts a status to the form with an `ErrorDetail` alone.
-pub fn with_bare_detail(status: &Status) -> Status {
-    let detail = v1::ErrorDetail::from(ApiError::from_status(status));
-    let detail = Bytes::from(detail.encode_to_vec());
-    Status::with_details(status.code(), status.message(), detail)
-}
-
 fn any(type_url: &str, message: &impl Message) -> Any {
     Any {
         type_url: type_url.to_owned(),
@@ -147,6 +115,7 @@ fn header_bytes(character: char) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{ApiError, with_bare_detail};
 
     fn error(code: ErrorCode) -> ApiError {
         ApiError::new(code, "no")
