@@ -1,0 +1,6 @@
+//! Change capture from PostgreSQL.
+
+pub(crate) mod changes;
+mod connect_rest;
+mod second_decoder;
+mod starts;

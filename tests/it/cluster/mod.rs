@@ -1,0 +1,8 @@
+//! The life of a cluster: nodes join, stop, restart and lose their disks.
+
+mod graceful_stop;
+mod large_restart;
+mod majority_lost;
+mod membership;
+mod same_name;
+mod wiped_node;

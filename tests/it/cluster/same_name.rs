@@ -1,0 +1,61 @@
+//! Nodes that start with the name of a cluster that was formed without them.
+
+use std::time::Duration;
+
+use flotilla_client::{NodeId, ProducerConfig};
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::phase::phase;
+use flotilla_harness::workload::{Writing, read_whole, write};
+
+use crate::support::topics::{create, name};
+
+const REFUSAL_LIMIT: Duration = Duration::from_secs(20);
+
+/// Goal: two new nodes cannot form a second cluster next to an existing one. A single node has records. Two new nodes
+/// are started with a list of all three nodes, of which they are a majority. The first node keeps its cluster and its
+/// records, and the new nodes stop with the advice to join.
+#[tokio::test(flavor = "multi_thread")]
+async fn new_nodes_found_no_cluster_beside_one_that_there_is() {
+    let mut cluster = Cluster::start(1).await;
+    let client = cluster.client().await;
+    let topic = name("orders");
+    create(&client, &topic, 1, 1).await;
+    let writing = Writing {
+        topic: topic.clone(),
+        producer: 1,
+        record_count: 1_000,
+        value_bytes: 100,
+        key_count: 0,
+    };
+    let written = write(&client, &writing, ProducerConfig::default(), |_| ()).await;
+    let mut history = written.unwrap();
+    assert_eq!(history.acknowledged_count(), 1_000);
+
+    phase("nodes 2 and 3 are new, and all have a list of three");
+    cluster.kill_all();
+    cluster.add_founders(2);
+    for id in [1, 2, 3].map(NodeId::new) {
+        cluster.node_mut(id).start();
+    }
+    for id in [2, 3].map(NodeId::new) {
+        let node = cluster.node_mut(id);
+        let ended = node.wait_for_end(REFUSAL_LIMIT).await;
+        assert_eq!(ended.code(), Some(70), "{}", node.log_tail(20));
+        let log = node.log();
+        assert!(log.contains("founded without node"), "{log}");
+        assert!(log.contains("--join"), "{log}");
+    }
+
+    phase("node 1 has everything, also after a restart");
+    for _ in 0..2 {
+        cluster.wait_ready().await;
+        let client = cluster.client().await;
+        for reading in read_whole(&client, &topic).await.unwrap() {
+            history.note_reading(reading);
+        }
+        history.assert_promise_kept();
+        let node = cluster.node_mut(NodeId::new(1));
+        node.kill();
+        node.start();
+    }
+}

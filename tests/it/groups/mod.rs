@@ -1,0 +1,7 @@
+//! Consumer groups and jobs.
+
+mod consumer_groups;
+mod fenced_owners;
+mod fencing;
+mod initial_offsets;
+mod jobs;

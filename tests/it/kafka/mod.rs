@@ -1,0 +1,7 @@
+//! The port for Kafka's clients.
+
+mod bad_input;
+mod groups;
+mod protocol;
+mod requests;
+pub(crate) mod security;

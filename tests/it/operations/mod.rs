@@ -1,0 +1,9 @@
+//! The command line, backups, monitoring and tracing.
+
+mod backup;
+mod command_line;
+mod monitoring;
+mod real_files;
+mod spans;
+mod trace;
+mod trace_sources;

@@ -1,0 +1,12 @@
+//! Push delivery and scheduled messages.
+
+mod control;
+pub(crate) mod delivery;
+mod faults;
+mod policies;
+mod receiver;
+mod recovery;
+mod redrive;
+mod scheduled;
+mod secrets;
+mod surplus;

@@ -1,0 +1,122 @@
+//! Push delivery: redrives of a part of the dead letters.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use flotilla_client::admin::{RedriveOptions, SubscriptionRequest};
+use flotilla_client::{ErrorCode, ProducerRecord};
+use flotilla_harness::cluster::flotilla;
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::{Endpoint, Received, Reply};
+use flotilla_harness::http::{HttpRequest, ask};
+use flotilla_harness::phase::phase;
+use serde_json::json;
+
+use crate::push::delivery::{
+    LIMIT, carry_out, delivering_node, describe, publish, read, start_cluster, subscription, work,
+};
+use crate::support::topics::{create, name};
+
+const COUNT: usize = 80;
+const RATE: u32 = 20;
+const FILTER: &str = r#"headers["dead-letter-status"] == "500""#;
+
+/// Goal: an operator redrives the messages that failed because of a bug, slowly, and later the others. The delivering node is
+/// killed meanwhile. Each dead letter is redriven, and no other message.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_redrive_delivers_what_its_filter_selects_and_leaves_the_others() {
+    let mut cluster = start_cluster(3).await;
+    let client = cluster.client().await;
+    let (topic, admin) = (name("orders"), client.admin());
+    create(&client, &topic, 1, 3).await;
+    let refuse = |request: &Received| {
+        let is_bug = request.body.starts_with(b"bug");
+        Reply::Status(if is_bug { 500 } else { 409 })
+    };
+    let endpoint = Endpoint::start(refuse).await;
+    let new = subscription("billing", &topic, &endpoint, &[("max_attempts", "1")]);
+    admin.create_subscription(new).await.unwrap();
+    let texts =
+        (0..COUNT).flat_map(|number| [format!("bug {number}"), format!("conflict {number}")]);
+    let records = texts.map(|text| ProducerRecord::new(topic.clone(), text));
+    publish(&client, records.collect()).await;
+    until("they are dead letters", LIMIT, async || {
+        (read(&client, &name("billing_errors")).await.len() == 2 * COUNT).then_some(())
+    })
+    .await;
+    let received = endpoint.received_count();
+    endpoint.decide(|_| Reply::Status(200));
+
+    phase("how many there are");
+    let billing = work("billing");
+    let count = async |filter: Option<&str>| {
+        let options = RedriveOptions {
+            filter: filter.map(str::to_owned),
+            ..RedriveOptions::default()
+        };
+        admin.dry_run_redrive(&billing, options).await
+    };
+    assert_eq!(count(None).await.unwrap(), 2 * COUNT as u64);
+    assert_eq!(count(Some(FILTER)).await.unwrap(), COUNT as u64);
+    let refused = count(Some("header == 1")).await.unwrap_err();
+    assert_eq!(refused.code(), ErrorCode::InvalidArgument);
+    assert!(
+        refused.to_string().contains("there is no header"),
+        "{refused}"
+    );
+
+    phase("ten with the command line");
+    let bootstrap = cluster.bootstrap_argument();
+    let line = [
+        "subscription",
+        "redrive",
+        "billing",
+        "--max-messages=10",
+        "--rate",
+        "50",
+    ];
+    let line = [&line[..], &["--filter", FILTER, &bootstrap]].concat();
+    let outcome = flotilla(&line, "").await;
+    assert_eq!(outcome.code, Some(0), "{}", outcome.stderr);
+    assert_eq!(endpoint.accepted().len(), 10);
+    assert_eq!(count(Some(FILTER)).await.unwrap(), COUNT as u64 - 10);
+
+    phase("the others over HTTP, and the node that delivers is killed");
+    let body = json!({"filter": FILTER, "rate": RATE});
+    let request = HttpRequest::post("/v1/subscriptions/billing/redrive", body.to_string());
+    let accepted = ask(&cluster.nodes()[0].http_address(), &request)
+        .await
+        .unwrap();
+    assert_eq!(accepted.status, 202, "{}", accepted.text());
+    until("a part has arrived", LIMIT, async || {
+        (endpoint.accepted().len() >= COUNT / 2).then_some(())
+    })
+    .await;
+    let killed = delivering_node(&client, "billing").await;
+    cluster.node_mut(killed).kill();
+    until("the redrive is done", LIMIT, async || {
+        describe(&client, "billing")
+            .await
+            .requests
+            .is_empty()
+            .then_some(())
+    })
+    .await;
+    let expected: BTreeSet<_> = (0..COUNT).map(|number| format!("bug {number}")).collect();
+    let accepted = endpoint.accepted();
+    assert_eq!(accepted.keys().cloned().collect::<BTreeSet<_>>(), expected);
+    let times = endpoint.received()[received + 10..].to_vec();
+    let took = times.last().unwrap().at - times[0].at;
+    let expected = Duration::from_secs(1) * (COUNT as u32 - 10) / RATE;
+    assert!(took >= expected * 4 / 5, "{took:?}, not {expected:?}");
+
+    phase("everything else");
+    assert_eq!(count(None).await.unwrap(), COUNT as u64);
+    let all = SubscriptionRequest::Redrive(RedriveOptions::default());
+    carry_out(&client, "billing", all.clone()).await;
+    assert_eq!(endpoint.accepted().len(), 2 * COUNT);
+    assert_eq!(count(None).await.unwrap(), 0);
+    let received = endpoint.received_count();
+    carry_out(&client, "billing", all).await;
+    assert_eq!(endpoint.received_count(), received);
+}

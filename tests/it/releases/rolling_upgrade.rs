@@ -1,0 +1,191 @@
+//! Nodes of the previous and the current release in one cluster under load.
+//!
+//! These tests need the binary of the previous release. `make test-upgrade` runs them.
+
+use std::env;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use flotilla_client::{Client, GroupId, NodeId, ProducerConfig, TopicName};
+use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla, flotilla_binary};
+use flotilla_harness::condition::until;
+use flotilla_harness::group_worker::{Processed, Worker};
+use flotilla_harness::history::History;
+use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::wait_until_caught_up;
+use flotilla_harness::workload::{Writing, read_whole, write};
+
+use crate::support::topics::{create, name};
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+fn released_binary() -> PathBuf {
+    let path = env::var_os("FLOTILLA_RELEASED_BIN");
+    path.expect("FLOTILLA_RELEASED_BIN names the binary of the last release")
+        .into()
+}
+
+async fn start_released() -> Cluster {
+    let options = ClusterOptions {
+        node_count: 3,
+        settings: Vec::new(),
+    };
+    Cluster::start_prepared(options, |node| node.use_binary(released_binary())).await
+}
+
+/// Writes until `stop` is set. The history contains every record.
+async fn write_until(
+    client: Client,
+    topic: TopicName,
+    producer: u32,
+    stop: Arc<AtomicBool>,
+) -> History {
+    let mut history = History::default();
+    let mut producer = producer * 1_000;
+    while !stop.load(Ordering::Relaxed) {
+        producer += 1;
+        let writing = Writing {
+            topic: topic.clone(),
+            producer,
+            record_count: 500,
+            value_bytes: 100,
+            key_count: 10,
+        };
+        let written = write(&client, &writing, ProducerConfig::default(), |_| ()).await;
+        history.merge(written.unwrap());
+    }
+    history
+}
+
+/// Creates a topic through every node, with a profile that contains a setting which the last release does not know.
+/// The first node also applies a file with such a topic.
+async fn create_by_profile(cluster: &Cluster, name: &str) {
+    for node in cluster.nodes() {
+        let bootstrap = format!("--bootstrap={}", node.client_address());
+        let topic = format!("kbroker-{name}-{}", node.id());
+        let arguments = [
+            "topic",
+            "create",
+            &topic,
+            "--profile",
+            "kbroker",
+            &bootstrap,
+        ];
+        let created = flotilla(&arguments, "").await;
+        assert_eq!(created.code, Some(0), "{}", created.stderr);
+    }
+    let bootstrap = format!("--bootstrap={}", cluster.nodes()[0].client_address());
+    let file = format!("topics: [{{name: applied-{name}, profile: kbroker}}]");
+    let applied = flotilla(&["apply", "-f", "-", "--yes", &bootstrap], &file).await;
+    assert_eq!(applied.code, Some(0), "{}", applied.stderr);
+}
+
+/// Goal: nodes are upgraded one by one while clients write and a group reads. No acknowledged record is lost, the
+/// group skips nothing, and topics can be created at any time.
+async fn upgrade(order: [u64; 3]) {
+    let mut cluster = start_released().await;
+    let client = cluster.client().await;
+    let topic = name("orders");
+    create(&client, &topic, 6, 3).await;
+    let stop = Arc::new(AtomicBool::new(false));
+    let writing = tokio::spawn(write_until(client.clone(), topic.clone(), 1, stop.clone()));
+    let (group, processed) = (GroupId::parse("billing").unwrap(), Processed::default());
+    let worker = Worker::start(&client, &group, &topic, &processed);
+
+    for id in order.map(NodeId::new) {
+        phase(format_args!("upgrade node {id}"));
+        let node = cluster.node_mut(id);
+        assert!(node.stop().await.success(), "{}", node.log_tail(20));
+        node.use_binary(flotilla_binary());
+        cluster.start_all().await;
+        wait_until_caught_up(&client, &topic, id).await;
+        create(&client, &name(&format!("beside-{id}")), 3, 3).await;
+        create_by_profile(&cluster, &id.to_string()).await;
+    }
+    phase("all nodes run this release");
+    let uses_new_formats = |id| {
+        let log = cluster.node(NodeId::new(id)).log();
+        log.contains("the cluster now uses its formats")
+    };
+    until("the format level is raised", LIMIT, async || {
+        (1..=3).any(uses_new_formats).then_some(())
+    })
+    .await;
+
+    let early = format!("topic:kbroker-{0}-{0}", order[0]);
+    until(
+        "the audit log has a change that had to wait",
+        LIMIT,
+        async || {
+            let audit = flotilla(
+                &["consume", "_flotilla.audit", &cluster.bootstrap_argument()],
+                "",
+            )
+            .await;
+            audit.stdout.contains(&early).then_some(())
+        },
+    )
+    .await;
+
+    stop.store(true, Ordering::Relaxed);
+    let mut history = writing.await.unwrap();
+    for reading in read_whole(&client, &topic).await.unwrap() {
+        history.note_reading(reading);
+    }
+    history.assert_promise_kept();
+    let count = history.acknowledged_count();
+    until("the group has read everything", LIMIT, async || {
+        (processed.distinct() >= count).then_some(())
+    })
+    .await;
+    worker.stop().await;
+    for id in 1..=3 {
+        let log = cluster.node(NodeId::new(id)).log();
+        assert!(!log.contains("panicked"), "node {id}");
+    }
+    let first = cluster.node(NodeId::new(order[0])).log();
+    assert!(first.contains("of the topic's profile is left out"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the binary of the last release: make test-upgrade"]
+async fn upgraded_from_the_first_node_to_the_last() {
+    upgrade([1, 2, 3]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the binary of the last release: make test-upgrade"]
+async fn upgraded_from_the_last_node_to_the_first() {
+    upgrade([3, 2, 1]).await;
+}
+
+/// Goal: as long as one node runs the last release, the other nodes can be downgraded to it.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the binary of the last release: make test-upgrade"]
+async fn an_upgrade_that_is_not_finished_can_be_taken_back() {
+    let mut cluster = start_released().await;
+    let client = cluster.client().await;
+    let topic = name("orders");
+    create(&client, &topic, 6, 3).await;
+    for binary in [flotilla_binary(), released_binary()] {
+        for id in [1, 2].map(NodeId::new) {
+            phase(format_args!("node {id} runs {}", binary.display()));
+            let node = cluster.node_mut(id);
+            assert!(node.stop().await.success(), "{}", node.log_tail(20));
+            node.use_binary(binary.clone());
+            cluster.start_all().await;
+            wait_until_caught_up(&client, &topic, id).await;
+        }
+    }
+    let writing = Writing {
+        topic: topic.clone(),
+        producer: 1,
+        record_count: 1_000,
+        value_bytes: 100,
+        key_count: 10,
+    };
+    let written = write(&client, &writing, ProducerConfig::default(), |_| ()).await;
+    assert_eq!(written.unwrap().acknowledged_count(), 1_000);
+}

@@ -1,0 +1,6 @@
+//! Authentication, access rules, TLS and the audit log.
+
+pub(crate) mod access;
+mod audit;
+mod tls;
+pub(crate) mod tokens;

@@ -1,0 +1,5 @@
+//! Functions that the tests of several areas share.
+
+pub(crate) mod interfaces;
+pub(crate) mod raw_api;
+pub(crate) mod topics;

@@ -1,0 +1,4 @@
+//! The port of the text protocol.
+
+mod commands;
+mod failover;

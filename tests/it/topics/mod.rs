@@ -1,0 +1,6 @@
+//! Topics and schemas, by calls and from files.
+
+mod admin;
+mod files;
+mod manifests;
+mod schemas;
