@@ -81,13 +81,13 @@ demo: deps ## Write to a cluster of three nodes, kill one during the run, and co
 .PHONY: kills
 kills: build ## Write 10,000,000 records while 20 leaders are killed, and check that each is stored once (RECORDS=, KILLS=)
 	@FLOTILLA_KILLS_RECORDS=$(or $(RECORDS),10000000) FLOTILLA_KILLS=$(or $(KILLS),20) \
-		$(TEST) --test it -- --nocapture killed_leaders_cost_no_record
+		$(TEST) --test it -- --nocapture leader_kills_lose_and_duplicate_no_records
 
 .PHONY: capture-kills
 capture-kills: build ## Capture 1,000,000 changes while 20 nodes and databases are killed, and check that each is stored once (CHANGES=, KILLS=)
 	@.ci/deps postgresql
 	@FLOTILLA_CAPTURE_CHANGES=$(or $(CHANGES),1000000) FLOTILLA_CAPTURE_KILLS=$(or $(KILLS),20) \
-		$(TEST) --test it -- --ignored --nocapture killed_nodes_cost_no_change
+		$(TEST) --test it -- --ignored --nocapture node_kills_lose_no_change
 
 .PHONY: chaos
 chaos: deps ## Inject faults into a cluster for 10 minutes, and check the results of its clients (SECONDS=, CHAOS_ARGS="--seed 7"; power failures need root)

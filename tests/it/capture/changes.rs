@@ -15,7 +15,7 @@ use serde_json::Value;
 use crate::push::delivery::{read, start_cluster};
 use crate::support::topics::name;
 
-pub(crate) const LIMIT: Duration = Duration::from_secs(90);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(90);
 
 pub(crate) fn shop() -> WorkName {
     WorkName::parse("shop").unwrap()
@@ -47,7 +47,7 @@ pub(crate) async fn status(client: &Client) -> ConnectorDescription {
 pub(crate) async fn wait_for_phase(client: &Client, phase: ConnectorPhase) -> String {
     until(
         &format!("the connector is {}", phase.as_str()),
-        LIMIT,
+        TIMEOUT,
         async || {
             let state = status(client).await.state?;
             (state.phase == phase).then_some(state.detail)
@@ -105,7 +105,7 @@ pub(crate) async fn wait_until_equal(client: &Client, session: &Session, tables:
         };
         until(
             &format!("topic {name} has the rows of the table"),
-            LIMIT,
+            TIMEOUT,
             equal,
         )
         .await;
@@ -171,7 +171,7 @@ async fn write(session: &Session, numbers: std::ops::Range<u32>) {
 /// Goal: the topics have the rows of the tables, and each change exactly once and in its order, although the node that captures
 /// is killed, then a leader, and then the database.
 #[tokio::test(flavor = "multi_thread")]
-async fn each_change_arrives_once_although_everything_is_killed() {
+async fn each_change_arrives_once_despite_kills() {
     let (mut cluster, mut postgres) = tokio::join!(start_cluster(3), Postgres::start());
     let client = cluster.client().await;
     let session = postgres.session().await;
@@ -203,7 +203,7 @@ async fn each_change_arrives_once_although_everything_is_killed() {
     for topic in ["orders", "items"] {
         assert_each_version_once(&read(&client, &name(topic)).await);
     }
-    let events = until("all events of the outbox arrive", LIMIT, async || {
+    let events = until("all events of the outbox arrive", TIMEOUT, async || {
         let events = read(&client, &name("order")).await;
         (events.len() >= 1_000).then_some(events)
     })
@@ -223,7 +223,7 @@ async fn each_change_arrives_once_although_everything_is_killed() {
 
 /// Goal: what prevents a capture is said with the way out, and the capture goes on afterwards.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connector_says_why_it_cannot_capture() {
+async fn connector_reports_why_it_cannot_capture() {
     let (cluster, postgres) = tokio::join!(start_cluster(1), Postgres::start());
     let client = cluster.client().await;
     let admin = client.admin();
@@ -272,7 +272,7 @@ async fn a_connector_says_why_it_cannot_capture() {
     phase("a row that is too large for a record stops nothing");
     let insert = "INSERT INTO orders VALUES (2, 'a'), (3, repeat('x', 2000000)), (4, 'b')";
     session.execute(insert).await.unwrap();
-    let letters = until("the large row is a dead letter", LIMIT, async || {
+    let letters = until("the large row is a dead letter", TIMEOUT, async || {
         client
             .admin()
             .describe_topic(&name("shop_errors"))
@@ -284,7 +284,7 @@ async fn a_connector_says_why_it_cannot_capture() {
     .await;
     assert_eq!(letters.len(), 1);
     assert_eq!(json(letters[0].key.as_deref())["id"], 3);
-    let ids = until("the other rows arrive", LIMIT, async || {
+    let ids = until("the other rows arrive", TIMEOUT, async || {
         let ids: Vec<_> = rows(&client, "orders").await.into_keys().collect();
         (ids.len() >= 3).then_some(ids)
     })
@@ -314,7 +314,7 @@ async fn follow_advice(client: &Client, session: &Session) {
 
 /// Goal: everything that a database lacks is named, and the capture goes on by itself as soon as it is corrected.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connector_goes_on_when_its_database_is_corrected() {
+async fn connector_resumes_when_its_database_is_corrected() {
     let options = ClusterOptions {
         node_count: 1,
         settings: vec![("outbound.allowed_networks", "\"127.0.0.0/8\"".to_owned())],
@@ -332,7 +332,7 @@ async fn a_connector_goes_on_when_its_database_is_corrected() {
     postgres.ask_for_password("app");
     postgres.restart().await;
     let stopped_by = async |reason: &str| {
-        until(&format!("the reason is {reason}"), LIMIT, async || {
+        until(&format!("the reason is {reason}"), TIMEOUT, async || {
             let state = status(&client).await.state?;
             let is_expected = state.detail.contains(reason);
             (is_expected && state.phase == ConnectorPhase::Stopped).then_some(())
@@ -358,7 +358,7 @@ async fn a_connector_goes_on_when_its_database_is_corrected() {
     phase("the user has no permissions");
     stopped_by("connector doctor").await;
     let session = postgres.session().await;
-    until("the advice suffices", LIMIT, async || {
+    until("the advice suffices", TIMEOUT, async || {
         follow_advice(&client, &session).await;
         let phase = status(&client).await.state?.phase;
         (phase == ConnectorPhase::Streaming).then_some(())
@@ -367,7 +367,7 @@ async fn a_connector_goes_on_when_its_database_is_corrected() {
     wait_until_equal(&client, &session, &["orders"]).await;
 
     phase("all tables are captured, and their rows can be changed");
-    until("the advice suffices", LIMIT, async || {
+    until("the advice suffices", TIMEOUT, async || {
         let update = "UPDATE visits SET page = 'start' WHERE page = 'home'";
         session.execute(update).await.unwrap();
         follow_advice(&client, &session).await;
@@ -375,7 +375,7 @@ async fn a_connector_goes_on_when_its_database_is_corrected() {
         state.detail.is_empty().then_some(())
     })
     .await;
-    until("the visits are copied", LIMIT, async || {
+    until("the visits are copied", TIMEOUT, async || {
         client.admin().describe_topic(&name("visits")).await.ok()?;
         let records = read(&client, &name("visits")).await;
         let event = json(records.first()?.value.as_deref());
@@ -396,7 +396,7 @@ async fn a_column_may_change_its_type_before_it_is_copied() {
                    INSERT INTO second SELECT n, n FROM generate_series(1, 1000) n";
     session.execute(prepare).await.unwrap();
     connect(&client, &postgres, &[]).await;
-    until("the first table is being copied", LIMIT, async || {
+    until("the first table is being copied", TIMEOUT, async || {
         let copies = status(&client).await.state?.copies;
         copies
             .iter()
@@ -417,7 +417,7 @@ fn number(variable: &str, default: u32) -> u32 {
 /// Goal: a long load on five tables arrives exactly once and in order, while capturing nodes, leaders and the database are killed.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "runs for minutes: see `make capture-kills`"]
-async fn killed_nodes_cost_no_change() {
+async fn node_kills_lose_no_change() {
     let changes = number("FLOTILLA_CAPTURE_CHANGES", 50_000);
     let kills = number("FLOTILLA_CAPTURE_KILLS", 4);
     let (mut cluster, mut postgres) = tokio::join!(start_cluster(3), Postgres::start());
@@ -454,7 +454,7 @@ async fn killed_nodes_cost_no_change() {
             break;
         }
         let captures = |found: &ConnectorDescription| found.state.as_ref().map(|state| state.node);
-        let owner = until("a node captures", LIMIT, async || {
+        let owner = until("a node captures", TIMEOUT, async || {
             captures(&status(&client).await)
         })
         .await;

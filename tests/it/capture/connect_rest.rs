@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use crate::push::delivery::read;
 use crate::support::topics::name;
 
-const LIMIT: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A cluster of one node with the interface.
 struct Worker {
@@ -94,7 +94,7 @@ impl Worker {
     }
 
     async fn wait_for_state(&self, expected: &str) -> Value {
-        until(&format!("the task is {expected}"), LIMIT, async || {
+        until(&format!("the task is {expected}"), TIMEOUT, async || {
             let status = self.get("/connectors/shop/status");
             (status["tasks"][0]["state"] == expected).then_some(status)
         })
@@ -168,7 +168,7 @@ async fn a_debezium_connector_is_managed_as_with_kafka_connect() {
         json!({"state": "RUNNING", "worker_id": "node-1"})
     );
     let client = worker.cluster.client().await;
-    until("the row arrives", LIMIT, async || {
+    until("the row arrives", TIMEOUT, async || {
         let topics = worker.get("/connectors/shop/topics");
         let is_there = topics == json!({"shop": {"topics": ["shop.public.orders"]}});
         let records = if is_there {
@@ -182,7 +182,7 @@ async fn a_debezium_connector_is_managed_as_with_kafka_connect() {
     let expanded = worker.get("/connectors?expand=status&expand=info");
     assert_eq!(expanded["shop"]["info"]["config"]["name"], "shop");
     assert_eq!(expanded["shop"]["status"]["name"], "shop");
-    let offsets = until("a position is confirmed", LIMIT, async || {
+    let offsets = until("a position is confirmed", TIMEOUT, async || {
         let offsets = worker.get("/connectors/shop/offsets");
         offsets["offsets"][0]["offset"]["lsn"]
             .is_u64()

@@ -6,7 +6,7 @@ use flotilla_harness::phase::phase;
 use flotilla_harness::postgres::Postgres;
 
 use crate::capture::changes::{
-    LIMIT, connect, json, rows, shop, status, wait_for_phase, wait_until_equal,
+    TIMEOUT, connect, json, rows, shop, status, wait_for_phase, wait_until_equal,
 };
 use crate::push::delivery::{read, start_cluster};
 use crate::support::topics::name;
@@ -42,7 +42,7 @@ async fn rows_are_complete_whenever_the_capture_of_their_table_begins() {
     session.execute(create).await.unwrap();
     let insert = "INSERT INTO late VALUES (1, 'before it is published')";
     writer.execute(insert).await.unwrap();
-    until("the copy waits for the transaction", LIMIT, async || {
+    until("the copy waits for the transaction", TIMEOUT, async || {
         let detail = status(&client).await.state?.detail;
         detail.contains("public.late waits").then_some(())
     })
@@ -54,7 +54,7 @@ async fn rows_are_complete_whenever_the_capture_of_their_table_begins() {
     phase("a name that no topic can have");
     let insert = "INSERT INTO outbox VALUES (1, 'a', 'order item', 't', '{}'), (2, 'b', 'parcels', 't', '{}')";
     session.execute(insert).await.unwrap();
-    let parcels = until("the other row has its event", LIMIT, async || {
+    let parcels = until("the other row has its event", TIMEOUT, async || {
         admin.describe_topic(&name("parcels")).await.ok()?;
         let events = read(&client, &name("parcels")).await;
         (!events.is_empty()).then_some(events)
@@ -81,7 +81,7 @@ async fn a_copy_without_changes_has_all_rows() {
                    INSERT INTO second SELECT n, n FROM generate_series(1, 5000) n";
     session.execute(prepare).await.unwrap();
     connect(&client, &postgres, &[("snapshot.mode", "initial_only")]).await;
-    until("the first table is being copied", LIMIT, async || {
+    until("the first table is being copied", TIMEOUT, async || {
         let copies = status(&client).await.state?.copies;
         copies
             .iter()

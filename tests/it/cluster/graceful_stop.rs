@@ -20,7 +20,7 @@ const RECORD_COUNT: u64 = 30_000;
 
 /// Goal: after SIGTERM, a node transfers its leaderships and ends with exit code 0. No record of a producer fails.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_stops_hands_over_what_it_leads() {
+async fn stopping_node_transfers_its_leaderships() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -69,11 +69,11 @@ async fn a_node_that_stops_hands_over_what_it_leads() {
 /// Goal: when a node stops, requests that wait for records end normally on every port. The stop takes much less time
 /// than the limit for running requests.
 #[tokio::test(flavor = "multi_thread")]
-async fn those_who_wait_for_records_do_not_hold_up_a_stop() {
-    const LIMIT: Duration = Duration::from_secs(30);
+async fn waiting_consumers_do_not_delay_a_stop() {
+    const TIMEOUT: Duration = Duration::from_secs(30);
     let options = ClusterOptions {
         node_count: 1,
-        settings: vec![("node.drain_limit_ms", LIMIT.as_millis().to_string())],
+        settings: vec![("node.drain_limit_ms", TIMEOUT.as_millis().to_string())],
     };
     let mut cluster = Cluster::start_with(options).await;
     let client = cluster.client().await;
@@ -110,7 +110,7 @@ async fn those_who_wait_for_records_do_not_hold_up_a_stop() {
     let begun = Instant::now();
     let ended = cluster.node_mut(id).stop().await;
     assert_eq!(ended.code(), Some(0));
-    assert!(begun.elapsed() < LIMIT / 2, "{:?}", begun.elapsed());
+    assert!(begun.elapsed() < TIMEOUT / 2, "{:?}", begun.elapsed());
     let rest = String::from_utf8(tail.rest().await.unwrap()).unwrap();
     assert!(
         rest.ends_with("0\r\n\r\n"),

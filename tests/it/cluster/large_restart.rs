@@ -18,7 +18,7 @@ use crate::support::topics::{create, name};
 const PRODUCERS_VARIABLE: &str = "FLOTILLA_RESTART_PRODUCERS";
 const GROUPS_VARIABLE: &str = "FLOTILLA_RESTART_GROUPS";
 const PARTITIONS: u32 = 12;
-const RESTART_LIMIT: Duration = Duration::from_secs(10);
+const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn size(variable: &str, default: u64) -> u64 {
     let given = std::env::var(variable).ok();
@@ -48,14 +48,14 @@ fn first_batch(topic: &TopicName, id: u64) -> v1::ProduceRequest {
 async fn produce(node: &RawNode, topic: &TopicName, producers: u64) -> u64 {
     let topic = topic.clone();
     let requests = futures::stream::iter((0..producers).map(move |id| first_batch(&topic, id)));
-    let answers = node.producer().produce_stream(requests).await.unwrap();
-    let mut answers = answers.into_inner();
+    let responses = node.producer().produce_stream(requests).await.unwrap();
+    let mut responses = responses.into_inner();
     let (mut count, mut duplicates) = (0, 0);
-    while let Some(answer) = answers.next().await {
-        let answer = answer.unwrap();
-        assert_eq!(answer.error, None);
+    while let Some(response) = responses.next().await {
+        let response = response.unwrap();
+        assert_eq!(response.error, None);
         count += 1;
-        duplicates += u64::from(answer.duplicate);
+        duplicates += u64::from(response.duplicate);
     }
     assert_eq!(count, producers);
     duplicates
@@ -74,18 +74,18 @@ async fn commit(node: &RawNode, topic: &TopicName, groups: u64) {
         };
         let mut client = node.groups();
         async move {
-            let answer = client.commit_offsets(request).await.unwrap().into_inner();
-            assert_eq!(answer.outcomes[0].error, None);
+            let response = client.commit_offsets(request).await.unwrap().into_inner();
+            assert_eq!(response.outcomes[0].error, None);
         }
     });
     let commits = futures::stream::iter(commits).buffer_unordered(32);
     commits.collect::<Vec<()>>().await;
 }
 
-/// Goal: a killed node with many producers and groups is ready and has caught up within the time limit, and still
+/// Goal: a killed node with many producers and groups is ready and has caught up within the timeout, and still
 /// knows all of them.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_with_many_producers_and_groups_is_soon_back() {
+async fn node_with_many_producers_and_groups_restarts_quickly() {
     let producers = size(PRODUCERS_VARIABLE, 6_000);
     let groups = size(GROUPS_VARIABLE, 200);
     let mut cluster = Cluster::start(3).await;
@@ -108,7 +108,7 @@ async fn a_node_with_many_producers_and_groups_is_soon_back() {
     wait_until_caught_up(&client, &topic, killed).await;
     let took = started.elapsed();
     phase(format_args!("it was back after {} ms", took.as_millis()));
-    assert!(took < RESTART_LIMIT, "{took:?}");
+    assert!(took < RESTART_TIMEOUT, "{took:?}");
 
     phase("kill all, and see that every producer and every group is known");
     cluster.kill_all();

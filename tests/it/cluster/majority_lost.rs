@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::support::topics::{FIRST, create, name};
 
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Goal: a node without a majority reports no leaders, neither itself nor a stopped node, regardless of whether it was
 /// the leader. Its health endpoints report that it is not ready. After the other nodes return, it works normally.
@@ -35,14 +35,14 @@ async fn the_last_one_of_three_claims_no_leaders(was_leader: bool) {
     for gone in ids().filter(|id| *id != last) {
         cluster.node_mut(gone).kill();
     }
-    until("it is not ready", LIMIT, async || {
-        let answer = get(&http, "/readyz").await.ok()?;
-        (answer.status == 503 && answer.text().contains("no leader")).then_some(())
+    until("it is not ready", TIMEOUT, async || {
+        let response = get(&http, "/readyz").await.ok()?;
+        (response.status == 503 && response.text().contains("no leader")).then_some(())
     })
     .await;
     let health = get(&http, "/health").await.unwrap();
     assert_eq!(health.status, 503, "{}", health.text());
-    until("it claims no leaders", LIMIT, async || {
+    until("it claims no leaders", TIMEOUT, async || {
         let described = client.admin().describe_cluster().await.ok()?;
         assert_eq!(described.answered_by, last);
         claims_none(&described).then_some(())
@@ -63,19 +63,19 @@ fn claims_none(described: &ClusterDescription) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_left_alone_claims_no_leaders() {
+async fn isolated_leader_reports_no_leaders() {
     the_last_one_of_three_claims_no_leaders(true).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_is_left_alone_claims_no_leaders() {
+async fn isolated_follower_reports_no_leaders() {
     the_last_one_of_three_claims_no_leaders(false).await;
 }
 
 /// Goal: a consumer that waits for records gets an error if its node has lost contact with the other nodes, and
 /// continues when there is a leader again.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_consumer_does_not_wait_in_silence_where_no_leader_is() {
+async fn consumer_reports_a_missing_leader() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -99,7 +99,7 @@ async fn a_consumer_does_not_wait_in_silence_where_no_leader_is() {
     for gone in (1..=3).map(NodeId::new).filter(|id| *id != leader) {
         cluster.node_mut(gone).kill();
     }
-    let told = timeout(LIMIT, consumer.poll(10))
+    let told = timeout(TIMEOUT, consumer.poll(10))
         .await
         .unwrap()
         .unwrap_err();
@@ -118,5 +118,5 @@ async fn a_consumer_does_not_wait_in_silence_where_no_leader_is() {
             }
         }
     };
-    assert_eq!(timeout(LIMIT, next).await.unwrap().len(), 1);
+    assert_eq!(timeout(TIMEOUT, next).await.unwrap().len(), 1);
 }

@@ -18,8 +18,8 @@ use crate::support::raw_api::RawNode;
 use crate::support::topics::{create, name};
 
 const RECORD_COUNT: u64 = 20_000;
-/// Time limit for the cluster to detect that a node is down.
-const SEEN_LIMIT: Duration = Duration::from_secs(30);
+/// Timeout for the cluster to detect that a node is down.
+const VISIBLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 async fn change(client: &Client, goal: PlacementGoal) -> Result<PlacementChange, ClientError> {
     let options = PlacementOptions::default();
@@ -52,7 +52,7 @@ fn held(cluster: &ClusterDescription, node: NodeId) -> usize {
 
 async fn wait_until_seen_down(client: &Client, node: NodeId) {
     let what = format!("node {node} is seen to be down");
-    until(&what, SEEN_LIMIT, async || {
+    until(&what, VISIBLE_TIMEOUT, async || {
         let cluster = client.admin().describe_cluster().await.ok()?;
         let mut nodes = cluster.nodes.iter();
         nodes
@@ -131,7 +131,7 @@ async fn a_node_that_joins_gets_its_share_under_load() {
 
 /// Goal: a node can be drained during writes, stopped and removed without an effect on clients.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drained_node_is_not_missed() {
+async fn drained_node_can_stop_without_effect() {
     let mut cluster = Cluster::start(4).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -171,7 +171,7 @@ async fn a_drained_node_is_not_missed() {
 /// Goal: a permanently lost node is replaced by another one, which gets its replicas. Every acknowledged record is
 /// still there.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dead_node_is_replaced_for_good() {
+async fn dead_node_is_replaced_permanently() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -207,7 +207,7 @@ async fn a_dead_node_is_replaced_for_good() {
 /// Goal: a node that has just received replicas returns the leaders of their partitions, even if the replicas have not
 /// heard from a leader yet. Otherwise, clients of this node would find no leader while the replicas wait to be filled.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newcomer_knows_who_leads_what_it_is_about_to_get() {
+async fn new_node_knows_the_leaders_of_its_incoming_replicas() {
     let mut cluster = Cluster::start_with(ClusterOptions {
         node_count: 3,
         settings: vec![
@@ -250,7 +250,7 @@ async fn a_newcomer_knows_who_leads_what_it_is_about_to_get() {
 
 /// Goal: replica moves are completed even if the nodes that carry them out are killed.
 #[tokio::test(flavor = "multi_thread")]
-async fn moves_end_although_those_who_carry_them_out_are_killed() {
+async fn replica_moves_finish_despite_killed_leaders() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -281,7 +281,7 @@ async fn moves_end_although_those_who_carry_them_out_are_killed() {
 
 /// Goal: impossible placement changes are refused with an error code. The command also suggests a solution.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_would_lose_replicas_is_refused() {
+async fn node_changes_that_would_lose_replicas_are_refused() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");

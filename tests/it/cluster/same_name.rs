@@ -9,13 +9,13 @@ use flotilla_harness::workload::{Writing, read_whole, write};
 
 use crate::support::topics::{create, name};
 
-const REFUSAL_LIMIT: Duration = Duration::from_secs(20);
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Goal: two new nodes cannot form a second cluster next to an existing one. A single node has records. Two new nodes
 /// are started with a list of all three nodes, of which they are a majority. The first node keeps its cluster and its
 /// records, and the new nodes stop with the advice to join.
 #[tokio::test(flavor = "multi_thread")]
-async fn new_nodes_found_no_cluster_beside_one_that_there_is() {
+async fn new_nodes_do_not_form_a_second_cluster_with_the_same_name() {
     let mut cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -39,7 +39,7 @@ async fn new_nodes_found_no_cluster_beside_one_that_there_is() {
     }
     for id in [2, 3].map(NodeId::new) {
         let node = cluster.node_mut(id);
-        let ended = node.wait_for_end(REFUSAL_LIMIT).await;
+        let ended = node.wait_for_end(REFUSAL_TIMEOUT).await;
         assert_eq!(ended.code(), Some(70), "{}", node.log_tail(20));
         let log = node.log();
         assert!(log.contains("founded without node"), "{log}");

@@ -16,12 +16,12 @@ use crate::support::topics::{create, name};
 
 /// The node that loses data.
 const FORGETFUL: NodeId = NodeId::new(2);
-const REFUSAL_LIMIT: Duration = Duration::from_secs(20);
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Asserts that node 2, which was started with missing data, stops, and that the other nodes continue without it.
 async fn assert_refused(cluster: &mut Cluster, topic: &TopicName) {
     let node = cluster.node_mut(FORGETFUL);
-    let ended = node.wait_for_end(REFUSAL_LIMIT).await;
+    let ended = node.wait_for_end(REFUSAL_TIMEOUT).await;
     phase(format_args!("node {FORGETFUL} has ended: {ended}"));
     assert_eq!(ended.code(), Some(70), "{}", node.log_tail(20));
     assert!(node.log().contains("is an old copy"), "{}", node.log());
@@ -69,12 +69,12 @@ async fn a_wiped_node_is_refused(lives: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_wiped_in_its_first_life_is_refused() {
+async fn node_wiped_after_its_first_start_is_refused() {
     a_wiped_node_is_refused(1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_wiped_in_a_later_life_is_refused() {
+async fn node_wiped_after_a_restart_is_refused() {
     a_wiped_node_is_refused(3).await;
 }
 

@@ -14,7 +14,7 @@ use flotilla_harness::workload::{Writing, write};
 
 use crate::support::topics::{create, name};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn billing() -> GroupId {
     GroupId::parse("billing").unwrap()
@@ -33,7 +33,7 @@ async fn fill(client: &Client, topic: &TopicName, producer: u32, record_count: u
 }
 
 async fn wait_for(processed: &Processed, count: usize) {
-    until("everything is processed", LIMIT, async || {
+    until("everything is processed", TIMEOUT, async || {
         (processed.distinct() >= count).then_some(())
     })
     .await;
@@ -59,7 +59,7 @@ async fn assert_committed_to_the_end(client: &Client, topic: &TopicName, process
 /// skipped, and no partition has two members in the same generation. If a member leaves gracefully, no record is
 /// processed twice.
 #[tokio::test(flavor = "multi_thread")]
-async fn members_that_come_and_go_process_everything() {
+async fn all_records_are_processed_while_members_join_and_leave() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -102,7 +102,7 @@ async fn members_that_come_and_go_process_everything() {
 /// Goal: a group loses neither committed offsets nor records if nodes are killed, including its coordinator, and then
 /// all nodes at the same time.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_outlives_its_coordinator() {
+async fn group_survives_the_loss_of_its_coordinator() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -210,7 +210,7 @@ async fn poll_for_ever(mut member: GroupConsumer) {
 /// Goal: a member that subscribes to a pattern gets the partitions of new and extended topics, and loses those of
 /// deleted topics.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pattern_follows_the_topics() {
+async fn pattern_subscription_follows_new_and_deleted_topics() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let config = GroupConfig::new(billing(), Subscription::Pattern("orders\\..*".to_owned()));

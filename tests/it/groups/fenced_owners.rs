@@ -46,9 +46,9 @@ async fn send(
 }
 
 /// Goal: an owner that was suspended and lost its job cannot append records. This applies to partitions that it has
-/// written to and to others, and also after all nodes were restarted.
+/// written to and to others, and even after all nodes were restarted.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_owner_that_wakes_too_late_appends_nothing() {
+async fn fenced_owner_cannot_append() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -103,7 +103,7 @@ async fn an_owner_that_wakes_too_late_appends_nothing() {
 
 /// Goal: outdated and invalid fencing tokens, invalid names and unknown topics are refused with different error codes.
 #[tokio::test(flavor = "multi_thread")]
-async fn tokens_of_the_past_and_of_nobody_are_refused() {
+async fn stale_and_unknown_fencing_tokens_are_refused() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -117,7 +117,7 @@ async fn tokens_of_the_past_and_of_nobody_are_refused() {
         };
         let mut producer = RawNode::of(&cluster.nodes()[node]).producer();
         match producer.fence_producer(request).await {
-            Ok(answer) => Ok(answer.into_inner().end_offset),
+            Ok(response) => Ok(response.into_inner().end_offset),
             Err(status) => Err(ApiError::from(status).code),
         }
     };
@@ -155,7 +155,7 @@ async fn tokens_of_the_past_and_of_nobody_are_refused() {
             ErrorCode::InvalidTopicName,
         ),
     ];
-    for (answer, expected) in refused {
-        assert_eq!(answer, Err(expected));
+    for (response, expected) in refused {
+        assert_eq!(response, Err(expected));
     }
 }

@@ -14,7 +14,7 @@ use crate::support::topics::{create, name};
 const GROUP: &str = "billing";
 const TOPIC: &str = "orders";
 const SESSION_TIMEOUT_MS: u32 = 1_000;
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Caller {
     node: RawNode,
@@ -33,8 +33,8 @@ impl Caller {
             session_timeout_ms: SESSION_TIMEOUT_MS,
             start: None,
         };
-        let answer = self.node.groups().join_group(request).await.unwrap();
-        answer.into_inner().assignment.unwrap()
+        let response = self.node.groups().join_group(request).await.unwrap();
+        response.into_inner().assignment.unwrap()
     }
 
     async fn heartbeat(&self, member: &str) -> Result<v1::Assignment, ApiError> {
@@ -43,8 +43,8 @@ impl Caller {
             member_id: member.to_owned(),
             ..v1::HeartbeatRequest::default()
         };
-        let answer = self.node.groups().heartbeat(request).await;
-        Ok(answer
+        let response = self.node.groups().heartbeat(request).await;
+        Ok(response
             .map_err(ApiError::from)?
             .into_inner()
             .assignment
@@ -55,7 +55,8 @@ impl Caller {
     async fn commit(
         &self,
         member: &str,
-        (held, offset): (&v1::HeldPartition, u64),
+        held: &v1::HeldPartition,
+        offset: u64,
     ) -> Result<(), ErrorCode> {
         let request = v1::CommitOffsetsRequest {
             group_id: GROUP.to_owned(),
@@ -70,13 +71,13 @@ impl Caller {
                 missed_records: 0,
             }],
         };
-        let answer = self
+        let response = self
             .node
             .groups()
             .commit_offsets(request)
             .await
             .map_err(|status| ApiError::from(status).code)?;
-        match answer.into_inner().outcomes.remove(0).error {
+        match response.into_inner().outcomes.remove(0).error {
             None => Ok(()),
             Some(error) => Err(ApiError::from(error).code),
         }
@@ -86,7 +87,7 @@ impl Caller {
 /// Goal: a member that was suspended for longer than its session timeout loses its partition. It cannot overwrite the
 /// offset that its successor has committed, even after it joins again with the same member ID.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_was_away_too_long_cannot_overwrite_its_successor() {
+async fn expired_member_cannot_overwrite_offsets_of_its_successor() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     create(&client, &name(TOPIC), 1, 1).await;
@@ -94,32 +95,32 @@ async fn a_member_that_was_away_too_long_cannot_overwrite_its_successor() {
         node: RawNode::of(&cluster.nodes()[0]),
     };
     let held = caller.join("paused").await.partitions.remove(0);
-    assert_eq!(caller.commit("paused", (&held, 0)).await, Ok(()));
+    assert_eq!(caller.commit("paused", &held, 0).await, Ok(()));
 
     phase("it says nothing any more, and another one takes over");
     assert_eq!(caller.join("successor").await.partitions, []);
-    let taken = until("the successor has the partition", LIMIT, async || {
+    let taken = until("the successor has the partition", TIMEOUT, async || {
         let mut assignment = caller.heartbeat("successor").await.unwrap();
         assignment.partitions.pop()
     })
     .await;
     assert!(taken.generation > held.generation);
-    assert_eq!(caller.commit("successor", (&taken, 0)).await, Ok(()));
+    assert_eq!(caller.commit("successor", &taken, 0).await, Ok(()));
 
     phase("it wakes up");
     let gone = caller.heartbeat("paused").await.unwrap_err();
     assert_eq!(gone.code, ErrorCode::UnknownMember);
-    let late = caller.commit("paused", (&held, 0)).await;
+    let late = caller.commit("paused", &held, 0).await;
     assert_eq!(late, Err(ErrorCode::UnknownMember));
     assert_eq!(caller.join("paused").await.partitions, []);
-    let late = caller.commit("paused", (&held, 0)).await;
+    let late = caller.commit("paused", &held, 0).await;
     assert_eq!(late, Err(ErrorCode::StaleGeneration));
-    assert_eq!(caller.commit("successor", (&taken, 0)).await, Ok(()));
+    assert_eq!(caller.commit("successor", &taken, 0).await, Ok(()));
 }
 
 /// Goal: invalid offset commits are refused individually. The valid ones of the same request are stored.
 #[tokio::test(flavor = "multi_thread")]
-async fn offsets_that_there_are_not_are_refused_one_by_one() {
+async fn invalid_offset_commits_are_refused_individually() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     create(&client, &name(TOPIC), 2, 1).await;
@@ -160,8 +161,8 @@ async fn offsets_that_there_are_not_are_refused_one_by_one() {
             commit(TOPIC, 1, 0),
         ],
     };
-    let answer = caller.node.groups().commit_offsets(request).await.unwrap();
-    let outcomes = answer.into_inner().outcomes.into_iter();
+    let response = caller.node.groups().commit_offsets(request).await.unwrap();
+    let outcomes = response.into_inner().outcomes.into_iter();
     let codes: Vec<_> = outcomes
         .map(|outcome| outcome.error.map(|error| ApiError::from(error).code))
         .collect();

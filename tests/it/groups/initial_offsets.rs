@@ -15,7 +15,7 @@ use flotilla_harness::phase::phase;
 
 use crate::support::topics::{create, name};
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts a cluster and waits until it uses the formats of this release, which all its nodes support.
 async fn start(node_count: u64) -> Cluster {
@@ -24,7 +24,7 @@ async fn start(node_count: u64) -> Cluster {
         let mut nodes = cluster.nodes().iter();
         nodes.any(|node| node.log().contains("the cluster now uses its formats"))
     };
-    until("new formats are used", LIMIT, async || {
+    until("new formats are used", TIMEOUT, async || {
         uses_new_formats().then_some(())
     })
     .await;
@@ -57,7 +57,7 @@ async fn produce(client: &Client, topic: &TopicName, partition: u32, values: &[&
 
 /// Polls until this many partitions are assigned to the member. It has started to read them by then.
 async fn wait_for_assignment(consumer: &mut GroupConsumer, count: usize) {
-    until("the member has its partitions", LIMIT, async || {
+    until("the member has its partitions", TIMEOUT, async || {
         consumer.poll(0).await.unwrap();
         (consumer.assignment().len() == count).then_some(())
     })
@@ -75,7 +75,7 @@ async fn read_until(consumer: &mut GroupConsumer, last: &str) -> BTreeSet<String
             }
         }
     };
-    let read = tokio::time::timeout(LIMIT, reading).await;
+    let read = tokio::time::timeout(TIMEOUT, reading).await;
     assert!(read.is_ok(), "{last} has not come, only {values:?}");
     values
 }
@@ -108,7 +108,7 @@ async fn nothing_is_skipped_when_a_member_ends_before_its_first_commit() {
 /// Goal: new partitions, and new topics that match a pattern, are read from their first record, even if the group
 /// started at the end of the log.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_created_later_is_read_from_its_start() {
+async fn partitions_created_later_are_read_from_their_start() {
     let cluster = start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -139,7 +139,7 @@ async fn what_is_created_later_is_read_from_its_start() {
 /// Goal: records are deleted before a group has read them. The group continues at the first remaining record and
 /// reports the number of missed records, which the cluster counts.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_behind_the_log_start_goes_on_and_says_what_it_missed() {
+async fn group_behind_the_log_start_resumes_and_reports_missed_records() {
     let cluster = start(1).await;
     let client = cluster.client().await;
     let topic = name("orders");

@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 
 use crate::support::raw_api::RawNode;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const SESSION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Session timeout of an owner that does not renew its ownership.
 const SILENCE_MS: u32 = 3_000;
@@ -38,7 +38,7 @@ fn config(name: &str, client_name: &str) -> JobConfig {
 
 async fn acquire(client: &Client, name: &str, client_name: &str) -> JobOwnership {
     let jobs = client.jobs();
-    let acquired = tokio::time::timeout(LIMIT, jobs.acquire(config(name, client_name))).await;
+    let acquired = tokio::time::timeout(TIMEOUT, jobs.acquire(config(name, client_name))).await;
     acquired.expect("the job is free in time").unwrap()
 }
 
@@ -109,7 +109,7 @@ async fn a_job_has_one_owner_at_a_time_with_ascending_tokens() {
 /// It is still renewed, and no other client gets the job. It is also kept after all nodes were killed at the same
 /// time, and the next owner gets a greater token.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_ownership_outlives_the_nodes() {
+async fn job_ownership_survives_node_restarts() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let steady = JobConfig {
@@ -135,7 +135,7 @@ async fn an_ownership_outlives_the_nodes() {
     phase("all nodes at once");
     cluster.kill_all();
     cluster.start_all().await;
-    until("all coordinators are back", LIMIT, async || {
+    until("all coordinators are back", TIMEOUT, async || {
         client.jobs().list().await.ok()
     })
     .await;
@@ -191,7 +191,7 @@ async fn contenders_take_turns_while_nodes_die() {
     }
     let nodes: Vec<_> = cluster.nodes().iter().map(|node| node.id()).collect();
     for (node, so_many) in nodes.into_iter().zip([30, 60, 90]) {
-        until("the job has changed hands", LIMIT, async || {
+        until("the job has changed hands", TIMEOUT, async || {
             (turns.lock().tokens.len() >= so_many).then_some(())
         })
         .await;
@@ -206,7 +206,7 @@ async fn contenders_take_turns_while_nodes_die() {
 /// Goal: an owner that does not renew its ownership in time loses the job. Its later requests have no effect, through
 /// any node. Invalid requests are refused.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_was_silent_too_long_owns_nothing_any_more() {
+async fn expired_owner_loses_its_job() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let callers: Vec<_> = cluster.nodes().iter().map(RawNode::of).collect();
@@ -267,12 +267,12 @@ impl Caller {
             session_timeout_ms,
             ..v1::AcquireJobRequest::default()
         };
-        let answer = self
+        let response = self
             .jobs
             .acquire_job(request)
             .await
             .map_err(|status| ApiError::from(status).code)?;
-        Ok(FencingToken::new(answer.into_inner().token))
+        Ok(FencingToken::new(response.into_inner().token))
     }
 
     async fn renew(mut self, owner: &str, token: FencingToken) -> Result<(), ErrorCode> {
@@ -282,8 +282,8 @@ impl Caller {
             owner_id: owner.to_owned(),
             token: token.get(),
         };
-        let answer = self.jobs.renew_job(request).await;
-        answer
+        let response = self.jobs.renew_job(request).await;
+        response
             .map(drop)
             .map_err(|status| ApiError::from(status).code)
     }
@@ -294,8 +294,8 @@ impl Caller {
             owner_id: owner.to_owned(),
             token: token.get(),
         };
-        let answer = self.jobs.release_job(request).await;
-        answer
+        let response = self.jobs.release_job(request).await;
+        response
             .map(drop)
             .map_err(|status| ApiError::from(status).code)
     }

@@ -23,7 +23,7 @@ const PRODUCE: &str = "/flotilla.v1.Produce/Produce";
 const PRODUCE_STREAM: &str = "/flotilla.v1.Produce/ProduceStream";
 const FETCH: &str = "/flotilla.v1.Fetch/Fetch";
 const CREATE_TOPIC: &str = "/flotilla.v1.TopicAdmin/CreateTopic";
-const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
@@ -51,7 +51,7 @@ async fn call(node: &RawNode, path: &str, body: Vec<u8>) -> Status {
         let both = [head.headers, trailers];
         both.iter().find_map(Status::from_header_map)
     };
-    let status = timeout(ANSWER_LIMIT, calling)
+    let status = timeout(RESPONSE_TIMEOUT, calling)
         .await
         .expect("every call is answered");
     status.expect("every call has a status")
@@ -107,9 +107,9 @@ async fn send_and_hang_up(node: &Node, bytes: &[u8]) {
 async fn send_and_be_hung_up_on(node: &Node, bytes: &[u8]) {
     let mut stream = TcpStream::connect(node.client_address()).await.unwrap();
     let _ = stream.write_all(bytes).await;
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     // The connection may end with or without an error.
-    let ended = timeout(ANSWER_LIMIT, stream.read_to_end(&mut answer)).await;
+    let ended = timeout(RESPONSE_TIMEOUT, stream.read_to_end(&mut response)).await;
     let _ = ended.expect("the node hangs up");
 }
 
@@ -163,7 +163,7 @@ async fn malformed_messages_are_refused() {
 
 /// Goal: connections that break off, or that do not use HTTP/2, do not affect the node.
 #[tokio::test(flavor = "multi_thread")]
-async fn broken_connections_do_no_harm() {
+async fn broken_connections_leave_the_node_healthy() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -195,8 +195,8 @@ async fn broken_connections_do_no_harm() {
     send_and_hang_up(node, &half_a_call(FETCH)).await;
 
     phase("the node is well, and nothing was stored");
-    let answer = get(&node.http_address(), "/readyz").await.unwrap();
-    assert_eq!(answer.status, 200);
+    let response = get(&node.http_address(), "/readyz").await.unwrap();
+    assert_eq!(response.status, 200);
     let raw = RawNode::of(node);
     let records = raw.read(&topic, FIRST, OffsetSpec::Earliest).await.unwrap();
     assert_eq!(records, []);
@@ -208,7 +208,7 @@ async fn broken_connections_do_no_harm() {
 /// Goal: connections above the limit are refused with an error. Idle connections without a handshake are closed, so
 /// that others can connect.
 #[tokio::test(flavor = "multi_thread")]
-async fn connections_that_say_nothing_give_way() {
+async fn silent_connections_make_room_for_new_ones() {
     let cluster = Cluster::start_with(ClusterOptions {
         node_count: 1,
         settings: vec![

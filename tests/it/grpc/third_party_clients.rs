@@ -42,7 +42,7 @@ fn fetch_request(topic: &TopicName, plain_records: bool) -> v1::FetchRequest {
     }
 }
 
-async fn answers(
+async fn responses(
     node: &Channel,
     request: v1::FetchRequest,
 ) -> Result<Vec<v1::FetchResponse>, Status> {
@@ -50,17 +50,17 @@ async fn answers(
         .fetch(request)
         .await?
         .into_inner();
-    let mut answers = Vec::new();
-    while let Some(answer) = stream.message().await? {
-        answers.push(answer);
+    let mut responses = Vec::new();
+    while let Some(response) = stream.message().await? {
+        responses.push(response);
     }
-    Ok(answers)
+    Ok(responses)
 }
 
 /// Goal: a gRPC client with a message limit of 4 MiB can read the records of one large HTTP request from every node.
 /// It can do so with and without a decoder for record batches.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_with_default_limits_reads_what_one_large_request_has_published() {
+async fn client_with_default_limits_can_fetch_a_large_publish() {
     let cluster = Cluster::start(2).await;
     let topic = name("big");
     create(&cluster.client().await, &topic, 1, 1).await;
@@ -69,21 +69,23 @@ async fn a_client_with_default_limits_reads_what_one_large_request_has_published
         .collect();
     let request = HttpRequest::post("/v1/topics/big/records", json!(records).to_string());
     let request = request.header("Content-Type", "application/json");
-    let answer = ask(&cluster.nodes()[0].http_address(), &request)
+    let response = ask(&cluster.nodes()[0].http_address(), &request)
         .await
         .unwrap();
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    assert_eq!(response.status, 200, "{}", response.text());
 
     for node in cluster.nodes() {
         phase(format_args!("through node {}", node.id()));
         let node = connect(&node.client_address(), None).await;
-        let batches = answers(&node, fetch_request(&topic, false)).await.unwrap();
+        let batches = responses(&node, fetch_request(&topic, false))
+            .await
+            .unwrap();
         assert_eq!(batches.last().unwrap().next_offset, RECORDS as u64);
-        assert!(batches.iter().all(|answer| answer.records.is_empty()));
+        assert!(batches.iter().all(|response| response.records.is_empty()));
 
-        let plain = answers(&node, fetch_request(&topic, true)).await.unwrap();
-        assert!(plain.iter().all(|answer| answer.batches.is_empty()));
-        let records = plain.into_iter().flat_map(|answer| answer.records);
+        let plain = responses(&node, fetch_request(&topic, true)).await.unwrap();
+        assert!(plain.iter().all(|response| response.batches.is_empty()));
+        let records = plain.into_iter().flat_map(|response| response.records);
         let records: Vec<_> = records.collect();
         assert!(
             records
@@ -129,7 +131,7 @@ async fn create_with_schema(cluster: &Cluster) {
 /// Goal: an error of a forwarded call is counted once, by the node that returns it to the client. The format of its
 /// details depends on the client.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_error_is_counted_by_the_node_that_tells_the_client() {
+async fn errors_are_counted_by_the_node_that_responds() {
     let cluster = Cluster::start(2).await;
     let topic = name("orders");
     create(&cluster.client().await, &topic, 1, 1).await;
@@ -173,16 +175,16 @@ async fn an_error_is_counted_by_the_node_that_tells_the_client() {
     phase("over HTTP and the text protocol, which retry on behalf of their clients");
     create_with_schema(&cluster).await;
     // The leader applies the new schema slightly later than the call that registered it.
-    let answer = until("refused", Duration::from_secs(10), async || {
+    let response = until("refused", Duration::from_secs(10), async || {
         let request = HttpRequest::post("/publish/numbers", "x");
-        let answer = ask(&asked.http_address(), &request).await.unwrap();
-        (answer.status != 200).then_some(answer)
+        let response = ask(&asked.http_address(), &request).await.unwrap();
+        (response.status != 200).then_some(response)
     });
-    let answer = answer.await;
-    assert_problem(&answer, 422, "RECORD_INVALID");
+    let response = response.await;
+    assert_problem(&response, 422, "RECORD_INVALID");
     let mut text = TextConnection::open(&asked.text_address()).await.unwrap();
-    let answer = text.ask(publication("numbers", b"x")).await.unwrap();
-    assert!(answer.contains("RECORD_INVALID"), "{answer}");
+    let response = text.ask(publication("numbers", b"x")).await.unwrap();
+    assert!(response.contains("RECORD_INVALID"), "{response}");
     let request = HttpRequest::post(
         "/v1/topics/numbers/records",
         r#"[{"value":"x"},{"value":1},{"value":"y"}]"#,
@@ -199,12 +201,12 @@ async fn an_error_is_counted_by_the_node_that_tells_the_client() {
     let unknown = fetch_request(&name("nope"), false);
     let address = asked.client_address();
     let named = connect(&address, Some("example/1")).await;
-    let status = answers(&named, unknown.clone()).await.unwrap_err();
+    let status = responses(&named, unknown.clone()).await.unwrap_err();
     assert_eq!(status.code(), Code::NotFound);
     // The first field is the status code of the call.
     assert!(status.details().starts_with(&[8, Code::NotFound as u8]));
     let nameless = connect(&address, None).await;
-    let status = answers(&nameless, unknown).await.unwrap_err();
+    let status = responses(&nameless, unknown).await.unwrap_err();
     assert!(
         status
             .details()

@@ -51,13 +51,13 @@ fn chunked(pieces: &[&[u8]]) -> Vec<u8> {
 async fn assert_healthy(address: &str) {
     assert_eq!(get(address, "/readyz").await.unwrap().status, 200);
     let request = HttpRequest::post("/publish/orders", "all is well");
-    let answer = ask(address, &request).await.unwrap();
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    let response = ask(address, &request).await.unwrap();
+    assert_eq!(response.status, 200, "{}", response.text());
 }
 
 /// Goal: a body that arrives in several parts is stored as one payload, and an incomplete body is not stored.
 #[tokio::test(flavor = "multi_thread")]
-async fn bodies_that_do_not_end_are_not_stored() {
+async fn incomplete_bodies_are_not_stored() {
     let (_cluster, client, address) = one_node().await;
 
     phase("in pieces");
@@ -98,15 +98,15 @@ async fn bodies_that_do_not_end_are_not_stored() {
 
 /// Goal: a body that is too large is refused as soon as its size is known, with and without a `Content-Length`.
 #[tokio::test(flavor = "multi_thread")]
-async fn bodies_that_are_too_large_are_refused_however_they_come() {
+async fn oversized_bodies_are_refused_in_every_encoding() {
     let (_cluster, client, address) = one_node().await;
     let piece = vec![b'x'; 16_384];
     let four = chunked(&[piece.as_slice(); 4]);
 
     phase("65,536 bytes in pieces");
     let mut connection = send(&address, &[&four[..], b"0\r\n\r\n"].concat()).await;
-    let answer = connection.answer().await.unwrap();
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    let response = connection.answer().await.unwrap();
+    assert_eq!(response.status, 200, "{}", response.text());
 
     phase("more than the topic takes");
     let mut connection = send(&address, &chunked(&[piece.as_slice(); 5])).await;
@@ -127,7 +127,7 @@ async fn bodies_that_are_too_large_are_refused_however_they_come() {
 /// Goal: a request with an invalid or ambiguous body length is refused. Its body is neither stored nor read as a
 /// second request.
 #[tokio::test(flavor = "multi_thread")]
-async fn bodies_of_doubtful_length_are_refused() {
+async fn bodies_with_ambiguous_length_are_refused() {
     let (_cluster, client, address) = one_node().await;
     let smuggled =
         "POST /publish/orders HTTP/1.1\r\nHost: node\r\nContent-Length: 8\r\n\r\nsmuggled";
@@ -177,8 +177,8 @@ async fn bodies_of_doubtful_length_are_refused() {
         let request = format!("{PUBLISH}{headers}\r\n\r\n{body}");
         let mut connection = send(&address, request.as_bytes()).await;
         // If the bytes are not valid HTTP, the connection may be closed without a response.
-        if let Ok(answer) = connection.answer().await {
-            assert!((400..=431).contains(&answer.status), "{answer:?}");
+        if let Ok(response) = connection.answer().await {
+            assert!((400..=431).contains(&response.status), "{response:?}");
         }
         let rest = connection.rest().await.unwrap_or_default();
         assert_eq!(String::from_utf8_lossy(&rest), "", "a second answer");
@@ -214,15 +214,15 @@ async fn damaged_requests_leave_a_node_healthy() {
         }
         requests.push(request);
     }
-    let answers = requests.iter().map(async |request| {
+    let responses = requests.iter().map(async |request| {
         let rest = send(&address, request).await.rest().await;
         String::from_utf8_lossy(&rest.unwrap_or_default()).into_owned()
     });
     let mut stored = 0;
-    for (answer, request) in join_all(answers).await.iter().zip(&requests) {
-        stored += answer.matches("\"duplicate\":false").count();
+    for (response, request) in join_all(responses).await.iter().zip(&requests) {
+        stored += response.matches("\"duplicate\":false").count();
         let request = String::from_utf8_lossy(request);
-        assert!(!answer.contains("HTTP/1.1 5"), "{request:?}: {answer}");
+        assert!(!response.contains("HTTP/1.1 5"), "{request:?}: {response}");
     }
     phase(format_args!(
         "{stored} of {REQUESTS} were stored all the same"

@@ -8,7 +8,7 @@ use flotilla_harness::http::{HttpRequest, ask, get};
 use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 
-use crate::push::delivery::{LIMIT, carry_out, publish, start_cluster, subscription};
+use crate::push::delivery::{TIMEOUT, handle, publish, start_cluster, subscription};
 use crate::security::access::Guarded;
 use crate::support::interfaces::assert_problem;
 use crate::support::topics::{create, name};
@@ -30,7 +30,7 @@ async fn a_redrive_ends_the_finding_about_dead_letters() {
     client.admin().create_subscription(new).await.unwrap();
     publish(&client, vec![ProducerRecord::new(name("orders"), "{}"); 3]).await;
     let with_waiting = async |count: u64| {
-        until("the dead letters are counted", LIMIT, async || {
+        until("the dead letters are counted", TIMEOUT, async || {
             let body = get(&address, "/v1/cluster").await.unwrap().json();
             (body["dead_letters"][0]["waiting"] == count).then_some(body)
         })
@@ -48,7 +48,7 @@ async fn a_redrive_ends_the_finding_about_dead_letters() {
 
     phase("they are redriven");
     endpoint.decide(|_| Reply::Status(200));
-    carry_out(
+    handle(
         &client,
         "billing",
         SubscriptionRequest::Redrive(RedriveOptions::default()),
@@ -69,7 +69,7 @@ async fn a_redrive_ends_the_finding_about_dead_letters() {
 
 /// Goal: the files of the console are public, but a caller sees the cluster only while a rule allows it, cached or not.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_console_shows_only_what_its_user_may_see() {
+async fn console_routes_apply_access_rules() {
     let guarded = Guarded::start(1).await;
     let (root, address) = (
         &guarded.administrator,

@@ -26,9 +26,9 @@ async fn post(node: &Node, path: &str, headers: &[(&str, &str)], body: &[u8]) ->
 
 async fn read(node: &Node, topic: &str, query: &str) -> Value {
     let path = format!("/v1/topics/{topic}/records{query}");
-    let answer = get(&node.http_address(), &path).await.unwrap();
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    answer.json()
+    let response = get(&node.http_address(), &path).await.unwrap();
+    assert_eq!(response.status, 200, "{}", response.text());
+    response.json()
 }
 
 fn gzip(text: &[u8]) -> Vec<u8> {
@@ -109,7 +109,7 @@ async fn an_idempotency_key_belongs_to_one_body() {
 /// Goal: no request is lost on a connection that the client keeps open, although the connection was idle for as long as
 /// the headers of a request may take. `http.idle_limit_ms` is longer.
 #[tokio::test(flavor = "multi_thread")]
-async fn kept_connections_outlive_the_time_limit_for_headers() {
+async fn persistent_connections_outlast_the_header_timeout() {
     const HEADER_TIMEOUT: Duration = Duration::from_secs(1);
     let cluster = Cluster::start_with(ClusterOptions {
         node_count: 1,
@@ -123,15 +123,15 @@ async fn kept_connections_outlive_the_time_limit_for_headers() {
     create(&client, &name("orders"), 1, 1).await;
     let address = cluster.nodes()[0].http_address();
     let publish = HttpRequest::post("/publish/orders", "x");
-    // Around the time limit, at a different moment on each connection.
+    // Around the timeout, at a different moment on each connection.
     let clients = (0..30).map(async |number| {
         let mut connection = HttpConnection::open(&address).await.unwrap();
         let pause = HEADER_TIMEOUT + Duration::from_millis(number) - Duration::from_millis(10);
         for _ in 0..3 {
             // The pause is the subject of this test.
             sleep_until(Instant::now() + pause).await;
-            let answer = connection.ask(&publish).await.unwrap();
-            assert_eq!(answer.status, 200, "{}", answer.text());
+            let response = connection.ask(&publish).await.unwrap();
+            assert_eq!(response.status, 200, "{}", response.text());
         }
     });
     join_all(clients).await;
@@ -141,7 +141,7 @@ async fn kept_connections_outlive_the_time_limit_for_headers() {
 
 /// Goal: an error names the limit that applies, and a request for an unknown topic is refused immediately.
 #[tokio::test(flavor = "multi_thread")]
-async fn refusals_name_what_counts_and_come_at_once() {
+async fn errors_are_immediate_and_name_their_cause() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     create(&client, &name("orders"), 1, 1).await;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::support::interfaces::assert_problem;
 
-const LIMIT: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 const SHOP: &str = "/v1/connectors/shop";
 
 async fn call(node: &Node, method: &'static str, path: &str, body: Value) -> HttpResponse {
@@ -23,10 +23,14 @@ async fn call(node: &Node, method: &'static str, path: &str, body: Value) -> Htt
 }
 
 async fn wait_for_state(node: &Node, expected: &str) -> Value {
-    until(&format!("the connector is {expected}"), LIMIT, async || {
-        let body = call(node, "GET", SHOP, Value::Null).await.json();
-        (body["state"] == expected).then_some(body)
-    })
+    until(
+        &format!("the connector is {expected}"),
+        TIMEOUT,
+        async || {
+            let body = call(node, "GET", SHOP, Value::Null).await.json();
+            (body["state"] == expected).then_some(body)
+        },
+    )
     .await
 }
 
@@ -94,7 +98,7 @@ async fn connectors_are_managed_over_http() {
         let accepted = call(node, "POST", &format!("{SHOP}/{path}"), body).await;
         assert_eq!(accepted.status, 202, "{}", accepted.text());
     }
-    until("all requests are carried out", LIMIT, async || {
+    until("all requests are carried out", TIMEOUT, async || {
         let body = call(node, "GET", SHOP, Value::Null).await.json();
         (body["open_requests"] == json!([])).then_some(())
     })

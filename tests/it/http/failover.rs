@@ -18,9 +18,9 @@ use crate::support::topics::{FIRST, create, name};
 const CLIENTS: usize = 12;
 /// Number of records per client.
 const RECORDS: usize = 80;
-const LIMIT: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(40);
 /// Pause of a client after a failed attempt.
-const PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A client that uses one connection until it fails, and then connects to the next node.
 struct Client {
@@ -45,35 +45,37 @@ impl Client {
             let address = &self.addresses[self.current];
             self.connection = HttpConnection::open(address).await.ok();
         }
-        let answer = match &mut self.connection {
+        let response = match &mut self.connection {
             Some(connection) => connection.ask(request).await.ok(),
             None => None,
         };
-        let is_good = answer.as_ref().is_some_and(|answer| answer.status < 500);
+        let is_good = response
+            .as_ref()
+            .is_some_and(|response| response.status < 500);
         if !is_good {
             self.connection = None;
             self.current = (self.current + 1) % self.addresses.len();
         }
-        answer
+        response
     }
 
     /// Retries until the record is stored, and returns its partition, its offset and the number of attempts.
     async fn publish(&mut self, request: &HttpRequest) -> ((u32, u64), u32) {
-        let end = Instant::now() + LIMIT;
+        let end = Instant::now() + TIMEOUT;
         for attempts in 1.. {
             match self.try_once(request).await {
-                Some(answer) if answer.status == 200 => return (place(&answer), attempts),
-                Some(answer) => assert!(
-                    matches!(answer.status, 503 | 504),
+                Some(response) if response.status == 200 => return (place(&response), attempts),
+                Some(response) => assert!(
+                    matches!(response.status, 503 | 504),
                     "{} {}",
-                    answer.status,
-                    answer.text()
+                    response.status,
+                    response.text()
                 ),
                 None => {}
             }
             assert!(Instant::now() < end, "{request:?} is not stored");
             // No node can notify the client when to try again.
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         unreachable!("there is always another attempt")
     }
@@ -89,10 +91,10 @@ fn beginning_with(cluster: &Cluster, first: &Node) -> Vec<String> {
     nodes.map(Node::http_address).collect()
 }
 
-/// Goal: the node that all clients use is killed. The clients send unanswered messages again through another node, and
+/// Goal: the node that all clients use is killed. The clients send unacknowledged messages again through another node, and
 /// each message is stored once.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_node_that_everybody_talks_to_is_killed_and_no_message_is_lost_or_doubled() {
+async fn killing_the_receiving_node_loses_and_duplicates_no_message() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -129,11 +131,11 @@ async fn the_node_that_everybody_talks_to_is_killed_and_no_message_is_lost_or_do
     phase(format_args!("{again} attempts had no answer or a bad one"));
     assert!(again > 0, "the kill went unnoticed");
     cluster.start_all().await;
-    let answered: BTreeMap<_, _> = published
+    let responded: BTreeMap<_, _> = published
         .into_iter()
         .flat_map(|(places, _)| places)
         .collect();
-    assert_eq!(places(&client, &topic, 3).await, answered);
+    assert_eq!(places(&client, &topic, 3).await, responded);
 }
 
 /// Publishes with many clients through a node that does not lead the only partition of the topic, and kills the leader
@@ -147,19 +149,19 @@ async fn publish_while_the_leader_dies(
     let leader = wait_for_leader(client, topic, FIRST).await;
     let other = cluster.nodes().iter().find(|node| node.id() != leader);
     let address = other.unwrap().http_address();
-    let (answered, mut progress) = watch::channel(0);
+    let (responded, mut progress) = watch::channel(0);
     let publishing = join_all((0..CLIENTS).map(|number| {
-        let (address, answered, body) = (address.clone(), answered.clone(), &body);
+        let (address, responded, body) = (address.clone(), responded.clone(), &body);
         async move {
             let mut connection = HttpConnection::open(&address).await.unwrap();
-            let mut answers = Vec::new();
+            let mut responses = Vec::new();
             for record in 0..RECORDS {
                 let value = body(number, record);
                 let request = HttpRequest::post(format!("/publish/{topic}"), value.clone());
-                answers.push((value, connection.ask(&request).await.unwrap()));
-                answered.send_modify(|count| *count += 1);
+                responses.push((value, connection.ask(&request).await.unwrap()));
+                responded.send_modify(|count| *count += 1);
             }
-            answers
+            responses
         }
     }));
     let killing = async {
@@ -178,7 +180,7 @@ async fn publish_while_the_leader_dies(
 /// Goal: the leader is killed while clients publish through another node. No record is lost or stored twice, although
 /// the records have no message IDs.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_leader_behind_the_node_is_killed_and_every_answer_is_kept() {
+async fn killing_the_leader_keeps_every_acknowledged_record() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -187,15 +189,15 @@ async fn the_leader_behind_the_node_is_killed_and_every_answer_is_kept() {
     let published = publish_while_the_leader_dies(&mut cluster, &client, &topic, body).await;
     let mut found = places(&client, &topic, 1).await;
     let mut refused = 0;
-    for (value, answer) in published {
+    for (value, response) in published {
         let place_found = found.remove(&value);
-        if answer.status == 200 {
-            assert_eq!(place_found, Some(place(&answer)), "{value} is lost");
+        if response.status == 200 {
+            assert_eq!(place_found, Some(place(&response)), "{value} is lost");
             continue;
         }
         refused += 1;
-        phase(format_args!("{} {}", answer.status, answer.text()));
-        let is_definite = answer.json()["definite"] == true;
+        phase(format_args!("{} {}", response.status, response.text()));
+        let is_definite = response.json()["definite"] == true;
         assert!(!is_definite || place_found.is_none(), "{value} is stored");
     }
     assert!(found.is_empty(), "nobody has sent {found:?}");
@@ -208,7 +210,7 @@ async fn the_leader_behind_the_node_is_killed_and_every_answer_is_kept() {
 /// Goal: after a failover, a valid record is not refused because of an invalid record in the same batch. Records
 /// without a message ID are not sent again, so their outcome may be unknown.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_leader_of_a_topic_with_a_schema_is_killed_and_only_invalid_records_are_refused() {
+async fn only_invalid_records_are_refused_during_a_failover() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -225,19 +227,19 @@ async fn the_leader_of_a_topic_with_a_schema_is_killed_and_only_invalid_records_
     };
     let published = publish_while_the_leader_dies(&mut cluster, &client, &topic, body).await;
     let mut found = places(&client, &topic, 1).await;
-    for (value, answer) in published {
+    for (value, response) in published {
         let place_found = found.remove(&value);
         let fits = value.starts_with('"');
         assert!(
             fits || place_found.is_none(),
             "{value} does not fit, and is stored"
         );
-        match (fits, answer.status) {
-            (true, 200) => assert_eq!(place_found, Some(place(&answer)), "{value} is lost"),
+        match (fits, response.status) {
+            (true, 200) => assert_eq!(place_found, Some(place(&response)), "{value} is lost"),
             // The leader was killed before it responded.
-            (_, 504) => assert_problem(&answer, 504, "RESULT_UNKNOWN"),
-            (true, _) => panic!("{value} fits: {}", answer.text()),
-            (false, _) => assert_problem(&answer, 422, "RECORD_INVALID"),
+            (_, 504) => assert_problem(&response, 504, "RESULT_UNKNOWN"),
+            (true, _) => panic!("{value} fits: {}", response.text()),
+            (false, _) => assert_problem(&response, 422, "RECORD_INVALID"),
         }
     }
     assert!(found.is_empty(), "nobody has sent {found:?}");

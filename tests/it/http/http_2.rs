@@ -21,7 +21,7 @@ const TAIL_COUNT: usize = 8;
 /// Maximum number of bytes that the server can send of a response that is not read.
 const WINDOW_BYTES: u32 = 64 << 10;
 /// Longer than any step of this test takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 async fn connect(address: &str, tls: &ClientTls) -> SendRequest<Full<Bytes>> {
     let stream = TcpStream::connect(address).await.unwrap();
@@ -36,7 +36,8 @@ async fn connect(address: &str, tls: &ClientTls) -> SendRequest<Full<Bytes>> {
 
 async fn ask(
     connection: &mut SendRequest<Full<Bytes>>,
-    (method, path): (&str, &str),
+    method: &str,
+    path: &str,
     body: &[u8],
 ) -> Response<Incoming> {
     let request = Request::builder()
@@ -44,15 +45,15 @@ async fn ask(
         .uri(format!("https://127.0.0.1{path}"))
         .body(Full::new(Bytes::copy_from_slice(body)))
         .unwrap();
-    let answer = timeout(PATIENCE, connection.send_request(request)).await;
-    answer.expect("there is an answer").unwrap()
+    let response = timeout(TIMEOUT, connection.send_request(request)).await;
+    response.expect("there is an answer").unwrap()
 }
 
 /// Reads a tail until its text contains these words, and returns the text.
 async fn hear(tail: &mut Response<Incoming>, words: &str) -> String {
     let mut heard = String::new();
     while !heard.contains(words) {
-        let frame = timeout(PATIENCE, tail.frame())
+        let frame = timeout(TIMEOUT, tail.frame())
             .await
             .unwrap_or_else(|_| panic!("{words:?} does not come after {heard:?}"));
         let data = frame.expect("the tail goes on").unwrap().into_data();
@@ -80,16 +81,16 @@ async fn a_page_with_many_tails_can_still_publish() {
     let (address, tls) = (cluster.nodes()[0].http_address(), cluster.tls().unwrap());
     let mut connection = connect(&address, tls).await;
     let large = vec![b'x'; 900_000];
-    let stored = ask(&mut connection, ("POST", "/publish/large"), &large).await;
+    let stored = ask(&mut connection, "POST", "/publish/large", &large).await;
     assert_eq!(stored.status(), 200);
     let mut tails = Vec::new();
     for _ in 0..TAIL_COUNT {
-        let mut tail = ask(&mut connection, ("GET", "/v1/topics/orders/tail"), b"").await;
+        let mut tail = ask(&mut connection, "GET", "/v1/topics/orders/tail", b"").await;
         assert_eq!(tail.status(), 200);
         hear(&mut tail, "id: 0-0").await;
         tails.push(tail);
     }
-    let stored = ask(&mut connection, ("POST", "/publish/orders"), b"first").await;
+    let stored = ask(&mut connection, "POST", "/publish/orders", b"first").await;
     assert_eq!(stored.status(), 200);
     for tail in &mut tails {
         hear(tail, "id: 0-1\n").await;
@@ -98,12 +99,11 @@ async fn a_page_with_many_tails_can_still_publish() {
     phase(
         "an answer that is not read is given up, which makes room for others, and the tails go on",
     );
-    let records = ("GET", "/v1/topics/large/records");
-    let unread = ask(&mut connection, records, b"").await;
+    let unread = ask(&mut connection, "GET", "/v1/topics/large/records", b"").await;
     assert_eq!(unread.status(), 200);
     let mut publishing = connection.clone();
-    until("there is room again", PATIENCE, async || {
-        let stored = ask(&mut publishing, ("POST", "/publish/orders"), b"small").await;
+    until("there is room again", TIMEOUT, async || {
+        let stored = ask(&mut publishing, "POST", "/publish/orders", b"small").await;
         (stored.status() == 200).then_some(())
     })
     .await;

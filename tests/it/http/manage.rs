@@ -23,9 +23,9 @@ async fn call(node: &Node, method: &'static str, path: &str, body: Value) -> Htt
 }
 
 #[track_caller]
-fn names(answer: &HttpResponse, list: &str, key: &str) -> Vec<String> {
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let body = answer.json();
+fn names(response: &HttpResponse, list: &str, key: &str) -> Vec<String> {
+    assert_eq!(response.status, 200, "{}", response.text());
+    let body = response.json();
     let lines = body[list].as_array().unwrap().iter();
     lines
         .map(|line| line[key].as_str().unwrap().to_owned())

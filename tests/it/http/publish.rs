@@ -22,14 +22,14 @@ async fn publish_many(node: &Node, topic: &str, body: &Value) -> (u16, Vec<Value
     let path = format!("/v1/topics/{topic}/records");
     let request = HttpRequest::post(path, body.to_string());
     let request = request.header("Content-Type", "application/json");
-    let answer = ask(&node.http_address(), &request).await.unwrap();
-    let body = answer.json();
+    let response = ask(&node.http_address(), &request).await.unwrap();
+    let body = response.json();
     let outcomes = body["outcomes"]
         .as_array()
-        .unwrap_or_else(|| panic!("{}", answer.text()));
+        .unwrap_or_else(|| panic!("{}", response.text()));
     let stored = outcomes.iter().filter(|outcome| outcome["code"].is_null());
     assert_eq!(body["published"], stored.count());
-    (answer.status, outcomes.clone())
+    (response.status, outcomes.clone())
 }
 
 /// The error code of each record. `None` for stored records.
@@ -69,9 +69,9 @@ async fn a_body_that_is_posted_is_stored_byte_for_byte() {
         .zip(cluster.nodes().iter().cycle())
         .enumerate()
     {
-        let answer = ask(&node.http_address(), request).await.unwrap();
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        let mut body = answer.json();
+        let response = ask(&node.http_address(), request).await.unwrap();
+        assert_eq!(response.status, 200, "{}", response.text());
+        let mut body = response.json();
         let id = body["id"].take();
         ids.push(id.as_str().unwrap().to_owned());
         let expected = json!({
@@ -126,9 +126,9 @@ async fn key_partition_and_headers_of_a_request_are_those_of_the_record() {
         .header("tracestate", "shop=1")
         .header("Flotilla-Header-Source", "shop")
         .header("X-Request-Id", "not for the record");
-    let answer = ask(&node.http_address(), &request).await.unwrap();
-    assert_eq!(answer.json()["id"], "order-1");
-    let (partition, _) = place(&answer);
+    let response = ask(&node.http_address(), &request).await.unwrap();
+    assert_eq!(response.json()["id"], "order-1");
+    let (partition, _) = place(&response);
     let stored = records(&client, &topic, PartitionIndex::new(partition)).await;
     assert_eq!(stored[0].key.as_deref(), Some(&b"customer-7"[..]));
     let found: BTreeSet<_> = stored[0]
@@ -150,14 +150,14 @@ async fn key_partition_and_headers_of_a_request_are_those_of_the_record() {
     for number in 0..5 {
         let request = HttpRequest::post("/publish/orders", format!("with the key {number}"));
         let request = request.header("Flotilla-Key", "customer-7");
-        let answer = ask(&node.http_address(), &request).await.unwrap();
-        assert_eq!(place(&answer).0, partition);
+        let response = ask(&node.http_address(), &request).await.unwrap();
+        assert_eq!(place(&response).0, partition);
     }
     for partition in 0..8 {
         let request = HttpRequest::post("/publish/orders", format!("in {partition}"));
         let request = request.header("Flotilla-Partition", partition.to_string());
-        let answer = ask(&node.http_address(), &request).await.unwrap();
-        assert_eq!(place(&answer).0, partition);
+        let response = ask(&node.http_address(), &request).await.unwrap();
+        assert_eq!(place(&response).0, partition);
     }
     for (partition, status, code) in [
         ("8", 404, "UNKNOWN_PARTITION"),
@@ -166,8 +166,8 @@ async fn key_partition_and_headers_of_a_request_are_those_of_the_record() {
     ] {
         let request = HttpRequest::post("/publish/orders", "nowhere");
         let request = request.header("Flotilla-Partition", partition);
-        let answer = ask(&node.http_address(), &request).await.unwrap();
-        assert_problem(&answer, status, code);
+        let response = ask(&node.http_address(), &request).await.unwrap();
+        assert_problem(&response, status, code);
     }
     assert_problem(
         &post(node, "/publish/missing", "x").await,
@@ -196,22 +196,22 @@ async fn a_message_that_is_sent_through_two_nodes_is_stored_once() {
         named("Idempotency-Key", "order-1"),
         named("Idempotency-Key", "\"order-1\"").header("X-KB-MessageID", "order-1"),
     ];
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for (node, request) in cluster.nodes().iter().zip(&requests) {
-        answers.push(ask(&node.http_address(), request).await.unwrap());
+        responses.push(ask(&node.http_address(), request).await.unwrap());
     }
-    for (number, answer) in answers.iter().enumerate() {
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        assert_eq!(place(answer), place(&answers[0]));
-        assert_eq!(answer.json()["duplicate"], number > 0);
-        assert_eq!(answer.json()["id"], "order-1");
+    for (number, response) in responses.iter().enumerate() {
+        assert_eq!(response.status, 200, "{}", response.text());
+        assert_eq!(place(response), place(&responses[0]));
+        assert_eq!(response.json()["duplicate"], number > 0);
+        assert_eq!(response.json()["id"], "order-1");
     }
     let node = &cluster.nodes()[0].http_address();
     let torn = named("X-KB-MessageID", "order-1").header("Idempotency-Key", "order-2");
     assert_problem(&ask(node, &torn).await.unwrap(), 400, "INVALID_ARGUMENT");
     for wrong in ["", "\"\"", &"x".repeat(257)] {
-        let answer = ask(node, &named("Idempotency-Key", wrong)).await.unwrap();
-        assert_problem(&answer, 400, "INVALID_ARGUMENT");
+        let response = ask(node, &named("Idempotency-Key", wrong)).await.unwrap();
+        assert_problem(&response, 400, "INVALID_ARGUMENT");
     }
 
     phase("many send the same messages at the same time through all nodes");
@@ -223,22 +223,22 @@ async fn a_message_that_is_sent_through_two_nodes_is_stored_once() {
             for message in 0..30 {
                 let request = HttpRequest::post("/publish/orders", format!("message {message}"));
                 let request = request.header("Idempotency-Key", format!("message-{message}"));
-                let answer = connection.ask(&request).await.unwrap();
-                assert_eq!(answer.status, 200, "{}", answer.text());
-                places.push(place(&answer));
+                let response = connection.ask(&request).await.unwrap();
+                assert_eq!(response.status, 200, "{}", response.text());
+                places.push(place(&response));
             }
             places
         }
     });
-    let answers = join_all(publishers).await;
-    assert!(answers.iter().all(|places| *places == answers[0]));
+    let responses = join_all(publishers).await;
+    assert!(responses.iter().all(|places| *places == responses[0]));
     assert_eq!(places(&client, &topic, 4).await.len(), 31);
 }
 
 /// Goal: the maximum size of a payload follows from the maximum record size of the topic, which includes the record
 /// headers.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_payload_has_at_most_what_the_topic_says() {
+async fn payload_size_is_limited_by_the_topic() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     create(&client, &name("orders"), 1, 1).await;
@@ -257,13 +257,13 @@ async fn a_payload_has_at_most_what_the_topic_says() {
     ] {
         phase(format_args!("{bytes} bytes to {path}"));
         let body: Vec<_> = (0..bytes).map(|number| number as u8).collect();
-        let answer = post(node, path, body.clone()).await;
+        let response = post(node, path, body.clone()).await;
         if !is_stored {
-            assert_eq!(answer.status, 413, "{}", answer.text());
-            assert_eq!(answer.json()["definite"], true);
+            assert_eq!(response.status, 413, "{}", response.text());
+            assert_eq!(response.json()["definite"], true);
             continue;
         }
-        assert_eq!(answer.status, 200, "{}", answer.text());
+        assert_eq!(response.status, 200, "{}", response.text());
         let topic = name(path.strip_prefix("/publish/").unwrap());
         let stored = records(&client, &topic, FIRST).await;
         assert_eq!(stored.last().unwrap().value.as_deref(), Some(&*body));
@@ -275,7 +275,7 @@ async fn a_payload_has_at_most_what_the_topic_says() {
 
 /// Goal: each record of a request has its own outcome, and invalid records do not affect the others.
 #[tokio::test(flavor = "multi_thread")]
-async fn one_bad_record_of_a_request_does_no_harm_to_the_others() {
+async fn invalid_record_does_not_affect_the_rest_of_its_request() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -350,10 +350,13 @@ async fn one_bad_record_of_a_request_does_no_harm_to_the_others() {
     let lines = "{\"value\": 1, \"partition\": 1}\n\n{\"value\": \r\n{\"key\": \"k\", \"partition\": 1}\r\n";
     let request = HttpRequest::post("/v1/topics/orders/records", lines);
     let request = request.header("Content-Type", "application/x-ndjson");
-    let answer = ask(&node.http_address(), &request).await.unwrap();
-    assert_eq!(answer.status, 207, "{}", answer.text());
-    assert_eq!(answer.header("content-type"), Some("application/x-ndjson"));
-    let text = answer.text();
+    let response = ask(&node.http_address(), &request).await.unwrap();
+    assert_eq!(response.status, 207, "{}", response.text());
+    assert_eq!(
+        response.header("content-type"),
+        Some("application/x-ndjson")
+    );
+    let text = response.text();
     let outcomes: Vec<Value> = text
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
@@ -393,7 +396,7 @@ async fn thousands_of_records_of_one_request_keep_their_order() {
         assert_problem(&post(node, path, wrong).await, 400, "INVALID_ARGUMENT");
     }
     let request = HttpRequest::post(path, "[]").header("Content-Type", "text/csv");
-    let answer = ask(&node.http_address(), &request).await.unwrap();
-    assert_problem(&answer, 415, "UNSUPPORTED_MEDIA_TYPE");
+    let response = ask(&node.http_address(), &request).await.unwrap();
+    assert_problem(&response, 415, "UNSUPPORTED_MEDIA_TYPE");
     assert_eq!(places(&client, &topic, 3).await.len(), 6_000);
 }

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::support::interfaces::assert_problem;
 use crate::support::topics::{create, name};
 
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// 2023-11-14T22:13:20Z, the timestamp of the first record.
 const FIRST_MS: u64 = 1_700_000_000_000;
 
@@ -25,8 +25,8 @@ async fn look(node: &Node, query: &str) -> HttpResponse {
 async fn publish(node: &Node, partition: usize, value: usize) {
     let request = HttpRequest::post("/publish/orders", value.to_string());
     let request = request.header("Flotilla-Partition", partition.to_string());
-    let answer = ask(&node.http_address(), &request).await.unwrap();
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    let response = ask(&node.http_address(), &request).await.unwrap();
+    assert_eq!(response.status, 200, "{}", response.text());
 }
 
 /// Stores 25 records in partition 0, with timestamps one second apart.
@@ -36,12 +36,12 @@ async fn publish_a_second_apart(node: &Node) {
     });
     let body = json!(records.collect::<Vec<_>>()).to_string();
     let request = HttpRequest::post("/v1/topics/orders/records", body);
-    let answer = ask(&node.http_address(), &request).await.unwrap();
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    let response = ask(&node.http_address(), &request).await.unwrap();
+    assert_eq!(response.status, 200, "{}", response.text());
 }
 
-fn offsets(answer: &HttpResponse) -> Vec<u64> {
-    let body = answer.json();
+fn offsets(response: &HttpResponse) -> Vec<u64> {
+    let body = response.json();
     let records = body["records"].as_array().unwrap().iter();
     records
         .map(|record| record["offset"].as_u64().unwrap())
@@ -51,7 +51,7 @@ fn offsets(answer: &HttpResponse) -> Vec<u64> {
 /// Goal: any node returns records from any requested offset or time, and each response contains the offset for the
 /// next request.
 #[tokio::test(flavor = "multi_thread")]
-async fn records_are_read_from_any_place_and_any_node() {
+async fn records_are_read_from_any_position_through_any_node() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     create(&client, &name("orders"), 2, 1).await;
@@ -60,13 +60,13 @@ async fn records_are_read_from_any_place_and_any_node() {
         let mut next = 0;
         let mut read = Vec::new();
         loop {
-            let answer = look(node, &format!("?offset={next}&limit=10")).await;
-            assert_eq!(answer.status, 200, "{}", answer.text());
-            assert_eq!(answer.json()["start_offset"], next);
-            read.extend(offsets(&answer));
-            next = answer.json()["next_offset"].as_u64().unwrap();
+            let response = look(node, &format!("?offset={next}&limit=10")).await;
+            assert_eq!(response.status, 200, "{}", response.text());
+            assert_eq!(response.json()["start_offset"], next);
+            read.extend(offsets(&response));
+            next = response.json()["next_offset"].as_u64().unwrap();
             assert_eq!(next, read.len() as u64);
-            if answer.json()["high_watermark"] == next {
+            if response.json()["high_watermark"] == next {
                 break;
             }
             assert_eq!(read.len() % 10, 0, "a page is full unless it is the last");
@@ -88,16 +88,16 @@ async fn records_are_read_from_any_place_and_any_node() {
             ("?time=1700000024001", 25..25),
             ("?time=0&limit=1", 0..1),
         ] {
-            let answer = look(node, query).await;
-            assert_eq!(answer.status, 200, "{query}: {}", answer.text());
-            let body = answer.json();
+            let response = look(node, query).await;
+            assert_eq!(response.status, 200, "{query}: {}", response.text());
+            let body = response.json();
             assert_eq!(body["start_offset"], expected.start, "{query}");
             assert_eq!(body["next_offset"], expected.end, "{query}");
-            assert!(offsets(&answer).into_iter().eq(expected), "{query}");
+            assert!(offsets(&response).into_iter().eq(expected), "{query}");
         }
     }
-    let answer = look(&cluster.nodes()[1], "?offset=4&limit=1").await;
-    let mut record = answer.json()["records"][0].clone();
+    let response = look(&cluster.nodes()[1], "?offset=4&limit=1").await;
+    let mut record = response.json()["records"][0].clone();
     let id = record["headers"][0]["value"].take();
     assert_eq!(id.as_str().map(str::len), Some(36));
     let expected = json!({
@@ -109,7 +109,7 @@ async fn records_are_read_from_any_place_and_any_node() {
 
 /// Goal: invalid reads are refused with an error code.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_read_that_makes_no_sense_is_refused() {
+async fn invalid_reads_are_refused() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     create(&client, &name("orders"), 1, 1).await;
@@ -163,9 +163,9 @@ async fn a_long_poll_ends_with_the_record_that_it_waits_for() {
         panic!("there are three")
     };
     let begun = Instant::now();
-    let answer = look(second, "?wait_ms=300").await;
+    let response = look(second, "?wait_ms=300").await;
     assert!(begun.elapsed() >= Duration::from_millis(300));
-    assert_eq!((answer.status, offsets(&answer)), (200, vec![]));
+    assert_eq!((response.status, offsets(&response)), (200, vec![]));
 
     let begun = Instant::now();
     let publishing = async {
@@ -203,7 +203,7 @@ fn tail_from(last_event_id: &str) -> HttpRequest {
 /// Goal: a tail returns new records. After its node is killed, it can be continued on another node without missing or
 /// repeated records.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tail_goes_on_at_another_node_where_it_was_cut_off() {
+async fn interrupted_tail_resumes_on_another_node() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     create(&client, &name("orders"), 2, 3).await;
@@ -268,7 +268,7 @@ async fn a_tail_goes_on_at_another_node_where_it_was_cut_off() {
 
 /// Goal: a tail above the limit is refused with an error. When another tail ends, a new one can start.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tail_that_has_gone_makes_room_for_another() {
+async fn closed_tail_frees_its_slot() {
     let cluster = Cluster::start_with(ClusterOptions {
         node_count: 1,
         settings: vec![("http.tails_max", "1".to_owned())],
@@ -283,7 +283,7 @@ async fn a_tail_that_has_gone_makes_room_for_another() {
     assert_problem(&refused, 503, "OVERLOADED");
     assert_eq!(refused.header("retry-after"), Some("1"));
     drop(first);
-    until("there is room for another tail", LIMIT, async || {
+    until("there is room for another tail", TIMEOUT, async || {
         EventStream::open(&address, &request).await.ok()
     })
     .await;

@@ -17,8 +17,8 @@ const RECORDS: usize = 60;
 
 async fn register(node: &Node) {
     let request = HttpRequest::post("/v1/topics/orders/schemas", ORDER);
-    let answer = ask(&node.http_address(), &request).await.unwrap();
-    assert_eq!(answer.status, 201, "{}", answer.text());
+    let response = ask(&node.http_address(), &request).await.unwrap();
+    assert_eq!(response.status, 201, "{}", response.text());
 }
 
 async fn cluster_with_schema(nodes: u64, partitions: u32) -> (Cluster, Client) {
@@ -59,14 +59,14 @@ async fn invalid_records_among_many_are_refused_one_by_one() {
                 if publisher % 2 == 0 {
                     request = request.header("Idempotency-Key", id);
                 }
-                let answer = connection.ask(&request).await.unwrap();
+                let response = connection.ask(&request).await.unwrap();
                 if is_valid {
-                    assert_eq!(answer.status, 200, "{}", answer.text());
-                    stored.push((body.to_string(), place(&answer)));
+                    assert_eq!(response.status, 200, "{}", response.text());
+                    stored.push((body.to_string(), place(&response)));
                 } else {
-                    assert_problem(&answer, 422, "RECORD_INVALID");
-                    assert_eq!(answer.json()["definite"], true);
-                    assert_eq!(answer.json()["retryable"], false);
+                    assert_problem(&response, 422, "RECORD_INVALID");
+                    assert_eq!(response.json()["definite"], true);
+                    assert_eq!(response.json()["retryable"], false);
                 }
             }
             stored
@@ -90,9 +90,9 @@ async fn valid_records_of_a_request_keep_their_order_around_invalid_ones() {
     let body = json!(records.collect::<Vec<_>>()).to_string();
     let request = HttpRequest::post("/v1/topics/orders/records", body);
     let address = cluster.nodes()[0].http_address();
-    let answer = ask(&address, &request).await.unwrap();
-    assert_eq!(answer.status, 207, "{}", answer.text());
-    let body = answer.json();
+    let response = ask(&address, &request).await.unwrap();
+    assert_eq!(response.status, 207, "{}", response.text());
+    let body = response.json();
     assert_eq!(body["published"], 2_994);
     for (number, outcome) in body["outcomes"].as_array().unwrap().iter().enumerate() {
         let code = (number % 500 == 250).then_some("RECORD_INVALID");

@@ -16,11 +16,11 @@ const COUNT: i64 = 3_000;
 async fn numbers(address: &str, query: &str) -> Vec<i64> {
     let (mut numbers, mut next) = (Vec::new(), String::new());
     for _ in 0..COUNT {
-        let answer = get(address, &format!("/v1/topics/orders/search?{query}{next}"))
+        let response = get(address, &format!("/v1/topics/orders/search?{query}{next}"))
             .await
             .unwrap();
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        let page = answer.json();
+        assert_eq!(response.status, 200, "{}", response.text());
+        let page = response.json();
         numbers.extend(page["records"].as_array().unwrap().iter().map(|record| {
             let value: Value = serde_json::from_str(record["value"].as_str().unwrap()).unwrap();
             value["n"].as_i64().unwrap()
@@ -88,11 +88,11 @@ async fn a_search_finds_each_record_once_in_the_order_of_time() {
         ("next=x", "next"),
         ("limit=0", "limit"),
     ] {
-        let answer = get(&address, &format!("/v1/topics/orders/search?{query}"))
+        let response = get(&address, &format!("/v1/topics/orders/search?{query}"))
             .await
             .unwrap();
-        assert_problem(&answer, 400, "INVALID_ARGUMENT");
-        assert!(answer.text().contains(named), "{}", answer.text());
+        assert_problem(&response, 400, "INVALID_ARGUMENT");
+        assert!(response.text().contains(named), "{}", response.text());
     }
 }
 

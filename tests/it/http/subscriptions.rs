@@ -16,7 +16,7 @@ use crate::support::interfaces::assert_problem;
 use crate::support::topics::{create, name};
 
 /// Longer than a delivery takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const BILLING: &str = "/v1/subscriptions/billing";
 
 /// Accepts every delivery, and sends its body to `bodies`.
@@ -24,8 +24,8 @@ async fn receive(listener: TcpListener, bodies: Sender<String>) {
     loop {
         let (mut stream, _) = listener.accept().await.unwrap();
         let body = read_body(&mut stream).await;
-        let answer = b"HTTP/1.1 204 No Content\r\nconnection: close\r\n\r\n";
-        stream.write_all(answer).await.unwrap();
+        let response = b"HTTP/1.1 204 No Content\r\nconnection: close\r\n\r\n";
+        stream.write_all(response).await.unwrap();
         if bodies.send(body).await.is_err() {
             return;
         }
@@ -49,7 +49,7 @@ async fn read_body(stream: &mut TcpStream) -> String {
 }
 
 async fn next(bodies: &mut Receiver<String>) -> String {
-    timeout(PATIENCE, bodies.recv()).await.unwrap().unwrap()
+    timeout(TIMEOUT, bodies.recv()).await.unwrap().unwrap()
 }
 
 async fn call(node: &Node, method: &'static str, path: &str, body: Value) -> HttpResponse {
@@ -68,7 +68,7 @@ async fn publish(node: &Node, payload: &str) {
 
 /// Waits until the delivering node has reported this state.
 async fn wait_for(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) -> Value {
-    until(what, PATIENCE, async || {
+    until(what, TIMEOUT, async || {
         let body = call(node, "GET", BILLING, Value::Null).await.json();
         is_so(&body).then_some(body)
     })

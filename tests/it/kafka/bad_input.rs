@@ -14,7 +14,7 @@ use crate::kafka::protocol::{
 };
 use crate::log::bad_batches::{ATTRIBUTES, CHECKSUM, MAGIC, bomb, forged};
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const CORRUPT_MESSAGE: i16 = 2;
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const MESSAGE_TOO_LARGE: i16 = 10;
@@ -25,11 +25,11 @@ const UNSUPPORTED_COMPRESSION_TYPE: i16 = 76;
 
 async fn wait_for_log(cluster: &Cluster, cause: &str) {
     let is_logged = async || cluster.nodes()[0].log().contains(cause).then_some(());
-    until(&format!("the log has {cause:?}"), LIMIT, is_logged).await;
+    until(&format!("the log has {cause:?}"), TIMEOUT, is_logged).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn foreign_and_broken_requests_end_their_own_connection() {
+async fn invalid_requests_close_only_their_connection() {
     let cluster = start(1).await;
     let address = cluster.nodes()[0].kafka_address();
     let mut other = Connection::open(&address).await;
@@ -53,12 +53,12 @@ async fn foreign_and_broken_requests_end_their_own_connection() {
     connection
         .send(&framed(&[0, 18, 0, 99, 0, 0, 0, 7, 0xff, 0xff]))
         .await;
-    let mut answer = connection.frame().await.unwrap();
+    let mut response = connection.frame().await.unwrap();
     assert_eq!(
-        (answer.get_i32(), answer.get_i16()),
+        (response.get_i32(), response.get_i16()),
         (7, UNSUPPORTED_VERSION)
     );
-    assert!(answer.get_i32() > 10, "the versions of this node");
+    assert!(response.get_i32() > 10, "the versions of this node");
 
     let versions = other.ask(4, &wire::ApiVersionsRequest::default()).await;
     assert_eq!(versions.error_code, 0);
@@ -104,8 +104,8 @@ async fn bad_batches_and_unknown_names_get_kafkas_errors() {
         ),
         (bomb(), MESSAGE_TOO_LARGE, "decompress"),
     ] {
-        let mut answer = leader.ask(9, &produce(&topic, 9, records.into())).await;
-        let refused = answer.responses[0].partition_responses.remove(0);
+        let mut response = leader.ask(9, &produce(&topic, 9, records.into())).await;
+        let refused = response.responses[0].partition_responses.remove(0);
         assert_eq!(refused.error_code, error, "{refused:?}");
         assert!(refused.error_message.unwrap().contains(cause), "{cause}");
         wait_for_log(&cluster, cause).await;
@@ -127,7 +127,7 @@ async fn bad_batches_and_unknown_names_get_kafkas_errors() {
     phase("an unknown group");
     let request =
         wire::DeleteGroupsRequest::default().with_groups_names(vec![text("nobody").into()]);
-    until("the coordinator answers", LIMIT, async || {
+    until("the coordinator answers", TIMEOUT, async || {
         (leader.ask(2, &request).await.results[0].error_code == GROUP_ID_NOT_FOUND).then_some(())
     })
     .await;
@@ -135,7 +135,7 @@ async fn bad_batches_and_unknown_names_get_kafkas_errors() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_never_reads_delays_nobody() {
+async fn stalled_client_does_not_delay_others() {
     let cluster = start(1).await;
     let (mut leader, topic) = connect_to_leader(&cluster).await;
     let large = "x".repeat(500_000);

@@ -21,7 +21,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::kafka::protocol::{Connection, describe, start, text, topic_name};
 use crate::support::topics::{FIRST, create, name};
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const NOT_COORDINATOR: i16 = 16;
 const UNKNOWN_MEMBER_ID: i16 = 25;
 const REBALANCE_IN_PROGRESS: i16 = 27;
@@ -57,7 +57,7 @@ impl Member {
             .with_rebalance_timeout_ms(4_000)
             .with_protocol_type(text("consumer"))
             .with_protocols(vec![protocol]);
-        let joined = until("the member has joined", LIMIT, async || {
+        let joined = until("the member has joined", TIMEOUT, async || {
             let request = request.clone().with_member_id(self.id.clone());
             let joined = self.connection.ask(self.version, &request).await;
             if [0, MEMBER_ID_REQUIRED].contains(&joined.error_code) {
@@ -90,9 +90,9 @@ impl Member {
             .with_group_id(self.group.clone())
             .with_member_id(self.id.clone())
             .with_generation_id(self.generation);
-        until("the coordinator answers", LIMIT, async || {
-            let answer = self.connection.ask(self.version.min(4), &request).await;
-            Some(answer.error_code).filter(|error| *error != NOT_COORDINATOR)
+        until("the coordinator answers", TIMEOUT, async || {
+            let response = self.connection.ask(self.version.min(4), &request).await;
+            Some(response.error_code).filter(|error| *error != NOT_COORDINATOR)
         })
         .await
     }
@@ -121,11 +121,11 @@ impl Member {
             let group = OffsetFetchRequestGroup::default()
                 .with_group_id(self.group.clone())
                 .with_topics(None);
-            let answer = self
+            let response = self
                 .connection
                 .ask(self.version, &request.with_groups(vec![group]))
                 .await;
-            return answer.groups[0].topics[0].partitions[0].committed_offset;
+            return response.groups[0].topics[0].partitions[0].committed_offset;
         }
         let topic = OffsetFetchRequestTopic::default()
             .with_name(topic_name("orders"))
@@ -162,7 +162,7 @@ async fn start_with_orders(node_count: u32) -> Cluster {
     let mut connection = Connection::open(&cluster.nodes()[0].kafka_address()).await;
     until(
         "all nodes have registered their addresses",
-        LIMIT,
+        TIMEOUT,
         async || {
             let known = connection
                 .ask(0, &wire::DescribeClusterRequest::default())
@@ -235,7 +235,7 @@ async fn a_classic_group_works_in_every_version() {
     );
 }
 
-/// Goal: members and offsets survive the kill of the coordinator without a rebalance. A member that answers too late is
+/// Goal: members and offsets survive the kill of the coordinator without a rebalance. A member that responds too late is
 /// removed and cannot commit. Our own client sees and changes the same offsets.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_classic_group_survives_its_coordinator_and_fences_late_members() {
@@ -261,7 +261,7 @@ async fn a_classic_group_survives_its_coordinator_and_fences_late_members() {
 
     phase("a second member joins, and the first one does not join again");
     let mut second = Member::connect(&address, "billing", 9).await;
-    let told = until("the rebalance begins", LIMIT, async || {
+    let told = until("the rebalance begins", TIMEOUT, async || {
         Some(first.heartbeat().await).filter(|error| *error != 0)
     });
     assert_eq!(
@@ -297,11 +297,11 @@ async fn a_partition_moves_after_its_consumer_has_released_it() {
             .with_rebalance_timeout_ms(60_000)
             .with_subscribed_topic_names(Some(vec![topic_name("orders")]))
             .with_topic_partitions(Some(vec![owned]));
-        let answer = connection.ask(1, &request).await;
-        assert_eq!(answer.error_code, 0, "{answer:?}");
-        let topics = answer.assignment.unwrap().topic_partitions.into_iter();
+        let response = connection.ask(1, &request).await;
+        assert_eq!(response.error_code, 0, "{response:?}");
+        let topics = response.assignment.unwrap().topic_partitions.into_iter();
         (
-            answer.member_epoch,
+            response.member_epoch,
             Vec::from_iter(topics.flat_map(|topic| topic.partitions)),
         )
     };

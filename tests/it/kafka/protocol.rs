@@ -32,7 +32,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::push::delivery::read;
 use crate::support::topics::name;
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 const TOPIC_ALREADY_EXISTS: i16 = 36;
 const INVALID_CONFIG: i16 = 40;
@@ -58,8 +58,8 @@ impl Connection {
     }
 
     pub(crate) async fn ask<Q: Request>(&mut self, version: i16, request: &Q) -> Q::Response {
-        let answered = self.try_ask(version, request).await;
-        answered.unwrap_or_else(|| panic!("closed after version {version} of request {}", Q::KEY))
+        let responded = self.try_ask(version, request).await;
+        responded.unwrap_or_else(|| panic!("closed after version {version} of request {}", Q::KEY))
     }
 
     /// `None` if the node closes the connection.
@@ -69,11 +69,11 @@ impl Connection {
         request: &Q,
     ) -> Option<Q::Response> {
         self.send(&framed(&encode(version, request))).await;
-        let mut answer = self.frame().await?;
-        let header = ResponseHeader::decode(&mut answer, Q::Response::header_version(version));
+        let mut reply = self.frame().await?;
+        let header = ResponseHeader::decode(&mut reply, Q::Response::header_version(version));
         assert_eq!(header.unwrap().correlation_id, correlation_id::<Q>(version));
-        let response = Q::Response::decode(&mut answer, version).unwrap();
-        assert!(!answer.has_remaining(), "version {version} of {}", Q::KEY);
+        let response = Q::Response::decode(&mut reply, version).unwrap();
+        assert!(!reply.has_remaining(), "version {version} of {}", Q::KEY);
         Some(response)
     }
 
@@ -86,9 +86,9 @@ impl Connection {
     /// `None` if the node closes the connection.
     pub(crate) async fn frame(&mut self) -> Option<Bytes> {
         let length = self.stream.read_u32().await.ok()?;
-        let mut answer = vec![0; length as usize];
-        self.stream.read_exact(&mut answer).await.ok()?;
-        Some(answer.into())
+        let mut reply = vec![0; length as usize];
+        self.stream.read_exact(&mut reply).await.ok()?;
+        Some(reply.into())
     }
 }
 
@@ -158,7 +158,7 @@ pub(crate) async fn connect_to_leader(cluster: &Cluster) -> (Connection, Metadat
     let mut any = Connection::open(&cluster.nodes()[0].kafka_address()).await;
     let request = MetadataRequest::default().with_topics(Some(Vec::new()));
     // A client also asks again until the new topic has a leader.
-    let (address, topic) = until("the leader is known", LIMIT, async || {
+    let (address, topic) = until("the leader is known", TIMEOUT, async || {
         let topic = describe(&mut any, 12).await;
         let leader = topic.partitions.first()?.leader_id;
         let brokers = any.ask(12, &request).await.brokers;
@@ -205,7 +205,7 @@ pub(crate) fn fetch(topic: &MetadataResponseTopic, version: i16, offset: i64) ->
 /// Goal: records of Kafka's clients and of ours are in one log, and each client reads all of them. This holds for every
 /// version of the protocol that the node announces.
 #[tokio::test(flavor = "multi_thread")]
-async fn kafkas_clients_and_ours_share_a_topic() {
+async fn kafka_and_native_clients_share_a_topic() {
     let cluster = start(3).await;
     let client: Client = cluster.client().await;
     let (mut leader, topic) = connect_to_leader(&cluster).await;
@@ -301,8 +301,8 @@ async fn requests_find_the_leader_and_wait_for_records() {
     for node in cluster.nodes() {
         if node.kafka_address() != leader_address {
             let mut other = Connection::open(&node.kafka_address()).await;
-            let answer = other.ask(9, &produce(&topic, 9, batch("lost"))).await;
-            let error = answer.responses[0].partition_responses[0].error_code;
+            let response = other.ask(9, &produce(&topic, 9, batch("lost"))).await;
+            let error = response.responses[0].partition_responses[0].error_code;
             assert_eq!(error, NOT_LEADER_OR_FOLLOWER);
             refused += 1;
         }
@@ -517,7 +517,7 @@ async fn a_fetch_waits_for_its_minimum() {
 
 /// Goal: a consumer of a node that has lost the others is sent to look for the leader, instead of waiting for ever.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_without_a_majority_sends_its_consumers_away() {
+async fn node_without_a_majority_redirects_its_consumers() {
     let mut cluster = start(3).await;
     let (mut leader, topic) = connect_to_leader(&cluster).await;
     let others = cluster
@@ -528,7 +528,7 @@ async fn a_node_without_a_majority_sends_its_consumers_away() {
         cluster.node_mut(id).kill();
     }
     let request = fetch(&topic, 12, 0).with_max_wait_ms(100);
-    until("the consumer is refused", LIMIT, async || {
+    until("the consumer is refused", TIMEOUT, async || {
         let fetched = leader.ask(12, &request).await;
         (fetched.responses[0].partitions[0].error_code == NOT_LEADER_OR_FOLLOWER).then_some(())
     })

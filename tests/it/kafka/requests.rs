@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use kafka_protocol::messages::{
@@ -100,12 +101,13 @@ struct Asker<'a> {
 }
 
 impl Asker<'_> {
-    /// Also sends a part of the request on another connection. The node may answer that, or close the connection.
+    /// Also sends a part of the request on another connection. The node may respond to that, or close the connection.
     async fn ask<Q: Request + Debug>(
         &mut self,
-        (first, last): (i16, i16),
+        versions: RangeInclusive<i16>,
         request: Q,
     ) -> Q::Response {
+        let (first, last) = versions.into_inner();
         let version = first + (self.case.choice % (last - first + 1) as u16) as i16;
         let whole = encode(version, &request);
         let mut broken = Connection::open(self.address).await;
@@ -134,9 +136,9 @@ impl Asker<'_> {
                     records: Some(case.bytes.clone())
                 }
             ));
-        let answer = self.ask((3, 12), request).await;
+        let response = self.ask(3..=12, request).await;
         assert_eq!(
-            places!(answer.responses, name, partition_responses, index),
+            places!(response.responses, name, partition_responses, index),
             case.places
         );
 
@@ -148,9 +150,9 @@ impl Asker<'_> {
                 fetch_offset: case.number
             }
         ));
-        let answer = self.ask((4, 12), request).await;
+        let response = self.ask(4..=12, request).await;
         assert_eq!(
-            places!(answer.responses, topic, partitions, partition_index),
+            places!(response.responses, topic, partitions, partition_index),
             case.places
         );
 
@@ -162,9 +164,9 @@ impl Asker<'_> {
                 offset: case.number
             }
         ));
-        let answer = self.ask((0, 2), request).await;
+        let response = self.ask(0..=2, request).await;
         assert_eq!(
-            places!(answer.topics, name, partitions, partition_index),
+            places!(response.topics, name, partitions, partition_index),
             case.places
         );
     }
@@ -179,9 +181,9 @@ impl Asker<'_> {
                 timestamp: case.number
             }
         ));
-        let answer = self.ask((1, 10), request).await;
+        let response = self.ask(1..=10, request).await;
         assert_eq!(
-            places!(answer.topics, name, partitions, partition_index),
+            places!(response.topics, name, partitions, partition_index),
             case.places
         );
 
@@ -193,9 +195,9 @@ impl Asker<'_> {
                 leader_epoch: case.number as i32
             }
         ));
-        let answer = self.ask((2, 4), request).await;
+        let response = self.ask(2..=4, request).await;
         assert_eq!(
-            places!(answer.topics, topic, partitions, partition),
+            places!(response.topics, topic, partitions, partition),
             case.places
         );
 
@@ -209,9 +211,9 @@ impl Asker<'_> {
                     committed_offset: case.number
                 }
             ));
-        let answer = self.ask((2, 9), request).await;
+        let response = self.ask(2..=9, request).await;
         assert_eq!(
-            places!(answer.topics, name, partitions, partition_index),
+            places!(response.topics, name, partitions, partition_index),
             case.places
         );
     }
@@ -227,9 +229,9 @@ impl Asker<'_> {
         let request = wire::MetadataRequest::default()
             .with_topics(Some(wanted.collect()))
             .with_allow_auto_topic_creation(false);
-        let answer = self.ask((4, 13), request).await;
+        let response = self.ask(4..=13, request).await;
         assert!(
-            answer
+            response
                 .topics
                 .into_iter()
                 .map(|topic| topic.name.unwrap().0)
@@ -244,9 +246,9 @@ impl Asker<'_> {
                 .with_unknown_tagged_fields(case.tags.clone())
         });
         let request = wire::DescribeConfigsRequest::default().with_resources(wanted.collect());
-        let answer = self.ask((1, 4), request).await;
+        let response = self.ask(1..=4, request).await;
         assert!(
-            answer
+            response
                 .results
                 .into_iter()
                 .map(|result| result.resource_name)
@@ -255,9 +257,9 @@ impl Asker<'_> {
 
         let groups = || names.iter().cloned().map(Into::into).collect();
         let request = wire::DescribeGroupsRequest::default().with_groups(groups());
-        let answer = self.ask((0, 6), request).await;
+        let response = self.ask(0..=6, request).await;
         assert!(
-            answer
+            response
                 .groups
                 .into_iter()
                 .map(|group| group.group_id.0)
@@ -265,8 +267,14 @@ impl Asker<'_> {
         );
 
         let request = wire::FindCoordinatorRequest::default().with_coordinator_keys(names.clone());
-        let answer = self.ask((4, 6), request).await;
-        assert!(answer.coordinators.into_iter().map(|one| one.key).eq(names));
+        let response = self.ask(4..=6, request).await;
+        assert!(
+            response
+                .coordinators
+                .into_iter()
+                .map(|one| one.key)
+                .eq(names)
+        );
     }
 }
 

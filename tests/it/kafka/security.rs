@@ -18,7 +18,7 @@ use crate::kafka::protocol::{Connection, batch, produce, text};
 use crate::security::access::Guarded;
 use crate::support::topics::name;
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 const SASL_AUTHENTICATION_FAILED: i16 = 58;
 
@@ -32,10 +32,10 @@ async fn begin(cluster: &Cluster, mechanism: &str) -> Connection {
 /// The reply of the node, or the reason of its refusal.
 async fn step(connection: &mut Connection, message: String) -> Result<String, String> {
     let request = wire::SaslAuthenticateRequest::default().with_auth_bytes(message.into());
-    let answer = connection.ask(2, &request).await;
-    match answer.error_code {
-        0 => Ok(String::from_utf8(answer.auth_bytes.into()).unwrap()),
-        SASL_AUTHENTICATION_FAILED => Err(answer.error_message.unwrap().to_string()),
+    let response = connection.ask(2, &request).await;
+    match response.error_code {
+        0 => Ok(String::from_utf8(response.auth_bytes.into()).unwrap()),
+        SASL_AUTHENTICATION_FAILED => Err(response.error_message.unwrap().to_string()),
         other => panic!("error {other}"),
     }
 }
@@ -157,7 +157,7 @@ async fn an_api_key_works_with_plain_and_scram_until_it_is_deleted() {
     let mut connection = scram(cluster, 512, "billing", &key).await.unwrap();
     operator.admin().delete_key("billing").await.unwrap();
     operator.admin().create_key("billing").await.unwrap();
-    until("the old key is refused", LIMIT, async || {
+    until("the old key is refused", TIMEOUT, async || {
         (write(&mut connection).await == SASL_AUTHENTICATION_FAILED).then_some(())
     })
     .await;

@@ -17,7 +17,7 @@ const RECORD_COUNT: u64 = 20_000;
 /// Goal: after SIGKILL of all nodes at the same time, every acknowledged record is on every replica. A producer that
 /// keeps retrying continues without lost, duplicate or reordered records.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_acknowledged_survives_the_death_of_all_nodes() {
+async fn acknowledged_records_survive_killing_all_nodes() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");

@@ -83,15 +83,15 @@ async fn a_stream_through_one_node_reaches_all_partitions() {
         .map(|request| request.correlation_id)
         .collect();
     let stream = futures::stream::iter(requests);
-    let answers = nodes[0].producer().produce_stream(stream).await.unwrap();
-    let mut answers = answers.into_inner();
-    while let Some(answer) = answers.message().await.unwrap() {
-        left.retain(|id| *id != answer.correlation_id);
-        let code = answer.error.map(|error| error.code());
-        let expected = (answer.correlation_id == refused).then_some(v1::ErrorCode::UnknownTopic);
+    let responses = nodes[0].producer().produce_stream(stream).await.unwrap();
+    let mut responses = responses.into_inner();
+    while let Some(response) = responses.message().await.unwrap() {
+        left.retain(|id| *id != response.correlation_id);
+        let code = response.error.map(|error| error.code());
+        let expected = (response.correlation_id == refused).then_some(v1::ErrorCode::UnknownTopic);
         assert_eq!(code, expected);
         if code.is_none() {
-            let partition = PartitionIndex::new(answer.partition);
+            let partition = PartitionIndex::new(response.partition);
             for node in &nodes {
                 let found = node.read(&topic, partition, OffsetSpec::Earliest).await;
                 assert_eq!(found.unwrap().len(), 1);
@@ -132,7 +132,7 @@ async fn a_client_that_reaches_no_leader_goes_through_another_node() {
 
 /// Goal: a request that must not be forwarded is refused with the address of the leader.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_that_must_not_be_forwarded_is_told_the_leader() {
+async fn request_without_forwarding_gets_the_leader_in_its_error() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");

@@ -175,14 +175,14 @@ async fn bad_batches_are_refused_and_leave_no_trace() {
             });
         let requests: Vec<_> = requests.collect();
         let stream = futures::stream::iter(requests);
-        let answers = node.producer().produce_stream(stream).await.unwrap();
-        let mut answers = answers.into_inner();
+        let responses = node.producer().produce_stream(stream).await.unwrap();
+        let mut responses = responses.into_inner();
         let mut left = bad_batches();
         for expected in (0..).zip(left.drain(..)) {
             let (correlation_id, (what, _, code)) = expected;
-            let answer = answers.message().await.unwrap().expect(what);
-            assert_eq!(answer.correlation_id, correlation_id);
-            let error = ApiError::from(answer.error.expect(what));
+            let response = responses.message().await.unwrap().expect(what);
+            assert_eq!(response.correlation_id, correlation_id);
+            let error = ApiError::from(response.error.expect(what));
             assert_eq!(error.code, code, "{what}: {error}");
         }
     }

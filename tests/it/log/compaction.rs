@@ -20,7 +20,7 @@ use crate::support::topics::{FIRST, name};
 
 const CHANGES: u64 = 1_000_000;
 const KEYS: u64 = 10_000;
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 type Values = BTreeMap<Bytes, Option<Bytes>>;
 
@@ -63,7 +63,7 @@ async fn write(client: &Client, records: impl IntoIterator<Item = ProducerRecord
 }
 
 async fn wait_for_count(client: &Client, topic: &TopicName, count: u64) -> Values {
-    until("only the newest records are left", LIMIT, async || {
+    until("only the newest records are left", TIMEOUT, async || {
         let (record_count, values) = read(client, topic).await;
         (record_count == count).then_some(values)
     })
@@ -71,7 +71,7 @@ async fn wait_for_count(client: &Client, topic: &TopicName, count: u64) -> Value
 }
 
 async fn wait_until_compacted(client: &Client, topic: &TopicName) {
-    until("all partitions are compacted", LIMIT, async || {
+    until("all partitions are compacted", TIMEOUT, async || {
         let described = client.admin().describe_compaction().await.ok()?;
         let mut of_topic = described.iter().filter(|one| one.topic == *topic);
         let is_done = of_topic.all(|one| one.ended_at.is_some() && one.new_bytes == 0);
@@ -142,7 +142,7 @@ async fn a_new_consumer_reads_the_newest_value_of_each_key() {
 
 /// Goal: every interface refuses records without a key, and deletes a key with a record without a value.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_compacted_topic_needs_keys_and_says_what_it_has_removed() {
+async fn compacted_topic_requires_keys_and_reports_removed_records() {
     let cluster = start(1).await;
     let client = cluster.client().await;
     let topic = name("addresses");
@@ -161,10 +161,14 @@ async fn a_compacted_topic_needs_keys_and_says_what_it_has_removed() {
     let body = r#"{"records": [{"value": "lost"}]}"#;
     let post = HttpRequest::post("/v1/topics/addresses/records", body)
         .header("content-type", "application/json");
-    let answer = ask(&cluster.nodes()[0].http_address(), &post)
+    let response = ask(&cluster.nodes()[0].http_address(), &post)
         .await
         .unwrap();
-    assert!(answer.text().contains("give it a key"), "{}", answer.text());
+    assert!(
+        response.text().contains("give it a key"),
+        "{}",
+        response.text()
+    );
 
     phase("a key is deleted");
     for (key, value) in [
@@ -280,7 +284,7 @@ async fn compaction_waits_for_disk_space() {
     phase("fill half of the volume, and switch the topic to compaction");
     write(&client, (0..2_000).map(record)).await;
     configure(&client, &topic, "cleanup_policy", "compact").await;
-    until("the node warns", LIMIT, async || {
+    until("the node warns", TIMEOUT, async || {
         cluster
             .node(NODE)
             .log()

@@ -17,7 +17,7 @@ use flotilla_harness::workload::{Writing, read_whole, write};
 use crate::support::raw_api::RawNode;
 use crate::support::topics::{FIRST, create, name};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Smaller files contain rows instead of segments.
 const SEGMENT_FILE_BYTES_MIN: u64 = 200 << 10;
 
@@ -71,7 +71,7 @@ async fn segment_files(node: &Node) -> Vec<PathBuf> {
             .is_ok_and(|data| data.len() >= SEGMENT_FILE_BYTES_MIN);
         is_large && path.extension().is_some_and(|extension| extension == "sst")
     };
-    until("segments are stored", LIMIT, async || {
+    until("segments are stored", TIMEOUT, async || {
         let files = fs::read_dir(&directory).ok()?;
         let files: Vec<_> = files.filter_map(|file| Some(file.ok()?.path())).collect();
         let segments: Vec<_> = files.into_iter().filter(is_segment).collect();
@@ -99,7 +99,7 @@ fn flip_a_bit(files: &[PathBuf]) {
 async fn wait_until_said(node: &Node, words: &str) {
     until(
         &format!("node {} says: {words}", node.id()),
-        LIMIT,
+        TIMEOUT,
         async || node.log().contains(words).then_some(()),
     )
     .await;
@@ -107,7 +107,7 @@ async fn wait_until_said(node: &Node, words: &str) {
 
 async fn wait_until_no_replica_is_damaged(node: &Node) {
     let address = node.http_address();
-    until("no replica is damaged", LIMIT, async || {
+    until("no replica is damaged", TIMEOUT, async || {
         let health = get(&address, "/health").await.ok()?;
         health
             .text()
@@ -154,7 +154,7 @@ async fn a_damaged_follower_is_rebuilt_from_the_others() {
 /// Goal: the segments of a leader are damaged while it is running. Another replica takes over, consumers can read
 /// every record in the meantime, and producers are not refused.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_damaged_while_it_serves_hands_over() {
+async fn damaged_leader_transfers_its_leadership() {
     let cluster = start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");

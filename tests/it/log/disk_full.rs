@@ -26,14 +26,14 @@ async fn refuses_soon(cluster: &Cluster) {
         if let Some(id) = id {
             request = request.header("X-KB-MessageID", id);
         }
-        let answer = ask(&node.http_address(), &request).await.unwrap();
-        assert_problem(&answer, 503, "DISK_FULL");
-        assert_eq!(answer.json()["definite"], true);
+        let response = ask(&node.http_address(), &request).await.unwrap();
+        assert_problem(&response, 503, "DISK_FULL");
+        assert_eq!(response.json()["definite"], true);
     }
     let mut connection = TextConnection::open(&node.text_address()).await.unwrap();
-    let answer = connection.ask(publication("orders/0", b"no room")).await;
-    let answer = answer.unwrap();
-    assert!(answer.contains("DISK_FULL"), "{answer}");
+    let response = connection.ask(publication("orders/0", b"no room")).await;
+    let response = response.unwrap();
+    assert!(response.contains("DISK_FULL"), "{response}");
     let took = began.elapsed();
     assert!(took < 3 * Duration::from_secs(5), "{took:?}");
 }
@@ -41,7 +41,7 @@ async fn refuses_soon(cluster: &Cluster) {
 /// Goal: nodes with less free space than their reserve still elect leaders and return records. They refuse new records
 /// with a definite `DISK_FULL` error, and accept them again when there is enough space.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_refuses_writers_and_nobody_else() {
+async fn full_disk_refuses_only_producers() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");

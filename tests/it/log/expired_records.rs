@@ -16,7 +16,7 @@ use crate::support::topics::{FIRST, name};
 const KEPT: Duration = Duration::from_millis(1_500);
 /// Tolerance for the clocks of nodes, which count whole milliseconds.
 const CLOCK_STEP: Duration = Duration::from_millis(2);
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The offset of a record, and the times between which it was appended.
 struct Sent {
@@ -40,7 +40,7 @@ async fn send(producer: &Producer, topic: &TopicName) -> Sent {
 /// Goal: each node returns exactly the records within the retention time, during writes and without them, even if
 /// older records are not deleted yet.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_too_old_is_not_served_by_any_node() {
+async fn expired_records_are_not_served_by_any_node() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -90,7 +90,7 @@ async fn what_is_too_old_is_not_served_by_any_node() {
     phase("write nothing more, and wait until nothing is served");
     let end = sent.last().unwrap().offset.get() + 1;
     let admin = client.admin();
-    until("the partition is empty", LIMIT, async || {
+    until("the partition is empty", TIMEOUT, async || {
         let earliest = admin
             .list_offsets(&topic, &[FIRST], OffsetSpec::Earliest)
             .await;

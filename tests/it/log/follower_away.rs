@@ -15,8 +15,8 @@ use std::time::Duration;
 use crate::support::raw_api::RawNode;
 use crate::support::topics::{FIRST, create, name};
 
-/// Time limit for retention, which checks the topics ten times per second in this test.
-const RETENTION_LIMIT: Duration = Duration::from_secs(20);
+/// Timeout for retention, which checks the topics ten times per second in this test.
+const RETENTION_TIMEOUT: Duration = Duration::from_secs(20);
 
 async fn fill(client: &Client, topic: &TopicName, producer: u32, sizes: (u64, usize)) -> History {
     let (record_count, value_bytes) = sizes;
@@ -43,7 +43,7 @@ async fn some_follower(cluster: &Cluster, client: &Client, topic: &TopicName) ->
 
 /// Goal: a follower that was down during writes catches up and has the same records on its own disk.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_was_away_catches_up() {
+async fn restarted_follower_catches_up() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -81,7 +81,7 @@ async fn a_follower_that_was_away_catches_up() {
 /// Goal: retention deletes some of the records that a follower lacks while it is down. The follower receives exactly
 /// the retained records, and no node returns deleted ones.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_whose_records_were_retired_meanwhile_catches_up() {
+async fn follower_behind_the_log_start_catches_up() {
     let options = ClusterOptions {
         node_count: 3,
         settings: vec![("broker.retention_check_ms", "100".to_owned())],
@@ -102,7 +102,7 @@ async fn a_follower_whose_records_were_retired_meanwhile_catches_up() {
     phase("wait for retention");
     let log_start = until(
         "the first records are retired",
-        RETENTION_LIMIT,
+        RETENTION_TIMEOUT,
         async || {
             let described = client.admin().describe_cluster().await.ok()?;
             let log_start = partition_of(&described, &topic, FIRST)?.log_start?;

@@ -26,7 +26,7 @@ fn size(variable: &str, default: u64) -> u64 {
 /// Goal: if leaders are killed, an idempotent producer loses and duplicates no record, and keeps the order of each
 /// key.
 #[tokio::test(flavor = "multi_thread")]
-async fn killed_leaders_cost_no_record_and_double_none() {
+async fn leader_kills_lose_and_duplicate_no_records() {
     let record_count = size(RECORDS_VARIABLE, RECORD_COUNT);
     let kills = size(KILLS_VARIABLE, KILLS);
     let mut cluster = Cluster::start(3).await;

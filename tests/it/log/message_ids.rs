@@ -17,7 +17,7 @@ use futures::future::join_all;
 use crate::support::raw_api::RawNode;
 use crate::support::topics::{FIRST, create, name};
 
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn publication(topic: &TopicName, id: &str) -> Publication {
     let value = format!("the value of {id}");
@@ -86,8 +86,8 @@ async fn a_message_is_stored_once_through_failovers_and_restarts() {
         .cloned()
         .chain(["new".to_owned()])
         .collect();
-    let answers = publish(&client, &topic, &mixed).await;
-    let (new, known) = answers.split_last().unwrap();
+    let responses = publish(&client, &topic, &mixed).await;
+    let (new, known) = responses.split_last().unwrap();
     assert!(!new.duplicate);
     let expected: Vec<_> = as_duplicates(&first).into_iter().step_by(2).collect();
     assert_eq!(known, expected);
@@ -105,7 +105,7 @@ async fn a_message_is_stored_once_through_failovers_and_restarts() {
 /// Goal: when many clients send the same messages through different nodes at the same time, all get the same partition
 /// and offset for each message.
 #[tokio::test(flavor = "multi_thread")]
-async fn of_many_who_publish_the_same_one_is_first() {
+async fn concurrent_publishes_of_one_id_store_one_record() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -124,14 +124,14 @@ async fn of_many_who_publish_the_same_one_is_first() {
             places
         }
     });
-    let answers = join_all(publishers).await;
+    let responses = join_all(publishers).await;
     for number in 0..ids.len() {
-        let places: BTreeSet<_> = answers
+        let places: BTreeSet<_> = responses
             .iter()
             .map(|places| (places[number].partition, places[number].offset))
             .collect();
         assert_eq!(places.len(), 1, "{} has one place: {places:?}", ids[number]);
-        let firsts = answers.iter().filter(|places| !places[number].duplicate);
+        let firsts = responses.iter().filter(|places| !places[number].duplicate);
         assert!(firsts.count() <= 1);
     }
     let stored = stored(&cluster, &topic, 2).await;
@@ -141,7 +141,7 @@ async fn of_many_who_publish_the_same_one_is_first() {
 
 /// Goal: a message ID is remembered for the deduplication window of its topic, and not at all if the window is 0.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_id_counts_as_long_as_its_topic_says() {
+async fn message_id_expires_after_the_deduplication_window() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let (short, never) = (name("short"), name("never"));
@@ -152,7 +152,7 @@ async fn a_message_id_counts_as_long_as_its_topic_says() {
     let one = ids(1);
     assert!(!publish(&client, &short, &one).await[0].duplicate);
     assert!(publish(&client, &short, &one).await[0].duplicate);
-    until("the id is forgotten", LIMIT, async || {
+    until("the id is forgotten", TIMEOUT, async || {
         let published = publish(&client, &short, &one).await[0];
         (!published.duplicate).then_some(())
     })
@@ -166,7 +166,7 @@ async fn a_message_id_counts_as_long_as_its_topic_says() {
 
 /// Goal: an invalid record is refused individually, and the others are stored.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_that_is_refused_leaves_the_others_alone() {
+async fn refused_record_does_not_affect_the_others() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let topic = name("orders");

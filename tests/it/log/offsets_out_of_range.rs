@@ -83,7 +83,7 @@ async fn a_position_outside_the_log_is_refused_or_replaced() {
 
 /// Goal: `Earliest`, `Latest` and timestamps are resolved to offsets.
 #[tokio::test(flavor = "multi_thread")]
-async fn ends_and_moments_have_offsets() {
+async fn log_ends_and_timestamps_resolve_to_offsets() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");

@@ -14,7 +14,7 @@ const RECORD_COUNT: u64 = 20_000;
 
 /// Goal: a single node, started in an empty directory, accepts records and still has them after repeated SIGKILL.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_alone_survives_sigkill() {
+async fn single_node_survives_sigkill() {
     let mut cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let topic = name("orders");

@@ -19,11 +19,11 @@ use crate::support::raw_api::record_request;
 use crate::support::topics::{FIRST, create, name};
 
 const VALUE_BYTES: usize = 64 << 10;
-/// Time limit for one record. It is much longer than a record takes without congestion.
-const LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for one record. It is much longer than a record takes without congestion.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Fills every partition with more data than can be in transit to a consumer.
-async fn fill(client: &Client, topic: &TopicName, (partitions, records): (u32, usize)) {
+async fn fill(client: &Client, topic: &TopicName, partitions: u32, records: usize) {
     let producer = client.producer(ProducerConfig::default()).unwrap();
     for _ in 0..records {
         let record = |index| {
@@ -57,20 +57,20 @@ async fn send_in_time(client: &Client, topic: &TopicName, partitions: u32) {
         let record = ProducerRecord::new(topic.clone(), format!("{number}"));
         let record = record.partition(PartitionIndex::new(number % partitions));
         let delivery = producer.send(record).await.unwrap();
-        let delivered = timeout(LIMIT, delivery).await;
+        let delivered = timeout(TIMEOUT, delivery).await;
         delivered.expect("the answer comes").unwrap();
     }
 }
 
 /// Goal: an application can produce records between two polls of a consumer on the same client.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_reads_later_hears_of_its_records_now() {
+async fn paused_fetch_does_not_delay_acknowledgements() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let (orders, invoices) = (name("orders"), name("invoices"));
     create(&client, &orders, 6, 1).await;
     create(&client, &invoices, 1, 1).await;
-    fill(&client, &orders, (6, 100)).await;
+    fill(&client, &orders, 6, 100).await;
     let mut reader = busy_reader(&client, &orders).await;
     send_in_time(&client, &invoices, 1).await;
     assert!(!reader.poll(1).await.unwrap().is_empty());
@@ -79,13 +79,13 @@ async fn a_client_that_reads_later_hears_of_its_records_now() {
 /// Goal: a consumer reads through a node that fetches the records from other nodes. If the consumer stops polling, the
 /// connections between these nodes are not blocked.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reader_that_rests_does_not_cut_its_node_off() {
+async fn paused_reader_does_not_block_its_peer_connection() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let (orders, invoices) = (name("orders"), name("invoices"));
     create(&client, &orders, 12, 1).await;
     create(&client, &invoices, 6, 1).await;
-    fill(&client, &orders, (12, 150)).await;
+    fill(&client, &orders, 12, 150).await;
     let through_one_node = || ClientConfig {
         routing: Routing::ThroughBootstrap,
         ..ClientConfig::new([cluster.nodes()[0].client_address()])
@@ -96,14 +96,14 @@ async fn a_reader_that_rests_does_not_cut_its_node_off() {
     phase("others go through the same node");
     let other = Client::connect(through_one_node()).await.unwrap();
     send_in_time(&other, &invoices, 6).await;
-    let described = timeout(LIMIT, other.admin().describe_topic(&orders)).await;
+    let described = timeout(TIMEOUT, other.admin().describe_topic(&orders)).await;
     described.expect("the answer comes").unwrap();
     assert!(!reader.poll(1).await.unwrap().is_empty());
 }
 
 /// Goal: a client that never reads the acknowledgements of its records does not block other clients.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_reads_no_answers_leaves_the_others_their_room() {
+async fn stalled_producer_does_not_exhaust_the_produce_budget() {
     let room = ("broker.produce_bytes_in_flight_max", (16 << 20).to_string());
     let cluster = Cluster::start_with(ClusterOptions {
         node_count: 1,
@@ -116,7 +116,7 @@ async fn a_client_that_reads_no_answers_leaves_the_others_their_room() {
 
     phase("send small records until nobody takes the answers, and large ones behind them");
     let window = 65_535;
-    let endpoint = endpoint(&cluster.nodes()[0].client_address(), LIMIT).unwrap();
+    let endpoint = endpoint(&cluster.nodes()[0].client_address(), TIMEOUT).unwrap();
     let endpoint = endpoint
         .initial_stream_window_size(window)
         .initial_connection_window_size(window);
@@ -133,7 +133,7 @@ async fn a_client_that_reads_no_answers_leaves_the_others_their_room() {
     let unread = silent.produce_stream(requests).await.unwrap();
     let admin = client.admin();
     let (mut end, mut looks) = (None, 0);
-    until("no more records come", 3 * LIMIT, async || {
+    until("no more records come", 3 * TIMEOUT, async || {
         let ends = admin.list_offsets(&orders, &[FIRST], OffsetSpec::Latest);
         let now = ends.await.unwrap()[0].offset.clone().ok();
         looks = if now == end { looks + 1 } else { 0 };

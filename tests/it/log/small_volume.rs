@@ -16,7 +16,7 @@ use futures::future::try_join_all;
 use crate::support::topics::{create, name};
 
 const MEBIBYTES: u32 = 160;
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const NODE: NodeId = NodeId::new(1);
 
 /// Goal: with default settings, deleting a topic frees space for other topics on a full volume. This works even if
@@ -71,7 +71,7 @@ async fn fill(client: &Client, topic: &TopicName) -> u32 {
 }
 
 async fn wait_for_room(client: &Client, topic: &TopicName) {
-    until("records are taken again", LIMIT, async || {
+    until("records are taken again", TIMEOUT, async || {
         write_megabyte(client, topic).await.ok()
     })
     .await;

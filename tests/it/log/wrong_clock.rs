@@ -14,7 +14,7 @@ use flotilla_harness::workload::{Writing, read_whole, write};
 use crate::support::topics::name;
 
 const WRONG: NodeId = NodeId::new(3);
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const DAY_MS: &str = "86400000";
 
 /// The library that gives a process a different time.
@@ -76,16 +76,20 @@ async fn a_wrong_clock_deletes_nothing() {
         ("DONT_FAKE_MONOTONIC", "1"),
     ]);
     cluster.start_all().await;
-    until("the node says that its clock is wrong", LIMIT, async || {
-        let log = cluster.node(WRONG).log();
-        log.contains("clock differs").then_some(())
-    })
+    until(
+        "the node says that its clock is wrong",
+        TIMEOUT,
+        async || {
+            let log = cluster.node(WRONG).log();
+            log.contains("clock differs").then_some(())
+        },
+    )
     .await;
-    until("others lead", LIMIT, async || others_lead(&client).await).await;
+    until("others lead", TIMEOUT, async || others_lead(&client).await).await;
 
     phase("it reports ages by the time of the cluster, and names its clock");
     let address = cluster.node(WRONG).http_address();
-    let examined = until("the node knows the age of the topic", LIMIT, async || {
+    let examined = until("the node knows the age of the topic", TIMEOUT, async || {
         let examined = get(&address, "/v1/cluster").await.ok()?.json();
         let age_ms = examined["topics"][0]["age_ms"].as_u64()?;
         (age_ms < 3_600_000).then_some(examined)

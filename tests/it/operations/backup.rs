@@ -19,7 +19,7 @@ use crate::support::topics::{FIRST, name};
 const RULE: &str = "key:billing consume topic:orders";
 
 /// Runs a command against the cluster, and returns what it has printed.
-async fn run(cluster: &Cluster, (command, directory): (&str, &Path), code: i32) -> String {
+async fn run(cluster: &Cluster, command: &str, directory: &Path, code: i32) -> String {
     let (bootstrap, directory) = (cluster.bootstrap_argument(), directory.to_str().unwrap());
     let words: Vec<_> = command.split(' ').chain([directory, &bootstrap]).collect();
     let outcome = flotilla(&words, "").await;
@@ -132,11 +132,11 @@ async fn a_backup_is_restored_into_another_cluster() {
     let path = directory.path().join("backup");
     fill(&source).await;
     assert!(
-        run(&old, ("backup", &path), 0)
+        run(&old, "backup", &path, 0)
             .await
             .contains("topics: 1, records: 2500")
     );
-    run(&old, ("backup", &path), 5).await;
+    run(&old, "backup", &path, 5).await;
 
     phase("damaged backups");
     let file = path.join("0-0.records");
@@ -150,12 +150,12 @@ async fn a_backup_is_restored_into_another_cluster() {
     ] {
         fs::write(&file, bytes).unwrap();
         assert!(
-            run(&new, ("restore", &path), 1).await.contains(cause),
+            run(&new, "restore", &path, 1).await.contains(cause),
             "{cause}"
         );
     }
     assert!(
-        run(&new, ("restore", directory.path()), 2)
+        run(&new, "restore", directory.path(), 2)
             .await
             .contains("not a complete backup")
     );
@@ -163,14 +163,14 @@ async fn a_backup_is_restored_into_another_cluster() {
 
     phase("the whole backup");
     fs::write(&file, whole).unwrap();
-    run(&new, ("restore", &path), 0).await;
+    run(&new, "restore", &path, 0).await;
     assert!(
-        run(&new, ("restore", &path), 1)
+        run(&new, "restore", &path, 1)
             .await
             .contains("already exists")
     );
     assert!(
-        run(&new, ("restore --skip-existing", &path), 0)
+        run(&new, "restore --skip-existing", &path, 0)
             .await
             .contains("topics: 0")
     );
@@ -213,19 +213,19 @@ async fn a_backup_of_format_1_is_restored_after_a_failed_attempt() {
     )
     .unwrap();
     assert!(
-        run(&cluster, ("restore", copy.path()), 2)
+        run(&cluster, "restore", copy.path(), 2)
             .await
             .contains("unknown_setting")
     );
     assert!(
-        run(&cluster, ("restore --skip-existing", &sample), 1)
+        run(&cluster, "restore --skip-existing", &sample, 1)
             .await
             .contains("incomplete")
     );
 
     let client = cluster.client().await;
     client.admin().delete_topic(&name("orders")).await.unwrap();
-    run(&cluster, ("restore", &sample), 0).await;
+    run(&cluster, "restore", &sample, 0).await;
     let values: Vec<_> = read(&client, OffsetSpec::Earliest)
         .await
         .into_iter()

@@ -9,7 +9,7 @@ use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 
 const INPUT: &str = "ann:1\nbob:2\nann:3\n";
-const WELL_LIMIT: Duration = Duration::from_secs(20);
+const HEALTHY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Runs commands against one cluster.
 struct Shell {
@@ -50,7 +50,7 @@ fn sorted(text: &str) -> Vec<&str> {
 /// Goal: `consume` prints the records that `produce` has written, as text and as JSON. `topic` and `cluster` show the
 /// state of the cluster.
 #[tokio::test(flavor = "multi_thread")]
-async fn records_go_in_and_come_out_of_a_shell() {
+async fn produce_and_consume_use_stdin_and_stdout() {
     let cluster = Cluster::start(3).await;
     let shell = Shell {
         bootstrap: cluster.bootstrap_argument(),
@@ -108,7 +108,7 @@ async fn records_go_in_and_come_out_of_a_shell() {
 
     phase("cluster");
     // The replicas of the newest topic may not be ready yet.
-    let status = until("the cluster is well", WELL_LIMIT, async || {
+    let status = until("the cluster is well", HEALTHY_TIMEOUT, async || {
         let status = shell.json("cluster status", "").await;
         (status["is_well"] == true).then_some(status)
     })
@@ -224,7 +224,7 @@ async fn failures_have_exit_codes() {
 
 /// Goal: `produce` stops at a malformed line and reports its line number. The records before it are stored.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_malformed_line_is_named() {
+async fn malformed_input_is_reported_with_its_line() {
     let cluster = Cluster::start(1).await;
     let shell = Shell {
         bootstrap: cluster.bootstrap_argument(),
@@ -240,7 +240,7 @@ async fn a_malformed_line_is_named() {
 /// Goal: a later run of `consume` with the same group continues at the committed offsets. `group` shows, resets and
 /// deletes them.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_remembers_between_runs() {
+async fn consume_with_a_group_resumes_at_the_committed_offset() {
     let cluster = Cluster::start(1).await;
     let shell = Shell {
         bootstrap: cluster.bootstrap_argument(),
@@ -292,7 +292,7 @@ async fn a_group_remembers_between_runs() {
 
 /// Goal: `job list` shows each job with its owner.
 #[tokio::test(flavor = "multi_thread")]
-async fn jobs_are_listed_in_a_shell() {
+async fn job_list_shows_the_owners() {
     let cluster = Cluster::start(1).await;
     let shell = Shell {
         bootstrap: cluster.bootstrap_argument(),

@@ -17,7 +17,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::security::access::Guarded;
-use crate::services::fixtures::{LIMIT, kind};
+use crate::services::fixtures::{TIMEOUT, kind};
 use crate::support::topics::{FIRST, create, name};
 
 const TOPIC: &str = "integrations.weather.data";
@@ -66,16 +66,16 @@ async fn values(cluster: &Cluster, series: &str) -> Vec<f64> {
 }
 
 async fn wait_for(cluster: &Cluster, series: &str, expected: f64) {
-    until(series, LIMIT, async || {
+    until(series, TIMEOUT, async || {
         (values(cluster, series).await == [expected]).then_some(())
     })
     .await;
 }
 
-/// Goal: exactly one node has the lag and the state of the partitions, also after that node is killed, and the history that it
+/// Goal: exactly one node has the lag and the state of the partitions, even after that node is killed, and the history that it
 /// has written is still there.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_metrics_and_the_history_of_the_cluster_survive_their_node() {
+async fn cluster_metrics_and_history_survive_a_failover() {
     let mut cluster = Cluster::start_in(
         ClusterOptions {
             node_count: 3,
@@ -99,22 +99,22 @@ async fn the_metrics_and_the_history_of_the_cluster_survive_their_node() {
         r#"flotilla_topic_produced_records_total{{topic="{TOPIC}",integration="weather"}}"#
     );
     assert_eq!(values(&cluster, &produced).await.iter().sum::<f64>(), 10.0);
-    let seconds = until("the lag has an age", LIMIT, async || {
+    let seconds = until("the lag has an age", TIMEOUT, async || {
         values(&cluster, "flotilla_group_lag_seconds{").await.pop()
     })
     .await;
     assert!((600.0..700.0).contains(&seconds), "{seconds}");
     let history = async |cluster: &Cluster| {
         let node = cluster.nodes().iter().find(|node| node.is_running())?;
-        let answer = get(
+        let response = get(
             &node.http_address(),
             &format!("/v1/history?metric=group_lag_records&name=billing/{TOPIC}"),
         )
         .await
         .ok()?;
-        Some(answer.json()["series"][0].clone()).filter(Value::is_object)
+        Some(response.json()["series"][0].clone()).filter(Value::is_object)
     };
-    until("the history has the lag", LIMIT, async || {
+    until("the history has the lag", TIMEOUT, async || {
         history(&cluster).await
     })
     .await;
@@ -149,7 +149,7 @@ async fn the_metrics_and_the_history_of_the_cluster_survive_their_node() {
     );
     commit(&client, 8).await;
     wait_for(&cluster, lag, 2.0).await;
-    let falling = until("the lag falls", LIMIT, async || {
+    let falling = until("the lag falls", TIMEOUT, async || {
         history(&cluster)
             .await
             .filter(|series| series["caught_up_in_ms"].is_u64())
@@ -185,7 +185,7 @@ async fn doctor_finds_problems_and_their_remedies() {
     let (client, bootstrap) = (cluster.client().await, cluster.bootstrap_argument());
     write_old_records(&client).await;
     let doctor = async |expected: &[&str]| {
-        until("doctor has these findings", LIMIT, async || {
+        until("doctor has these findings", TIMEOUT, async || {
             let outcome = flotilla(&["doctor", "-o", "json", &bootstrap], "").await;
             let printed: Value = serde_json::from_str(&outcome.stdout).ok()?;
             let mut findings = printed["findings"].as_array()?.clone();
@@ -242,7 +242,7 @@ async fn doctor_finds_problems_and_their_remedies() {
 
 /// Goal: the support bundle has the nodes, but no record, key or URL of an endpoint. The history needs access to the cluster.
 #[tokio::test(flavor = "multi_thread")]
-async fn operators_share_no_secrets() {
+async fn support_bundle_contains_no_secrets() {
     let guarded = Guarded::start(3).await;
     let client = guarded.client(&guarded.administrator).await.unwrap();
     write_old_records(&client).await;
@@ -298,7 +298,7 @@ async fn operators_share_no_secrets() {
     for (key, status) in [(&key, 403), (&guarded.administrator, 200)] {
         let request =
             HttpRequest::get("/v1/history").header("authorization", format!("Bearer {key}"));
-        until("the key is known", LIMIT, async || {
+        until("the key is known", TIMEOUT, async || {
             (ask(&http, &request).await.ok()?.status == status).then_some(())
         })
         .await;
@@ -316,7 +316,7 @@ async fn operators_share_no_secrets() {
 
 /// Goal: the committed dashboards are the generated ones, and they and the alerts use only metrics and runbooks that exist.
 #[tokio::test]
-async fn dashboards_and_alerts_refer_to_what_exists() {
+async fn dashboards_and_alerts_use_existing_metrics() {
     let (workspace, directory) = (Workspace::here(), TempDir::new().unwrap());
     flotilla(
         &[

@@ -15,7 +15,7 @@ const BAD_LINES: [usize; 4] = [2, 700, 701, 2_000];
 /// Goal: only the records that do not match the schema of their topic are refused, each with its line number. All
 /// others are stored once and in order. The output of `consume` can then be used to copy the topic.
 #[tokio::test(flavor = "multi_thread")]
-async fn one_bad_line_takes_no_good_one_with_it() {
+async fn invalid_line_does_not_affect_valid_ones() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let bootstrap = cluster.bootstrap_argument();

@@ -10,7 +10,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
 
-use crate::push::delivery::{LIMIT, QUICK, publish, read, subscription};
+use crate::push::delivery::{QUICK, TIMEOUT, publish, read, subscription};
 use crate::support::topics::{create, name};
 
 const SAMPLED: &str = "00-0af7651916cd43dd8448eb211c80319c-00ad6b7169203331-01";
@@ -68,7 +68,7 @@ async fn the_path_of_a_record_is_one_trace() {
     .await;
     read(&client, &name("orders")).await;
 
-    let spans = until("all spans arrive", LIMIT, async || {
+    let spans = until("all spans arrive", TIMEOUT, async || {
         let spans = spans(&collector);
         let count = |name| spans.iter().filter(|span| span.name == name).count();
         let counts = ["produce orders", "replicate orders", "deliver orders"].map(count);
@@ -113,7 +113,7 @@ async fn producers_do_not_wait_for_the_collector() {
     let (cluster, client) = start(1, &collector).await;
     let node = &cluster.nodes()[0];
     publish(&client, vec![traced(SAMPLED)]).await;
-    until("an export hangs", LIMIT, async || {
+    until("an export hangs", TIMEOUT, async || {
         (collector.received_count() > 0).then_some(())
     })
     .await;
@@ -125,7 +125,7 @@ async fn producers_do_not_wait_for_the_collector() {
 
     phase("the collector is back");
     collector.decide(|_| Reply::Status(200));
-    until("spans arrive", LIMIT, async || spans(&collector).pop()).await;
+    until("spans arrive", TIMEOUT, async || spans(&collector).pop()).await;
     assert!(node.log().contains("spans are dropped"));
     let metrics = get(&node.http_address(), "/metrics").await.unwrap().text();
     assert!(

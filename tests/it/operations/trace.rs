@@ -15,7 +15,7 @@ use flotilla_harness::phase::phase;
 use serde_json::Value;
 
 use crate::push::delivery::{
-    LIMIT, QUICK, carry_out, delivering_node, read, start_cluster, subscription, work,
+    QUICK, TIMEOUT, delivering_node, handle, read, start_cluster, subscription, work,
 };
 use crate::security::access::Guarded;
 use crate::support::interfaces::assert_problem;
@@ -38,7 +38,7 @@ fn search(id: &str) -> MessageSearch {
         message_id: id.to_owned(),
         topic: None,
         age_max: Duration::from_secs(60 * 60),
-        time_limit: LIMIT,
+        time_limit: TIMEOUT,
     }
 }
 
@@ -48,7 +48,7 @@ async fn wait_for(
     message: &MessagePosition,
     state: DeliveryState,
 ) -> MessageTrace {
-    until(&format!("it is {}", state.as_str()), LIMIT, async || {
+    until(&format!("it is {}", state.as_str()), TIMEOUT, async || {
         let trace = client.admin().trace(message).await.ok()?;
         let reached = trace.subscriptions.first()?.trace.as_ref().ok()?.state;
         (reached == state).then_some(trace)
@@ -63,7 +63,7 @@ async fn wait_until_recorded(client: &Client, topic: &TopicName) {
     for round in 0..2 {
         let stored = read(client, &attempts).await.len();
         publish(client, topic, &format!("other {round}")).await;
-        until("more steps are stored", LIMIT, async || {
+        until("more steps are stored", TIMEOUT, async || {
             (read(client, &attempts).await.len() > stored).then_some(())
         })
         .await;
@@ -78,15 +78,15 @@ async fn ask_both(cluster: &Cluster, words: &[&str], path: &str) -> (Value, Valu
     assert_eq!(told.code, Some(0), "{}", told.stderr);
     let node = cluster.nodes().iter().find(|node| node.is_running());
     let address = node.unwrap().http_address();
-    let answer = ask(&address, &HttpRequest::get(path)).await.unwrap();
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    (serde_json::from_str(&told.stdout).unwrap(), answer.json())
+    let response = ask(&address, &HttpRequest::get(path)).await.unwrap();
+    assert_eq!(response.status, 200, "{}", response.text());
+    (serde_json::from_str(&told.stdout).unwrap(), response.json())
 }
 
 /// Goal: the trace of a message tells its whole story in order: it was refused twice, became a dead letter, and was redriven
 /// and delivered by another node after the first one was killed.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_trace_of_a_message_tells_its_whole_story() {
+async fn trace_lists_all_steps_of_a_message() {
     let mut cluster = start_cluster(3).await;
     let client = cluster.client().await;
     let topic = name("payments");
@@ -108,7 +108,7 @@ async fn the_trace_of_a_message_tells_its_whole_story() {
         "node {first} was killed: another one redrives the message"
     ));
     let redrive = SubscriptionRequest::Redrive(RedriveOptions::default());
-    carry_out(&client, "billing", redrive).await;
+    handle(&client, "billing", redrive).await;
     let trace = wait_for(&client, &message, DeliveryState::Delivered).await;
     let timeline = trace.timeline();
     let story: Vec<_> = timeline
@@ -156,7 +156,7 @@ async fn the_trace_of_a_message_tells_its_whole_story() {
 
 /// Goal: messages that wait, that are not selected, that were deleted and that never existed can be told apart.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_without_attempts_says_why() {
+async fn trace_explains_a_message_without_attempts() {
     let cluster = start_cluster(1).await;
     let client = cluster.client().await;
     let topic = name("payments");
@@ -178,7 +178,7 @@ async fn a_message_without_attempts_says_why() {
     let filtered = MessagePosition::parse("payments/0/1").unwrap();
     wait_for(&client, &filtered, DeliveryState::Filtered).await;
     let refused = publish(&client, &topic, ID).await;
-    let waiting = until("it waits for a retry", LIMIT, async || {
+    let waiting = until("it waits for a retry", TIMEOUT, async || {
         let trace = admin.trace(&refused).await.ok()?;
         let last = trace.timeline().pop()?;
         (last.kind == TimelineEventKind::NextAttempt).then_some(trace)
@@ -191,7 +191,7 @@ async fn a_message_without_attempts_says_why() {
     phase("deleted by the topic");
     let end = Some(Offset::new(3));
     admin.delete_records(&topic, FIRST, end).await.unwrap();
-    let trace = until("the message is deleted", LIMIT, async || {
+    let trace = until("the message is deleted", TIMEOUT, async || {
         let trace = admin.trace(&refused).await.ok()?;
         trace.stored.is_none().then_some(trace)
     })
@@ -219,13 +219,13 @@ async fn a_message_without_attempts_says_why() {
         told.stderr
     );
     let address = cluster.nodes()[0].http_address();
-    let answer = ask(&address, &HttpRequest::get("/v1/trace/x?hours=0")).await;
-    assert_problem(&answer.unwrap(), 400, "INVALID_ARGUMENT");
+    let response = ask(&address, &HttpRequest::get("/v1/trace/x?hours=0")).await;
+    assert_problem(&response.unwrap(), 400, "INVALID_ARGUMENT");
 }
 
 /// Goal: a caller sees only messages that it may read, and their attempts only if it may see the subscription.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_trace_shows_only_what_the_caller_may_see() {
+async fn trace_applies_access_rules() {
     let guarded = Guarded::start(1).await;
     let administrator = guarded.client(&guarded.administrator).await.unwrap();
     let (admin, topic) = (administrator.admin(), name("payments"));
@@ -238,7 +238,7 @@ async fn a_trace_shows_only_what_the_caller_may_see() {
 
     phase("a caller without rights finds nothing");
     let key = admin.create_key("support").await.unwrap();
-    let support = until("the key counts", LIMIT, async || {
+    let support = until("the key counts", TIMEOUT, async || {
         guarded.client(&key).await.ok()
     })
     .await;
@@ -254,7 +254,7 @@ async fn a_trace_shows_only_what_the_caller_may_see() {
     phase("with the right to read the topic, it finds the message, but no subscription");
     let rule = "key:support consume topic:payments".to_owned();
     admin.change_access_rules(vec![rule], vec![]).await.unwrap();
-    let trace = until("the rule counts", LIMIT, async || {
+    let trace = until("the rule counts", TIMEOUT, async || {
         support.admin().trace(&message).await.ok()
     })
     .await;

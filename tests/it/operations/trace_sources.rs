@@ -9,11 +9,11 @@ use flotilla_services::{Context, JsonPayload, Message};
 
 use crate::capture::changes::{connect, wait_for_phase};
 use crate::push::delivery::start_cluster;
-use crate::services::fixtures::{LIMIT, Scripted, config, kind, message, started};
+use crate::services::fixtures::{Scripted, TIMEOUT, config, kind, message, started};
 
 /// Waits until the trace of a message contains all these texts.
 async fn shows(cluster: &Cluster, message: &str, texts: &[&str]) {
-    until(&format!("the trace shows {texts:?}"), LIMIT, async || {
+    until(&format!("the trace shows {texts:?}"), TIMEOUT, async || {
         let trace = flotilla(&["trace", message, &cluster.bootstrap_argument()], "").await;
         texts
             .iter()
@@ -25,7 +25,7 @@ async fn shows(cluster: &Cluster, message: &str, texts: &[&str]) {
 
 /// Goal: the id of an outbox row finds its event, and the trace of a change names its table and its transaction.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_captured_message_leads_to_its_change() {
+async fn trace_of_a_captured_message_names_its_change() {
     let (cluster, postgres) = tokio::join!(start_cluster(1), Postgres::start());
     let (client, session) = (cluster.client().await, postgres.session().await);
     let tables = "CREATE TABLE orders (id int PRIMARY KEY); \

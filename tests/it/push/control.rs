@@ -13,7 +13,7 @@ use flotilla_harness::endpoint::{Endpoint, Received, Reply};
 use flotilla_harness::phase::phase;
 
 use crate::push::delivery::{
-    LIMIT, QUICK, carry_out, publish, read, start_cluster, subscription, text, wait_for_state, work,
+    QUICK, TIMEOUT, handle, publish, read, start_cluster, subscription, text, wait_for_state, work,
 };
 use crate::support::topics::{FIRST, create, name};
 
@@ -31,7 +31,7 @@ fn texts(word: &str, count: usize) -> Vec<String> {
 
 /// Waits until each text was accepted at least `times` times.
 async fn wait_for(endpoint: &Endpoint, texts: &[String], times: usize) {
-    until(&format!("{} arrive", texts[0]), LIMIT, async || {
+    until(&format!("{} arrive", texts[0]), TIMEOUT, async || {
         let accepted = endpoint.accepted();
         let arrived = |text| accepted.get(text).is_some_and(|count| *count >= times);
         texts.iter().all(arrived).then_some(())
@@ -73,23 +73,25 @@ async fn a_subscription_is_paused_resumed_rewound_and_altered() {
     publish_texts(&client, &topic, &early).await;
     wait_for(&endpoint, &early, 1).await;
     let is_done = |state: &SubscriptionState| state.lag_messages == 0;
-    wait_for_state((&client, "billing"), "done", is_done).await;
+    wait_for_state(&client, "billing", "done", is_done).await;
     alter(&client, "billing", "paused", "true").await;
     let is_paused = |phase| phase == SubscriptionPhase::Paused;
-    let billing = (&client, "billing");
-    wait_for_state(billing, "paused", |state| is_paused(state.phase)).await;
+    wait_for_state(&client, "billing", "paused", |state| is_paused(state.phase)).await;
     let late = texts("late", 10);
     publish_texts(&client, &topic, &late).await;
-    let state = wait_for_state(billing, "behind", |state| state.lag_messages == 10).await;
+    let state = wait_for_state(&client, "billing", "behind", |state| {
+        state.lag_messages == 10
+    })
+    .await;
     assert!(is_paused(state.phase) && !state.lag.is_zero(), "{state:?}");
     assert_eq!(endpoint.received_count(), early.len());
 
     phase("a rewind to a later place skips nothing");
     let stored = read(&client, &topic).await;
     let last = stored.last().unwrap().timestamp;
-    carry_out(&client, "billing", SubscriptionRequest::RewindToTime(last)).await;
+    handle(&client, "billing", SubscriptionRequest::RewindToTime(last)).await;
     let end = [(FIRST, Offset::new(29))].into();
-    carry_out(
+    handle(
         &client,
         "billing",
         SubscriptionRequest::RewindToOffsets(end),
@@ -101,17 +103,17 @@ async fn a_subscription_is_paused_resumed_rewound_and_altered() {
 
     phase("a rewind to an offset, and to a time");
     let back = [(FIRST, Offset::new(25))].into();
-    carry_out(
+    handle(
         &client,
         "billing",
         SubscriptionRequest::RewindToOffsets(back),
     )
     .await;
     wait_for(&endpoint, &late[5..], 2).await;
-    wait_for_state(billing, "done", is_done).await;
+    wait_for_state(&client, "billing", "done", is_done).await;
     assert_eq!(endpoint.received_count(), 35);
     let at = stored[20].timestamp;
-    carry_out(&client, "billing", SubscriptionRequest::RewindToTime(at)).await;
+    handle(&client, "billing", SubscriptionRequest::RewindToTime(at)).await;
     wait_for(&endpoint, &late[..5], 2).await;
     wait_for(&endpoint, &late[5..], 3).await;
 
@@ -128,7 +130,7 @@ async fn a_subscription_is_paused_resumed_rewound_and_altered() {
     admin.create_subscription(new).await.unwrap();
     let mut letters = Vec::new();
     for dead_letters in ["late_errors", "later_errors"] {
-        letters = until("they are dead letters", LIMIT, async || {
+        letters = until("they are dead letters", TIMEOUT, async || {
             let letters = read(&client, &name(dead_letters)).await;
             (letters.len() >= expiring.len()).then_some(letters)
         })
@@ -188,7 +190,7 @@ async fn progress_ends_with_the_subscription_and_with_the_topic() {
 /// Goal: no message is sent while its signing secret is missing. Messages that are deleted before their delivery block
 /// neither other messages with the same key nor a redrive.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_missing_secret_or_message_stops_nothing_for_good() {
+async fn subscription_recovers_from_a_missing_secret_or_message() {
     let cluster = start_cluster(1).await;
     let client = cluster.client().await;
     let (topic, endpoint) = (
@@ -212,15 +214,14 @@ async fn a_missing_secret_or_message_stops_nothing_for_good() {
     let keyed = |text: &String| ProducerRecord::new(topic.clone(), text.clone()).key("one");
     let early = texts("early", 5);
     publish(&client, early.iter().map(keyed).collect()).await;
-    let billing = (&client, "billing");
     let is_behind = |state: &SubscriptionState| {
         state.phase == SubscriptionPhase::Failing && state.lag_messages == 5
     };
-    let state = wait_for_state(billing, "failing", is_behind).await;
+    let state = wait_for_state(&client, "billing", "failing", is_behind).await;
     assert!(state.detail.contains("cannot read the secret"), "{state:?}");
     assert_eq!(endpoint.received_count(), 0);
     std::fs::write(&secret, "whsec_c2VjcmV0").unwrap();
-    until("they are refused", LIMIT, async || {
+    until("they are refused", TIMEOUT, async || {
         (endpoint.received_count() > 20).then_some(())
     })
     .await;
@@ -238,14 +239,14 @@ async fn a_missing_secret_or_message_stops_nothing_for_good() {
     wait_for(&endpoint, &early[3..], 1).await;
     wait_for(&endpoint, &late, 1).await;
     let is_done = |state: &SubscriptionState| state.lag_messages == 0;
-    wait_for_state(billing, "done", is_done).await;
+    wait_for_state(&client, "billing", "done", is_done).await;
 
     phase("dead letters are deleted during their redrive");
     endpoint.decide(|_| Reply::With(400, "x-kb-disposition", "dead-letter".to_owned()));
     let refused = texts("refused", 5);
     publish_texts(&client, &topic, &refused).await;
     let dead_letters = name("billing_errors");
-    until("they are dead letters", LIMIT, async || {
+    until("they are dead letters", TIMEOUT, async || {
         (read(&client, &dead_letters).await.len() == 5).then_some(())
     })
     .await;
@@ -255,11 +256,11 @@ async fn a_missing_secret_or_message_stops_nothing_for_good() {
     let asked = admin.request_subscription(&billing_name, &redrive);
     asked.await.unwrap();
     let has_begun = |state: &SubscriptionState| state.redrive == Some((0, 5));
-    wait_for_state(billing, "redriven", has_begun).await;
+    wait_for_state(&client, "billing", "redriven", has_begun).await;
     let deleted = admin.delete_records(&dead_letters, FIRST, None).await;
     assert_eq!(deleted.unwrap(), Offset::new(5));
     let has_ended = |state: &SubscriptionState| state.redrive.is_none();
-    wait_for_state(billing, "done with the redrive", has_ended).await;
+    wait_for_state(&client, "billing", "done with the redrive", has_ended).await;
 }
 
 /// Goal: invalid requests for subscriptions are refused with an error code, and create no topics.

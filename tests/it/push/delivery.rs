@@ -21,7 +21,7 @@ use flotilla_harness::phase::phase;
 
 use crate::support::topics::{create, name};
 
-pub(crate) const LIMIT: Duration = Duration::from_secs(40);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(40);
 pub(crate) const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 /// Settings for fast retries.
 pub(crate) const QUICK: [(&str, &str); 2] = [("backoff_min_ms", "20"), ("backoff_max_ms", "100")];
@@ -62,7 +62,7 @@ pub(crate) async fn publish(client: &Client, records: Vec<ProducerRecord>) {
 }
 
 pub(crate) async fn describe(client: &Client, name: &str) -> SubscriptionDescription {
-    until("the subscription is described", LIMIT, async || {
+    until("the subscription is described", TIMEOUT, async || {
         client.admin().describe_subscription(&work(name)).await.ok()
     })
     .await
@@ -70,11 +70,12 @@ pub(crate) async fn describe(client: &Client, name: &str) -> SubscriptionDescrip
 
 /// Waits until a running node reports a state for which `fits` returns true.
 pub(crate) async fn wait_for_state(
-    (client, name): (&Client, &str),
+    client: &Client,
+    name: &str,
     what: &str,
     fits: impl Fn(&SubscriptionState) -> bool,
 ) -> SubscriptionState {
-    until(&format!("{name} is {what}"), LIMIT, async || {
+    until(&format!("{name} is {what}"), TIMEOUT, async || {
         let found = client.admin().describe_subscription(&work(name)).await;
         found.ok()?.state.filter(&fits)
     })
@@ -82,19 +83,19 @@ pub(crate) async fn wait_for_state(
 }
 
 pub(crate) async fn delivering_node(client: &Client, name: &str) -> NodeId {
-    wait_for_state((client, name), "delivered", |_| true)
+    wait_for_state(client, name, "delivered", |_| true)
         .await
         .node
 }
 
 /// Sends a request to a subscription, and waits until it is carried out.
-pub(crate) async fn carry_out(client: &Client, name: &str, request: SubscriptionRequest) {
+pub(crate) async fn handle(client: &Client, name: &str, request: SubscriptionRequest) {
     let admin = client.admin();
     let number = admin
         .request_subscription(&work(name), &request)
         .await
         .unwrap();
-    until("the request is carried out", LIMIT, async || {
+    until("the request is carried out", TIMEOUT, async || {
         let subscription = describe(client, name).await;
         (!subscription.requests.contains_key(&number)).then_some(())
     })
@@ -187,7 +188,7 @@ async fn a_message_arrives_or_is_kept_as_a_dead_letter_and_redriven() {
         .header("message-id", "order-1")
         .header("region", "eu");
     publish(&client, vec![record]).await;
-    until("it has arrived", LIMIT, async || {
+    until("it has arrived", TIMEOUT, async || {
         (billing.received_count() > 0).then_some(())
     })
     .await;
@@ -215,7 +216,7 @@ async fn a_message_arrives_or_is_kept_as_a_dead_letter_and_redriven() {
     let records = records.map(|value| ProducerRecord::new(topic.clone(), value.clone()));
     publish(&client, records.collect()).await;
     let dead_letters = name("billing_errors");
-    let letters = until("all are dead letters", LIMIT, async || {
+    let letters = until("all are dead letters", TIMEOUT, async || {
         let letters = read(&client, &dead_letters).await;
         (letters.len() >= BAD_COUNT).then_some(letters)
     })
@@ -242,7 +243,7 @@ async fn a_message_arrives_or_is_kept_as_a_dead_letter_and_redriven() {
 
     phase("they are redriven, and the node that delivers is killed half way");
     let all_count = BAD_COUNT + 1;
-    until("the other one has all messages", LIMIT, async || {
+    until("the other one has all messages", TIMEOUT, async || {
         (audit.received_count() == all_count).then_some(())
     })
     .await;
@@ -263,7 +264,7 @@ async fn a_message_arrives_or_is_kept_as_a_dead_letter_and_redriven() {
         let redrive = state.redrive;
         redrive.is_some_and(|(done, total)| (done, total) == (half as u64, BAD_COUNT as u64))
     };
-    let state = wait_for_state((&client, "billing"), "half way", is_half).await;
+    let state = wait_for_state(&client, "billing", "half way", is_half).await;
     cluster.node_mut(state.node).kill();
     phase(format_args!("node {} was killed", state.node));
     billing.decide(|_| Reply::Status(200));
@@ -272,7 +273,7 @@ async fn a_message_arrives_or_is_kept_as_a_dead_letter_and_redriven() {
         accepted.retain(|body, _| body.starts_with("bad"));
         accepted
     };
-    until("all are delivered", LIMIT, async || {
+    until("all are delivered", TIMEOUT, async || {
         let subscription = describe(&client, "billing").await;
         (redriven().len() == BAD_COUNT && subscription.requests.is_empty()).then_some(())
     })
@@ -286,7 +287,7 @@ async fn a_message_arrives_or_is_kept_as_a_dead_letter_and_redriven() {
 
     phase("there is nothing more to redrive");
     let received = billing.received_count();
-    carry_out(&client, "billing", everything).await;
+    handle(&client, "billing", everything).await;
     assert_eq!(billing.received_count(), received);
     assert_eq!(
         audit.received_count(),

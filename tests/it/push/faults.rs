@@ -10,7 +10,8 @@ use flotilla_harness::endpoint::{Endpoint, Reply};
 use flotilla_harness::phase::phase;
 
 use crate::push::delivery::{
-    LIMIT, QUICK, delivering_node, publish, read, start_cluster, subscription, text, wait_for_state,
+    QUICK, TIMEOUT, delivering_node, publish, read, start_cluster, subscription, text,
+    wait_for_state,
 };
 use crate::support::topics::{create, name};
 
@@ -37,7 +38,7 @@ async fn publish_numbers(
     acknowledged
 }
 
-/// Goal: an endpoint answers alternately with 200, 500 and 429 while messages are published, and the delivering node
+/// Goal: an endpoint responds alternately with 200, 500 and 429 while messages are published, and the delivering node
 /// is killed. Every acknowledged message is at the endpoint or in the dead-letter topic, and few arrive twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_message_is_lost_when_the_delivering_node_is_killed() {
@@ -63,7 +64,7 @@ async fn no_message_is_lost_when_the_delivering_node_is_killed() {
     phase("publish, and kill the node that delivers");
     let publishing = tokio::spawn(publish_numbers(client.clone(), topic.clone(), 0..COUNT));
     let half = COUNT as usize / 3;
-    until("a part has arrived", LIMIT, async || {
+    until("a part has arrived", TIMEOUT, async || {
         (endpoint.accepted().len() >= half).then_some(())
     })
     .await;
@@ -78,7 +79,7 @@ async fn no_message_is_lost_when_the_delivering_node_is_killed() {
 
     phase("every message is somewhere");
     let dead_letters = name("billing_errors");
-    let letters = until("all are accounted for", LIMIT, async || {
+    let letters = until("all are accounted for", TIMEOUT, async || {
         let letters = read(&client, &dead_letters).await;
         let letters: BTreeSet<_> = letters.iter().map(text).collect();
         let accepted = endpoint.accepted();
@@ -154,7 +155,7 @@ async fn order_is_kept_through_retries_and_a_takeover() {
     let others = others.map(|number| record(1 + number % 2, number));
     publish(&client, others.collect()).await;
     for endpoint in [&by_partition, &by_key] {
-        until("the others arrive", LIMIT, async || {
+        until("the others arrive", TIMEOUT, async || {
             (endpoint.accepted().len() == OTHER_COUNT as usize).then_some(())
         })
         .await;
@@ -164,7 +165,7 @@ async fn order_is_kept_through_retries_and_a_takeover() {
     for endpoint in [&by_partition, &by_key] {
         endpoint.decide(|request| Reply::Status(if request.number % 20 == 0 { 500 } else { 200 }));
     }
-    until("a part arrives", LIMIT, async || {
+    until("a part arrives", TIMEOUT, async || {
         let count = (OTHER_COUNT + STUCK_COUNT / 10) as usize;
         (by_partition.accepted().len() >= count).then_some(())
     })
@@ -172,7 +173,7 @@ async fn order_is_kept_through_retries_and_a_takeover() {
     let killed = delivering_node(&client, "by-partition").await;
     cluster.node_mut(killed).kill();
     for (endpoint, header) in [(&by_partition, "x-kb-partition"), (&by_key, "x-kb-key")] {
-        until("all arrive", LIMIT, async || {
+        until("all arrive", TIMEOUT, async || {
             let count = (STUCK_COUNT + OTHER_COUNT) as usize;
             (endpoint.accepted().len() == count).then_some(())
         })
@@ -186,7 +187,7 @@ async fn order_is_kept_through_retries_and_a_takeover() {
 /// Goal: an endpoint that does not respond does not delay others, and an endpoint that was down receives all messages
 /// when it is available again.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hanging_endpoint_delays_no_other_and_one_that_was_down_catches_up() {
+async fn failing_endpoints_are_isolated_and_catch_up() {
     const COUNT: u32 = 500;
     const LARGE_COUNT: usize = 600;
     const LARGE_BYTES: usize = 80 << 10;
@@ -221,11 +222,11 @@ async fn a_hanging_endpoint_delays_no_other_and_one_that_was_down_catches_up() {
     let is_down = |state: &SubscriptionState| {
         state.phase == SubscriptionPhase::BreakerOpen && state.lag_messages == u64::from(COUNT)
     };
-    let state = wait_for_state((&client, "down"), "down", is_down).await;
+    let state = wait_for_state(&client, "down", "down", is_down).await;
     assert_eq!(state.dead_lettered, 0);
     let tried = down.received_count();
     down.decide(|_| Reply::Status(200));
-    until("it has everything", LIMIT, async || {
+    until("it has everything", TIMEOUT, async || {
         (down.accepted().len() == COUNT as usize).then_some(())
     })
     .await;
@@ -253,7 +254,7 @@ async fn a_hanging_endpoint_delays_no_other_and_one_that_was_down_catches_up() {
         let records = records.map(|text| ProducerRecord::new(large.clone(), text));
         publish(&client, records.collect()).await;
     }
-    until("all are accepted the second time", LIMIT, async || {
+    until("all are accepted the second time", TIMEOUT, async || {
         (second_time.received_count() >= 2 * LARGE_COUNT).then_some(())
     })
     .await;

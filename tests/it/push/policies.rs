@@ -11,7 +11,7 @@ use flotilla_harness::endpoint::{Endpoint, Received, Reply};
 use flotilla_harness::phase::phase;
 
 use crate::push::delivery::{
-    LIMIT, QUICK, carry_out, describe, publish, read, start_cluster, subscription, wait_for_state,
+    QUICK, TIMEOUT, describe, handle, publish, read, start_cluster, subscription, wait_for_state,
     work,
 };
 use crate::support::topics::{create, name};
@@ -22,7 +22,7 @@ async fn publish_text(client: &Client, topic: &TopicName, text: &str) {
 }
 
 async fn wait_for(endpoint: &Endpoint, text: &str) {
-    until(&format!("{text} arrives"), LIMIT, async || {
+    until(&format!("{text} arrives"), TIMEOUT, async || {
         endpoint.accepted().contains_key(text).then_some(())
     })
     .await;
@@ -46,7 +46,7 @@ async fn a_quiet_subscription_keeps_its_messages_while_the_endpoint_is_down() {
         publish_text(&client, &topic, text).await;
     }
     let is_open = |state: &SubscriptionState| state.phase == SubscriptionPhase::BreakerOpen;
-    wait_for_state((&client, "billing"), "down", is_open).await;
+    wait_for_state(&client, "billing", "down", is_open).await;
     endpoint.decide(|_| Reply::Status(200));
     for text in ["first", "second"] {
         wait_for(&endpoint, text).await;
@@ -54,7 +54,7 @@ async fn a_quiet_subscription_keeps_its_messages_while_the_endpoint_is_down() {
     assert_eq!(read(&client, &name("billing_errors")).await, []);
 }
 
-/// Goal: a subscription pauses itself if no attempt succeeds for a long time, and says why, also after another node has
+/// Goal: a subscription pauses itself if no attempt succeeds for a long time, and says why, even after another node has
 /// taken over. It keeps its messages, and `resume` delivers them. A message that always fails does not pause it while
 /// others succeed.
 #[tokio::test(flavor = "multi_thread")]
@@ -79,7 +79,7 @@ async fn a_subscription_pauses_itself_when_its_endpoint_fails_persistently() {
 
     phase("one endpoint fails, the other one refuses a single message");
     publish_text(&client, &topic, "bad").await;
-    let described = until("billing is paused", LIMIT, async || {
+    let described = until("billing is paused", TIMEOUT, async || {
         publish_text(&client, &topic, "good").await;
         let described = describe(&client, "billing").await;
         described.config.is_paused.then_some(described)
@@ -98,10 +98,10 @@ async fn a_subscription_pauses_itself_when_its_endpoint_fails_persistently() {
                 .detail
                 .contains("flotilla subscription resume billing")
     };
-    let state = wait_for_state((&client, "billing"), "paused", says_why).await;
+    let state = wait_for_state(&client, "billing", "paused", says_why).await;
     cluster.node_mut(state.node).kill();
     let is_elsewhere = |next: &SubscriptionState| next.node != state.node && says_why(next);
-    wait_for_state((&client, "billing"), "paused elsewhere", is_elsewhere).await;
+    wait_for_state(&client, "billing", "paused elsewhere", is_elsewhere).await;
 
     phase("resumed: nothing is lost");
     broken.decide(|_| Reply::Status(200));
@@ -115,7 +115,7 @@ async fn a_subscription_pauses_itself_when_its_endpoint_fails_persistently() {
     let is_well = |state: &SubscriptionState| {
         state.phase == SubscriptionPhase::Delivering && state.detail.is_empty()
     };
-    wait_for_state((&client, "billing"), "well", is_well).await;
+    wait_for_state(&client, "billing", "well", is_well).await;
     assert_eq!(read(&client, &name("billing_errors")).await, []);
 }
 
@@ -153,7 +153,7 @@ async fn a_filter_selects_messages() {
     publish(&client, vec![european]).await;
     wait_for(&endpoint, "last").await;
     let is_done = |state: &SubscriptionState| state.lag_messages == 0;
-    wait_for_state((&client, "billing"), "done", is_done).await;
+    wait_for_state(&client, "billing", "done", is_done).await;
     let accepted = endpoint.accepted().into_keys();
     assert!(accepted.eq(["last".to_owned(), large]));
 
@@ -239,8 +239,8 @@ async fn a_test_message_shows_how_the_endpoint_responds() {
         assert!(request.headers.contains_key("webhook-signature"));
     }
     let is_behind = |state: &SubscriptionState| state.lag_messages == 1;
-    wait_for_state((&client, "billing"), "behind", is_behind).await;
-    until("the requests are no longer listed", LIMIT, async || {
+    wait_for_state(&client, "billing", "behind", is_behind).await;
+    until("the requests are no longer listed", TIMEOUT, async || {
         let described = describe(&client, "billing").await;
         described.requests.is_empty().then_some(())
     })
@@ -250,7 +250,7 @@ async fn a_test_message_shows_how_the_endpoint_responds() {
 /// Goal: a dry run counts the messages that a redrive would deliver. Messages that fail after every redrive are left in the
 /// dead-letter topic at some point, and only a forced redrive delivers them.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_is_not_redriven_for_ever() {
+async fn redrives_of_a_message_are_limited() {
     let cluster = start_cluster(1).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -269,7 +269,7 @@ async fn a_message_is_not_redriven_for_ever() {
     }
     let dead_letters = name("billing_errors");
     let wait_for_letters = async |count| {
-        until("they are dead letters", LIMIT, async || {
+        until("they are dead letters", TIMEOUT, async || {
             (read(&client, &dead_letters).await.len() == count).then_some(())
         })
         .await;
@@ -287,23 +287,23 @@ async fn a_message_is_not_redriven_for_ever() {
     let all = SubscriptionRequest::Redrive(RedriveOptions::default());
     for count in [4, 6] {
         assert_eq!(dry_run().await, 2);
-        carry_out(&client, "billing", all.clone()).await;
+        handle(&client, "billing", all.clone()).await;
         wait_for_letters(count).await;
     }
 
     phase("the third one leaves the messages");
     let received = endpoint.received_count();
-    carry_out(&client, "billing", all.clone()).await;
+    handle(&client, "billing", all.clone()).await;
     let are_held = |state: &SubscriptionState| state.held_dead_letters == 2;
-    wait_for_state((&client, "billing"), "left with two", are_held).await;
+    wait_for_state(&client, "billing", "left with two", are_held).await;
     assert_eq!(dry_run().await, 0);
-    carry_out(&client, "billing", all).await;
+    handle(&client, "billing", all).await;
     assert_eq!(endpoint.received_count(), received);
 
     phase("one by force, and then the other one");
     endpoint.decide(|_| Reply::Status(200));
     for (messages_max, accepted_count) in [(Some(1), 2), (None, 3)] {
-        carry_out(
+        handle(
             &client,
             "billing",
             SubscriptionRequest::Redrive(RedriveOptions {

@@ -25,7 +25,8 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::push::delivery::{
-    LIMIT, QUICK, SECRET, delivering_node, header, read, start_cluster, text, wait_for_state, work,
+    QUICK, SECRET, TIMEOUT, delivering_node, header, read, start_cluster, text, wait_for_state,
+    work,
 };
 use crate::support::topics::{create, name};
 
@@ -52,7 +53,8 @@ impl Services {
 
 async fn subscribe(
     client: &Client,
-    (subscription, topic): (&str, &TopicName),
+    subscription: &str,
+    topic: &TopicName,
     address: &str,
     config: &[(&str, &str)],
 ) {
@@ -72,7 +74,7 @@ async fn publish(client: &Client, topic: &TopicName, id: &str, value: &str) {
 
 async fn dead_letters(client: &Client, subscription: &str, count: usize) -> Vec<ConsumerRecord> {
     let topic = name(&format!("{subscription}_errors"));
-    until("the dead letters are there", LIMIT, async || {
+    until("the dead letters are there", TIMEOUT, async || {
         let letters = read(client, &topic).await;
         (letters.len() >= count).then_some(letters)
     })
@@ -94,26 +96,26 @@ async fn a_service_handles_each_message_of_its_subscription_once() {
     let stranger = receive::service(OTHER_SECRET).unwrap();
     let stranger = services.start(stranger).await;
     let config = [&signed[..], &[("max_attempts", "2")]].concat();
-    subscribe(&client, ("stranger", &topic), &stranger, &config).await;
+    subscribe(&client, "stranger", &topic, &stranger, &config).await;
     publish(&client, &topic, "order-1", r#"{"orderId":"1"}"#).await;
     let letters = dead_letters(&client, "stranger", 1).await;
     assert_eq!(header(&letters[0], "dead-letter-status"), "403");
-    let answer = header(&letters[0], "dead-letter-answer");
-    assert!(answer.starts_with("the signature is not valid"), "{answer}");
+    let reply = header(&letters[0], "dead-letter-answer");
+    assert!(reply.starts_with("the signature is not valid"), "{reply}");
     let stranger = work("stranger");
     client.admin().delete_subscription(&stranger).await.unwrap();
 
     phase("the example accepts an order, and sends anything else to the dead-letter topic at once");
     let example = services.start(receive::service(SECRET).unwrap()).await;
-    subscribe(&client, ("shipping", &topic), &example, &signed).await;
+    subscribe(&client, "shipping", &topic, &example, &signed).await;
     publish(&client, &topic, "order-2", "two pairs of shoes").await;
     let letters = dead_letters(&client, "shipping", 1).await;
     assert_eq!(text(&letters[0]), "two pairs of shoes");
     assert_eq!(header(&letters[0], "dead-letter-attempts"), "1");
-    let answer = header(&letters[0], "dead-letter-answer");
-    assert!(answer.contains("line 1 column"), "{answer}");
+    let reply = header(&letters[0], "dead-letter-answer");
+    assert!(reply.contains("line 1 column"), "{reply}");
     let has_delivered = |state: &_| state_is_done(state, 1);
-    wait_for_state((&client, "shipping"), "up to date", has_delivered).await;
+    wait_for_state(&client, "shipping", "up to date", has_delivered).await;
 
     phase("a node is killed before it has the response of a service");
     let handled: Arc<Mutex<BTreeMap<String, Vec<u32>>>> = Arc::default();
@@ -148,17 +150,17 @@ async fn a_service_handles_each_message_of_its_subscription_once() {
     let once = name("payments");
     create(&client, &once, 1, 3).await;
     let address = services.start(service).await;
-    subscribe(&client, ("billing", &once), &address, &signed).await;
+    subscribe(&client, "billing", &once, &address, &signed).await;
     let node = delivering_node(&client, "billing").await;
     publish(&client, &once, "payment-1", "{}").await;
-    until("the service has handled the message", LIMIT, async || {
+    until("the service has handled the message", TIMEOUT, async || {
         (requests.available_permits() == 1).then_some(())
     })
     .await;
     cluster.node_mut(node).kill();
     publish(&client, &once, "payment-2", "{}").await;
     let has_delivered = |state: &_| state_is_done(state, 2);
-    let state = wait_for_state((&client, "billing"), "up to date", has_delivered).await;
+    let state = wait_for_state(&client, "billing", "up to date", has_delivered).await;
     assert_ne!(state.node, node);
     let expected = ["payment-1", "payment-2"].map(|id| (id.to_owned(), vec![1]));
     assert_eq!(*handled.lock(), BTreeMap::from(expected));
@@ -211,8 +213,8 @@ async fn a_service_accepts_the_access_tokens_of_its_allowed_clients() {
     ] {
         let request = HttpRequest::post("/events", "{}");
         let request = request.header("authorization", format!("Bearer {token}"));
-        let answer = ask(&address, &request).await.unwrap();
-        assert_eq!(answer.status, status, "{}", answer.text());
+        let response = ask(&address, &request).await.unwrap();
+        assert_eq!(response.status, status, "{}", response.text());
     }
 
     phase("a node gets a token for the service, and delivers");
@@ -230,8 +232,8 @@ async fn a_service_accepts_the_access_tokens_of_its_allowed_clients() {
         ("oauth_client_secret", "env:FLOTILLA_SECRET_HOOK"),
         ("oauth_scope", "billing.event-receive"),
     ];
-    subscribe(&client, ("billing", &topic), &address, &config).await;
+    subscribe(&client, "billing", &topic, &address, &config).await;
     publish(&client, &topic, "order-1", "{}").await;
     let has_delivered = |state: &_| state_is_done(state, 1);
-    wait_for_state((&client, "billing"), "up to date", has_delivered).await;
+    wait_for_state(&client, "billing", "up to date", has_delivered).await;
 }

@@ -10,7 +10,7 @@ use flotilla_harness::phase::phase;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::push::delivery::{
-    LIMIT, QUICK, describe, publish, start_cluster, subscription, wait_for_state,
+    QUICK, TIMEOUT, describe, publish, start_cluster, subscription, wait_for_state,
 };
 use crate::support::topics::{create, name};
 
@@ -22,7 +22,7 @@ const MISSED_COUNT: usize = 5 * RATE;
 
 /// Goal: an endpoint that returns after an outage is not overloaded by the messages that have waited for it.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_endpoint_that_returns_gets_little_more_than_before() {
+async fn delivery_rate_is_limited_after_an_outage() {
     let cluster = start_cluster(1).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -45,7 +45,7 @@ async fn an_endpoint_that_returns_gets_little_more_than_before() {
             }
         }
     });
-    until("the usual rate is known", LIMIT, async || {
+    until("the usual rate is known", TIMEOUT, async || {
         (endpoint.received_count() >= USUAL_COUNT).then_some(())
     })
     .await;
@@ -56,12 +56,12 @@ async fn an_endpoint_that_returns_gets_little_more_than_before() {
     let is_down = |state: &SubscriptionState| {
         state.phase == SubscriptionPhase::BreakerOpen && state.lag_messages >= MISSED_COUNT as u64
     };
-    wait_for_state((&client, "billing"), "down", is_down).await;
+    wait_for_state(&client, "billing", "down", is_down).await;
 
     phase("it is back");
     endpoint.decide(|_| Reply::Status(200));
     let back_at = Instant::now();
-    until("billing has caught up", 2 * LIMIT, async || {
+    until("billing has caught up", 2 * TIMEOUT, async || {
         let state = describe(&client, "billing").await.state?;
         let is_delivering = state.phase == SubscriptionPhase::Delivering;
         (is_delivering && state.lag_messages < RATE as u64).then_some(())

@@ -13,7 +13,7 @@ use flotilla_harness::phase::phase;
 use serde_json::json;
 
 use crate::push::delivery::{
-    LIMIT, carry_out, delivering_node, describe, publish, read, start_cluster, subscription, work,
+    TIMEOUT, delivering_node, describe, handle, publish, read, start_cluster, subscription, work,
 };
 use crate::support::topics::{create, name};
 
@@ -24,7 +24,7 @@ const FILTER: &str = r#"headers["dead-letter-status"] == "500""#;
 /// Goal: an operator redrives the messages that failed because of a bug, slowly, and later the others. The delivering node is
 /// killed meanwhile. Each dead letter is redriven, and no other message.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_redrive_delivers_what_its_filter_selects_and_leaves_the_others() {
+async fn filtered_redrive_delivers_only_matching_dead_letters() {
     let mut cluster = start_cluster(3).await;
     let client = cluster.client().await;
     let (topic, admin) = (name("orders"), client.admin());
@@ -40,7 +40,7 @@ async fn a_redrive_delivers_what_its_filter_selects_and_leaves_the_others() {
         (0..COUNT).flat_map(|number| [format!("bug {number}"), format!("conflict {number}")]);
     let records = texts.map(|text| ProducerRecord::new(topic.clone(), text));
     publish(&client, records.collect()).await;
-    until("they are dead letters", LIMIT, async || {
+    until("they are dead letters", TIMEOUT, async || {
         (read(&client, &name("billing_errors")).await.len() == 2 * COUNT).then_some(())
     })
     .await;
@@ -88,13 +88,13 @@ async fn a_redrive_delivers_what_its_filter_selects_and_leaves_the_others() {
         .await
         .unwrap();
     assert_eq!(accepted.status, 202, "{}", accepted.text());
-    until("a part has arrived", LIMIT, async || {
+    until("a part has arrived", TIMEOUT, async || {
         (endpoint.accepted().len() >= COUNT / 2).then_some(())
     })
     .await;
     let killed = delivering_node(&client, "billing").await;
     cluster.node_mut(killed).kill();
-    until("the redrive is done", LIMIT, async || {
+    until("the redrive is done", TIMEOUT, async || {
         describe(&client, "billing")
             .await
             .requests
@@ -113,10 +113,10 @@ async fn a_redrive_delivers_what_its_filter_selects_and_leaves_the_others() {
     phase("everything else");
     assert_eq!(count(None).await.unwrap(), COUNT as u64);
     let all = SubscriptionRequest::Redrive(RedriveOptions::default());
-    carry_out(&client, "billing", all.clone()).await;
+    handle(&client, "billing", all.clone()).await;
     assert_eq!(endpoint.accepted().len(), 2 * COUNT);
     assert_eq!(count(None).await.unwrap(), 0);
     let received = endpoint.received_count();
-    carry_out(&client, "billing", all).await;
+    handle(&client, "billing", all).await;
     assert_eq!(endpoint.received_count(), received);
 }

@@ -13,7 +13,7 @@ use flotilla_harness::http::{self, HttpRequest};
 use flotilla_harness::phase::phase;
 use futures::StreamExt;
 
-use crate::push::delivery::{LIMIT, read, text};
+use crate::push::delivery::{TIMEOUT, read, text};
 use crate::support::topics::{create, name};
 
 fn message(topic: &TopicName, text: impl Into<String>) -> Publication {
@@ -34,7 +34,7 @@ async fn schedule(client: &Client, message: Publication, delay_ms: u64) -> Sched
 async fn wait_for(client: &Client, topic: &TopicName, count: usize) -> Vec<ConsumerRecord> {
     until(
         &format!("{count} messages are published"),
-        LIMIT,
+        TIMEOUT,
         async || {
             let records = read(client, topic).await;
             (records.len() >= count).then_some(records)
@@ -106,7 +106,7 @@ async fn a_scheduled_message_is_published_once_when_it_is_due() {
     create_without_delay(&client, &lost, 1).await;
     schedule(&client, message(&lost, "homeless"), 1_000).await;
     admin.delete_topic(&lost).await.unwrap();
-    let letters = until("the message is a dead letter", LIMIT, async || {
+    let letters = until("the message is a dead letter", TIMEOUT, async || {
         admin.describe_topic(&name("scheduled_errors")).await.ok()?;
         let letters = read(&client, &name("scheduled_errors")).await;
         (!letters.is_empty()).then_some(letters)
@@ -127,7 +127,7 @@ async fn a_scheduled_message_is_published_once_when_it_is_due() {
 
 /// Goal: a message that cannot be scheduled is refused with the reason, and nothing is stored.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_schedule_that_is_not_possible_is_refused() {
+async fn invalid_schedules_are_refused() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -212,7 +212,7 @@ async fn killed_nodes_neither_lose_nor_repeat_scheduled_messages() {
         node.kill();
         wait_for(&client, &topic, count + COUNT / 10).await;
         node.start();
-        node.wait_ready(LIMIT).await;
+        node.wait_ready(TIMEOUT).await;
     }
 
     phase("every message is there once");
@@ -225,14 +225,14 @@ async fn killed_nodes_neither_lose_nor_repeat_scheduled_messages() {
     assert_eq!(arrived.len(), COUNT);
     let repeated: Vec<_> = arrived.iter().filter(|(_, count)| **count > 1).collect();
     assert_eq!(repeated, [], "published more than once");
-    until("nothing is waiting", LIMIT, async || {
+    until("nothing is waiting", TIMEOUT, async || {
         let listed = client.admin().list_scheduled(None, 1).await.ok()?;
         (listed.waiting == 0).then_some(())
     })
     .await;
 }
 
-/// Goal: the requests of KBroker work, and each mistake is answered with what to do.
+/// Goal: the requests of KBroker work, and each error says what to do.
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_are_scheduled_over_http() {
     let cluster = Cluster::start(1).await;
@@ -254,21 +254,21 @@ async fn messages_are_scheduled_over_http() {
         (&[("X-KB-ScheduledMinutes", "900000")], "366 days"),
         (&[("Flotilla-Scheduled-At", "tomorrow")], "not a time"),
     ] {
-        let answer = post(headers).await;
-        let detail = answer.json()["detail"].to_string();
-        assert_eq!(answer.status, 400, "{headers:?}: {detail}");
+        let response = post(headers).await;
+        let detail = response.json()["detail"].to_string();
+        assert_eq!(response.status, 400, "{headers:?}: {detail}");
         assert!(detail.contains(expected), "{headers:?}: {detail}");
     }
-    let answer = post(&[
+    let response = post(&[
         ("X-KB-ScheduledMinutes", "10"),
         ("X-KB-MessageID", "order-101"),
     ])
     .await;
     assert_eq!(
-        (answer.status, &answer.json()["id"]),
+        (response.status, &response.json()["id"]),
         (200, &"order-101".into())
     );
-    let id = answer.json()["scheduled_id"].as_str().unwrap().to_owned();
+    let id = response.json()["scheduled_id"].as_str().unwrap().to_owned();
     let listed = http::get(&address, "/v1/scheduled?topic=orders")
         .await
         .unwrap()

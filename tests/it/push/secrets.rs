@@ -13,7 +13,7 @@ use flotilla_harness::phase::phase;
 use tempfile::TempDir;
 
 use crate::push::delivery::{
-    LIMIT, assert_signed, publish, start_cluster, subscription, wait_for_state, work,
+    TIMEOUT, assert_signed, publish, start_cluster, subscription, wait_for_state, work,
 };
 use crate::support::topics::{create, name};
 
@@ -46,7 +46,7 @@ async fn deliver(client: &Client, topic: &TopicName, text: &str, endpoint: &Endp
         vec![ProducerRecord::new(topic.clone(), text.to_owned())],
     )
     .await;
-    until(&format!("{text} arrives"), LIMIT, async || {
+    until(&format!("{text} arrives"), TIMEOUT, async || {
         let mut received = endpoint.received().into_iter();
         received.find(|request| request.text() == text)
     })
@@ -140,12 +140,12 @@ async fn a_pasted_secret_signs_messages_and_is_never_shown() {
     printed.push(described.text());
     let watched = client
         .admin()
-        .watch_subscriptions(0, LIMIT, false)
+        .watch_subscriptions(0, TIMEOUT, false)
         .await
         .unwrap();
     printed.push(format!("{:?}", watched.subscriptions[0].config.entries()));
     // Without authentication, every client counts as a node, and gets the encrypted secrets.
-    let sealed = client.admin().watch_subscriptions(0, LIMIT, true).await;
+    let sealed = client.admin().watch_subscriptions(0, TIMEOUT, true).await;
     let sealed = sealed.unwrap().subscriptions[0].config.entries();
     assert!(format!("{sealed:?}").contains("sealed:"));
     printed.push(format!("{sealed:?}"));
@@ -153,7 +153,7 @@ async fn a_pasted_secret_signs_messages_and_is_never_shown() {
     phase("a new secret beside the old one, which nobody knows any more");
     alter(&client, &[("signing_secrets", &format!("{NEXT},********"))]).await;
     let mut number = 1;
-    let request = until("both sign", LIMIT, async || {
+    let request = until("both sign", TIMEOUT, async || {
         number += 1;
         let request = deliver(&client, &topic, &format!("message {number}"), &endpoint).await;
         let is_signed_twice = request.header("webhook-signature").contains(' ');
@@ -207,7 +207,7 @@ async fn nodes_authenticate_to_an_endpoint_with_a_certificate() {
     phase("the files are replaced");
     use_files("second");
     let mut number = 0;
-    until("the new certificate is used", LIMIT, async || {
+    until("the new certificate is used", TIMEOUT, async || {
         number += 1;
         let request = deliver(&client, &topic, &format!("again {number}"), &endpoint).await;
         (request.client.as_deref() == Some("second")).then_some(())
@@ -221,7 +221,7 @@ async fn nodes_authenticate_to_an_endpoint_with_a_certificate() {
         let detail = "the certificate in tls_certificate does not match the key in tls_key";
         state.phase == SubscriptionPhase::Failing && state.detail.contains(detail)
     };
-    wait_for_state((&client, "billing"), "failing", says_why).await;
+    wait_for_state(&client, "billing", "failing", says_why).await;
     publish(&client, vec![ProducerRecord::new(topic.clone(), "waits")]).await;
 
     phase("the right pair, pasted");
@@ -229,7 +229,7 @@ async fn nodes_authenticate_to_an_endpoint_with_a_certificate() {
     alter(&client, &[("tls_certificate", &certificate)]).await;
     let request = deliver(&client, &topic, "last", &endpoint).await;
     assert_eq!(request.client.as_deref(), Some("first"));
-    until("the other one arrives too", LIMIT, async || {
+    until("the other one arrives too", TIMEOUT, async || {
         endpoint.accepted().contains_key("waits").then_some(())
     })
     .await;

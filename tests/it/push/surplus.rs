@@ -7,7 +7,7 @@ use flotilla_harness::cluster::{Cluster, ClusterOptions};
 use flotilla_harness::condition::until;
 use flotilla_harness::endpoint::Endpoint;
 
-use crate::push::delivery::{LIMIT, publish, read, subscription, text};
+use crate::push::delivery::{TIMEOUT, publish, read, subscription, text};
 use crate::support::topics::name;
 
 const MESSAGES: usize = 100;
@@ -37,7 +37,7 @@ async fn messages_are_saved_before_their_topic_becomes_too_large() {
         let text = format!("{number}{}", " ".repeat(MESSAGE_BYTES));
         publish(&client, vec![ProducerRecord::new(topic.clone(), text)]).await;
     }
-    let log_start = until("messages are deleted", LIMIT, async || {
+    let log_start = until("messages are deleted", TIMEOUT, async || {
         let listed = admin.list_offsets(&topic, &[], OffsetSpec::Earliest).await;
         let log_start = listed.ok()?.pop()?.offset.ok()?;
         // An interval between two checkpoints.

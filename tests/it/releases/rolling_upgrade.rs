@@ -19,7 +19,7 @@ use flotilla_harness::workload::{Writing, read_whole, write};
 
 use crate::support::topics::{create, name};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn released_binary() -> PathBuf {
     let path = env::var_os("FLOTILLA_RELEASED_BIN");
@@ -109,7 +109,7 @@ async fn upgrade(order: [u64; 3]) {
         let log = cluster.node(NodeId::new(id)).log();
         log.contains("the cluster now uses its formats")
     };
-    until("the format level is raised", LIMIT, async || {
+    until("the format level is raised", TIMEOUT, async || {
         (1..=3).any(uses_new_formats).then_some(())
     })
     .await;
@@ -117,7 +117,7 @@ async fn upgrade(order: [u64; 3]) {
     let early = format!("topic:kbroker-{0}-{0}", order[0]);
     until(
         "the audit log has a change that had to wait",
-        LIMIT,
+        TIMEOUT,
         async || {
             let audit = flotilla(
                 &["consume", "_flotilla.audit", &cluster.bootstrap_argument()],
@@ -136,7 +136,7 @@ async fn upgrade(order: [u64; 3]) {
     }
     history.assert_promise_kept();
     let count = history.acknowledged_count();
-    until("the group has read everything", LIMIT, async || {
+    until("the group has read everything", TIMEOUT, async || {
         (processed.distinct() >= count).then_some(())
     })
     .await;
@@ -151,20 +151,20 @@ async fn upgrade(order: [u64; 3]) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary of the last release: make test-upgrade"]
-async fn upgraded_from_the_first_node_to_the_last() {
+async fn rolling_upgrade_in_ascending_order_loses_nothing() {
     upgrade([1, 2, 3]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary of the last release: make test-upgrade"]
-async fn upgraded_from_the_last_node_to_the_first() {
+async fn rolling_upgrade_in_descending_order_loses_nothing() {
     upgrade([3, 2, 1]).await;
 }
 
 /// Goal: as long as one node runs the last release, the other nodes can be downgraded to it.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary of the last release: make test-upgrade"]
-async fn an_upgrade_that_is_not_finished_can_be_taken_back() {
+async fn unfinished_upgrade_can_be_rolled_back() {
     let mut cluster = start_released().await;
     let client = cluster.client().await;
     let topic = name("orders");

@@ -46,7 +46,7 @@ fn text(bytes: Option<&bytes::Bytes>) -> String {
     String::from_utf8(bytes.unwrap().to_vec()).unwrap()
 }
 
-/// Goal: a node of this release can use the data directory of an earlier release, also after a restart.
+/// Goal: a node of this release can use the data directory of an earlier release, even after a restart.
 #[tokio::test(flavor = "multi_thread")]
 async fn data_format_4_opens_whole() {
     let options = ClusterOptions {
@@ -86,7 +86,7 @@ async fn data_format_4_opens_whole() {
 
 /// Goal: a key of an earlier release cannot be used with SCRAM, and the refusal says what works.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_without_scram_is_told_to_use_plain() {
+async fn scram_with_an_old_key_fails_and_recommends_plain() {
     let mut guarded = Guarded::start_with(1, &[("listen.kafka", "")]).await;
     guarded.cluster.kill_all();
     let data = guarded.cluster.nodes()[0].data_dir();

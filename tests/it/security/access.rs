@@ -16,8 +16,8 @@ use tempfile::TempDir;
 use crate::support::interfaces::{assert_problem, values};
 use crate::support::topics::{FIRST, name};
 
-/// Time limit for a change to reach all nodes.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Timeout for a change to reach all nodes.
+const TIMEOUT: Duration = Duration::from_secs(20);
 const OWN: &str = "integrations.weather.data";
 const OTHER: &str = "integrations.traffic.data";
 
@@ -95,17 +95,17 @@ async fn publish(client: &Client, topic: &str) -> Result<(), ClientError> {
 /// Goal: requests without valid credentials are refused on all interfaces, and the error says which credentials are
 /// required. Health checks and metrics need no credentials.
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_gets_in_without_showing_something_that_counts() {
+async fn callers_without_valid_credentials_are_refused() {
     let guarded = Guarded::start(1).await;
     let node = &guarded.cluster.nodes()[0];
 
     phase("nothing is shown");
-    let answer = ask(&node.http_address(), &HttpRequest::get("/v1/topics"))
+    let response = ask(&node.http_address(), &HttpRequest::get("/v1/topics"))
         .await
         .unwrap();
-    assert_problem(&answer, 401, "UNAUTHENTICATED");
+    assert_problem(&response, 401, "UNAUTHENTICATED");
     assert!(
-        answer
+        response
             .header("www-authenticate")
             .unwrap()
             .starts_with("Bearer")
@@ -113,8 +113,8 @@ async fn nobody_gets_in_without_showing_something_that_counts() {
     let nobody = Client::connect(ClientConfig::new(guarded.cluster.bootstrap())).await;
     assert_eq!(code(nobody), Some(ErrorCode::Unauthenticated));
     let mut lines = guarded.lines(0).await;
-    let answer = lines.ask("FETCH orders 0\n").await.unwrap();
-    assert!(answer.starts_with("ERR UNAUTHENTICATED "), "{answer}");
+    let response = lines.ask("FETCH orders 0\n").await.unwrap();
+    assert!(response.starts_with("ERR UNAUTHENTICATED "), "{response}");
 
     phase("what is shown does not count");
     let mut stolen = guarded.administrator.clone();
@@ -127,21 +127,21 @@ async fn nobody_gets_in_without_showing_something_that_counts() {
             shown.is_empty() || !refused.text().contains(shown),
             "it is told to others"
         );
-        let answer = lines.ask(format!("AUTH {shown}x\n")).await.unwrap();
-        assert!(answer.starts_with("ERR UNAUTHENTICATED "), "{answer}");
+        let response = lines.ask(format!("AUTH {shown}x\n")).await.unwrap();
+        assert!(response.starts_with("ERR UNAUTHENTICATED "), "{response}");
     }
 
     phase("health and metrics are for everybody");
     for path in ["/health", "/livez", "/readyz", "/metrics", "/openapi.json"] {
-        let answer = ask(&node.http_address(), &HttpRequest::get(path)).await;
-        assert_eq!(answer.unwrap().status, 200, "{path}");
+        let response = ask(&node.http_address(), &HttpRequest::get(path)).await;
+        assert_eq!(response.unwrap().status, 200, "{path}");
     }
 }
 
 /// Goal: an integration can publish to its own topic through every interface and every node, but has no other
 /// permissions. After its key is deleted, it is refused.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_integration_publishes_to_its_own_topic_and_to_no_other() {
+async fn integration_can_publish_only_to_its_own_topic() {
     let guarded = Guarded::start(3).await;
     let administrator = guarded.client(&guarded.administrator).await.unwrap();
     let admin = administrator.admin();
@@ -169,8 +169,8 @@ async fn an_integration_publishes_to_its_own_topic_and_to_no_other() {
         until_allowed(&guarded, number, &weather).await;
         let mut lines = guarded.lines(number).await;
         assert_eq!(lines.ask(format!("AUTH {weather}\n")).await.unwrap(), "OK");
-        let answer = lines.ask(publication(OWN, b"in lines")).await.unwrap();
-        assert!(answer.starts_with("OK "), "{answer}");
+        let response = lines.ask(publication(OWN, b"in lines")).await.unwrap();
+        assert!(response.starts_with("OK "), "{response}");
         publish(&client, OWN).await.unwrap();
     }
     let stored = values(&administrator, &name(OWN), FIRST).await;
@@ -196,8 +196,8 @@ async fn an_integration_publishes_to_its_own_topic_and_to_no_other() {
             publication(OTHER, b"x"),
             format!("FETCH {OWN} 0\n").into_bytes(),
         ] {
-            let answer = lines.ask(command).await.unwrap();
-            assert!(answer.starts_with("ERR PERMISSION_DENIED "), "{answer}");
+            let response = lines.ask(command).await.unwrap();
+            assert!(response.starts_with("ERR PERMISSION_DENIED "), "{response}");
         }
     }
     let denied = Some(ErrorCode::PermissionDenied);
@@ -224,7 +224,7 @@ async fn an_integration_publishes_to_its_own_topic_and_to_no_other() {
 
 /// Goal: a running consumer is refused after its access rule is revoked or its key is deleted.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reader_that_loses_its_right_reads_no_further() {
+async fn fetch_ends_when_access_is_revoked() {
     let guarded = Guarded::start(3).await;
     let administrator = guarded.client(&guarded.administrator).await.unwrap();
     let admin = administrator.admin();
@@ -235,7 +235,7 @@ async fn a_reader_that_loses_its_right_reads_no_further() {
         phase(format_args!("the reader loses {loss}"));
         admin.change_access_rules(rule(), Vec::new()).await.unwrap();
         let key = admin.create_key("reader").await.unwrap();
-        let mut consumer = until("the reader reads", PATIENCE, async || {
+        let mut consumer = until("the reader reads", TIMEOUT, async || {
             let client = guarded.client(&key).await.ok()?;
             let mut consumer = client.consumer(ConsumerConfig::default()).ok()?;
             consumer.assign(&name(OWN), FIRST, OffsetSpec::Earliest);
@@ -253,7 +253,7 @@ async fn a_reader_that_loses_its_right_reads_no_further() {
                 ErrorCode::Unauthenticated
             }
         };
-        let refused = until("the reader is refused", PATIENCE, async || {
+        let refused = until("the reader is refused", TIMEOUT, async || {
             publish(&administrator, OWN).await.unwrap();
             consumer.poll(1_000).await.err()
         })
@@ -267,17 +267,17 @@ async fn a_reader_that_loses_its_right_reads_no_further() {
 /// Other nodes apply a new rule slightly later than the node that received it.
 async fn until_allowed(guarded: &Guarded, number: usize, key: &str) {
     let allowed = async || (guarded.post(number, OWN, key).await.status == 200).then_some(());
-    until("the rule counts", PATIENCE, allowed).await;
+    until("the rule counts", TIMEOUT, allowed).await;
 }
 
 async fn until_refused(guarded: &Guarded, number: usize, key: &str) {
     let refused = async || (guarded.post(number, OWN, key).await.status == 401).then_some(());
-    until("the key is worthless", PATIENCE, refused).await;
+    until("the key is worthless", TIMEOUT, refused).await;
 }
 
 /// Goal: an operator can find out why an operation is denied, and can grant the permission.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_finds_out_who_may_do_what() {
+async fn access_rules_can_be_listed_and_tested() {
     let guarded = Guarded::start(1).await;
     let bootstrap = guarded.cluster.bootstrap_argument();
     let directory = TempDir::with_prefix("flotilla-key-").unwrap();

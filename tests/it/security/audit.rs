@@ -9,7 +9,7 @@ use flotilla_harness::http::{HttpRequest, ask};
 use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 
-use crate::push::delivery::{LIMIT, read, subscription};
+use crate::push::delivery::{TIMEOUT, read, subscription};
 use crate::security::access::Guarded;
 use crate::support::topics::{create, name};
 
@@ -39,7 +39,7 @@ fn summary(entry: &Value) -> String {
 /// Goal: each change and each refusal is recorded once with its caller, through whichever node and interface it was made. The
 /// entries have no secrets, survive the loss of all processes, and cannot be forged.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_audit_log_says_who_has_changed_what() {
+async fn audit_log_records_each_change_with_its_principal() {
     let mut guarded = Guarded::start(3).await;
     turn_on(&mut guarded.cluster).await;
     let root = guarded.client(&guarded.administrator).await.unwrap();
@@ -65,11 +65,15 @@ async fn the_audit_log_says_who_has_changed_what() {
         let body = json!({ "config": { "retention_ms": format!("{}000000", node.id()) } });
         let request = HttpRequest::new("PATCH", "/v1/topics/orders").body(body.to_string());
         let request = request.header("authorization", format!("Bearer {key}"));
-        until("the node knows the key and its rules", LIMIT, async || {
-            let listed = HttpRequest::get("/v1/topics/orders")
-                .header("authorization", format!("Bearer {key}"));
-            (ask(&node.http_address(), &listed).await.ok()?.status == 200).then_some(())
-        })
+        until(
+            "the node knows the key and its rules",
+            TIMEOUT,
+            async || {
+                let listed = HttpRequest::get("/v1/topics/orders")
+                    .header("authorization", format!("Bearer {key}"));
+                (ask(&node.http_address(), &listed).await.ok()?.status == 200).then_some(())
+            },
+        )
         .await;
         assert_eq!(
             ask(&node.http_address(), &request).await.unwrap().status,
@@ -103,12 +107,12 @@ async fn the_audit_log_says_who_has_changed_what() {
             resource: format!("topic:{AUDIT}"),
             ..AccessQuestion::default()
         };
-        let answer = client.admin().test_access(question).await.unwrap();
-        assert_eq!(answer.allowed, is_allowed, "{action}: {answer:?}");
+        let response = client.admin().test_access(question).await.unwrap();
+        assert_eq!(response.allowed, is_allowed, "{action}: {response:?}");
         assert_eq!(
-            answer.reason.contains("audit log"),
+            response.reason.contains("audit log"),
             !is_allowed,
-            "{answer:?}"
+            "{response:?}"
         );
     }
 

@@ -22,7 +22,7 @@ use crate::support::interfaces::{assert_problem, values};
 use crate::support::topics::{FIRST, create, name};
 
 /// Longer than any step of these tests takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const RECORD_COUNT: u64 = 10_000;
 
 async fn start(
@@ -43,7 +43,7 @@ fn code<T>(result: Result<T, ClientError>) -> Option<ErrorCode> {
 
 /// Goal: with TLS, all interfaces accept records, and no record is lost when a leader is killed.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_encrypted_cluster_keeps_the_promise() {
+async fn encrypted_cluster_keeps_acknowledged_records() {
     let mut cluster = start(3, Vec::new(), &[]).await;
     let client = cluster.client().await;
     let (topic, small) = (name("orders"), name("small"));
@@ -53,12 +53,12 @@ async fn an_encrypted_cluster_keeps_the_promise() {
     phase("records come in through every door of every node");
     for (number, node) in cluster.nodes().iter().enumerate() {
         let request = HttpRequest::post("/publish/small", format!("http {number}"));
-        let answer = ask_with(&node.http_address(), cluster.tls(), &request).await;
-        assert_eq!(answer.unwrap().status, 200);
+        let response = ask_with(&node.http_address(), cluster.tls(), &request).await;
+        assert_eq!(response.unwrap().status, 200);
         let lines = TextConnection::open_with(&node.text_address(), cluster.tls()).await;
         let line = publication("small", format!("text {number}").as_bytes());
-        let answer = lines.unwrap().ask(line).await.unwrap();
-        assert!(answer.starts_with("OK "), "{answer}");
+        let response = lines.unwrap().ask(line).await.unwrap();
+        assert!(response.starts_with("OK "), "{response}");
     }
     let stored = values(&client, &small, FIRST).await;
     let expected = ["http 0", "text 0", "http 1", "text 1", "http 2", "text 2"];
@@ -96,16 +96,16 @@ async fn an_encrypted_cluster_keeps_the_promise() {
 /// Goal: clients that do not use TLS, or that do not trust the certificate, get an error that explains the cause on
 /// every port. Other clients are not affected.
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_does_not_speak_tls_is_told_what_to_do() {
+async fn plaintext_clients_get_a_hint_to_use_tls() {
     let cluster = start(1, Vec::new(), &[]).await;
     let node = &cluster.nodes()[0];
 
     phase("HTTP and lines in the clear");
-    let answer = ask(&node.http_address(), &HttpRequest::get("/v1/topics")).await;
-    assert_problem(&answer.unwrap(), 400, "TLS_REQUIRED");
+    let response = ask(&node.http_address(), &HttpRequest::get("/v1/topics")).await;
+    assert_problem(&response.unwrap(), 400, "TLS_REQUIRED");
     let mut lines = TextConnection::open(&node.text_address()).await.unwrap();
-    let answer = lines.ask("PING\n").await.unwrap();
-    assert!(answer.starts_with("ERR tls-required "), "{answer}");
+    let response = lines.ask("PING\n").await.unwrap();
+    assert!(response.starts_with("ERR tls-required "), "{response}");
 
     phase("the command line says which option is missing");
     let bootstrap = cluster.bootstrap_argument();
@@ -166,7 +166,7 @@ async fn post(cluster: &Cluster, number: usize, topic: &str, tls: &ClientTls) ->
 /// Goal: a client can authenticate with a certificate instead of a token. Access rules apply to it on every interface
 /// and every node.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_certificate_says_who_a_client_is() {
+async fn client_certificate_determines_the_principal() {
     let settings = vec![
         ("auth.enabled", "true".to_owned()),
         ("auth.administrators", "\"certificate:ops\"".to_owned()),
@@ -190,36 +190,36 @@ async fn a_certificate_says_who_a_client_is() {
 
     phase("its own topic, through every node and every door");
     let billing = connected(&cluster, Some("billing")).await.unwrap();
-    until("the rule is known", PATIENCE, async || {
+    until("the rule is known", TIMEOUT, async || {
         publish(&billing, "billing.data").await.ok()
     })
     .await;
     let shown = cluster.certificates().client(Some("billing"));
     for (number, node) in cluster.nodes().iter().enumerate() {
-        until("the rule is known there", PATIENCE, async || {
-            let answer = post(&cluster, number, "billing.data", &shown).await;
-            (answer.status == 200).then_some(())
+        until("the rule is known there", TIMEOUT, async || {
+            let response = post(&cluster, number, "billing.data", &shown).await;
+            (response.status == 200).then_some(())
         })
         .await;
         let mut lines = TextConnection::open_with(&node.text_address(), Some(&shown))
             .await
             .unwrap();
-        let answer = lines.ask(publication("billing.data", b"x")).await.unwrap();
-        assert!(answer.starts_with("OK "), "{answer}");
+        let response = lines.ask(publication("billing.data", b"x")).await.unwrap();
+        assert!(response.starts_with("OK "), "{response}");
 
         let refused = post(&cluster, number, "other.data", &shown).await;
         assert_problem(&refused, 403, "PERMISSION_DENIED");
-        let answer = lines.ask(publication("other.data", b"x")).await.unwrap();
-        assert!(answer.starts_with("ERR PERMISSION_DENIED "), "{answer}");
-        let answer = lines
+        let response = lines.ask(publication("other.data", b"x")).await.unwrap();
+        assert!(response.starts_with("ERR PERMISSION_DENIED "), "{response}");
+        let response = lines
             .ask("AUTH nobodys-token\nFETCH billing.data 0\n")
             .await
             .unwrap();
-        assert!(answer.starts_with("ERR UNAUTHENTICATED "), "{answer}");
-        let answer = lines.reader.line().await.unwrap();
+        assert!(response.starts_with("ERR UNAUTHENTICATED "), "{response}");
+        let response = lines.reader.line().await.unwrap();
         assert!(
-            answer.starts_with("ERR UNAUTHENTICATED "),
-            "a wrong token is worse than none: {answer}"
+            response.starts_with("ERR UNAUTHENTICATED "),
+            "a wrong token is worse than none: {response}"
         );
     }
     let refused = publish(&billing, "other.data").await;
@@ -236,7 +236,7 @@ async fn a_certificate_says_who_a_client_is() {
 
 /// Goal: the peer port accepts only nodes, and a node must have a certificate for its own ID.
 #[tokio::test(flavor = "multi_thread")]
-async fn only_nodes_get_through_the_peer_port() {
+async fn peer_port_accepts_only_nodes() {
     let mut cluster = start(1, Vec::new(), &["node-7.flotilla.internal"]).await;
     let address = cluster.nodes()[0].peer_address();
 
@@ -293,7 +293,7 @@ async fn only_nodes_get_through_the_peer_port() {
     cluster.certificates().run(&["--nodes", "2"]).await;
     let joined = cluster.start_joining(&[]).await;
     let client = cluster.client().await;
-    until("the cluster knows it", PATIENCE, async || {
+    until("the cluster knows it", TIMEOUT, async || {
         let described = client.admin().describe_cluster().await.ok()?;
         let mut nodes = described.nodes.iter();
         nodes
@@ -307,8 +307,8 @@ async fn only_nodes_get_through_the_peer_port() {
 async fn expiry(cluster: &Cluster, certificates: &Certificates) -> String {
     let address = cluster.nodes()[0].http_address();
     let tls = certificates.client(None);
-    let answer = ask_with(&address, Some(&tls), &HttpRequest::get("/metrics")).await;
-    let text = answer.unwrap().text();
+    let response = ask_with(&address, Some(&tls), &HttpRequest::get("/metrics")).await;
+    let text = response.unwrap().text();
     let mut lines = text.lines();
     let line =
         lines.find(|line| line.starts_with("flotilla_tls_certificate_expires_timestamp_seconds{"));
@@ -327,7 +327,7 @@ async fn certificates_are_renewed_without_a_restart() {
         .certificates()
         .run(&["--renew", "--days", "7"])
         .await;
-    until("new certificates are shown", PATIENCE, async || {
+    until("new certificates are shown", TIMEOUT, async || {
         (expiry(&cluster, cluster.certificates()).await != before).then_some(())
     })
     .await;

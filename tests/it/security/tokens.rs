@@ -17,8 +17,8 @@ use tempfile::TempDir;
 use crate::support::interfaces::{assert_problem, values};
 use crate::support::topics::{FIRST, name};
 
-/// Time limit for a change to reach all nodes.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Timeout for a change to reach all nodes.
+const TIMEOUT: Duration = Duration::from_secs(20);
 const SCOPE: &str = "kbroker-inbox.event-publish";
 const OWN: &str = "integrations.weather.data";
 const OTHER: &str = "integrations.traffic.data";
@@ -47,7 +47,7 @@ async fn post(cluster: &Cluster, number: usize, topic: &str, token: &str) -> Htt
 /// Goal: an integration with a token of a trusted issuer can publish only to the topic that its claims name, through
 /// every interface of every node.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_opens_its_own_topic_and_no_other() {
+async fn token_grants_access_only_to_its_own_topic() {
     let directory = TempDir::with_prefix("flotilla-issuer-").unwrap();
     let certificates = Certificates::make(directory.path(), 1, &[]).await;
     let issuer = Issuer::start(&certificates).await;
@@ -85,15 +85,15 @@ async fn a_token_opens_its_own_topic_and_no_other() {
     let mut expected = 0;
     for (number, node) in cluster.nodes().iter().enumerate() {
         phase(format_args!("through the doors of node {}", node.id()));
-        until("the rule is known there", PATIENCE, async || {
-            let answer = post(&cluster, number, OWN, &weather).await;
-            (answer.status == 200).then_some(())
+        until("the rule is known there", TIMEOUT, async || {
+            let response = post(&cluster, number, OWN, &weather).await;
+            (response.status == 200).then_some(())
         })
         .await;
         let mut lines = TextConnection::open(&node.text_address()).await.unwrap();
         assert_eq!(lines.ask(format!("AUTH {weather}\n")).await.unwrap(), "OK");
-        let answer = lines.ask(publication(OWN, b"as lines")).await.unwrap();
-        assert!(answer.starts_with("OK "), "{answer}");
+        let response = lines.ask(publication(OWN, b"as lines")).await.unwrap();
+        assert!(response.starts_with("OK "), "{response}");
         expected += 2;
 
         assert_problem(
@@ -101,8 +101,8 @@ async fn a_token_opens_its_own_topic_and_no_other() {
             403,
             "PERMISSION_DENIED",
         );
-        let answer = lines.ask(publication(OTHER, b"as lines")).await.unwrap();
-        assert!(answer.starts_with("ERR PERMISSION_DENIED "), "{answer}");
+        let response = lines.ask(publication(OTHER, b"as lines")).await.unwrap();
+        assert!(response.starts_with("ERR PERMISSION_DENIED "), "{response}");
     }
     publish(&grpc, OWN).await.unwrap();
     let refused = publish(&grpc, OTHER).await.unwrap_err();

@@ -20,12 +20,14 @@ use tokio::sync::{Semaphore, watch};
 use tonic::service::RoutesBuilder;
 use tonic::{Code, Request, Response, Status};
 
-use crate::services::fixtures::{LIMIT, Scripted, Seen, config, id, kind, message, started, text};
+use crate::services::fixtures::{
+    Scripted, Seen, TIMEOUT, config, id, kind, message, started, text,
+};
 
 const TRACE: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
-/// `who` answers with the id of the instance and its trace. `relay` calls `who` of the service `back`.
-fn answering(context: &Context) {
+/// `who` replies with the id of the instance and its trace. `relay` calls `who` of the service `back`.
+fn responding(context: &Context) {
     let instance = context.instance_id().clone();
     context.handle("who", move |_| {
         std::future::ready(Ok(format!("{instance} {}", current_trace().unwrap())))
@@ -62,17 +64,17 @@ async fn a_request_gets_its_reply() {
     );
     let command =
         async |words: &[&str]| flotilla(&[&["service"], words, &[&bootstrap]].concat(), "").await;
-    let _back = started(with_ports(&cluster, "b"), Scripted("back", answering)).await;
-    let front = started(with_ports(&cluster, "f"), Scripted("front", answering)).await;
+    let _back = started(with_ports(&cluster, "b"), Scripted("back", responding)).await;
+    let front = started(with_ports(&cluster, "f"), Scripted("front", responding)).await;
 
     let request =
         HttpRequest::post("/broker/services/front/calls/relay", "").header("traceparent", TRACE);
-    let answer = ask(&http, &request).await.unwrap();
+    let response = ask(&http, &request).await.unwrap();
     let (trace, sent) = (
-        TraceParent::parse(&answer.text()[2..]).unwrap(),
+        TraceParent::parse(&response.text()[2..]).unwrap(),
         TraceParent::parse(TRACE).unwrap(),
     );
-    assert!(answer.text().starts_with("b ") && answer.header("flotilla-instance") == Some("f"));
+    assert!(response.text().starts_with("b ") && response.header("flotilla-instance") == Some("f"));
     assert!(trace.trace_id == sent.trace_id && trace.span_id != sent.span_id && trace.is_sampled);
     assert!(
         command(&["call", "back", "who"])
@@ -135,7 +137,7 @@ async fn a_request_gets_its_reply() {
         .call_direct(message("back", "who", "").from(kind("front")))
         .await
         .unwrap();
-    let mermaid = until("the graph has the direct call", LIMIT, async || {
+    let mermaid = until("the graph has the direct call", TIMEOUT, async || {
         Some(command(&["graph", "--format", "mermaid"]).await.stdout)
             .filter(|text| text.contains("1 direct call"))
     })
@@ -170,7 +172,7 @@ async fn a_request_gets_its_reply() {
 
 /// Goal: the deadline of a caller ends the handler two services away, and a request whose deadline has passed is not handled.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deadline_travels_with_its_request() {
+async fn deadline_is_propagated_with_its_request() {
     let cluster = Cluster::start(1).await;
     let running = Arc::new(Semaphore::new(1));
     let (seen, permits) = (Seen::default(), Arc::clone(&running));
@@ -185,14 +187,14 @@ async fn a_deadline_travels_with_its_request() {
         });
     });
     let mut patient = config(&cluster);
-    (patient.call_timeout, patient.handler_timeout) = (LIMIT, 10 * LIMIT);
+    (patient.call_timeout, patient.handler_timeout) = (TIMEOUT, 10 * TIMEOUT);
     let back = started(patient.clone(), hanging).await;
-    let _front = started(patient, Scripted("front", answering)).await;
+    let _front = started(patient, Scripted("front", responding)).await;
     let mut hurried = config(&cluster);
     hurried.call_timeout = Duration::from_secs(2);
     let caller = Broker::new(hurried).unwrap();
     let has_permits = async |count| {
-        until("the handler", LIMIT / 2, async || {
+        until("the handler", TIMEOUT / 2, async || {
             (running.available_permits() == count).then_some(())
         })
         .await
@@ -215,7 +217,7 @@ async fn a_deadline_travels_with_its_request() {
     );
     let back = started(config(&cluster), Scripted("back", seen.notes())).await;
     let messages = back.client().unwrap().service_messages();
-    until("the inbox is read", LIMIT, async || {
+    until("the inbox is read", TIMEOUT, async || {
         messages
             .inbox_status(&kind("back"))
             .await
@@ -228,26 +230,26 @@ async fn a_deadline_travels_with_its_request() {
 
 /// Goal: a call gets its reply although the node on which it waits is killed, and a repeated call is not handled again.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_call_survives_its_node() {
+async fn call_survives_the_loss_of_its_node() {
     let mut cluster = Cluster::start(3).await;
     let (calls, mut called) = watch::channel(0);
-    let (may_answer, answers) = watch::channel(false);
+    let (may_respond, responses) = watch::channel(false);
     let slow = Scripted("back", move |context: &Context| {
-        let (calls, answers) = (calls.clone(), answers.clone());
+        let (calls, responses) = (calls.clone(), responses.clone());
         context.handle("slow", move |_| {
             calls.send_modify(|count| *count += 1);
-            let mut answers = answers.clone();
-            async move { Ok(answers.wait_for(|may| *may).await.map(|_| "done")?) }
+            let mut responses = responses.clone();
+            async move { Ok(responses.wait_for(|may| *may).await.map(|_| "done")?) }
         });
     });
     let _back = started(config(&cluster), slow).await;
     let messages = cluster.client().await.service_messages();
-    let request = || messages.call(message("back", "slow", "").id("first"), LIMIT);
+    let request = || messages.call(message("back", "slow", "").id("first"), TIMEOUT);
     let killing = async {
         called.wait_for(|count| *count == 1).await.unwrap();
         let first = cluster.nodes()[0].id();
         cluster.node_mut(first).kill();
-        may_answer.send_replace(true);
+        may_respond.send_replace(true);
     };
     assert_eq!(
         tokio::join!(request(), killing).0.unwrap().result.unwrap(),
@@ -329,7 +331,7 @@ async fn direct_calls_avoid_instances_that_fail() {
         balancing: Balancing::RoundRobin,
         ..CallOptions::default()
     };
-    options.breaker.probe_interval = LIMIT;
+    options.breaker.probe_interval = TIMEOUT;
     let channel = |options: &CallOptions| brokers[0].channel("auth", options.clone()).unwrap();
     let successes = async |channel: &ServiceChannel, count| {
         let mut successes = 0;
@@ -394,7 +396,7 @@ async fn direct_calls_avoid_instances_that_fail() {
     tokio::select! {
         () = async { while call(&least, true).await.is_ok() {} } => panic!("it has not hung"),
         () = async {
-            until("a call hangs", LIMIT, async || (servers[0].calls.load(Ordering::Relaxed) == 1).then_some(())).await;
+            until("a call hangs", TIMEOUT, async || (servers[0].calls.load(Ordering::Relaxed) == 1).then_some(())).await;
             take_counts();
             assert_eq!((successes(&least, 10).await, take_counts()), (10, [0, 10]));
         } => {}
@@ -412,8 +414,8 @@ async fn direct_calls_avoid_instances_that_fail() {
 #[tokio::test(flavor = "multi_thread")]
 async fn direct_calls_need_no_node() {
     let mut cluster = Cluster::start(1).await;
-    let one = started(with_ports(&cluster, "one"), Scripted("back", answering)).await;
-    let two = started(with_ports(&cluster, "two"), Scripted("back", answering)).await;
+    let one = started(with_ports(&cluster, "one"), Scripted("back", responding)).await;
+    let two = started(with_ports(&cluster, "two"), Scripted("back", responding)).await;
     let who = async |recipient| {
         text(
             &one.call_direct(message("back", "who", "").recipient(recipient))
@@ -430,7 +432,7 @@ async fn direct_calls_need_no_node() {
 
     cluster.kill_all();
     drop(two);
-    until("its port is closed", LIMIT, async || {
+    until("its port is closed", TIMEOUT, async || {
         one.call_direct(message("back", "who", "").recipient(Recipient::Instance(id("two"))))
             .await
             .err()
@@ -453,7 +455,7 @@ async fn the_cluster_checks_instances() {
     let registry = cluster.client().await.services();
     let mut config = Config::default();
     (config.server.grpc_port, config.server.http_port) = (Some(0), Some(0));
-    let target = started(config.clone(), Scripted("back", answering)).await;
+    let target = started(config.clone(), Scripted("back", responding)).await;
     let (grpc, http) = (
         target.grpc_address().unwrap(),
         target.http_address().unwrap(),
@@ -484,7 +486,7 @@ async fn the_cluster_checks_instances() {
         registrations.push(registry.register(instance(name, &check)).await.unwrap());
     }
     let wait_for_healthy = async |expected: &[&str]| {
-        until("these instances are healthy", LIMIT, async || {
+        until("these instances are healthy", TIMEOUT, async || {
             let found = registry.get(&kind("legacy"), "").await.ok()?;
             let is_expected = found
                 .healthy()
@@ -510,6 +512,6 @@ async fn the_cluster_checks_instances() {
     target.stop().await.unwrap();
     wait_for_healthy(&[]).await;
     (config.server.grpc_port, config.server.http_port) = (Some(grpc.port()), Some(http.port()));
-    let _target = started(config, Scripted("back", answering)).await;
+    let _target = started(config, Scripted("back", responding)).await;
     wait_for_healthy(&["grpc", "http", "tcp"]).await;
 }

@@ -10,7 +10,7 @@ use flotilla_services::{
 };
 use parking_lot::Mutex;
 
-pub(crate) const LIMIT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A service whose `start` is a closure.
 pub(crate) struct Scripted<F>(pub(crate) &'static str, pub(crate) F);
@@ -53,7 +53,7 @@ impl Seen {
     }
 
     pub(crate) async fn wait_for(&self, payload: &str) {
-        until(payload, LIMIT, async || {
+        until(payload, TIMEOUT, async || {
             self.texts()
                 .iter()
                 .any(|text| text == payload)

@@ -73,7 +73,7 @@ fn broker_of(template: &Logged, services: &[(&'static str, &'static [&'static st
     broker
 }
 
-/// Goal: services start after their dependencies and stop before them, also if a later one fails to start.
+/// Goal: services start after their dependencies and stop before them, even if a later one fails to start.
 #[tokio::test]
 async fn services_start_in_the_order_of_their_dependencies() {
     let template = Logged::default();
@@ -108,7 +108,7 @@ async fn services_start_in_the_order_of_their_dependencies() {
 
 /// Goal: each mistake in a set of services is named, and nothing is started.
 #[tokio::test]
-async fn a_wrong_set_of_services_is_refused() {
+async fn invalid_set_of_services_is_refused() {
     let template = Logged::default();
     let broker = broker_of(
         &template,
@@ -148,7 +148,7 @@ async fn a_wrong_set_of_services_is_refused() {
 
 /// Goal: a health check that fails, hangs or panics makes its own service unhealthy and no other, until it recovers.
 #[tokio::test]
-async fn the_health_of_each_service_is_its_own() {
+async fn health_is_reported_per_service() {
     let template = Logged::default();
     let broker = broker_of(
         &template,
@@ -168,7 +168,7 @@ async fn the_health_of_each_service_is_its_own() {
     assert_eq!(get(&http, "/health").await.unwrap().status, 200);
 
     template.is_ill.store(true, Ordering::Relaxed);
-    let (health, answer, listed) = tokio::join!(
+    let (health, response, listed) = tokio::join!(
         broker.health_check(),
         get(&http, "/broker/health"),
         get(&http, "/broker/services")
@@ -179,11 +179,11 @@ async fn the_health_of_each_service_is_its_own() {
         error("hangs").contains("has not returned") && error("panics").contains("out of order")
     );
     assert_eq!(health[&kind("works")], Ok(()));
-    let answer = answer.unwrap();
+    let response = response.unwrap();
     assert_eq!(
         (
-            answer.status,
-            answer.json()["services"]["fails"]["error"].as_str()
+            response.status,
+            response.json()["services"]["fails"]["error"].as_str()
         ),
         (503, Some("no database"))
     );
@@ -198,7 +198,7 @@ async fn the_health_of_each_service_is_its_own() {
     template.is_ill.store(false, Ordering::Relaxed);
     flotilla_harness::condition::until(
         "all are healthy",
-        crate::services::fixtures::LIMIT,
+        crate::services::fixtures::TIMEOUT,
         async || {
             broker
                 .health_check()
@@ -211,9 +211,9 @@ async fn the_health_of_each_service_is_its_own() {
     .await;
 }
 
-/// Goal: without a cluster, messages arrive in order and before the service stops, and requests are answered.
+/// Goal: without a cluster, messages arrive in order and before the service stops, and requests get replies.
 #[tokio::test]
-async fn services_talk_without_a_cluster() {
+async fn services_exchange_messages_without_a_cluster() {
     let seen = Seen::default();
     let notes = seen.notes();
     let service = Scripted("profile", move |context: &Context| {

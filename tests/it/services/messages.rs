@@ -18,15 +18,16 @@ use futures::future::join_all;
 use tokio::sync::watch;
 
 use crate::security::access::Guarded;
-use crate::services::fixtures::{LIMIT, Scripted, Seen, config, id, kind, message, started};
+use crate::services::fixtures::{Scripted, Seen, TIMEOUT, config, id, kind, message, started};
 
 async fn wait_for_inbox(
     broker: &Broker,
     service: &str,
-    (waiting, dead_letters): (u64, u64),
+    waiting: u64,
+    dead_letters: u64,
 ) -> InboxStatus {
     let messages = broker.client().unwrap().service_messages();
-    until("the inbox has these counts", LIMIT, async || {
+    until("the inbox has these counts", TIMEOUT, async || {
         let status = messages.inbox_status(&kind(service)).await.ok()??;
         (status.waiting == waiting && status.dead_letters == dead_letters).then_some(status)
     })
@@ -35,7 +36,7 @@ async fn wait_for_inbox(
 
 /// Goal: 100,000 messages for a service that is down survive a killed node, and arrive once, in order for each sender.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_that_was_down_finds_its_messages() {
+async fn messages_wait_for_a_stopped_service() {
     const SENDERS: [&str; 4] = ["auth", "billing", "mail", "search"];
     const EACH: usize = 25_000;
     let mut cluster = Cluster::start(3).await;
@@ -67,11 +68,11 @@ async fn a_service_that_was_down_finds_its_messages() {
         cluster.node_mut(first).kill();
     };
     tokio::join!(sending, killing);
-    wait_for_inbox(&sender, "profile", (100_000, 0)).await;
+    wait_for_inbox(&sender, "profile", 100_000, 0).await;
 
     phase("the service is back");
     let profile = started(config(&cluster), Scripted("profile", seen.notes())).await;
-    wait_for_inbox(&sender, "profile", (0, 0)).await;
+    wait_for_inbox(&sender, "profile", 0, 0).await;
     profile.stop().await.unwrap();
     let mut by_sender: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for message in seen.0.lock().iter() {
@@ -163,7 +164,7 @@ async fn a_message_goes_to_one_instance_or_to_all() {
     two.stop().await.unwrap();
     send("while away", Recipient::Instance(id("two"))).await;
     send("for any", Recipient::AnyInstance).await;
-    wait_for_inbox(&one, "cache", (0, 0)).await;
+    wait_for_inbox(&one, "cache", 0, 0).await;
     let _two = start(1).await;
     seen[1].wait_for("while away").await;
     assert_eq!(seen[0].texts(), ["for all", "for any"]);
@@ -183,7 +184,7 @@ async fn an_instance_follows_a_new_inbox() {
         broker.send_messages(notes).await.unwrap();
     };
     send(&["old"]).await;
-    let inbox = wait_for_inbox(&broker, "cache", (0, 0)).await;
+    let inbox = wait_for_inbox(&broker, "cache", 0, 0).await;
     broker
         .client()
         .unwrap()
@@ -228,7 +229,7 @@ async fn failed_messages_become_dead_letters() {
         .send_messages(sent.map(|(message_type, text)| message("profile", message_type, text)))
         .await
         .unwrap();
-    let status = wait_for_inbox(&broker, "profile", (0, 4)).await;
+    let status = wait_for_inbox(&broker, "profile", 0, 4).await;
     assert_eq!(seen.texts(), ["4"]);
     let bootstrap = cluster.bootstrap_argument();
     let command = async |words: &[&str]| flotilla(&[words, &[&bootstrap]].concat(), "").await;
@@ -256,7 +257,7 @@ async fn failed_messages_become_dead_letters() {
             .stdout
             .contains("inbox: 4")
     );
-    wait_for_inbox(&broker, "profile", (0, 2)).await;
+    wait_for_inbox(&broker, "profile", 0, 2).await;
     assert_eq!(seen.texts(), ["4", "1", "2"]);
 
     phase("its messages are replayed");
@@ -273,7 +274,7 @@ async fn failed_messages_become_dead_letters() {
     ])
     .await;
     assert_eq!(reset.code, Some(0), "{reset:?}");
-    wait_for_inbox(&broker, "profile", (9, 2)).await;
+    wait_for_inbox(&broker, "profile", 9, 2).await;
 
     phase("the service is deleted only together with its messages");
     assert!(
@@ -332,7 +333,7 @@ async fn the_sender_of_a_message_is_authorized() {
             .await
             .unwrap();
     }
-    wait_for_inbox(&profile, "profile", (0, 1)).await;
+    wait_for_inbox(&profile, "profile", 0, 1).await;
     auth.call(message("profile", "note", "request"))
         .await
         .unwrap();

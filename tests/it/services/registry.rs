@@ -13,7 +13,7 @@ use futures::future::try_join_all;
 use serde_json::{Value, json};
 
 use crate::security::access::Guarded;
-use crate::services::fixtures::{LIMIT, kind};
+use crate::services::fixtures::{TIMEOUT, kind};
 use crate::support::interfaces::assert_problem;
 
 fn instance(service: &str, id: &str, version: &str) -> NewInstance {
@@ -36,7 +36,7 @@ async fn ids(client: &Client, service: &str, range: &str) -> Vec<String> {
 /// Goal: instances are found by their version, a watcher sees each change of them, and a service whose last instance has
 /// fallen silent is down until it is deleted.
 #[tokio::test(flavor = "multi_thread")]
-async fn instances_come_and_go() {
+async fn registry_lists_instances_while_their_leases_last() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let (registry, all) = (client.services(), ServiceQuery::default());
@@ -49,7 +49,7 @@ async fn instances_come_and_go() {
 
     let old = instance("auth", "old", "v1.4.2").lease_duration(Duration::from_secs(3));
     let (seen, old) = tokio::join!(
-        registry.watch(&all, &empty.etag, LIMIT),
+        registry.watch(&all, &empty.etag, TIMEOUT),
         registry.register(old)
     );
     assert_eq!(
@@ -99,7 +99,7 @@ async fn instances_come_and_go() {
 
     phase("an instance reports its health");
     new.report_health(Err("no database".to_owned()));
-    let ill = registry.watch(&all, &before.etag, LIMIT).await.unwrap();
+    let ill = registry.watch(&all, &before.etag, TIMEOUT).await.unwrap();
     assert_eq!(ill.health(), ServiceHealth::Degraded);
     assert_eq!(
         ill.services[0].error().unwrap(),
@@ -108,7 +108,7 @@ async fn instances_come_and_go() {
 
     phase("an instance that has lost its lease registers again, with its health");
     registry.release_lease(new.lease()).await.unwrap();
-    until("it is back", LIMIT, async || {
+    until("it is back", TIMEOUT, async || {
         let found = registry.get(&kind("auth"), "^2").await.unwrap();
         found.instances.first()?.error.clone()
     })
@@ -119,7 +119,7 @@ async fn instances_come_and_go() {
     assert_eq!(ids(&client, "auth", "").await, ["old"]);
     let last = registry.list(&all).await.unwrap();
     drop(old);
-    let down = registry.watch(&all, &last.etag, LIMIT).await.unwrap();
+    let down = registry.watch(&all, &last.etag, TIMEOUT).await.unwrap();
     assert_eq!(
         (down.health(), down.services[0].instances.len()),
         (ServiceHealth::Down, 0)
@@ -130,7 +130,7 @@ async fn instances_come_and_go() {
 
 /// Goal: no live instance is removed when the node that keeps its lease is killed, or when all nodes are.
 #[tokio::test(flavor = "multi_thread")]
-async fn no_failure_of_nodes_ends_a_lease() {
+async fn leases_survive_node_failures() {
     const LEASE: Duration = Duration::from_secs(8);
     let mut cluster = Cluster::start(3).await;
     let registry = cluster.client().await.services();
@@ -155,7 +155,7 @@ async fn no_failure_of_nodes_ends_a_lease() {
     registry.list(&all).await.unwrap();
     let first = cluster.nodes()[0].id();
     cluster.node_mut(first).kill();
-    until("the silent instance is gone", LIMIT, async || {
+    until("the silent instance is gone", TIMEOUT, async || {
         let found = registry.get(&kind("silent"), "").await.ok()?;
         found.instances.is_empty().then_some(())
     })

@@ -64,8 +64,8 @@ pub(crate) async fn places(
 }
 
 /// The partition and offset in the response to a publish request.
-pub(crate) fn place(answer: &HttpResponse) -> (u32, u64) {
-    let body = answer.json();
+pub(crate) fn place(response: &HttpResponse) -> (u32, u64) {
+    let body = response.json();
     let number = |name: &str| body[name].as_u64().unwrap();
     (number("partition") as u32, number("offset"))
 }
@@ -80,9 +80,9 @@ pub(crate) fn header(record: &ConsumerRecord, name: &str) -> Option<String> {
 
 /// Asserts that the response is a problem document with this status and code.
 #[track_caller]
-pub(crate) fn assert_problem(answer: &HttpResponse, status: u16, code: &str) {
-    assert_eq!(answer.status, status, "{}", answer.text());
-    let kind = answer.header("content-type");
+pub(crate) fn assert_problem(response: &HttpResponse, status: u16, code: &str) {
+    assert_eq!(response.status, status, "{}", response.text());
+    let kind = response.header("content-type");
     assert_eq!(kind, Some("application/problem+json"));
-    assert_eq!(answer.json()["code"], code, "{}", answer.text());
+    assert_eq!(response.json()["code"], code, "{}", response.text());
 }

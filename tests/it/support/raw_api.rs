@@ -17,7 +17,7 @@ use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::v1::topic_admin_client::TopicAdminClient;
 use tonic::transport::Channel;
 
-const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct RawNode {
     channel: Channel,
@@ -25,7 +25,7 @@ pub(crate) struct RawNode {
 
 impl RawNode {
     pub(crate) fn of(node: &Node) -> Self {
-        let endpoint = endpoint(&node.client_address(), CONNECT_LIMIT).unwrap();
+        let endpoint = endpoint(&node.client_address(), CONNECT_TIMEOUT).unwrap();
         Self {
             channel: endpoint.connect_lazy(),
         }
@@ -51,8 +51,8 @@ impl RawNode {
         &self,
         request: v1::ProduceRequest,
     ) -> Result<v1::ProduceResponse, ApiError> {
-        let answer = self.producer().produce(request).await;
-        Ok(answer.map_err(ApiError::from)?.into_inner())
+        let response = self.producer().produce(request).await;
+        Ok(response.map_err(ApiError::from)?.into_inner())
     }
 
     /// The leader of each partition of a topic, as this node reports it.
@@ -62,8 +62,8 @@ impl RawNode {
             nodes_only: false,
         };
         let mut client = MetadataClient::new(self.channel());
-        let answer = client.get_metadata(request).await.unwrap();
-        let topics = answer.into_inner().topics.into_iter();
+        let response = client.get_metadata(request).await.unwrap();
+        let topics = response.into_inner().topics.into_iter();
         let partitions = topics.flat_map(|topic| topic.partitions);
         partitions
             .map(|partition| Some(NodeId::new(partition.leader?.node_id)))
@@ -90,16 +90,16 @@ impl RawNode {
     pub(crate) async fn fetch(&self, request: v1::FetchRequest) -> Result<Vec<Record>, ApiError> {
         let fetcher = FetchClient::new(self.channel());
         let mut fetcher = fetcher.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-        let mut answers = fetcher
+        let mut responses = fetcher
             .fetch(request)
             .await
             .map_err(ApiError::from)?
             .into_inner();
         let mut records = Vec::new();
-        while let Some(answer) = answers.message().await.map_err(ApiError::from)? {
-            let mut batches = answer.batches.into_bytes();
+        while let Some(response) = responses.message().await.map_err(ApiError::from)? {
+            let mut batches = response.batches.into_bytes();
             while let Some(batch) = RecordBatch::parse_first(&mut batches)? {
-                let start = answer.start_offset;
+                let start = response.start_offset;
                 let batch = batch.records()?.into_iter();
                 records.extend(batch.filter(|record| record.offset.get() >= start));
             }

@@ -26,8 +26,8 @@ async fn an_order_is_published_and_fetched_as_in_the_example() {
     let mut producer = open(&cluster, 0).await;
 
     phase("16 bytes, to a topic that nobody has created");
-    let answer = producer.ask(format!("PUB orders 16\r\n{ORDER}")).await;
-    assert_eq!(answer.unwrap(), "OK 0");
+    let response = producer.ask(format!("PUB orders 16\r\n{ORDER}")).await;
+    assert_eq!(response.unwrap(), "OK 0");
     let topic = client
         .admin()
         .describe_topic(&name("orders"))
@@ -50,8 +50,8 @@ async fn an_order_is_published_and_fetched_as_in_the_example() {
         refused.starts_with("ERR size-mismatch expected=15 "),
         "{refused}"
     );
-    let answer = producer.ask(format!("PUB orders 16\r\n{ORDER}")).await;
-    assert_eq!(answer.unwrap(), "OK 1", "each command has one response");
+    let response = producer.ask(format!("PUB orders 16\r\n{ORDER}")).await;
+    assert_eq!(response.unwrap(), "OK 1", "each command has one response");
     let mut consumer = open(&cluster, 1).await;
     consumer.writer.write("FETCH orders 0 10\n").await.unwrap();
     for offset in 0..2 {
@@ -59,15 +59,18 @@ async fn an_order_is_published_and_fetched_as_in_the_example() {
         assert_eq!(record, (offset, ORDER.as_bytes().to_vec()));
     }
     assert_eq!(consumer.reader.line().await.unwrap(), "END 2");
-    let answer = consumer.ask("FETCH orders 2\n").await.unwrap();
-    assert!(answer.starts_with("ERR no-such-offset 0 to 1 "), "{answer}");
-    let answer = consumer.ask("FETCH missing 0\n").await.unwrap();
-    assert!(answer.starts_with("ERR UNKNOWN_TOPIC "), "{answer}");
+    let response = consumer.ask("FETCH orders 2\n").await.unwrap();
+    assert!(
+        response.starts_with("ERR no-such-offset 0 to 1 "),
+        "{response}"
+    );
+    let response = consumer.ask("FETCH missing 0\n").await.unwrap();
+    assert!(response.starts_with("ERR UNKNOWN_TOPIC "), "{response}");
 }
 
 /// Goal: a fetch that waits for a record returns when the record is stored.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fetch_waits_for_the_record_that_comes() {
+async fn fetch_waits_for_the_next_record() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     create(&client, &name("orders"), 1, 3).await;
@@ -78,17 +81,17 @@ async fn a_fetch_waits_for_the_record_that_comes() {
         .await
         .unwrap();
     // The consumer starts to wait during this request.
-    let answer = producer.ask("FETCH orders 0 wait=500\n").await.unwrap();
-    assert!(answer.starts_with("ERR no-such-offset "), "{answer}");
-    let answer = producer.ask(publication("orders", b"at last")).await;
-    assert_eq!(answer.unwrap(), "OK 0");
+    let response = producer.ask("FETCH orders 0 wait=500\n").await.unwrap();
+    assert!(response.starts_with("ERR no-such-offset "), "{response}");
+    let response = producer.ask(publication("orders", b"at last")).await;
+    assert_eq!(response.unwrap(), "OK 0");
     let record = consumer.reader.record().await.unwrap();
     assert_eq!(record, (0, b"at last".to_vec()));
 }
 
 /// Goal: topics are not created automatically if this is disabled.
 #[tokio::test(flavor = "multi_thread")]
-async fn topics_are_created_only_where_that_is_wanted() {
+async fn topics_are_created_automatically_only_if_enabled() {
     let cluster = Cluster::start_with(ClusterOptions {
         node_count: 1,
         settings: vec![("text.create_topics", "\"off\"".to_owned())],
@@ -96,9 +99,9 @@ async fn topics_are_created_only_where_that_is_wanted() {
     .await;
     let client = cluster.client().await;
     let mut peer = open(&cluster, 0).await;
-    let answer = peer.ask(publication("orders", b"1")).await.unwrap();
-    assert!(answer.starts_with("ERR UNKNOWN_TOPIC "), "{answer}");
-    assert!(answer.contains("nothing is stored"), "{answer}");
+    let response = peer.ask(publication("orders", b"1")).await.unwrap();
+    assert!(response.starts_with("ERR UNKNOWN_TOPIC "), "{response}");
+    assert!(response.contains("nothing is stored"), "{response}");
     assert!(client.admin().list_topics().await.unwrap().is_empty());
     create(&client, &name("orders"), 1, 1).await;
     assert_eq!(peer.ask(publication("orders", b"1")).await.unwrap(), "OK 0");
@@ -106,7 +109,7 @@ async fn topics_are_created_only_where_that_is_wanted() {
 
 /// Goal: when many clients publish to a new topic at the same time, all records are stored in the same topic.
 #[tokio::test(flavor = "multi_thread")]
-async fn of_many_who_publish_to_a_new_topic_nobody_is_turned_away() {
+async fn concurrent_publishes_to_a_new_topic_all_succeed() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let peers = (0..12).map(async |number| {
@@ -114,8 +117,8 @@ async fn of_many_who_publish_to_a_new_topic_nobody_is_turned_away() {
         let bytes = publication("orders", number.to_string().as_bytes());
         peer.ask(bytes).await.unwrap()
     });
-    let answers = futures::future::join_all(peers).await;
-    let places_told: BTreeSet<_> = answers.into_iter().collect();
+    let responses = futures::future::join_all(peers).await;
+    let places_told: BTreeSet<_> = responses.into_iter().collect();
     let expected: BTreeSet<_> = (0..12).map(|offset| format!("OK {offset}")).collect();
     assert_eq!(places_told, expected);
     assert_eq!(places(&client, &name("orders"), 1).await.len(), 12);
@@ -123,16 +126,16 @@ async fn of_many_who_publish_to_a_new_topic_nobody_is_turned_away() {
 
 /// Goal: keys, partitions and message IDs have the same meaning as in the HTTP interface.
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_partitions_and_ids_mean_the_same_at_every_door() {
+async fn keys_partitions_and_ids_agree_across_interfaces() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     create(&client, &name("orders"), 4, 3).await;
     let (mut one, mut two) = (open(&cluster, 0).await, open(&cluster, 1).await);
     let http = cluster.nodes()[2].http_address();
-    let place_told = |answer: &str| -> (u32, u64) {
-        let words: Vec<_> = answer.split(' ').collect();
+    let place_told = |response: &str| -> (u32, u64) {
+        let words: Vec<_> = response.split(' ').collect();
         let ["OK", offset, partition] = words[..] else {
-            panic!("{answer}")
+            panic!("{response}")
         };
         (partition.parse().unwrap(), offset.parse().unwrap())
     };
@@ -146,16 +149,16 @@ async fn keys_partitions_and_ids_mean_the_same_at_every_door() {
         let (partition, _) = place_told(&one.ask(bytes).await.unwrap());
         let request = HttpRequest::post("/publish/orders", format!("of {key} over HTTP"));
         let request = request.header("Flotilla-Key", key);
-        let answer = ask(&http, &request).await.unwrap();
-        assert_eq!(place(&answer).0, partition);
+        let response = ask(&http, &request).await.unwrap();
+        assert_eq!(place(&response).0, partition);
     }
 
     phase("partitions");
     for partition in 0..4 {
         let target = format!("orders/{partition}");
         let bytes = publication(&target, target.as_bytes());
-        let answer = two.ask(bytes).await.unwrap();
-        let offset: u64 = answer.split(' ').nth(1).unwrap().parse().unwrap();
+        let response = two.ask(bytes).await.unwrap();
+        let offset: u64 = response.split(' ').nth(1).unwrap().parse().unwrap();
         one.writer
             .write(format!("FETCH {target} {offset}\n"))
             .await
@@ -163,10 +166,13 @@ async fn keys_partitions_and_ids_mean_the_same_at_every_door() {
         let record = one.reader.record().await.unwrap();
         assert_eq!(record, (offset, target.into_bytes()));
     }
-    let answer = one.ask("FETCH orders 0\n").await.unwrap();
-    assert!(answer.starts_with("ERR partition-required "), "{answer}");
-    let answer = one.ask(publication("orders/4", b"nowhere")).await.unwrap();
-    assert!(answer.starts_with("ERR UNKNOWN_PARTITION "), "{answer}");
+    let response = one.ask("FETCH orders 0\n").await.unwrap();
+    assert!(
+        response.starts_with("ERR partition-required "),
+        "{response}"
+    );
+    let response = one.ask(publication("orders/4", b"nowhere")).await.unwrap();
+    assert!(response.starts_with("ERR UNKNOWN_PARTITION "), "{response}");
 
     phase("message ids, over text at two nodes and over HTTP at the third");
     for number in 0..10 {
@@ -175,9 +181,9 @@ async fn keys_partitions_and_ids_mean_the_same_at_every_door() {
         let first = place_told(&one.ask(&bytes).await.unwrap());
         let request = HttpRequest::post("/publish/orders", value.clone());
         let request = request.header("X-KB-MessageID", id);
-        let answer = ask(&http, &request).await.unwrap();
-        assert_eq!(place(&answer), first, "{}", answer.text());
-        assert_eq!(answer.json()["duplicate"], true);
+        let response = ask(&http, &request).await.unwrap();
+        assert_eq!(place(&response), first, "{}", response.text());
+        assert_eq!(response.json()["duplicate"], true);
         assert_eq!(place_told(&two.ask(&bytes).await.unwrap()), first);
     }
     assert_eq!(places(&client, &name("orders"), 4).await.len(), 34);
@@ -185,7 +191,7 @@ async fn keys_partitions_and_ids_mean_the_same_at_every_door() {
 
 /// Goal: pipelined records are stored and acknowledged in the order in which they were sent.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_thousand_pipelined_records_are_answered_and_stored_in_order() {
+async fn pipelined_records_are_acknowledged_and_stored_in_order() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     create(&client, &name("orders"), 1, 3).await;

@@ -20,7 +20,7 @@ fn offset_of(line: &str) -> Option<u64> {
 /// Goal: the leader is killed while a client sends pipelined records. The responses arrive in order, each record with
 /// an `OK` is stored once, and the records keep their order.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dead_leader_costs_no_pipelined_record_and_doubles_none() {
+async fn leader_kill_loses_and_duplicates_no_pipelined_record() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -39,12 +39,12 @@ async fn a_dead_leader_costs_no_pipelined_record_and_doubles_none() {
             writer.write(bytes).await.unwrap();
         }
     };
-    let (answered, mut progress) = watch::channel(0);
+    let (responded, mut progress) = watch::channel(0);
     let reading = async {
         let mut lines = Vec::new();
         for count in 1..=RECORDS {
             lines.push(reader.line().await.unwrap());
-            answered.send_replace(count);
+            responded.send_replace(count);
         }
         lines
     };
@@ -80,10 +80,10 @@ async fn a_dead_leader_costs_no_pipelined_record_and_doubles_none() {
     assert!(values(&client, &topic, FIRST).await.is_sorted());
 }
 
-/// Goal: the node that a client is connected to is killed. The client sends the unanswered records again through
+/// Goal: the node that a client is connected to is killed. The client sends the unacknowledged records again through
 /// another node, with the same message IDs, and every record is stored once.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_of_a_dead_node_sends_again_and_has_everything_stored_once() {
+async fn records_resent_after_a_node_kill_are_stored_once() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
@@ -100,7 +100,7 @@ async fn a_peer_of_a_dead_node_sends_again_and_has_everything_stored_once() {
         let words = format!(" id=message-{number}");
         publication_with("orders", payload.as_bytes(), &words)
     };
-    let (answered, mut progress) = watch::channel(0);
+    let (responded, mut progress) = watch::channel(0);
     let sending = async {
         for number in 0..RECORDS {
             if writer.write(message(number)).await.is_err() {
@@ -112,7 +112,7 @@ async fn a_peer_of_a_dead_node_sends_again_and_has_everything_stored_once() {
         let mut offsets = Vec::new();
         while let Ok(line) = reader.line().await {
             offsets.push(offset_of(&line).unwrap_or_else(|| panic!("{line}")));
-            answered.send_replace(offsets.len());
+            responded.send_replace(offsets.len());
         }
         offsets
     };
@@ -134,14 +134,14 @@ async fn a_peer_of_a_dead_node_sends_again_and_has_everything_stored_once() {
     } = TextConnection::open(&other.unwrap().text_address())
         .await
         .unwrap();
-    let unanswered = offsets.len()..RECORDS;
+    let pending = offsets.len()..RECORDS;
     let sending = async {
-        for number in unanswered.clone() {
+        for number in pending.clone() {
             writer.write(message(number)).await.unwrap();
         }
     };
     let reading = async {
-        for _ in unanswered.clone() {
+        for _ in pending.clone() {
             let line = reader.line().await.unwrap();
             offsets.push(offset_of(&line).unwrap_or_else(|| panic!("{line}")));
         }

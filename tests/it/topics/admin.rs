@@ -21,7 +21,7 @@ use crate::support::topics::{FIRST, create, name};
 /// Goal: a topic can be created, described, altered, extended and deleted. A topic that is created again with the same
 /// name is a different topic.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_topic_lives_and_its_successor_inherits_nothing() {
+async fn recreated_topic_inherits_nothing() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let admin = client.admin();
@@ -148,7 +148,7 @@ async fn write_one(client: &Client, topic: &TopicName) {
 
 /// Goal: invalid topics are refused with an error code, which is the same on every node, and nothing is created.
 #[tokio::test(flavor = "multi_thread")]
-async fn senseless_topics_are_refused() {
+async fn invalid_topics_are_refused() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let with = |change: fn(&mut v1::CreateTopicRequest)| {
@@ -273,8 +273,8 @@ async fn metadata_can_be_asked_for_without_topics() {
             nodes_only,
         };
         let mut client = MetadataClient::new(node.channel());
-        let answer = client.get_metadata(request).await;
-        answer.map(tonic::Response::into_inner)
+        let response = client.get_metadata(request).await;
+        response.map(tonic::Response::into_inner)
     };
     let all = ask(&[], false).await.unwrap();
     assert_eq!((all.nodes.len(), all.topics.len()), (1, 1));

@@ -101,7 +101,7 @@ fn kinds(plan: &Value) -> Vec<(&str, &str)> {
 /// Goal: `apply` creates and updates the topics in a file, and applying an exported file changes nothing. Topics that
 /// are missing from the file are deleted only on request and after confirmation.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_is_what_the_topics_are() {
+async fn apply_makes_topics_match_the_file() {
     let cluster = Cluster::start(1).await;
     let shell = Shell::of(&cluster);
     shell.file("schemas/order.json", ORDER);
@@ -192,7 +192,7 @@ async fn a_file_is_what_the_topics_are() {
 
 /// Goal: an error in a file is reported with its position, and nothing is changed.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_that_makes_no_sense_changes_nothing() {
+async fn invalid_file_changes_nothing() {
     let cluster = Cluster::start(1).await;
     let shell = Shell::of(&cluster);
     let other_cluster = format!(
@@ -249,7 +249,7 @@ async fn a_file_that_makes_no_sense_changes_nothing() {
 /// Goal: a file for Kafka Connect becomes a part of a topics file. Applying it twice changes nothing, its password is
 /// stored but never exported, and a deleted connector leaves nothing in the database.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_is_what_the_connectors_are() {
+async fn apply_makes_connectors_match_the_file() {
     let keys = TempDir::with_prefix("flotilla-keys-").unwrap();
     let key = keys.path().join("key");
     std::fs::write(&key, "a key that is long enough for the tests").unwrap();
@@ -404,7 +404,7 @@ async fn a_topic_gets_schemas_from_files() {
 /// Goal: the command lines of KBroker work through a symbolic link, unsupported commands say so, and no command waits
 /// for input if there is no terminal.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_lines_of_kbroker_are_taken_literally() {
+async fn kbroker_commands_work_unchanged() {
     let cluster = Cluster::start(1).await;
     let shell = Shell::of(&cluster);
     let order = shell.file("order.json", ORDER);

@@ -39,7 +39,7 @@ fn kinds(changes: &[TopicChange]) -> Vec<(&str, TopicChangeKind)> {
 
 /// Goal: a manifest is applied to all of its topics or to none, and applying an exported manifest changes nothing.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manifest_is_applied_whole_or_not_at_all() {
+async fn manifest_is_applied_atomically() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let admin = client.admin();
@@ -128,7 +128,7 @@ async fn a_manifest_is_applied_whole_or_not_at_all() {
 /// Goal: a manifest that is based on an outdated export is refused, so that it does not undo later changes. A manifest
 /// for another cluster is refused too.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manifest_goes_by_what_was_seen_and_where() {
+async fn manifest_checks_its_etag_and_cluster() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let admin = client.admin();
@@ -169,7 +169,7 @@ async fn a_manifest_goes_by_what_was_seen_and_where() {
 
 /// Goal: prune deletes the topics that are missing from a manifest, except for protected ones.
 #[tokio::test(flavor = "multi_thread")]
-async fn prune_spares_the_protected() {
+async fn prune_spares_protected_topics() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let admin = client.admin();

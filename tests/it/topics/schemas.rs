@@ -27,7 +27,7 @@ const NUMBERED_ORDER: &str =
 /// Goal: compatible versions of the schema of a topic can be registered one after the other. Incompatible ones are
 /// refused with the reason.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_topic_takes_schemas_that_fit_its_latest_one() {
+async fn topic_accepts_only_compatible_schemas() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let admin = client.admin();
@@ -110,7 +110,7 @@ async fn a_topic_takes_schemas_that_fit_its_latest_one() {
 
 /// Goal: a schema can be registered through any node, and every other node returns it immediately.
 #[tokio::test(flavor = "multi_thread")]
-async fn every_node_takes_and_tells_schemas() {
+async fn every_node_registers_and_returns_schemas() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     create(&client, &name("orders"), 1, 3).await;

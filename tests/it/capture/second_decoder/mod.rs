@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use self::load::Load;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Transactions between two comparisons.
 const ROUND: u64 = 250;
 const SLOTS: &str = "
@@ -91,7 +91,7 @@ async fn two_decoders_find_the_same_values() {
         session.execute(load::LAST).await.unwrap();
         let theirs = test_decoding::read(&session, "theirs").await;
         for (place, expected) in theirs.iter().enumerate() {
-            let found = timeout(LIMIT, ours.next()).await;
+            let found = timeout(TIMEOUT, ours.next()).await;
             let found = found.expect("both decoders have the same number of changes");
             assert_eq!(found, *expected, "change {place}, seed {seed}");
             counts.add(&found);
