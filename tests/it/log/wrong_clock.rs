@@ -1,7 +1,5 @@
 //! The clock of one of three nodes is two days ahead.
 
-use std::fs;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_client::{Client, NewTopic, NodeId, ProducerConfig};
@@ -11,19 +9,12 @@ use flotilla_harness::http::get;
 use flotilla_harness::phase::phase;
 use flotilla_harness::workload::{Writing, read_whole, write};
 
+use crate::support::faketime::set_clock;
 use crate::support::topics::name;
 
 const WRONG: NodeId = NodeId::new(3);
 const TIMEOUT: Duration = Duration::from_secs(30);
 const DAY_MS: &str = "86400000";
-
-/// The library that gives a process a different time.
-fn faketime() -> PathBuf {
-    let libraries = fs::read_dir("/usr/lib").unwrap().flatten();
-    let mut found = libraries.map(|entry| entry.path().join("faketime/libfaketimeMT.so.1"));
-    let found = found.find(|path| path.is_file());
-    found.expect("the Debian package libfaketime is installed")
-}
 
 /// Whether every partition has a leader other than the node with the wrong clock.
 async fn others_lead(client: &Client) -> Option<()> {
@@ -69,12 +60,7 @@ async fn a_wrong_clock_deletes_nothing() {
     phase("node 3 comes back two days ahead, and the others let it lead if it wants to");
     let node = cluster.node_mut(WRONG);
     assert!(node.stop().await.success());
-    node.set_environment(&[
-        ("LD_PRELOAD", faketime().to_str().unwrap()),
-        ("FAKETIME", "+2d"),
-        ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
-        ("DONT_FAKE_MONOTONIC", "1"),
-    ]);
+    set_clock(node, "+2d");
     cluster.start_all().await;
     until(
         "the node says that its clock is wrong",

@@ -1,4 +1,7 @@
 //! Compatibility with earlier releases: their data, their nodes and their interfaces.
 
+mod contracts;
+mod listings;
 mod rolling_upgrade;
+mod samples;
 mod stored_data;

@@ -27,6 +27,14 @@ fn released_binary() -> PathBuf {
         .into()
 }
 
+fn released_format_level() -> u32 {
+    let level = env::var("FLOTILLA_RELEASED_LEVEL");
+    level
+        .expect("FLOTILLA_RELEASED_LEVEL is the format level of that binary")
+        .parse()
+        .unwrap()
+}
+
 async fn start_released() -> Cluster {
     let options = ClusterOptions {
         node_count: 3,
@@ -59,7 +67,7 @@ async fn write_until(
     history
 }
 
-/// Creates a topic through every node, with a profile that contains a setting which the last release does not know.
+/// Creates a topic through every node, with a profile that contains a setting which format level 0 does not have.
 /// The first node also applies a file with such a topic.
 async fn create_by_profile(cluster: &Cluster, name: &str) {
     for node in cluster.nodes() {
@@ -80,6 +88,20 @@ async fn create_by_profile(cluster: &Cluster, name: &str) {
     let file = format!("topics: [{{name: applied-{name}, profile: kbroker}}]");
     let applied = flotilla(&["apply", "-f", "-", "--yes", &bootstrap], &file).await;
     assert_eq!(applied.code, Some(0), "{}", applied.stderr);
+}
+
+/// Checks that the node that was upgraded first has held back a new setting, and that the format level was raised.
+async fn assert_level_1_had_to_wait(cluster: &Cluster, first: NodeId) {
+    let uses_new_formats = |id| {
+        let log = cluster.node(NodeId::new(id)).log();
+        log.contains("the cluster now uses its formats")
+    };
+    until("the format level is raised", TIMEOUT, async || {
+        (1..=3).any(uses_new_formats).then_some(())
+    })
+    .await;
+    let log = cluster.node(first).log();
+    assert!(log.contains("of the topic's profile is left out"));
 }
 
 /// Goal: nodes are upgraded one by one while clients write and a group reads. No acknowledged record is lost, the
@@ -105,18 +127,13 @@ async fn upgrade(order: [u64; 3]) {
         create_by_profile(&cluster, &id.to_string()).await;
     }
     phase("all nodes run this release");
-    let uses_new_formats = |id| {
-        let log = cluster.node(NodeId::new(id)).log();
-        log.contains("the cluster now uses its formats")
-    };
-    until("the format level is raised", TIMEOUT, async || {
-        (1..=3).any(uses_new_formats).then_some(())
-    })
-    .await;
+    if released_format_level() == 0 {
+        assert_level_1_had_to_wait(&cluster, NodeId::new(order[0])).await;
+    }
 
     let early = format!("topic:kbroker-{0}-{0}", order[0]);
     until(
-        "the audit log has a change that had to wait",
+        "the audit log has a change from the mixed cluster",
         TIMEOUT,
         async || {
             let audit = flotilla(
@@ -145,8 +162,6 @@ async fn upgrade(order: [u64; 3]) {
         let log = cluster.node(NodeId::new(id)).log();
         assert!(!log.contains("panicked"), "node {id}");
     }
-    let first = cluster.node(NodeId::new(order[0])).log();
-    assert!(first.contains("of the topic's profile is left out"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,0 +1,208 @@
+//! Today's interfaces contain those of the last release.
+//!
+//! Each interface is written as a set of lines. `tests/contracts` has the lines of the last release, and all of them
+//! must still be there. `make record-contracts` writes the files from that release.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{env, fs};
+
+use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
+use flotilla_harness::http::get;
+use flotilla_tidy::Workspace;
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::listings::{self, Listing};
+use super::samples::{Level1, run};
+
+/// Set by `make record-contracts` to the `proto` directory of the release.
+const RECORD: &str = "RECORD_CONTRACTS";
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Commands and HTTP routes that change nothing in the sample of format level 1.
+const READS: &[&str] = &[
+    "acl list",
+    "acl test --as key:weather --publish orders",
+    "cluster rebalance --dry-run",
+    "cluster status",
+    "connector doctor shop",
+    "connector list",
+    "connector status shop",
+    "consume zipped --from start",
+    "doctor",
+    "export",
+    "group describe billing",
+    "group list",
+    "group reset billing --topic orders --to earliest --dry-run",
+    "job list",
+    "key list",
+    "scheduled list",
+    "schema list payments",
+    "service graph",
+    "service health",
+    "service info auth",
+    "service list",
+    "subscription describe hook",
+    "subscription lag hook",
+    "subscription list",
+    "subscription redrive hook --dry-run",
+    "topic describe payments",
+    "topic describe unknown",
+    "topic list",
+    "trace payments/0/0",
+    "/broker/health",
+    "/broker/services",
+    "/broker/services/auth",
+    "/v1/access/keys",
+    "/v1/access/rules",
+    "/v1/cluster",
+    "/v1/cluster/partitions",
+    "/v1/connectors/shop",
+    "/v1/connectors/shop/diagnosis",
+    "/v1/groups",
+    "/v1/groups/billing",
+    "/v1/scheduled",
+    "/v1/subscriptions/hook",
+    "/v1/topics",
+    "/v1/topics/payments",
+    "/v1/topics/payments/schemas",
+    "/v1/topics/unknown",
+    "/v1/trace/payments/0/0",
+];
+
+const TOPICS_FILE: &str = "topics: [{name: applied, partitions: 2}]";
+const SCHEMA: &str = r#"{"type": "object"}"#;
+
+/// Commands that run once, in this order, each with its input.
+const CHANGES: &[(&str, &str)] = &[
+    ("topic create fresh --partitions 2", ""),
+    ("topic alter fresh --partitions 3", ""),
+    ("produce fresh", "{}\n"),
+    ("topic delete-records fresh --before end --yes", ""),
+    ("schema create fresh -f -", SCHEMA),
+    ("schema check fresh -f -", SCHEMA),
+    ("validate -f -", TOPICS_FILE),
+    ("diff -f -", TOPICS_FILE),
+    ("apply -f - --yes", TOPICS_FILE),
+    ("scheduled publish applied later --after 30d", ""),
+    ("scheduled cancel 1-0", ""),
+    ("service send auth login {}", ""),
+    ("subscription pause hook", ""),
+    ("subscription delete hook --yes", ""),
+    ("connector pause shop", ""),
+    ("key create fresh", ""),
+    ("acl grant key:fresh publish topic:fresh", ""),
+    ("acl revoke key:fresh publish topic:fresh", ""),
+    ("key delete fresh --yes", ""),
+    ("group delete reports --yes", ""),
+    ("topic delete fresh --yes", ""),
+];
+
+/// The lines of one interface in the last release.
+struct Contract {
+    path: PathBuf,
+    released: Listing,
+}
+
+impl Contract {
+    fn read(name: &str) -> Self {
+        let path = Workspace::here().root().join("tests/contracts").join(name);
+        let released = match env::var_os(RECORD) {
+            Some(_) => String::new(),
+            None => fs::read_to_string(&path).unwrap(),
+        };
+        let released = released.lines().map(str::to_owned).collect();
+        Self { path, released }
+    }
+
+    /// The released lines that begin with `prefix` and are not in `current`.
+    fn missing(&self, prefix: &str, current: &Listing) -> Vec<&str> {
+        let missing = self.released.difference(current).map(String::as_str);
+        missing.filter(|line| line.starts_with(prefix)).collect()
+    }
+
+    fn assert_kept_by(&self, current: &Listing) {
+        if env::var_os(RECORD).is_some() {
+            let lines: String = current.iter().map(|line| format!("{line}\n")).collect();
+            return fs::write(&self.path, lines).unwrap();
+        }
+        assert!(!self.released.is_empty(), "{:?} is empty", self.path);
+        let missing = self.missing("", current).join("\n");
+        assert!(
+            missing.is_empty(),
+            "the last release has these, and programs may rely on them:\n{missing}"
+        );
+    }
+}
+
+/// The shape of the JSON that a command prints, on both streams, or that a route returns.
+async fn shape(cluster: &Cluster, request: &str, input: &str) -> Listing {
+    let (status, output) = if request.starts_with('/') {
+        let response = get(&cluster.nodes()[0].http_address(), request)
+            .await
+            .unwrap();
+        (format!("status {}", response.status), response.text())
+    } else {
+        let outcome = run(cluster, &format!("{request} --output json"), input).await;
+        let errors = outcome.stderr.lines().filter(|line| line.starts_with('{'));
+        let output = outcome.stdout + &errors.collect::<String>();
+        (format!("exit code {}", outcome.code.unwrap()), output)
+    };
+    let mut lines = BTreeSet::from([format!("{request}: {status}")]);
+    for value in serde_json::Deserializer::from_str(&output).into_iter::<Value>() {
+        let value = value.unwrap_or_else(|error| panic!("{request}: {error}: {output}"));
+        listings::add_shape(&mut lines, &format!("{request}: $"), &value);
+    }
+    lines
+}
+
+#[test]
+fn proto_files_keep_the_released_definitions() {
+    let today = Workspace::here().root().join("proto");
+    let directory = env::var_os(RECORD).map_or(today, PathBuf::from);
+    Contract::read("proto.txt").assert_kept_by(&listings::proto(&directory));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn openapi_document_keeps_the_released_definitions() {
+    let cluster = Cluster::start(1).await;
+    let document = get(&cluster.nodes()[0].http_address(), "/openapi.json").await;
+    Contract::read("openapi.txt").assert_kept_by(&listings::openapi(&document.unwrap().json()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn json_output_keeps_the_released_fields() {
+    let contract = Contract::read("json-output.txt");
+    let sample = Level1::unpack();
+    let cluster = sample.start().await;
+    for request in ["subscription describe hook", "connector status shop"] {
+        until("a node has taken the work", TIMEOUT, async || {
+            let lines = shape(&cluster, request, "").await;
+            lines
+                .contains(&format!("{request}: $.node number"))
+                .then_some(())
+        })
+        .await;
+    }
+
+    let mut current = Listing::new();
+    // Some fields are null until the workers have reported.
+    let deadline = Instant::now() + TIMEOUT;
+    for request in READS {
+        current.extend(shape(&cluster, request, "").await);
+        while !contract
+            .missing(&format!("{request}: "), &current)
+            .is_empty()
+            && Instant::now() < deadline
+        {
+            current.extend(shape(&cluster, request, "").await);
+        }
+    }
+    for (command, input) in CHANGES {
+        current.extend(shape(&cluster, command, input).await);
+    }
+    contract.assert_kept_by(&current);
+}
