@@ -21,12 +21,12 @@ macro_rules! examples {
 }
 
 examples! {
-    hello = "../../../crates/sdk/client/examples/hello.rs";
-    publish_once = "../../../crates/sdk/client/examples/publish_once.rs";
-    events = "../../../crates/sdk/client/examples/events.rs";
-    group = "../../../crates/sdk/client/examples/group.rs";
-    job = "../../../crates/sdk/client/examples/job.rs";
-    topics = "../../../crates/sdk/client/examples/topics.rs";
+    hello = "../../../examples/rust/hello.rs";
+    publish_once = "../../../examples/rust/publish_once.rs";
+    events = "../../../examples/rust/events.rs";
+    group = "../../../examples/rust/group.rs";
+    job = "../../../examples/rust/job.rs";
+    topics = "../../../examples/rust/topics.rs";
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -30,7 +30,7 @@ use crate::push::delivery::{
 };
 use crate::support::topics::{create, name};
 
-#[path = "../../../crates/sdk/receiver/examples/receive.rs"]
+#[path = "../../../examples/rust/receive.rs"]
 #[allow(dead_code, unreachable_pub, reason = "its main function is for cargo")]
 mod receive;
 

@@ -1,6 +1,6 @@
 //! Does work that only one process at a time may do.
 //!
-//! Start a cluster with `flotilla dev`, then run `cargo run -p flotilla-client --example job`, twice at the same
+//! Start a cluster with `flotilla dev`, then run `cargo run -p flotilla-examples --example job`, twice at the same
 //! time: the second process waits for the first.
 
 #![allow(clippy::print_stdout, reason = "an example shows what it does")]

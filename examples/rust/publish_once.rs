@@ -1,6 +1,6 @@
 //! Publishes a record twice with the same message id. It is stored once.
 //!
-//! Start a cluster with `flotilla dev`, then run `cargo run -p flotilla-client --example publish_once`.
+//! Start a cluster with `flotilla dev`, then run `cargo run -p flotilla-examples --example publish_once`.
 
 #![allow(clippy::print_stdout, reason = "an example shows what it does")]
 

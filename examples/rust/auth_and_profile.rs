@@ -1,7 +1,7 @@
 //! Two services that exchange `user.created`, in one process or in two.
 //!
 //! ```sh
-//! cargo run --example auth_and_profile -- examples/services/config.yaml auth profile
+//! cargo run -p flotilla-examples --example auth_and_profile -- examples/services/config.yaml auth profile
 //! flotilla service call auth user.register '"ada"'
 //! flotilla service call profile profile.get '"ada"'
 //! ```

@@ -1,6 +1,6 @@
 //! Reads a topic as a member of a consumer group. The group remembers how far it has read.
 //!
-//! Start a cluster with `flotilla dev`, then run `cargo run -p flotilla-client --example group`. Run it
+//! Start a cluster with `flotilla dev`, then run `cargo run -p flotilla-examples --example group`. Run it
 //! again: it reads only the new records.
 
 #![allow(clippy::print_stdout, reason = "an example shows what it does")]

@@ -1,7 +1,7 @@
 //! Receives the messages of a subscription whose endpoint is `http://127.0.0.1:8080/events`.
 //!
 //! ```sh
-//! WEBHOOK_SECRET=whsec_... cargo run --release -p flotilla-receiver --example receive
+//! WEBHOOK_SECRET=whsec_... cargo run -p flotilla-examples --example receive
 //! ```
 
 #![allow(clippy::print_stdout, reason = "an example shows what it does")]

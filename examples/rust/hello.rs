@@ -1,6 +1,6 @@
 //! Writes a few records and reads them back.
 //!
-//! Start a cluster with `flotilla dev`, then run `cargo run -p flotilla-client --example hello`.
+//! Start a cluster with `flotilla dev`, then run `cargo run -p flotilla-examples --example hello`.
 
 #![allow(clippy::print_stdout, reason = "an example shows what it does")]
 

@@ -1,6 +1,6 @@
 //! Creates, changes and describes a topic.
 //!
-//! Start a cluster with `flotilla dev`, then run `cargo run -p flotilla-client --example topics`.
+//! Start a cluster with `flotilla dev`, then run `cargo run -p flotilla-examples --example topics`.
 
 #![allow(clippy::print_stdout, reason = "an example shows what it does")]
 

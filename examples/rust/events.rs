@@ -1,6 +1,6 @@
 //! Publishes events as a service of KBroker does: with an id, after a delay, and with the token of the caller.
 //!
-//! Start a cluster with `flotilla dev`, then run `cargo run -p flotilla-client --example events`.
+//! Start a cluster with `flotilla dev`, then run `cargo run -p flotilla-examples --example events`.
 
 #![allow(clippy::print_stdout, reason = "an example shows what it does")]
 
