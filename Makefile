@@ -1,7 +1,7 @@
 # All development tasks. `make` lists them.
 #
-# There is one profile, release, and one build cache outside of the clone, which all clones share. RocksDB is compiled
-# once per machine, see .ci/rocksdb.
+# Tests and daily work use the profile dev. Packages, images and benchmarks use the profile dist. The build cache is outside
+# of the clone, and all clones share it. RocksDB is compiled once per machine, see .ci/rocksdb.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -11,7 +11,11 @@ MAKEFLAGS += --no-print-directory
 CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/flotilla
 export CARGO_TARGET_DIR ?= $(CACHE)/target
 export CCACHE_DIR ?= $(CACHE)/ccache
-BINARY := $(CARGO_TARGET_DIR)/release/flotilla
+DEV := $(CARGO_TARGET_DIR)/debug
+DIST := $(CARGO_TARGET_DIR)/dist
+BINARY := $(DEV)/flotilla
+# `make build` links the optimised binary here. Users have this directory in their PATH.
+INSTALLED := $(CARGO_TARGET_DIR)/release/flotilla
 
 # Debian packages for the build, in addition to Rust: a C++ compiler, and libclang to parse the header of RocksDB.
 PACKAGES := build-essential ccache libclang-dev
@@ -24,12 +28,16 @@ endif
 ifeq ($(origin CC),default)
 CCACHE = $(if $(shell command -v ccache),CC="ccache gcc" CXX="ccache g++")
 endif
-CARGO = env $(CCACHE) $(ROCKSDB) cargo
+WITH_LIBRARIES = env $(CCACHE) $(ROCKSDB)
+CARGO = $(WITH_LIBRARIES) cargo
 
 # Always for the whole workspace. Cargo selects the features of dependencies according to the packages that it builds,
 # and another selection would compile most crates of the workspace again.
-BUILD = $(CARGO) build --release --locked --workspace
-TEST = $(CARGO) test --release --locked --workspace
+BUILD = $(CARGO) build --locked --workspace
+TEST = $(CARGO) test --locked --workspace
+INTEGRATION = $(TEST) --test integration --
+# One package at a time, so that the binary gets no feature that only tests or benchmarks need.
+BUILD_DIST = $(CARGO) build --locked --profile dist --package
 
 # History, report and log of the last run.
 CHAOS_OUT := $(CACHE)/chaos
@@ -39,8 +47,10 @@ CARGO_DENY_ROOT := $(CACHE)/tools/cargo-deny-$(CARGO_DENY_VERSION)
 CARGO_DENY := $(CARGO_DENY_ROOT)/bin/cargo-deny
 
 .PHONY: help
-help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+help:
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-22s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+##@ Build
 
 .PHONY: deps
 deps: ## Install missing Debian packages, and compile RocksDB if necessary
@@ -49,51 +59,207 @@ deps: ## Install missing Debian packages, and compile RocksDB if necessary
 	@.ci/rocksdb build
 
 .PHONY: build
-build: deps ## Build the binary `flotilla`
+build: deps ## Build the optimised binary `flotilla`, and print its path
+	@.ci/timed "build" $(BUILD_DIST) flotilla
+	@mkdir -p $(dir $(INSTALLED)) && ln -sf ../dist/flotilla $(INSTALLED)
+	@echo "built $(INSTALLED)"
+
+.PHONY: dev
+dev: deps ## Build the binary quickly and without optimisation, and print its path
 	@.ci/timed "build" $(BUILD) --bin flotilla
 	@echo "built $(BINARY)"
 
-.PHONY: test
-test: build ## Run all tests
-	@.ci/deps libfaketime postgresql
-	@.ci/timed "tests" $(TEST) --no-fail-fast | .ci/test-summary
+# .ci/run tests containers with IMAGE_PROFILE=dev, because the optimised build takes longer than all its stages.
+IMAGE_PROFILE ?= dist
+.PHONY: image
+image: $(if $(filter dev,$(IMAGE_PROFILE)),dev,build) ## Build the Docker image flotilla:latest (and its base image, if no registry is reachable)
+	@.ci/with-docker cluster/image $(if $(filter dev,$(IMAGE_PROFILE)),$(DEV),$(DIST))/flotilla
 
-.PHONY: build-tests
-build-tests: build ## Build all tests without running them
-	@.ci/timed "build of the tests" $(TEST) --no-run
+.PHONY: package
+package: build ## Build a Debian package and a tarball
+	@cluster/package/build $(DIST)/flotilla $(CACHE)/package
 
 .PHONY: reference
-reference: build ## Write the generated pages in docs/, and the dashboards
-	@WRITE_REFERENCE_PAGES=1 $(TEST) --test it -- reference_pages_match_the_code
+reference: dev ## Write the generated pages in docs/, and the dashboards
+	@WRITE_REFERENCE_PAGES=1 $(INTEGRATION) reference_pages_match_the_code
 	@$(BINARY) generate dashboards --directory cluster/monitoring/grafana >/dev/null
 	@git status --short docs cluster/monitoring
 
-.PHONY: test-upgrade
-test-upgrade: build ## Test rolling upgrades from the last release, under load
-	@released=$$(.ci/released-binary build) && FLOTILLA_RELEASED_BIN=$$released \
-		$(TEST) --test it -- --ignored --nocapture --test-threads 1 rolling_upgrade
+.PHONY: clean
+clean: ## Delete the build of the workspace; RocksDB is kept
+	@cargo clean --workspace
+	@cargo clean --workspace --profile dist
+
+##@ Demos and examples
 
 .PHONY: demo
 demo: deps ## Write to a cluster of three nodes, kill one during the run, and compare all records
 	@.ci/timed "build" $(BUILD) --bin flotilla --bin demo
-	@$(CARGO_TARGET_DIR)/release/demo $(DEMO_ARGS)
+	@$(DEV)/demo $(DEMO_ARGS)
+
+.PHONY: docker-demo
+docker-demo: image ## Test a container without settings, then run the demo with three containers
+	@.ci/with-docker cluster/test-image
+	@.ci/timed "build" $(BUILD) --bin flotilla --bin demo
+	@.ci/with-docker cluster/demo $(DEV)/demo $(DEMO_ARGS)
+
+.PHONY: docker-capture
+docker-capture: image dev ## Run the example of change capture in cluster/cdc with containers
+	@.ci/with-docker cluster/test-capture $(BINARY)
+
+.PHONY: example-outbox
+example-outbox: dev ## Run the outbox example, kill its parts, and compare orders and stock (ORDERS=; needs Go and PostgreSQL)
+	@FLOTILLA_BIN=$(BINARY) examples/outbox/run
+
+.PHONY: example-outbox-kafka
+example-outbox-kafka: dev ## The same with Kafka Connect, Debezium and a Kafka consumer, at the ports 29092 and 8083 (needs Java and Maven)
+	@FLOTILLA_BIN=$(BINARY) FLOTILLA_PORT=27400 WORKER=kafka CAPTURE=debezium examples/outbox/run
+
+.PHONY: example-outbox-docker
+example-outbox-docker: image dev ## The same with the databases and Flotilla in containers
+	@.ci/with-docker bash -c 'POSTGRES_IMAGE=$$(cluster/database/make-image) CONTAINERS=1 FLOTILLA_BIN=$(BINARY) \
+		examples/outbox/run'
+
+.PHONY: example-changes
+example-changes: dev ## Capture the changes of a table and push them to a Go handler (needs Go and PostgreSQL)
+	@FLOTILLA_BIN=$(BINARY) examples/changes/run
+
+.PHONY: example-services
+example-services: dev ## Run two services that exchange a message, and kill one of them (FLOTILLA_PORT=)
+	@.ci/deps curl
+	@.ci/timed "build of the example" $(BUILD) --bin flotilla --example auth_and_profile
+	@FLOTILLA_BIN=$(BINARY) FLOTILLA_PORT=$(or $(FLOTILLA_PORT),28400) \
+		examples/services/run $(DEV)/examples/auth_and_profile
+
+##@ Checks
+
+.PHONY: verify
+verify: ## Run all checks that a change must pass
+	@.ci/run
+
+.PHONY: fix
+fix: deps ## Format all files, and apply the automatic fixes of clippy
+	@$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
+	@cargo fmt --all
+	@cargo fmt --manifest-path tests/sim/Cargo.toml
+
+.PHONY: format
+format: ## Check the formatting of all files
+	@cargo fmt --all --check
+	@cargo fmt --manifest-path tests/sim/Cargo.toml --check
+
+.PHONY: lint
+lint: deps ## Run clippy with warnings as errors
+	@$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
+	@$(CARGO) clippy --locked --manifest-path tests/sim/Cargo.toml --all-targets -- -D warnings
+
+.PHONY: lint-scripts
+lint-scripts: ## Run the linters for Go, Python, shell, TypeScript and JavaScript
+	@.ci/lint-scripts
+
+.PHONY: docs
+docs: deps ## Build the API documentation with warnings as errors
+	@RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps
+
+.PHONY: deny
+deny: $(CARGO_DENY) ## Check the licences and sources of all dependencies, and find banned crates
+	@.ci/deny $(CARGO_DENY)
+
+.PHONY: advisories
+advisories: $(CARGO_DENY) ## Check all dependencies against the current RustSec advisories
+	@$(CARGO_DENY) --locked check advisories
+
+.PHONY: contracts
+contracts: deps ## Compare the public API of the Rust libraries with that of the last release
+	@.ci/deps python3
+	@$(WITH_LIBRARIES) tests/contracts/rust/check.py
+
+.PHONY: record-contracts
+record-contracts: dev ## After a release: store its interfaces in tests/contracts (run it on the released commit)
+	@RECORD_CONTRACTS=1 $(INTEGRATION) releases::contracts
+	@$(WITH_LIBRARIES) tests/contracts/rust/check.py --record
+
+.PHONY: console
+console: ## Check the sources of the console, and that console/dist is built from them (needs Node.js)
+	@.ci/console-build
+
+.PHONY: test-checkout
+test-checkout: ## Test that .ci/run compiles all changed files, although it reuses its build directory
+	@.ci/test-checkout
+
+##@ Tests
+
+.PHONY: test
+test: dev ## Run all tests
+	@.ci/deps libfaketime postgresql
+	@{ .ci/timed "tests" $(TEST) --no-fail-fast --tests && .ci/timed "tests in the documentation" $(TEST) --doc; } | .ci/test-summary
+
+.PHONY: test-one
+test-one: dev ## Run the integration tests whose path contains NAME (NAME=push::delivery)
+	@.ci/deps libfaketime postgresql
+	@$(INTEGRATION) $(or $(NAME),$(error name a test: make test-one NAME=push::delivery))
+
+.PHONY: build-tests
+build-tests: dev ## Build all tests without running them, and print the path of each binary
+	@.ci/timed "build of the tests" $(TEST) --tests --no-run
+
+.PHONY: test-upgrade
+test-upgrade: dev ## Test rolling upgrades from the last release, under load (RELEASE=818bd20 for the one before)
+	@released=$$($(WITH_LIBRARIES) .ci/released-binary build) && FLOTILLA_RELEASED_BIN=$$released \
+		FLOTILLA_RELEASED_LEVEL=$$(.ci/released-binary level) $(INTEGRATION) --ignored --nocapture --test-threads 1 rolling_upgrade
+
+.PHONY: test-clients
+test-clients: dev ## Build the examples in Go, Java, Node.js and Python, and run them with a node
+	@examples/languages/test $(BINARY)
+
+.PHONY: test-services
+test-services: example-services ## Run the example of services, and test the Go module for services with real nodes
+	@.ci/languages
+	@cd clients/go/broker && FLOTILLA_BIN=$(BINARY) go test -count 1 ./...
+
+.PHONY: test-kafka
+test-kafka: dev ## Write and read with Kafka's clients for Java, Go, Node.js and Python while a node is killed (needs Go 1.21 or newer)
+	@tests/kafka/run $(BINARY)
+
+.PHONY: test-browser
+test-browser: dev ## Test web pages that follow a topic and publish records, in Chromium
+	@.ci/test-browser $(BINARY)
+
+.PHONY: test-console
+test-console: dev console ## Test the console in Chromium with real nodes (CONSOLE_TESTS=all adds failures and large clusters)
+	@.ci/test-console $(BINARY) $(CONSOLE_TESTS)
+
+.PHONY: test-alerts
+test-alerts: ## Test the alert rules with promtool
+	@.ci/servers prometheus
+	@cd cluster/monitoring && promtool check config prometheus.yml && promtool test rules alerts_test.yaml
+
+.PHONY: test-incident
+test-incident: dev test-alerts ## Cause each critical alert on real nodes with a real Prometheus, in about 7 minutes (needs root)
+	@tests/monitoring/incident.py $(BINARY)
+
+.PHONY: test-package
+test-package: build ## Test installation, restart, upgrade and removal of the package in Debian containers
+	@.ci/with-docker cluster/package/test $(DIST)/flotilla
+
+##@ Faults
 
 .PHONY: kills
-kills: build ## Write 10,000,000 records while 20 leaders are killed, and check that each is stored once (RECORDS=, KILLS=)
+kills: dev ## Write 10,000,000 records while 20 leaders are killed, and check that each is stored once (RECORDS=, KILLS=)
 	@FLOTILLA_KILLS_RECORDS=$(or $(RECORDS),10000000) FLOTILLA_KILLS=$(or $(KILLS),20) \
-		$(TEST) --test it -- --nocapture leader_kills_lose_and_duplicate_no_records
+		$(INTEGRATION) --nocapture leader_kills_lose_and_duplicate_no_records
 
 .PHONY: capture-kills
-capture-kills: build ## Capture 1,000,000 changes while 20 nodes and databases are killed, and check that each is stored once (CHANGES=, KILLS=)
+capture-kills: dev ## Capture 1,000,000 changes while 20 nodes and databases are killed, and check that each is stored once (CHANGES=, KILLS=)
 	@.ci/deps postgresql
 	@FLOTILLA_CAPTURE_CHANGES=$(or $(CHANGES),1000000) FLOTILLA_CAPTURE_KILLS=$(or $(KILLS),20) \
-		$(TEST) --test it -- --ignored --nocapture node_kills_lose_no_change
+		$(INTEGRATION) --ignored --nocapture node_kills_lose_no_change
 
 .PHONY: chaos
 chaos: deps ## Inject faults into a cluster for 10 minutes, and check the results of its clients (SECONDS=, CHAOS_ARGS="--seed 7"; power failures need root)
 	@.ci/deps e2fsprogs xfsprogs libfaketime postgresql
 	@.ci/timed "build" $(BUILD) --bin flotilla --bin chaos
-	@FLOTILLA_BIN=$(BINARY) $(CARGO_TARGET_DIR)/release/chaos run --seconds $(or $(SECONDS),600) \
+	@FLOTILLA_BIN=$(BINARY) $(DEV)/chaos run --seconds $(or $(SECONDS),600) \
 		--out $(CHAOS_OUT) $(CHAOS_ARGS)
 
 # Without the faults that take long to repair: damaged disks, lost nodes and membership changes.
@@ -129,24 +295,23 @@ chaos-defects: deps ## Check that chaos detects 6 planted defects in real nodes,
 	@.ci/timed "build with defects" $(BUILD) --bin flotilla --features flotilla/planted-defects
 	@mkdir -p $(CACHE)/chaos-defects && cp $(BINARY) $(CACHE)/chaos-defects/flotilla
 	@.ci/timed "build" $(BUILD) --bin flotilla --bin chaos
-	@jepsen/defects $(CARGO_TARGET_DIR)/release/chaos $(CACHE)/chaos-defects/flotilla $(CACHE)/chaos-defects
+	@jepsen/defects $(DEV)/chaos $(CACHE)/chaos-defects/flotilla $(CACHE)/chaos-defects
 
 .PHONY: chaos-docker
 chaos-docker: image ## Inject faults into three containers for 3 minutes, and check the results of their clients (SECONDS=, CHAOS_ARGS=)
 	@.ci/timed "build" $(BUILD) --bin flotilla --bin chaos
-	@.ci/with-docker $(CARGO_TARGET_DIR)/release/chaos run --world containers --seconds $(or $(SECONDS),180) \
+	@.ci/with-docker $(DEV)/chaos run --world containers --seconds $(or $(SECONDS),180) \
 		--out $(CHAOS_OUT) $(CHAOS_ARGS)
 
 .PHONY: chaos-figures
-chaos-figures: deps ## Measure the figures of the guarantees under faults, in about an hour (FIGURES="power-cuts soak"; needs root)
+chaos-figures: build ## Measure the figures of the guarantees under faults, in about an hour (FIGURES="power-cuts soak"; needs root)
 	@.ci/deps e2fsprogs xfsprogs
 	@.ci/servers prometheus
-	@.ci/timed "build" $(BUILD) --bin flotilla --bin chaos
-	@FLOTILLA_BIN=$(BINARY) $(CARGO_TARGET_DIR)/release/chaos figure $(or $(FIGURES),all) \
+	@.ci/timed "build" $(BUILD_DIST) flotilla-chaos
+	@FLOTILLA_BIN=$(DIST)/flotilla $(DIST)/chaos figure $(or $(FIGURES),all) \
 		--out $(CHAOS_OUT)/figures $(CHAOS_ARGS)
 
-# A separate workspace, because its crates are built with support for planted defects. Third-party crates with the same
-# features in both workspaces are compiled once.
+# A separate workspace, because its crates are built with support for planted defects. It is optimised, because it only computes.
 SIM := $(CARGO_TARGET_DIR)/release/flotilla-sim
 .PHONY: sim-build
 sim-build: deps
@@ -166,153 +331,34 @@ sim-short: ## Simulate 60 clusters, and check the planted defects, in 2 minutes
 sim-defects: sim-build ## Check that the simulation detects 20 planted defects
 	@$(SIM) defects $(SIM_ARGS)
 
-.PHONY: bench
-bench: deps ## Measure performance and resource usage (BENCH_ARGS="all --quick": a short form)
-	@.ci/deps postgresql
-	@.ci/timed "build" $(BUILD) --bins
-	@$(CARGO_TARGET_DIR)/release/flotilla-benches $(or $(BENCH_ARGS),all)
-
-.PHONY: compare
-compare: deps ## Compare the performance with NATS JetStream and RabbitMQ, in about 25 minutes (COMPARE_ARGS="--quick": 3)
-	@benches/peers
-	@.ci/timed "build" $(BUILD) --bin flotilla --bin flotilla-benches
-	@$(CARGO_TARGET_DIR)/release/flotilla-benches compare $(COMPARE_ARGS)
-
-.PHONY: compare-services
-compare-services: deps ## Compare request and reply between two services with NATS, in about 4 minutes
-	@.ci/servers nats-server
-	@.ci/timed "build" $(BUILD) --bin flotilla --bin flotilla-benches
-	@$(CARGO_TARGET_DIR)/release/flotilla-benches service-calls
-
-.PHONY: compare-kafka
-compare-kafka: build ## Compare the performance with Apache Kafka, with Kafka's clients on both sides, in about 18 minutes
-	@.ci/languages kcat
-	@benches/kafka/compare $(BINARY)
-
-.PHONY: image
-image: build ## Build the Docker image flotilla:latest (and its base image, if no registry is reachable)
-	@.ci/with-docker cluster/image $(BINARY)
-
-.PHONY: docker-demo
-docker-demo: image ## Test a container without settings, then run the demo with three containers
-	@.ci/with-docker cluster/test-image
-	@.ci/timed "build" $(BUILD) --bin flotilla --bin demo
-	@.ci/with-docker cluster/demo $(CARGO_TARGET_DIR)/release/demo $(DEMO_ARGS)
-
-.PHONY: docker-capture
-docker-capture: image ## Run the example of change capture in cluster/cdc with containers
-	@.ci/with-docker cluster/test-capture $(BINARY)
-
-.PHONY: package
-package: build ## Build a Debian package and a tarball
-	@cluster/package/build $(BINARY) $(CACHE)/package
-
-.PHONY: test-package
-test-package: build ## Test installation, restart, upgrade and removal of the package in Debian containers
-	@.ci/with-docker cluster/package/test $(BINARY)
-
-.PHONY: test-clients
-test-clients: build ## Build the examples in Go, Java, Node.js and Python, and run them with a node
-	@examples/languages/test $(BINARY)
-
-.PHONY: test-services
-test-services: example-services ## Run the example of services, and test the Go module for services with real nodes
-	@.ci/languages
-	@cd clients/go/broker && FLOTILLA_BIN=$(BINARY) go test -count 1 ./...
-
-.PHONY: test-kafka
-test-kafka: build ## Write and read with Kafka's clients for Java, Go, Node.js and Python while a node is killed (needs Go 1.21 or newer)
-	@tests/kafka/run $(BINARY)
-
-.PHONY: test-alerts
-test-alerts: ## Test the alert rules with promtool
-	@.ci/servers prometheus
-	@cd cluster/monitoring && promtool check config prometheus.yml && promtool test rules alerts_test.yaml
-
-.PHONY: test-incident
-test-incident: build test-alerts ## Cause each critical alert on real nodes with a real Prometheus, in about 7 minutes (needs root)
-	@tests/monitoring/incident.py $(BINARY)
-
-.PHONY: test-browser
-test-browser: build ## Test web pages that follow a topic and publish records, in Chromium
-	@.ci/test-browser $(BINARY)
-
-.PHONY: console
-console: ## Check the sources of the console, and that console/dist is built from them (needs Node.js)
-	@.ci/console-build
-
-.PHONY: test-console
-test-console: build console ## Test the console in Chromium with real nodes (CONSOLE_TESTS=all adds failures and large clusters)
-	@.ci/test-console $(BINARY) $(CONSOLE_TESTS)
-
-.PHONY: example-outbox
-example-outbox: build ## Run the outbox example, kill its parts, and compare orders and stock (ORDERS=; needs Go and PostgreSQL)
-	@FLOTILLA_BIN=$(BINARY) examples/outbox/run
-
-.PHONY: example-outbox-kafka
-example-outbox-kafka: build ## The same with Kafka Connect, Debezium and a Kafka consumer, at the ports 29092 and 8083 (needs Java and Maven)
-	@FLOTILLA_BIN=$(BINARY) FLOTILLA_PORT=27400 WORKER=kafka CAPTURE=debezium examples/outbox/run
-
-.PHONY: example-outbox-docker
-example-outbox-docker: image ## The same with the databases and Flotilla in containers
-	@.ci/with-docker bash -c 'POSTGRES_IMAGE=$$(cluster/database/make-image) CONTAINERS=1 FLOTILLA_BIN=$(BINARY) \
-		examples/outbox/run'
-
-.PHONY: example-changes
-example-changes: build ## Capture the changes of a table and push them to a Go handler (needs Go and PostgreSQL)
-	@FLOTILLA_BIN=$(BINARY) examples/changes/run
-
-.PHONY: example-services
-example-services: build ## Run two services that exchange a message, and kill one of them (FLOTILLA_PORT=)
-	@.ci/deps curl
-	@.ci/timed "build of the example" $(BUILD) --bin flotilla --example auth_and_profile
-	@FLOTILLA_BIN=$(BINARY) FLOTILLA_PORT=$(or $(FLOTILLA_PORT),28400) \
-		examples/services/run $(CARGO_TARGET_DIR)/release/examples/auth_and_profile
-
-.PHONY: format
-format: ## Check the formatting of all files
-	@cargo fmt --all --check
-	@cargo fmt --manifest-path tests/sim/Cargo.toml --check
-
-.PHONY: lint
-lint: deps ## Run clippy with warnings as errors
-	@$(CARGO) clippy --release --locked --workspace --all-targets -- -D warnings
-	@$(CARGO) clippy --release --locked --manifest-path tests/sim/Cargo.toml --all-targets -- -D warnings
-
-.PHONY: docs
-docs: deps ## Build the API documentation with warnings as errors
-	@RUSTDOCFLAGS="-D warnings" $(CARGO) doc --release --locked --workspace --no-deps
-
-.PHONY: deny
-deny: $(CARGO_DENY) ## Check the licences and sources of all dependencies, and find banned crates
-	@.ci/deny $(CARGO_DENY)
-
-.PHONY: advisories
-advisories: $(CARGO_DENY) ## Check all dependencies against the current RustSec advisories
-	@$(CARGO_DENY) --locked check advisories
-
-.PHONY: fix
-fix: deps ## Format all files, and apply the automatic fixes of clippy
-	@$(CARGO) clippy --release --workspace --all-targets --fix --allow-dirty --allow-staged
-	@cargo fmt --all
-	@cargo fmt --manifest-path tests/sim/Cargo.toml
-
-.PHONY: test-checkout
-test-checkout: ## Test that .ci/run compiles all changed files, although it reuses its build directory
-	@.ci/test-checkout
-	@.ci/test-compile
-
-.PHONY: verify
-verify: ## Run all checks that a change must pass
-	@.ci/run
-
 .PHONY: fuzz
 fuzz: deps ## Fuzz the parsers of record batches, requests, Kafka's protocol, lines, tokens and database changes (SECONDS=60 each, or TARGET= and RUNS=; needs nightly Rust and cargo-fuzz)
 	@.ci/fuzz $(or $(SECONDS),60) $(TARGET) $(RUNS)
 
-.PHONY: clean
-clean: ## Delete the build of the workspace; RocksDB is kept
-	@cargo clean --release --workspace
+##@ Benchmarks
+
+.PHONY: bench
+bench: build ## Measure performance and resource usage (BENCH_ARGS="all --quick": a short form)
+	@.ci/deps postgresql
+	@.ci/timed "build of the benchmarks" $(BUILD_DIST) flotilla-benches
+	@$(DIST)/flotilla-benches $(or $(BENCH_ARGS),all)
+
+.PHONY: compare
+compare: build ## Compare the performance with NATS JetStream and RabbitMQ, in about 25 minutes (COMPARE_ARGS="--quick": 3)
+	@benches/peers
+	@.ci/timed "build of the benchmarks" $(BUILD_DIST) flotilla-benches
+	@$(DIST)/flotilla-benches compare $(COMPARE_ARGS)
+
+.PHONY: compare-services
+compare-services: build ## Compare request and reply between two services with NATS, in about 4 minutes
+	@.ci/servers nats-server
+	@.ci/timed "build of the benchmarks" $(BUILD_DIST) flotilla-benches
+	@$(DIST)/flotilla-benches service-calls
+
+.PHONY: compare-kafka
+compare-kafka: build ## Compare the performance with Apache Kafka, with Kafka's clients on both sides, in about 18 minutes
+	@.ci/languages kcat
+	@benches/kafka/compare $(DIST)/flotilla
 
 # Built from source, and not in the target directory of the workspace, which it would lock.
 $(CARGO_DENY):

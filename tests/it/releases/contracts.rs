@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::listings::{self, Listing};
 use super::samples::{Level1, run};
 
-/// Set by `make record-contracts` to the `proto` directory of the release.
+/// Set by `make record-contracts` to write the lines instead of comparing them.
 const RECORD: &str = "RECORD_CONTRACTS";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -161,8 +161,7 @@ async fn shape(cluster: &Cluster, request: &str, input: &str) -> Listing {
 
 #[test]
 fn proto_files_keep_the_released_definitions() {
-    let today = Workspace::here().root().join("proto");
-    let directory = env::var_os(RECORD).map_or(today, PathBuf::from);
+    let directory = Workspace::here().root().join("proto");
     Contract::read("proto.txt").assert_kept_by(&listings::proto(&directory));
 }
 
