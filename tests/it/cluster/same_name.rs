@@ -46,7 +46,7 @@ async fn new_nodes_do_not_form_a_second_cluster_with_the_same_name() {
         assert!(log.contains("--join"), "{log}");
     }
 
-    phase("node 1 has everything, also after a restart");
+    phase("node 1 has everything, even after a restart");
     for _ in 0..2 {
         cluster.wait_ready().await;
         let client = cluster.client().await;

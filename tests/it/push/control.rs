@@ -125,7 +125,7 @@ async fn a_subscription_is_paused_resumed_rewound_and_altered() {
     wait_for(&other, &moved, 1).await;
     assert_eq!(endpoint.received_count(), 45);
 
-    phase("the messages of paused subscriptions are kept, also if they are older than these");
+    phase("the messages of paused subscriptions are kept, even if they are older than these");
     let new = subscription("later", &short, &unused, &config);
     admin.create_subscription(new).await.unwrap();
     let mut letters = Vec::new();

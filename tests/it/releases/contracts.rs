@@ -119,9 +119,12 @@ impl Contract {
     }
 
     /// The released lines that begin with `prefix` and are not in `current`.
-    fn missing(&self, prefix: &str, current: &Listing) -> Vec<&str> {
-        let missing = self.released.difference(current).map(String::as_str);
-        missing.filter(|line| line.starts_with(prefix)).collect()
+    fn missing(&self, prefix: &str, current: &Listing) -> Vec<String> {
+        let missing = self.released.difference(current);
+        missing
+            .filter(|line| line.starts_with(prefix))
+            .cloned()
+            .collect()
     }
 
     fn assert_kept_by(&self, current: &Listing) {

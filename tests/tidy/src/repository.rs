@@ -157,8 +157,17 @@ const DIRECTORY_FILES_MAX: usize = 25;
 /// Maximum number of files with inherent methods of one type.
 const IMPL_FILES_MAX: usize = 5;
 
-/// Types whose methods are the public API of the client, with one file for each resource.
-const FACADES: &[&str] = &["Admin", "Client"];
+/// Types that may exceed it. The first two are the public API of the client, with one file for each resource. The others
+/// have one state, and one file for each family of commands or steps. A name may go, but none may come.
+const SPREAD_TYPES: &[&str] = &[
+    "Admin",
+    "Client",
+    "Group",
+    "Judge",
+    "MetadataState",
+    "RaftNode",
+    "Sealer",
+];
 
 /// Directories below the top level of a crate whose modules form no cycle either.
 const LAYERED_DIRECTORIES: &[&str] = &[
@@ -312,7 +321,7 @@ fn modules_form_no_cycles() {
 fn methods_of_a_type_are_in_few_files() {
     let files = parsed_files();
     let findings = manifests().into_iter().flat_map(|manifest| {
-        shapes::check_impl_spread(&files, manifest.directory(), IMPL_FILES_MAX, FACADES)
+        shapes::check_impl_spread(&files, manifest.directory(), IMPL_FILES_MAX, SPREAD_TYPES)
     });
     assert_none(&findings.collect::<Vec<_>>());
 }
