@@ -12,20 +12,16 @@
 mod access;
 mod access_image;
 mod apply;
-mod balance;
 mod command;
 mod command_body;
 mod format_level;
 mod image;
-mod leader_balance;
 mod moves;
 mod node;
 mod outcome;
 mod placement;
-mod planner;
 mod state;
 mod topic;
-mod voters;
 mod work;
 
 #[cfg(test)]
@@ -33,27 +29,18 @@ mod access_test;
 #[cfg(test)]
 mod apply_test;
 #[cfg(test)]
-mod leader_balance_test;
-#[cfg(test)]
 mod model_test;
 #[cfg(test)]
 mod moves_test;
 #[cfg(test)]
-mod placement_test;
-#[cfg(test)]
-mod planner_test;
-#[cfg(test)]
 mod test_commands;
-#[cfg(test)]
-mod voters_test;
 
 pub use command::MetadataCommand;
 pub use flotilla_types::NodeDuty;
 pub use format_level::FormatLevel;
-pub use leader_balance::LeaderTransfer;
 pub use node::Node;
 pub use outcome::{Applied, MetadataChange, MetadataOutcome, MetadataRejection};
-pub use planner::{Goal, Plan, PlanError, PlannedMove};
+pub use placement::{Goal, LeaderTransfer, Plan, PlanError, PlannedMove};
 pub use state::MetadataState;
 pub use topic::{Partition, SchemaVersion, Topic};
 pub use work::{Work, WorkCommand, WorkId, WorkKind, WorkTable};

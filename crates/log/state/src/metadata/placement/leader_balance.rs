@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_types::{NodeId, RaftGroupId};
 
-use super::MetadataState;
+use crate::metadata::MetadataState;
 
 /// A leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,8 +3,8 @@ use std::collections::BTreeSet;
 use flotilla_types::{ErrorCode, Lineage, NodeId};
 use proptest::prelude::*;
 
-use super::test_commands::{apply, cluster, create, delete, register};
-use super::{
+use crate::metadata::test_commands::{apply, cluster, create, delete, register};
+use crate::metadata::{
     Goal, MetadataCommand, MetadataOutcome, MetadataState, NodeDuty, Partition, Plan, PlanError,
     PlannedMove,
 };

@@ -2,8 +2,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_types::{NodeId, PartitionIndex};
 
-use super::LeaderTransfer;
-use super::test_commands::{apply, cluster, create};
+use crate::metadata::LeaderTransfer;
+use crate::metadata::test_commands::{apply, cluster, create};
 
 #[test]
 fn leaders_move_to_preferred_nodes_that_live() {

@@ -9,14 +9,14 @@ use flotilla_types::NodeId;
 
 /// The current load of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct NodeLoad {
-    pub(super) node: NodeId,
-    pub(super) replicas: u64,
-    pub(super) preferred_leaders: u64,
+pub(in crate::metadata) struct NodeLoad {
+    pub(in crate::metadata) node: NodeId,
+    pub(in crate::metadata) replicas: u64,
+    pub(in crate::metadata) preferred_leaders: u64,
 }
 
 impl NodeLoad {
-    pub(super) fn idle(node: NodeId) -> Self {
+    pub(in crate::metadata) fn idle(node: NodeId) -> Self {
         Self {
             node,
             replicas: 0,
@@ -27,7 +27,7 @@ impl NodeLoad {
 
 /// Returns the replicas of each of `partitions` new partitions, preferred leader first. Returns `None` if there are
 /// fewer nodes than replicas, or no replicas at all.
-pub(super) fn place(
+pub(in crate::metadata) fn place(
     mut loads: Vec<NodeLoad>,
     partitions: u32,
     replication_factor: u32,

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use flotilla_types::NodeId;
 
-use super::{MetadataState, NodeDuty};
+use crate::metadata::{MetadataState, NodeDuty};
 
 /// With fewer voters, the cluster does not survive the loss of a node. So it uses every available node.
 const VOTERS_MIN: usize = 3;

@@ -3,7 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flotilla_types::NodeId;
 use proptest::prelude::*;
 
-use super::placement::{NodeLoad, place};
+use super::initial::{NodeLoad, place};
 
 fn idle(nodes: u64) -> Vec<NodeLoad> {
     (1..=nodes)

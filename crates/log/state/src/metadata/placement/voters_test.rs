@@ -1,8 +1,8 @@
 use flotilla_types::{Lineage, NodeId};
 use proptest::prelude::*;
 
-use super::test_commands::{apply, cluster, register};
-use super::{MetadataCommand, MetadataState, NodeDuty};
+use crate::metadata::test_commands::{apply, cluster, register};
+use crate::metadata::{MetadataCommand, MetadataState, NodeDuty};
 
 fn give(state: &mut MetadataState, duties: &[(u64, NodeDuty)]) {
     let duties = duties.iter().map(|(id, duty)| (NodeId::new(*id), *duty));

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use flotilla_types::{NodeId, PartitionId, RaftGroupId, TopicId};
 
-use super::placement::NodeLoad;
-use super::{MetadataState, Partition, PlannedMove};
+use super::initial::NodeLoad;
+use crate::metadata::{MetadataState, Partition, PlannedMove};
 
 /// The placement of all groups while it is being computed.
 pub(super) struct Balance<'a> {

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use flotilla_types::{ErrorCode, NodeId, PartitionId, RaftGroupId};
 
 use super::balance::Balance;
-use super::{MetadataCommand, MetadataState, NodeDuty};
 use crate::limits::REPLICATION_FACTOR_DEFAULT;
+use crate::metadata::{MetadataCommand, MetadataState, NodeDuty};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {
