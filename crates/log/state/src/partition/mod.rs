@@ -19,6 +19,7 @@
 mod admission;
 mod checkpoint;
 mod command;
+mod command_body;
 mod compaction;
 mod image;
 mod message_ids;
@@ -53,6 +54,8 @@ pub use admission::{Admission, IdAdmission, PendingBatches};
 pub use checkpoint::Checkpoint;
 pub use command::{
     Append, IdentifiedAppend, PartitionCommand, PositionedAppend, Rewrite, RewrittenBatch, Stamp,
+};
+pub use command_body::{
     append_time, batch_bytes, encode_append, encode_identified_append, encode_positioned_append,
     rewritten_batches,
 };
