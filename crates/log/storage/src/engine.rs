@@ -10,10 +10,14 @@ use parking_lot::Mutex;
 
 use crate::clock::MonotonicClock;
 use crate::config::StorageConfig;
-use crate::damage::Damage;
 use crate::entry::Completion;
 use crate::error::StorageError;
-use crate::failure::Failure;
+use crate::health::damage::Damage;
+use crate::health::failure::Failure;
+use crate::health::sealing_failures::{SealingError, SealingFailures};
+use crate::health::space::Space;
+use crate::health::usage::Usage;
+use crate::health::write_pressure::PressureGauge;
 use crate::identity::Identity;
 use crate::journal::Journal;
 use crate::life::Life;
@@ -21,11 +25,7 @@ use crate::rows::{RowQueue, RowWork};
 use crate::scrub::ScrubMeter;
 use crate::sealed::SealedLog;
 use crate::sealer_queue::{SealerQueue, SealerTask};
-use crate::sealing_failures::{SealingError, SealingFailures};
-use crate::space::Space;
 use crate::tables::{Change, Durability, RowFamily, Tables, TablesError, keys, values};
-use crate::usage::Usage;
-use crate::write_pressure::PressureGauge;
 
 pub(crate) struct Engine {
     pub(crate) config: StorageConfig,

@@ -10,26 +10,26 @@ use std::sync::atomic::AtomicU64;
 use flotilla_types::{ErrorChain, LogIndex};
 use parking_lot::Mutex;
 
-use crate::ballast::Ballast;
 use crate::config::StorageConfig;
-use crate::damage::Damage;
 use crate::denied::Denied;
 use crate::engine::{Engine, Groups, removal_rows};
 use crate::error::{IoFailure, OpenError, StorageError};
-use crate::failure::Failure;
+use crate::health::ballast::Ballast;
+use crate::health::damage::Damage;
+use crate::health::failure::Failure;
+use crate::health::sealing_failures::SealingFailures;
+use crate::health::space::Space;
+use crate::health::write_pressure::PressureGauge;
 use crate::journal::{Journal, JournalConfig, Recovered, RecoveredGroup, Writer};
 use crate::rows::{RowQueue, RowWork};
 use crate::scrub::ScrubMeter;
 use crate::sealed::{Piece, SealedLog};
 use crate::sealer_queue::SealerQueue;
-use crate::sealing_failures::SealingFailures;
 use crate::seams::Seams;
-use crate::space::Space;
 use crate::stored::{Stored, damaged, drop_leftovers};
 use crate::tables::{
     Change, Durability, EntryFamily, OpenTablesError, RowFamily, Tables, TablesError, keys, values,
 };
-use crate::write_pressure::PressureGauge;
 
 /// A log without a purge point begins at index 0 or 1.
 const LOG_START_MAX: LogIndex = LogIndex::new(1);

@@ -18,8 +18,8 @@ use parking_lot::{Condvar, Mutex};
 use crate::clock::MonotonicClock;
 use crate::entry::Completion;
 use crate::error::StorageError;
-use crate::failure::Failure;
-use crate::space::Space;
+use crate::health::failure::Failure;
+use crate::health::space::Space;
 use crate::tables::{Change, Durability, Tables, TablesError};
 
 /// Maximum number of changes in one write to the table.

@@ -15,9 +15,9 @@ use std::collections::VecDeque;
 use flotilla_types::{LogId, LogIndex, RaftGroupId};
 use parking_lot::Mutex;
 
+use crate::health::usage::Usage;
 use crate::life::Life;
 use crate::tables::EntryFamily;
-use crate::usage::Usage;
 
 /// Consecutive entries in one location: a segment file or a leftover run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

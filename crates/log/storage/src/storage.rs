@@ -7,19 +7,19 @@ use flotilla_types::{ClusterId, Lineage, NodeId, RaftGroupId};
 use parking_lot::Mutex;
 
 use crate::config::StorageConfig;
-use crate::damage::DamageListener;
 use crate::engine::Engine;
 use crate::entry::Completion;
 use crate::error::{OpenError, StorageError};
 use crate::group::GroupLog;
+use crate::health::damage::DamageListener;
+use crate::health::sealing_failures::SealingError;
+use crate::health::usage::Usage;
+use crate::health::write_pressure::{PressureListener, WritePressure};
 use crate::identity::Identity;
 use crate::open;
-use crate::sealing_failures::SealingError;
 use crate::seams::{Seams, Worker};
 use crate::tables::{Change, Durability, RowFamily, keys, values};
-use crate::usage::Usage;
 use crate::workers::Workers;
-use crate::write_pressure::{PressureListener, WritePressure};
 
 /// A handle to the store of one data directory. It is cheap to clone.
 ///

@@ -12,7 +12,7 @@ use flotilla_types::ErrorChain;
 
 use crate::engine::Engine;
 use crate::error::{IoFailure, OpenError, StorageError};
-use crate::failure::Failure;
+use crate::health::failure::Failure;
 use crate::journal::Writer;
 use crate::rows::RowWriter;
 use crate::scrub::Scrub;

@@ -25,33 +25,26 @@ mod block;
 mod cache;
 mod chain;
 mod check;
-#[cfg(test)]
-mod crash_test;
 mod file;
 mod files;
 mod format;
 mod group;
 mod handle;
-#[cfg(test)]
-mod handle_test;
-#[cfg(test)]
-mod model;
 mod mutation;
-#[cfg(test)]
-mod past;
 mod queue;
 mod read;
 mod recovery;
 mod release;
 mod replay;
-#[cfg(test)]
-mod rig;
 mod scan;
 mod shared;
 mod slowness;
 mod spares;
 mod table;
 mod writer;
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

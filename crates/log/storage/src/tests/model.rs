@@ -12,12 +12,12 @@ use bytes::Bytes;
 use flotilla_types::{LogIndex, RaftGroupId};
 use parking_lot::Mutex;
 
+use super::observed::{GroupModel, Groups, describe, matches, observe};
+use super::rig::{Rig, entry, log_id};
 use crate::disk::CrashStyle;
 use crate::entry::Completion;
 use crate::error::StorageError;
 use crate::group::Row;
-use crate::observed::{GroupModel, Groups, describe, matches, observe};
-use crate::rig::{Rig, entry, log_id};
 
 /// An operation of a test. Numbers are reduced to valid ones.
 #[derive(Clone, Copy, Debug)]

@@ -5,8 +5,8 @@ use std::fs;
 use bytes::Bytes;
 use flotilla_types::{ClusterId, Lineage, NodeId};
 
+use super::rig::{Rig, World, entries};
 use crate::error::{OpenError, StorageError};
-use crate::rig::{Rig, World, entries};
 use crate::tables::{Change, Durability, RowFamily, keys, values};
 
 fn on_both(test: impl Fn(Rig)) {

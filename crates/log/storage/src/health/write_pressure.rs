@@ -161,7 +161,7 @@ const fn is_full(was_full: bool, bytes: u64, bytes_max: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rig::HandClock;
+    use crate::tests::rig::HandClock;
 
     fn gauge() -> PressureGauge {
         let mut config = StorageConfig::new("data");

@@ -10,12 +10,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_types::{LogIndex, RaftGroupId};
 
+use super::rig::{Rig, World, answer, entries, log_id, unheard};
 use crate::disk::{CrashStyle, Fault};
 use crate::error::{OpenError, StorageError};
 use crate::group::Row;
-use crate::rig::{Rig, World, answer, entries, log_id, unheard};
+use crate::health::write_pressure::WritePressure;
 use crate::tables::{RowFamily, keys};
-use crate::write_pressure::WritePressure;
 
 fn watched(rig: &Rig) -> Arc<AtomicBool> {
     let failed = Arc::new(AtomicBool::new(false));

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use flotilla_types::{LogIndex, RaftGroupId};
 
+use super::rig::{entries, entry, log_id};
 use crate::config::StorageConfig;
 use crate::disk::SimDisk;
 use crate::group::{GroupLog, Row};
-use crate::rig::{entries, entry, log_id};
 use crate::seams::{Seams, TablesFactory};
 use crate::storage::Storage;
 use crate::tables::memory::MemoryTables;

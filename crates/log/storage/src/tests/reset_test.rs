@@ -6,11 +6,11 @@ use bytes::Bytes;
 use flotilla_types::{LogIndex, RaftGroupId};
 use parking_lot::Mutex;
 
+use super::rig::{Rig, World, answer, entries, entry, log_id, unheard};
 use crate::disk::{CrashStyle, Fault};
 use crate::entry::{LogBounds, LogEntry};
 use crate::error::StorageError;
 use crate::group::Row;
-use crate::rig::{Rig, World, answer, entries, entry, log_id, unheard};
 use crate::tables::memory::Moment;
 use crate::tables::{RowFamily, keys};
 

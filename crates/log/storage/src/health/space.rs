@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use crate::ballast::Ballast;
+use super::ballast::Ballast;
+use super::write_pressure::PressureGauge;
 use crate::config::StorageConfig;
 use crate::disk::Disk;
-use crate::write_pressure::PressureGauge;
 
 /// The disk of the data directory, and the result of the last measurement.
 pub(crate) struct Space {

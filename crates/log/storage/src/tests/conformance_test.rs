@@ -8,9 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_types::{LogIndex, RaftGroupId};
 
+use super::rig::{Rig, World, entries, entry, log_id, unheard};
 use crate::error::StorageError;
 use crate::group::Row;
-use crate::rig::{Rig, World, entries, entry, log_id, unheard};
 
 fn on_both(test: impl Fn(Rig)) {
     World::both().into_iter().map(Rig::new).for_each(test);

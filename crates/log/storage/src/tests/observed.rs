@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use flotilla_types::{LogId, RaftGroupId};
 
+use super::rig::Rig;
 use crate::entry::LogEntry;
 use crate::error::StorageError;
-use crate::rig::Rig;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GroupModel {

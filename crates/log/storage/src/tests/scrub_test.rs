@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_types::{LogIndex, RaftGroupId};
 
+use super::rig::{Rig, World, entries, log_id};
 use crate::disk::Disk;
-use crate::rig::{Rig, World, entries, log_id};
 
 const GROUP: RaftGroupId = RaftGroupId::new(7);
 const WEEK: Duration = Duration::from_secs(7 * 24 * 60 * 60);

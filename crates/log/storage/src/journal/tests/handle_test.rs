@@ -10,13 +10,13 @@ use crossbeam_channel::Receiver;
 use flotilla_types::{LogId, LogIndex, RaftGroupId, Term};
 use parking_lot::Mutex;
 
-use super::format::{PAGE_BYTES, page_up};
 use super::rig::{FILE_BYTES, clock, config, entry, log_files};
-use super::{Journal, JournalConfig, Writer};
 use crate::clock::MonotonicClock;
 use crate::disk::{CrashStyle, Fault, RealDisk, SimDisk};
 use crate::entry::{Completion, LogEntry};
 use crate::error::StorageError;
+use crate::journal::format::{PAGE_BYTES, page_up};
+use crate::journal::{Journal, JournalConfig, Writer};
 use crate::life::Life;
 
 const GROUP: RaftGroupId = RaftGroupId::new(1);

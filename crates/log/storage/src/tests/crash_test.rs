@@ -5,9 +5,9 @@ use rand::{RngExt, SeedableRng};
 
 use flotilla_types::RaftGroupId;
 
+use super::model::{Model, Step};
+use super::rig::Rig;
 use crate::disk::{CrashStyle, Fault};
-use crate::model::{Model, Step};
-use crate::rig::Rig;
 
 /// A run with all operations: large runs, small ones under pressure, boundaries, leftovers that grow into a
 /// segment, purges of sealed and of absent entries, a removal, resets of groups with segments, with leftovers, with

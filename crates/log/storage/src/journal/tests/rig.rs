@@ -8,13 +8,13 @@ use bytes::Bytes;
 use flotilla_types::{LogId, LogIndex, RaftGroupId, Term};
 
 use super::model::{Model, ModelGroup, Operation};
-use super::mutation::Released;
 use super::past::{Past, Seal};
-use super::{Journal, JournalConfig, Writer};
 use crate::clock::{MonotonicClock, RealClock};
 use crate::disk::{Disk, SimDisk};
 use crate::entry::{EntryKind, LogEntry};
 use crate::error::{OpenError, StorageError};
+use crate::journal::mutation::Released;
+use crate::journal::{Journal, JournalConfig, Writer};
 
 pub(super) const FILE_BYTES: u64 = 40 << 10;
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_types::RaftGroupId;
 
+use super::rig::{Rig, entries};
 use crate::disk::Disk;
 use crate::group::Row;
-use crate::rig::{Rig, entries};
 
 /// Leaves this much free space on the disk of the rig.
 fn leave(rig: &Rig, free: u64) {

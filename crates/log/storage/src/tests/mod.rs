@@ -1,0 +1,13 @@
+//! Tests of the whole store, with their rig and their model.
+
+mod conformance_test;
+mod crash_test;
+mod directory_test;
+mod fault_test;
+mod full_disk_test;
+mod model;
+mod observed;
+mod reset_test;
+pub(crate) mod rig;
+mod scrub_test;
+mod threads_test;
