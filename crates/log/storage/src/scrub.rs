@@ -7,7 +7,6 @@
 //! Damage to the stored entries of a group is reported for this group. Damage to the journal stops the node.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use flotilla_types::{LogIndex, RaftGroupId};
@@ -23,14 +22,6 @@ const CHUNK_BYTES: usize = 256 << 10;
 const FAILURE_PAUSE: Duration = Duration::from_secs(10);
 /// Interval at which the thread checks whether it must stop.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
-
-/// Statistics of the scrub since the start.
-#[derive(Default)]
-pub(crate) struct ScrubMeter {
-    bytes: AtomicU64,
-    passes: AtomicU64,
-    pass_bytes: AtomicU64,
-}
 
 pub(crate) struct Scrub {
     engine: Arc<Engine>,
@@ -51,23 +42,6 @@ enum Stage {
 struct GroupCheck {
     ids: std::vec::IntoIter<RaftGroupId>,
     current: Option<(RaftGroupId, LogIndex)>,
-}
-
-impl ScrubMeter {
-    /// Bytes since the start, complete passes, and bytes of the current pass.
-    pub(crate) fn read(&self) -> (u64, u64, u64) {
-        let read = |number: &AtomicU64| number.load(Ordering::Relaxed);
-        (
-            read(&self.bytes),
-            read(&self.passes),
-            read(&self.pass_bytes),
-        )
-    }
-
-    fn count(&self, bytes: u64) {
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.pass_bytes.fetch_add(bytes, Ordering::Relaxed);
-    }
 }
 
 impl Scrub {
@@ -106,7 +80,7 @@ impl Scrub {
                 self.next_read = now.saturating_add(pause);
             }
             Ok(None) => {
-                self.engine.scrub.passes.fetch_add(1, Ordering::Relaxed);
+                self.engine.scrub.end_pass();
                 self.stage = Stage::Rest;
                 let next_pass = self
                     .pass_began
@@ -128,7 +102,7 @@ impl Scrub {
         match &mut self.stage {
             Stage::Rest => {
                 self.pass_began = now;
-                self.engine.scrub.pass_bytes.store(0, Ordering::Relaxed);
+                self.engine.scrub.begin_pass();
                 self.stage = Stage::Journal(FileCheck::default());
                 Ok(Some(0))
             }

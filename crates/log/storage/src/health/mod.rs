@@ -3,6 +3,7 @@
 pub(crate) mod ballast;
 pub(crate) mod damage;
 pub(crate) mod failure;
+pub(crate) mod scrub_meter;
 pub(crate) mod sealing_failures;
 pub(crate) mod space;
 pub(crate) mod usage;
