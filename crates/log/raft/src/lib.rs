@@ -9,63 +9,54 @@
 //! Callers see partitions, coordinators and metadata. Terms, votes, log indexes and snapshots are internal. This crate
 //! depends neither on the public API nor on topics: a partition is a Raft group with an ID.
 //!
+//! The folders are layers. Each uses only those below it in this table, and the single files beside them.
+//!
+//! | Folder | Contents |
+//! |---|---|
+//! | `node` | opens, bootstraps, rebuilds and deletes the groups of this node, and maintains them |
+//! | `peer` | the connections between nodes, and their protocol |
+//! | `replica` | the replicas of all three kinds, and changes of their membership |
+//! | `partition` | the replica of a partition: appends, fencing, retention and compaction |
+//! | `group` | one Raft group of any kind: proposals, leadership and quiescence |
+//! | `positions` | reads records by offset, and converts between offsets and log indexes |
+//! | `machine` | the state machines of openraft |
+//! | `log_store` | the log of openraft |
+//!
 //! Functions that call openraft or use a connection return boxed futures. The body of an `async fn` is compiled in every
 //! crate that awaits it, together with everything that it awaits. Without the boxes, each of these crates would compile
 //! openraft again.
 
 mod blocking;
 mod codec;
-mod compaction;
 mod config;
-mod coordinator;
-mod exclusion;
-mod fencing;
+mod disk_strain;
 mod group;
-mod groups;
-mod ledger;
 mod limits;
 mod log_store;
 mod machine;
-mod metadata;
-mod moving;
+mod membership;
 mod node;
 mod opaque;
-mod pace;
 mod partition;
 mod peer;
 mod positions;
-mod quiescence;
-mod removal;
-mod retention;
+mod replica;
 mod rows;
-mod scan;
-mod ticket;
 mod type_config;
 
 pub use codec::DecodeError;
-pub use compaction::{CompactionError, CompactionPlan};
 pub use config::{RaftConfig, RaftConfigError};
-pub use coordinator::Coordinator;
-pub use fencing::Fenced;
 pub use group::{Leadership, ProposeError, ReplicaProgress};
-pub use metadata::Metadata;
-pub use moving::MoveStep;
 pub use node::{GroupKind, GroupSpec, OpenGroupError, Opened, RaftNode};
 pub use opaque::Opaque;
-pub use partition::{AppendError, Partition};
+pub use partition::{
+    AppendError, Appended, CompactionError, CompactionPlan, Fenced, Partition, Submitted, Ticket,
+};
 pub use peer::{
     ConnectError, Connector, Destination, PeerServer, PeerStream, TcpConnector, WallClock,
 };
 pub use positions::{Batches, Cursor, ReadError};
-pub use ticket::{Appended, Submitted, Ticket};
+pub use replica::{Coordinator, Metadata, MoveStep};
 
 #[cfg(test)]
 mod cluster_test;
-#[cfg(test)]
-mod compaction_test;
-#[cfg(test)]
-mod log_store_test;
-#[cfg(test)]
-mod moving_test;
-#[cfg(test)]
-mod quiescence_test;

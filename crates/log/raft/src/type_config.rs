@@ -26,7 +26,6 @@ pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId,
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, u64, ()>;
 pub(crate) type SnapshotData = Cursor<Bytes>;
 pub(crate) type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, (), SnapshotData>;
-pub(crate) type Raft = openraft::Raft<TypeConfig, crate::machine::StateMachine>;
 
 impl RaftTypeConfig for TypeConfig {
     type D = Command;

@@ -18,7 +18,7 @@ use futures::{Stream, StreamExt};
 use openraft::entry::RaftPayload;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 
-pub(crate) use partition::{IndexBound, OldestKept, PartitionCell, Published};
+pub(crate) use partition::{IndexBound, OldestKept, PartitionCell, Place, Published};
 pub(crate) use small::{CoordinatorCell, MetadataCell};
 
 use crate::blocking::blocking;
@@ -27,6 +27,8 @@ use crate::rows::Image;
 use crate::type_config::{
     Payload, RaftLogId, Reply, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig,
 };
+
+pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// The state machine of a group.
 #[derive(Clone)]

@@ -21,7 +21,6 @@ use super::opening::{
 use super::{read_row, stored_membership};
 use crate::blocking::blocking;
 use crate::codec::encode_log_id;
-use crate::compaction::Place;
 use crate::log_store::{completion, wait};
 use crate::rows::{
     APPLIED, INSTALLED, Image, IndexRow, all_offset_index_keys, all_rejected_keys, checkpoint_key,
@@ -56,6 +55,16 @@ pub(crate) struct OldestKept {
     pub(crate) index: LogIndex,
     /// `None` if there is no such batch yet.
     pub(crate) appended_at: Option<Timestamp>,
+}
+
+/// Where the records at an offset are that a finished run has left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Place {
+    pub(crate) run: u64,
+    /// The entry with these records. `None` if none are left.
+    pub(crate) index: Option<LogIndex>,
+    /// The offset after the records of this entry.
+    pub(crate) end: Offset,
 }
 
 /// Where the search for an offset starts: at this index or after it.

@@ -13,8 +13,8 @@ use flotilla_types::{NodeId, RaftGroupId};
 use futures::future::BoxFuture;
 
 use super::RaftNode;
+use crate::group::RemovalProgress;
 use crate::peer::FrameKind;
-use crate::removal::RemovalProgress;
 use crate::type_config::RaftLogId;
 
 /// Time limit for the response of a leader. It is short because other replicas wait for their turn.

@@ -9,9 +9,9 @@ use flotilla_types::RaftGroupId;
 
 use super::{OpenGroupError, RaftNode};
 use crate::codec::{DecodeError, decode_log_id, encode_log_id};
-use crate::groups::Replica;
 use crate::log_store::{completion, wait};
 use crate::machine::read_row;
+use crate::replica::Replica;
 use crate::rows::exclusion_key;
 use crate::type_config::RaftLogId;
 
@@ -62,7 +62,7 @@ impl RaftNode {
     }
 
     /// Called before a replica is emptied. `by` is the log ID of the membership that no longer contains it. See
-    /// [`Exclusion`](crate::exclusion::Exclusion).
+    /// [`Exclusion`](crate::group::Exclusion).
     pub(super) async fn note_exclusion(&self, id: RaftGroupId, by: RaftLogId) -> io::Result<()> {
         self.note_durably(exclusion_key(id), Some(encode_log_id(&by)))
             .await

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::RaftNode;
-use crate::groups::Replica;
+use crate::replica::Replica;
 
 /// Time limit for purging the log of one group.
 const COMPACTION_LIMIT: Duration = Duration::from_secs(30);

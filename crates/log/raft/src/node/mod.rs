@@ -25,24 +25,17 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::quiesce::UNCONFIRMED_MAX;
-pub(crate) use self::strained_disk::has_strained_disk;
-
 use self::peers::most_advanced;
 use self::rebuild::{Parked, Stage};
 use crate::blocking::blocking;
 use crate::config::{RaftConfig, RaftConfigError};
-use crate::coordinator::Coordinator;
-use crate::exclusion::Exclusion;
-use crate::group::{Group, GroupParts};
-use crate::groups::{GroupTable, Replica};
-use crate::log_store::LogStore;
-use crate::machine::{CoordinatorCell, Machine, MetadataCell, PartitionCell, StateMachine};
-use crate::metadata::Metadata;
-use crate::pace::Pace;
+use crate::group::{Exclusion, Group, GroupParts};
+use crate::log_store::{LogStore, Pace};
+use crate::machine::{CoordinatorCell, Machine, MetadataCell, PartitionCell, Raft, StateMachine};
+use crate::membership::Belonging;
 use crate::partition::Partition;
-use crate::peer::{Belonging, Connector, Credentials, Links, NetworkFactory, PeerServer};
-use crate::type_config::Raft;
+use crate::peer::{Connector, Credentials, Links, NetworkFactory, PeerServer};
+use crate::replica::{Coordinator, GroupTable, Metadata, Replica};
 
 /// Time limit for stopping the groups. With a full disk they would wait for space.
 const STOP_LIMIT: Duration = Duration::from_secs(5);

@@ -12,13 +12,12 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tonic::transport::Channel;
 
-use super::quiesce::{self, UNCONFIRMED_MAX};
-use super::{OpenGroupError, RaftNode};
+use super::{OpenGroupError, RaftNode, quiesce};
 use crate::blocking::blocking;
 use crate::config::RaftConfig;
-use crate::group::{Group, Leadership};
-use crate::groups::GroupTable;
+use crate::group::{Group, Leadership, UNCONFIRMED_MAX};
 use crate::peer::{Clocks, ConnectError, LinkState, PeerLink, WallClock};
+use crate::replica::GroupTable;
 use crate::rows::{address_key, all_address_keys, position_of};
 
 /// More nodes than any cluster has.

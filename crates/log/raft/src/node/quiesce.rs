@@ -9,15 +9,12 @@ use futures::StreamExt;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::RaftNode;
-use crate::group::Group;
-use crate::quiescence::QuietClaim;
+use crate::group::{Group, QuietClaim, UNCONFIRMED_MAX};
 
 /// Interval at which a node checks its groups.
 const ROUND: Duration = Duration::from_millis(250);
 /// Number of rounds after which the claim that a group is idle is repeated.
 const ROUNDS_BETWEEN_CLAIMS: u32 = 8;
-/// If a follower receives no claim for this long, it stops regarding the group as idle and looks for a leader.
-pub(crate) const UNCONFIRMED_MAX: Duration = Duration::from_secs(7);
 /// Maximum number of claims in one message.
 const CLAIMS_PER_MESSAGE: usize = 4_096;
 /// Time limit for the response to a message with claims.

@@ -23,10 +23,10 @@ use tokio::time::Instant;
 use super::peers::most_advanced;
 use super::{Birth, GroupKind, GroupSpec, OpenGroupError, RaftNode};
 use crate::codec::{DecodeError, FORMAT, Reader};
-use crate::groups::Replica;
+use crate::group::RemovalProgress;
 use crate::log_store::{completion, wait};
 use crate::peer::FrameKind;
-use crate::removal::{RemovalProgress, VOTERS_MIN};
+use crate::replica::{Replica, VOTERS_MIN};
 use crate::rows::{exclusion_key, parked_key};
 use crate::type_config::RaftLogId;
 

@@ -8,29 +8,18 @@
 
 use std::time::Duration;
 
-use flotilla_storage::Storage;
 use flotilla_types::NodeId;
 use futures::future::join_all;
 
 use super::RaftNode;
 use super::peers::most_advanced;
+use crate::disk_strain::strained_for;
 use crate::group::Group;
 
-/// If the disk has been slow or full for this long, no leadership is transferred to this node.
-const SUSPICIOUS: Duration = Duration::from_millis(500);
 /// If the disk has been slow or full for this long, the node transfers its leaderships.
 const HANDOVER_DUE: Duration = Duration::from_secs(2);
 /// Time limit for a leadership transfer.
 const HANDOVER_LIMIT: Duration = Duration::from_secs(1);
-
-/// Whether other nodes should lead instead of this one.
-pub(crate) fn has_strained_disk(storage: &Storage) -> bool {
-    strained_for(storage) > SUSPICIOUS
-}
-
-fn strained_for(storage: &Storage) -> Duration {
-    storage.slow_for().max(storage.no_room_for())
-}
 
 impl RaftNode {
     /// The peers that respond and whose disks are fast enough.

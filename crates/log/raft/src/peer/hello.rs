@@ -9,9 +9,9 @@ use flotilla_types::{ClusterId, Incarnation, Lineage, NodeId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
-use super::belonging::Belonging;
 use super::frame::{FrameKind, OutgoingFrame};
 use crate::codec::{DecodeError, FORMAT, Reader};
+use crate::membership::Belonging;
 
 const FORMAT_VERSION: u32 = 2;
 
@@ -251,8 +251,8 @@ impl From<&HelloError> for Farewell {
 mod tests {
     use flotilla_types::FoundingId;
 
-    use super::super::belonging::Membership;
     use super::*;
+    use crate::membership::Membership;
 
     const PEER: NodeId = NodeId::new(2);
 

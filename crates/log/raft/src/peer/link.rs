@@ -18,8 +18,7 @@ use super::connector::{ConnectError, Connector, Destination};
 use super::frame::FrameKind;
 use super::hello::Credentials;
 use super::message::{Reply, encode_claims};
-use crate::quiescence::QuietClaim;
-use crate::removal::RemovalProgress;
+use crate::group::{QuietClaim, RemovalProgress};
 
 /// After a peer has reported a slow or full disk, no leadership is transferred to it for this long.
 const STRAIN_MEMORY: Duration = Duration::from_secs(10);

@@ -12,8 +12,7 @@ use openraft::raft::{
 };
 
 use crate::codec::{DecodeError, FORMAT, Reader, Writer, from_stored, to_log_id, to_stored};
-use crate::quiescence::QuietClaim;
-use crate::removal::RemovalProgress;
+use crate::group::{QuietClaim, RemovalProgress};
 use crate::type_config::{RaftLogId, SnapshotMeta, TypeConfig, Vote};
 
 type AppendRequest = AppendEntriesRequest<TypeConfig>;

@@ -12,7 +12,6 @@
 //! either gets its response within a time limit or fails. A request that did neither would block log purging
 //! forever.
 
-mod belonging;
 mod clocks;
 mod coming_snapshot;
 mod connection;
@@ -26,7 +25,6 @@ mod outage;
 mod server;
 mod wire;
 
-pub(crate) use belonging::{Belonging, Membership};
 pub(crate) use clocks::Clocks;
 pub use clocks::WallClock;
 pub(crate) use connection::LinkState;

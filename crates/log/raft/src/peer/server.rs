@@ -28,9 +28,9 @@ use super::message::{
 };
 use super::wire::{self, PREFACE, PeerStream, Reader, SILENCE_MAX, Stream, WireError, Writer};
 use crate::codec::DecodeError;
-use crate::group::Group;
-use crate::groups::{GroupTable, Replica};
-use crate::node::{UNCONFIRMED_MAX, has_strained_disk};
+use crate::disk_strain::has_strained_disk;
+use crate::group::{Group, UNCONFIRMED_MAX};
+use crate::replica::{GroupTable, Replica};
 use crate::type_config::TypeConfig;
 
 /// Maximum number of responses that wait to be sent on one connection.

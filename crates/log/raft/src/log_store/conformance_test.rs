@@ -8,8 +8,8 @@ use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
+use super::LogStore;
 use crate::cluster_test::show_logs;
-use crate::log_store::LogStore;
 use crate::machine::{Machine, MetadataCell, StateMachine};
 use crate::type_config::TypeConfig;
 

@@ -1,5 +1,12 @@
 //! One Raft group on this node: the functions that partitions, coordinators and the metadata group share.
 
+mod exclusion;
+mod leaving;
+mod quiescence;
+
+#[cfg(test)]
+mod quiescence_test;
+
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Deref;
@@ -16,14 +23,20 @@ use openraft::raft::{ClientWriteResult, ReadPolicy, TransferLeaderRequest};
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
-use crate::exclusion::Exclusion;
+pub(crate) use self::exclusion::Exclusion;
+use self::leaving::Leaving;
+pub(crate) use self::leaving::RemovalProgress;
+use self::quiescence::Quiescence;
+pub(crate) use self::quiescence::{QuietClaim, UNCONFIRMED_MAX};
 use crate::limits::GROUP_COMMAND_BYTES_MAX;
+use crate::machine::Raft;
 use crate::opaque::Opaque;
-use crate::quiescence::Quiescence;
-use crate::removal::{ENTRIES_BEHIND_MAX, Leaving};
 use crate::type_config::{
-    Callback, Command, CommittedLeaderId, Raft, Reply, StoredMembership, TypeConfig, Vote,
+    Callback, Command, CommittedLeaderId, Reply, StoredMembership, TypeConfig, Vote,
 };
+
+/// A replica that lacks no more entries than this can become a voter. It catches up during the change.
+pub(crate) const ENTRIES_BEHIND_MAX: u64 = 64;
 
 /// The leader of a group, as known to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use flotilla_state::partition::{Outcome, PartitionCommand};
 use flotilla_types::{FencingToken, JobName, Offset, ProducerEpoch, SourcePosition, Timestamp};
 
-use crate::partition::{AppendError, Partition};
+use super::{AppendError, Partition};
 
 /// The state of a partition after a fencing entry.
 #[derive(Clone, Debug, PartialEq, Eq)]

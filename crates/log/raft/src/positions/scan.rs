@@ -6,9 +6,9 @@ use flotilla_state::partition::batch_bytes;
 use flotilla_storage::{EntryKind, GroupLog, LogEntry};
 use flotilla_types::Offset;
 
-use crate::compaction::batches_at;
+use super::compacted::batches_at;
+use super::{Batches, Cursor, ReadError, corrupt};
 use crate::machine::PartitionCell;
-use crate::positions::{Batches, Cursor, ReadError, corrupt};
 
 /// Selects the batches of a range from the entries that contain them.
 pub(crate) struct Scan {

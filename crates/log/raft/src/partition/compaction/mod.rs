@@ -4,7 +4,6 @@
 //! Only the leader works. If it fails, the next one continues where the log ends.
 
 mod newest;
-mod place;
 mod source;
 
 use std::ops::Range;
@@ -21,12 +20,12 @@ use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::newest::NewestOffsets;
-pub(crate) use self::place::{Place, batches_at, first_kept};
 use self::source::Source;
+use super::{AppendError, Partition};
 use crate::blocking::blocking;
-use crate::partition::AppendError;
-use crate::positions::{self, ReadError, corrupt};
-use crate::{Partition, ProposeError};
+use crate::group::ProposeError;
+use crate::positions;
+use crate::positions::{ReadError, corrupt};
 
 /// Bytes of batches in one entry, approximately.
 const ENTRY_BYTES: usize = 1 << 20;

@@ -3,6 +3,11 @@
 //! An operation completes here only when storage reports that it is durable. Entries can be read as soon as they
 //! are appended, before they are durable: replication to followers runs in parallel with the sync on this node.
 
+mod pace;
+
+#[cfg(test)]
+mod conformance_test;
+
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds, RangeInclusive};
@@ -14,9 +19,9 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, RaftLogReader};
 use tokio::sync::oneshot;
 
+pub(crate) use self::pace::Pace;
 use crate::blocking::blocking;
 use crate::codec::{decode_vote, encode_vote, from_log_id, from_stored, to_log_id, to_stored};
-use crate::pace::Pace;
 use crate::type_config::{CommittedLeaderId, Entry, RaftLogId, TypeConfig, Vote};
 
 /// Maximum bytes of entries in one replication request.

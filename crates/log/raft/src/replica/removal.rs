@@ -8,68 +8,21 @@
 //!   committed. No majority of the previous membership is possible without one of these voters. So neither the
 //!   entries nor the votes that the replica loses are needed.
 //! - A majority of an even earlier membership might include the replica itself when it is back. Its
-//!   [`Exclusion`](crate::exclusion::Exclusion) prevents this.
+//!   [`Exclusion`](crate::group::Exclusion) prevents this.
 //! - The replica has stopped before its last request. It therefore acknowledges nothing afterwards that could count
 //!   for a later membership.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeSet;
 
 use flotilla_types::NodeId;
 use openraft::ChangeMembers;
-use parking_lot::Mutex;
-use tokio::time::Instant;
 
-use crate::groups::Replica;
-use crate::type_config::{RaftLogId, StoredMembership};
+use super::Replica;
+use crate::group::RemovalProgress;
+use crate::type_config::StoredMembership;
 
-/// A replica that lacks no more entries than this can become a voter. It catches up during the change.
-pub(crate) const ENTRIES_BEHIND_MAX: u64 = 64;
 /// With fewer voters than this, the others cannot commit a membership without one of them.
 pub(crate) const VOTERS_MIN: usize = 3;
-/// A replica that wants to leave repeats its request within this time.
-const LEAVING_LIMIT: Duration = Duration::from_secs(2);
-
-/// The replicas that have recently asked to be removed. While they are listed here, they are not added by a move.
-/// Otherwise they could never delete their data.
-#[derive(Default)]
-pub(crate) struct Leaving {
-    asked: Mutex<BTreeMap<NodeId, Instant>>,
-}
-
-impl Leaving {
-    fn note(&self, replica: NodeId) {
-        self.asked.lock().insert(replica, Instant::now());
-    }
-
-    pub(crate) fn contains(&self, replica: NodeId) -> bool {
-        let mut asked = self.asked.lock();
-        asked.retain(|_, at| at.elapsed() < LEAVING_LIMIT);
-        asked.contains_key(&replica)
-    }
-}
-
-/// Progress of removing a replica or adding it again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RemovalProgress {
-    /// The request is fulfilled by the committed membership with this log ID.
-    Settled(RaftLogId),
-    /// The change is in progress. The replica must ask again.
-    Moving,
-    /// This node does not lead the group, or a majority has not confirmed it.
-    NotLeader,
-    /// There are too few other replicas to continue without this one.
-    Needed,
-}
-
-impl RemovalProgress {
-    fn settled(membership: &StoredMembership) -> Self {
-        match membership.log_id() {
-            Some(id) => Self::Settled(*id),
-            None => Self::Moving,
-        }
-    }
-}
 
 impl Replica {
     /// Removes a replica from the membership.

@@ -8,11 +8,11 @@ use flotilla_types::RaftGroupId;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
+use super::AppendError;
+use super::ticket::Appended;
 use crate::group::ProposeError;
 use crate::machine::PartitionCell;
 use crate::opaque::Opaque;
-use crate::partition::AppendError;
-use crate::ticket::Appended;
 
 /// The proposals without an outcome.
 #[derive(Default)]

@@ -4,6 +4,9 @@
 //! blank entries and membership changes. A read starts at the entry from the sparse index and scans forward. A
 //! consumer that continues to read keeps a [`Cursor`] and needs no lookup.
 
+mod compacted;
+mod scan;
+
 use std::io;
 
 use bytes::Bytes;
@@ -12,11 +15,13 @@ use flotilla_state::partition::append_time;
 use flotilla_storage::{GroupLog, LogEntry, StorageError};
 use flotilla_types::{LogIndex, Offset, Timestamp};
 
+pub(crate) use self::compacted::batches_at;
+use self::compacted::first_kept;
+use self::scan::Scan;
+pub(crate) use self::scan::batch_of;
 use crate::blocking::blocking;
-use crate::compaction::first_kept;
 use crate::machine::{IndexBound, OldestKept, PartitionCell, Published};
 use crate::rows::{IndexRow, all_offset_index_keys, offset_index_key};
-use crate::scan::{Scan, batch_of};
 
 /// Minimum and maximum bytes of entries that are read from storage at a time.
 const READ_BYTES_MIN: usize = 64 << 10;

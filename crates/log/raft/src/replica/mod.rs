@@ -1,13 +1,23 @@
 //! The Raft groups that are open on this node, by ID.
 
+mod coordinator;
+mod metadata;
+mod moving;
+mod removal;
+
+#[cfg(test)]
+mod moving_test;
+
 use std::collections::BTreeMap;
 
 use flotilla_types::RaftGroupId;
 use parking_lot::RwLock;
 
-use crate::coordinator::Coordinator;
+pub use self::coordinator::Coordinator;
+pub use self::metadata::Metadata;
+pub use self::moving::MoveStep;
+pub(crate) use self::removal::VOTERS_MIN;
 use crate::group::Group;
-use crate::metadata::Metadata;
 use crate::partition::Partition;
 use crate::type_config::StoredMembership;
 

@@ -4,10 +4,8 @@ use flotilla_state::partition::{RewrittenBatch, append_time};
 use flotilla_storage::GroupLog;
 use flotilla_types::{LogIndex, Offset, Timestamp};
 
-use super::place::batches_at;
 use crate::machine::PartitionCell;
-use crate::positions::{ReadError, find, hole_at, read_entries};
-use crate::scan::batch_of;
+use crate::positions::{ReadError, batch_of, batches_at, find, hole_at, read_entries};
 
 /// Bytes of entries that are read at a time.
 const READ_BYTES: usize = 2 << 20;

@@ -5,8 +5,8 @@ use std::cell::Cell;
 use flotilla_types::{NodeId, Offset};
 use tokio::time::timeout;
 
+use super::moving::SILENCE_MAX;
 use crate::cluster_test::{BIRTH_PATIENCE, Cluster, GROUP, LIMIT, batch, now, spec};
-use crate::moving::SILENCE_MAX;
 use crate::{GroupSpec, MoveStep, Partition, RaftConfig};
 
 /// More entries than a replica may lack when it becomes a voter.

@@ -8,6 +8,15 @@
 //! rejected, the batches behind it no longer have the right offsets, and `apply` ignores them. The appender then
 //! waits for the outcomes of all proposals and starts again from the applied state.
 
+mod compaction;
+mod fencing;
+mod ledger;
+mod retention;
+mod ticket;
+
+#[cfg(test)]
+mod compaction_test;
+
 use std::sync::Arc;
 
 use flotilla_batch::RecordBatch;
@@ -19,12 +28,15 @@ use flotilla_types::{Defect, LogIndex, Offset, RaftGroupId, SourcePosition, Term
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
+pub use self::compaction::{CompactionError, CompactionPlan};
+pub use self::fencing::Fenced;
+use self::ledger::{Ledger, Unanswered};
+use self::ticket::{Accepted, appended};
+pub use self::ticket::{Appended, Submitted, Ticket};
 use crate::group::{Group, Leadership, ProposeError, ReplicaProgress};
-use crate::ledger::{Ledger, Unanswered};
 use crate::machine::{PartitionCell, Published};
 use crate::opaque::Opaque;
 use crate::positions::{self, Batches, Cursor, ReadError};
-use crate::ticket::{Accepted, Appended, Submitted, Ticket, appended};
 use crate::type_config::Reply;
 
 /// Why a batch was not appended.

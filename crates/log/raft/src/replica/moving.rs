@@ -17,11 +17,11 @@ use flotilla_types::NodeId;
 use futures::future::BoxFuture;
 use openraft::ChangeMembers;
 
-use crate::coordinator::Coordinator;
-use crate::groups::Replica;
-use crate::metadata::Metadata;
+use super::Replica;
+use super::coordinator::Coordinator;
+use super::metadata::Metadata;
+use crate::group::ENTRIES_BEHIND_MAX;
 use crate::partition::Partition;
-use crate::removal::ENTRIES_BEHIND_MAX;
 use crate::type_config::StoredMembership;
 
 /// Time limit for a leadership transfer.

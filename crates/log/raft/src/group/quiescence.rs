@@ -27,9 +27,11 @@ use openraft::async_runtime::{Instant as _, WatchReceiver};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
-use crate::group::Group;
+use super::Group;
 use crate::type_config::{RaftLogId, Vote};
 
+/// If a follower receives no claim for this long, it stops regarding the group as idle and looks for a leader.
+pub(crate) const UNCONFIRMED_MAX: Duration = Duration::from_secs(7);
 /// Time limit for renewing the lease of a leader whose group becomes active again.
 const RENEWAL_LIMIT: Duration = Duration::from_millis(500);
 

@@ -4,8 +4,7 @@ use flotilla_config::TopicConfig;
 use flotilla_state::partition::{Outcome, PartitionCommand, PartitionState, RetentionStep};
 use flotilla_types::{Offset, Timestamp};
 
-use crate::Partition;
-use crate::partition::AppendError;
+use super::{AppendError, Partition};
 
 impl Partition {
     /// Proposes the next retention step, if one is due. Returns whether it proposed one.

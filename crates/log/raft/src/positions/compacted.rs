@@ -2,20 +2,10 @@
 
 use flotilla_state::partition::{RewrittenBatch, rewritten_batches};
 use flotilla_storage::GroupLog;
-use flotilla_types::{LogIndex, Offset, Timestamp};
+use flotilla_types::{Offset, Timestamp};
 
-use crate::machine::{OldestKept, PartitionCell};
-use crate::positions::{ReadError, hole_at, read_entries};
-
-/// Where the records at an offset are that a finished run has left.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
-    pub(crate) run: u64,
-    /// The entry with these records. `None` if none are left.
-    pub(crate) index: Option<LogIndex>,
-    /// The offset after the records of this entry.
-    pub(crate) end: Offset,
-}
+use super::{ReadError, hole_at, read_entries};
+use crate::machine::{OldestKept, PartitionCell, Place};
 
 /// The batches that a place has. `None` if a later run has moved them in the meantime.
 pub(crate) async fn batches_at(

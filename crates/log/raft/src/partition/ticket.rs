@@ -5,8 +5,8 @@ use flotilla_state::partition::{Admission, KnownRecord, Outcome, PendingBatches}
 use flotilla_types::{Offset, RaftGroupId, Term};
 use tokio::sync::oneshot;
 
+use super::{AppendError, Partition};
 use crate::group::ProposeError;
-use crate::partition::{AppendError, Partition};
 use crate::type_config::Reply;
 
 /// The position of an appended batch.

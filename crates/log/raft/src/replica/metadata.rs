@@ -9,8 +9,8 @@ use tokio::sync::watch;
 
 use crate::group::{Group, Leadership, ProposeError};
 use crate::machine::MetadataCell;
+use crate::membership::Membership;
 use crate::opaque::Opaque;
-use crate::peer::Membership;
 use crate::type_config::Reply;
 
 /// A replica of the metadata. Clones refer to the same replica.
