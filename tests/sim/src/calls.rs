@@ -138,7 +138,7 @@ pub(crate) async fn carry_out(node: &RaftNode, request: Request, now: Timestamp)
             token,
             instance,
         } => match partition(node, group) {
-            Ok(partition) => fence(&partition, (job, token, instance), now).await,
+            Ok(partition) => fence(&partition, job, token, instance, now).await,
             Err(answer) => answer,
         },
         Request::HandOver(group, to) => match partition(node, group) {
@@ -195,7 +195,9 @@ async fn append_identified(
 
 async fn fence(
     partition: &Partition,
-    (job, token, instance): (JobName, FencingToken, u64),
+    job: JobName,
+    token: FencingToken,
+    instance: u64,
     now: Timestamp,
 ) -> Answer {
     if let Err(error) = partition.wait_settled().await {

@@ -179,8 +179,8 @@ pub(crate) fn batch(
 }
 
 /// Converts a record that was read for the history.
-pub(crate) fn seen((offset, value): &(flotilla_types::Offset, Option<Vec<u8>>)) -> SeenRecord {
-    let text = value.as_deref().map(String::from_utf8_lossy);
+pub(crate) fn seen(offset: flotilla_types::Offset, value: Option<&[u8]>) -> SeenRecord {
+    let text = value.map(String::from_utf8_lossy);
     let value = text.and_then(|text| {
         let (value, padding) = text.split_once(' ')?;
         (padding.len() == PADDING).then(|| value.parse().ok())?

@@ -356,14 +356,22 @@ impl Run {
             let mut stored = StoredLog {
                 log_start: At::new(first.log_start.get()),
                 high_watermark: At::new(first.high_watermark.get()),
-                records: first.records.iter().map(seen).collect(),
+                records: first
+                    .records
+                    .iter()
+                    .map(|(offset, value)| seen(*offset, value.as_deref()))
+                    .collect(),
             };
             let mut next = first.next;
             while next < first.high_watermark {
                 let read = read_from(&partition, next)
                     .await
                     .map_err(|error| error.to_string())?;
-                stored.records.extend(read.records.iter().map(seen));
+                stored.records.extend(
+                    read.records
+                        .iter()
+                        .map(|(offset, value)| seen(*offset, value.as_deref())),
+                );
                 if read.next <= next {
                     return Err(format!("reading stands still at {next}"));
                 }

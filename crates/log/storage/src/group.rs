@@ -183,7 +183,7 @@ impl GroupLog {
             .engine
             .tables
             .last_row_at_or_before(RowFamily::Rows, &key, &floor)?;
-        Ok(found.map(named_by_user))
+        Ok(found.map(|(key, value)| named_by_user(&key, value)))
     }
 
     /// The first `count_max` rows of a range of keys, in order.
@@ -194,7 +194,10 @@ impl GroupLog {
     ) -> Result<Vec<KeyValue>, StorageError> {
         let range = keys::row(self.id(), &range.start)..keys::row(self.id(), &range.end);
         let rows = self.engine.tables.rows(RowFamily::Rows, range, count_max)?;
-        Ok(rows.into_iter().map(named_by_user).collect())
+        Ok(rows
+            .into_iter()
+            .map(|(key, value)| named_by_user(&key, value))
+            .collect())
     }
 
     /// Allows the entries up to `applied`, which are committed and applied, to leave the journal. Boundaries are
@@ -262,8 +265,8 @@ impl GroupLog {
     }
 }
 
-fn named_by_user((key, value): KeyValue) -> KeyValue {
-    let user_key = keys::user_key_of_row(&key).map(<[u8]>::to_vec);
+fn named_by_user(key: &[u8], value: Vec<u8>) -> KeyValue {
+    let user_key = keys::user_key_of_row(key).map(<[u8]>::to_vec);
     (
         user_key.expect("row keys begin with their group, which bounded the search"),
         value,

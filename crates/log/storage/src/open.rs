@@ -105,8 +105,8 @@ fn open_directory(
     }
     let free = free_bytes(&dir, seams)?;
     let pressure = Arc::new(PressureGauge::new(&config, Arc::clone(&seams.clock)));
-    let space = Space::new(&config, Arc::clone(&seams.disk), (pressure, ballast), free);
-    let engine = assemble((config, space), seams, (journal, tables));
+    let space = Space::new(&config, Arc::clone(&seams.disk), pressure, ballast, free);
+    let engine = assemble(config, space, seams, journal, tables);
     engine.identity.lock().clone_from(&stored.identity);
     bring_together(&engine, stored, &recovered).map_err(|error| failed(&dir, error))?;
     Ok((engine, writer))
@@ -119,9 +119,11 @@ fn free_bytes(dir: &Path, seams: &Seams) -> Result<u64, IoFailure> {
 
 /// Connects the parts of a store, with the callbacks between them.
 fn assemble(
-    (config, space): (StorageConfig, Space),
+    config: StorageConfig,
+    space: Space,
     seams: &Seams,
-    (journal, tables): (Journal, Arc<dyn Tables>),
+    journal: Journal,
+    tables: Arc<dyn Tables>,
 ) -> Arc<Engine> {
     let pressure = Arc::clone(space.pressure());
     let engine = Arc::new(Engine {
@@ -231,7 +233,7 @@ fn bring_together(
             groups.open(*id).set_removed();
         } else {
             let tables = engine.tables.as_ref();
-            let mut pieces = stored.take_pieces(tables, (*id, known.life))?;
+            let mut pieces = stored.take_pieces(tables, *id, known.life)?;
             let purged = known.last_purged.map(|purged| purged.index);
             let kept = pieces.split_off(pieces.partition_point(|piece| Some(piece.last) <= purged));
             for piece in &pieces {
@@ -358,7 +360,7 @@ mod tests {
         LogId::new(Term::new(1), LogIndex::new(index))
     }
 
-    fn piece((first, last): (u64, u64)) -> Piece {
+    fn piece(first: u64, last: u64) -> Piece {
         Piece {
             first: LogIndex::new(first),
             last: LogIndex::new(last),
@@ -372,7 +374,8 @@ mod tests {
     /// the journal.
     fn missing(
         pieces: &[(u64, u64)],
-        (last_purged, sealed): (Option<u64>, Option<u64>),
+        last_purged: Option<u64>,
+        sealed: Option<u64>,
         range: Option<(u64, u64)>,
     ) -> Option<u64> {
         let known = RecoveredGroup {
@@ -381,39 +384,43 @@ mod tests {
             range: range.map(|(first, last)| (id(first), id(last))),
             ..RecoveredGroup::default()
         };
-        let pieces: Vec<_> = pieces.iter().copied().map(piece).collect();
+        let pieces: Vec<_> = pieces
+            .iter()
+            .copied()
+            .map(|(first, last)| piece(first, last))
+            .collect();
         first_missing(&known, &pieces).map(LogIndex::get)
     }
 
     #[test]
     fn complete_logs_miss_nothing() {
-        assert_eq!(missing(&[], (None, None), None), None);
-        assert_eq!(missing(&[], (None, None), Some((0, 5))), None);
-        assert_eq!(missing(&[], (Some(40), None), Some((41, 50))), None);
-        assert_eq!(missing(&[], (Some(40), Some(20)), None), None);
-        assert_eq!(missing(&[(0, 0), (1, 7)], (None, Some(7)), None), None);
-        assert_eq!(missing(&[(1, 7)], (None, None), Some((1, 9))), None);
-        assert_eq!(missing(&[(1, 7)], (None, Some(7)), Some((8, 9))), None);
+        assert_eq!(missing(&[], None, None, None), None);
+        assert_eq!(missing(&[], None, None, Some((0, 5))), None);
+        assert_eq!(missing(&[], Some(40), None, Some((41, 50))), None);
+        assert_eq!(missing(&[], Some(40), Some(20), None), None);
+        assert_eq!(missing(&[(0, 0), (1, 7)], None, Some(7), None), None);
+        assert_eq!(missing(&[(1, 7)], None, None, Some((1, 9))), None);
+        assert_eq!(missing(&[(1, 7)], None, Some(7), Some((8, 9))), None);
         assert_eq!(
-            missing(&[(1, 7), (8, 30)], (Some(5), Some(30)), Some((31, 31))),
+            missing(&[(1, 7), (8, 30)], Some(5), Some(30), Some((31, 31))),
             None
         );
     }
 
     #[test]
     fn the_first_entry_that_is_nowhere_is_named() {
-        assert_eq!(missing(&[(2, 7)], (None, Some(7)), None), Some(1));
-        assert_eq!(missing(&[], (None, None), Some((3, 5))), Some(1));
-        assert_eq!(missing(&[(9, 20)], (Some(7), Some(20)), None), Some(8));
-        assert_eq!(missing(&[(1, 7), (9, 20)], (None, Some(20)), None), Some(8));
-        assert_eq!(missing(&[(1, 7)], (None, Some(9)), Some((10, 12))), Some(8));
-        assert_eq!(missing(&[(1, 7)], (None, Some(7)), Some((9, 12))), Some(8));
-        assert_eq!(missing(&[], (None, Some(4)), None), Some(1));
+        assert_eq!(missing(&[(2, 7)], None, Some(7), None), Some(1));
+        assert_eq!(missing(&[], None, None, Some((3, 5))), Some(1));
+        assert_eq!(missing(&[(9, 20)], Some(7), Some(20), None), Some(8));
+        assert_eq!(missing(&[(1, 7), (9, 20)], None, Some(20), None), Some(8));
+        assert_eq!(missing(&[(1, 7)], None, Some(9), Some((10, 12))), Some(8));
+        assert_eq!(missing(&[(1, 7)], None, Some(7), Some((9, 12))), Some(8));
+        assert_eq!(missing(&[], None, Some(4), None), Some(1));
     }
 
     #[test]
     fn a_journal_that_ends_before_a_segment_has_lost_its_end() {
-        assert_eq!(missing(&[(1, 7)], (None, None), Some((1, 5))), Some(6));
-        assert_eq!(missing(&[(1, 7)], (None, None), None), Some(0));
+        assert_eq!(missing(&[(1, 7)], None, None, Some((1, 5))), Some(6));
+        assert_eq!(missing(&[(1, 7)], None, None, None), Some(0));
     }
 }

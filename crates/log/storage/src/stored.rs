@@ -113,7 +113,8 @@ impl Stored {
     pub(crate) fn take_pieces(
         &mut self,
         tables: &dyn Tables,
-        (id, life): (RaftGroupId, Life),
+        id: RaftGroupId,
+        life: Life,
     ) -> Result<Vec<Piece>, TablesError> {
         let pieces = self.pieces.remove(&id).unwrap_or_default();
         let known = |lives: &BTreeMap<_, _>| lives.get(&id).copied().unwrap_or_default();

@@ -305,7 +305,13 @@ impl Member {
         let Some(Answer::Read(read)) = field.ask(node, request).await else {
             return fetching.unknown("no answer");
         };
-        let mut fetched = Fetched::of(named(partition), read.records.iter().map(seen).collect());
+        let mut fetched = Fetched::of(
+            named(partition),
+            read.records
+                .iter()
+                .map(|(offset, value)| seen(*offset, value.as_deref()))
+                .collect(),
+        );
         fetched.rebalanced = [named(partition)].into();
         fetching.ok(fetched);
         if read.next <= held.position || read.records.is_empty() {

@@ -74,7 +74,7 @@ pub(super) async fn contend(mut field: ClientContext, number: u64) {
         let token = FencingToken::of_coordinator(0, count);
         write(&mut field, &mut process, token).await;
         if field.rng.random_bool(0.5) {
-            release(&mut field, &mut guess, &process, (&owner, token)).await;
+            release(&mut field, &mut guess, &process, &owner, token).await;
         }
         // Another process may already own the job.
         write(&mut field, &mut process, token).await;
@@ -118,7 +118,8 @@ async fn release(
     field: &mut ClientContext,
     guess: &mut Guess,
     process: &Process,
-    (owner, token): (&MemberId, FencingToken),
+    owner: &MemberId,
+    token: FencingToken,
 ) {
     let pending = process.begin(JobRelease {
         job: JOB.to_owned(),
@@ -141,7 +142,7 @@ async fn release(
 async fn write(field: &mut ClientContext, process: &mut Process, token: FencingToken) {
     let mut guess = Guess::new(field);
     let instance = field.rng.random();
-    let Some(epoch) = fence(field, &mut guess, (token, instance)).await else {
+    let Some(epoch) = fence(field, &mut guess, token, instance).await else {
         return;
     };
     let mut sequence = 0;
@@ -182,7 +183,8 @@ async fn write(field: &mut ClientContext, process: &mut Process, token: FencingT
 async fn fence(
     field: &mut ClientContext,
     guess: &mut Guess,
-    (token, instance): (FencingToken, u64),
+    token: FencingToken,
+    instance: u64,
 ) -> Option<ProducerEpoch> {
     for _ in 0..5 {
         let request = Request::Fence {

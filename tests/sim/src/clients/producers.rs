@@ -58,7 +58,7 @@ pub(super) async fn idempotent(mut field: ClientContext, group: RaftGroupId) {
                 epoch: ProducerEpoch::new(0),
                 base_sequence: Sequence::new(sequence),
             };
-            if !send_surely(&mut field, &mut guess, &process, (group, producer), &values).await {
+            if !send_surely(&mut field, &mut guess, &process, group, producer, &values).await {
                 break;
             }
             sequence += u32::try_from(values.len()).unwrap_or(u32::MAX);
@@ -71,7 +71,8 @@ async fn send_surely(
     field: &mut ClientContext,
     guess: &mut Guess,
     process: &Process,
-    (group, producer): (RaftGroupId, BatchProducer),
+    group: RaftGroupId,
+    producer: BatchProducer,
     values: &[RecordValue],
 ) -> bool {
     let stamp = ProducerStamp {

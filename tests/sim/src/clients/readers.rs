@@ -40,7 +40,11 @@ pub(super) async fn follow(mut field: ClientContext, group: RaftGroupId) {
                         continue;
                     }
                     position = read.next;
-                    let records = read.records.iter().map(seen).collect();
+                    let records = read
+                        .records
+                        .iter()
+                        .map(|(offset, value)| seen(*offset, value.as_deref()))
+                        .collect();
                     fetching.ok(Fetched::of(named(group), records));
                 }
                 Some(Answer::Refused { reason, leader }) => {

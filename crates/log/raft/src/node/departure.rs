@@ -67,8 +67,10 @@ impl RaftNode {
 
     /// The log ID of the committed membership, if this node is not part of it.
     async fn excluded_by(&self, id: RaftGroupId, others: &[NodeId]) -> Option<RaftLogId> {
-        let question = (FrameKind::Expel, ANSWER_LIMIT);
-        match self.ask_others(id, others, question).await {
+        match self
+            .ask_others(id, others, FrameKind::Expel, ANSWER_LIMIT)
+            .await
+        {
             Some(RemovalProgress::Settled(membership)) => Some(membership),
             _ => None,
         }

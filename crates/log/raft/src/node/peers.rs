@@ -91,7 +91,8 @@ impl RaftNode {
         tasks.spawn(watch_state(link.peer, state, self.groups.clone()));
         tasks.spawn(keep_pinging(
             Arc::downgrade(link),
-            (self.groups.clone(), self.links.clocks.clone()),
+            self.groups.clone(),
+            self.links.clocks.clone(),
             self.config.clone(),
         ));
     }
@@ -256,7 +257,8 @@ fn on_silent(peer: NodeId, groups: &GroupTable) {
 /// Runs until the connection is closed.
 async fn keep_pinging(
     link: Weak<PeerLink>,
-    (groups, clocks): (Arc<GroupTable>, Arc<Clocks>),
+    groups: Arc<GroupTable>,
+    clocks: Arc<Clocks>,
     config: RaftConfig,
 ) {
     let mut pings = interval(config.ping_interval());

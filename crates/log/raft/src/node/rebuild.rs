@@ -286,7 +286,7 @@ impl RaftNode {
         let mut replicas = spec.replicas.clone();
         let known = self.known_peers().into_iter();
         replicas.extend(known.filter(|peer| !spec.replicas.contains(peer)));
-        self.ask_others(spec.id, &replicas, (kind, ANSWER_LIMIT))
+        self.ask_others(spec.id, &replicas, kind, ANSWER_LIMIT)
             .await
     }
 
@@ -295,7 +295,8 @@ impl RaftNode {
         &self,
         group: RaftGroupId,
         replicas: &[NodeId],
-        (kind, limit): (FrameKind, Duration),
+        kind: FrameKind,
+        limit: Duration,
     ) -> Option<RemovalProgress> {
         for other in replicas {
             // There is no connection to this node itself.

@@ -228,7 +228,7 @@ async fn run(mut dialer: Dialer, mut queued: mpsc::Receiver<OutgoingFrame>, shar
     let mut complaints = Complaints::default();
     while !queued.is_closed() {
         match timeout(CONNECT_TIMEOUT, open(&dialer)).await {
-            Ok(Ok(opened)) => {
+            Ok(Ok((reader, writer))) => {
                 attempt = 0;
                 complaints.end(&dialer);
                 tracing::debug!(peer = %dialer.peer, connection = ?dialer.kind, "connected to a peer");
@@ -238,7 +238,7 @@ async fn run(mut dialer: Dialer, mut queued: mpsc::Receiver<OutgoingFrame>, shar
                     ConnectionKind::Data | ConnectionKind::Snapshot => PATIENCE,
                 };
                 let gatherer = Gatherer::new(&mut queued, patience);
-                let ended = serve(gatherer, opened, &shared).await;
+                let ended = serve(gatherer, reader, writer, &shared).await;
                 shared.fail_all(dialer.peer);
                 tracing::debug!(peer = %dialer.peer, connection = ?dialer.kind, ?ended, "disconnected from a peer");
             }
@@ -293,7 +293,7 @@ impl Complaints {
             // Only one of the connections to a peer logs the outage.
             let address = dialer.address.borrow().clone();
             self.outage
-                .note((dialer.peer, &address), &outage::reason(error));
+                .note(dialer.peer, &address, &outage::reason(error));
         }
     }
 
@@ -372,7 +372,8 @@ async fn open(dialer: &Dialer) -> Result<(Reader, Writer), OpenError> {
 /// Transfers frames until one direction ends.
 async fn serve(
     mut queued: Gatherer<'_>,
-    (mut reader, mut writer): (Reader, Writer),
+    mut reader: Reader,
+    mut writer: Writer,
     shared: &Shared,
 ) -> Result<(), WireError> {
     let sending = async {

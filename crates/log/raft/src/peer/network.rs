@@ -122,7 +122,7 @@ impl Network {
     /// Sends a request on the control connection and waits for the response.
     async fn ask(&self, kind: FrameKind, body: Bytes, limit: Duration) -> Result<Reply, RpcError> {
         let link = self.link()?;
-        self.ask_over(&link.control, kind, body, (RPCTypes::Vote, limit))
+        self.ask_over(&link.control, kind, body, RPCTypes::Vote, limit)
             .await
     }
 
@@ -131,7 +131,8 @@ impl Network {
         connection: &PeerConnection,
         kind: FrameKind,
         body: impl Into<Pieces>,
-        (action, limit): (RPCTypes, Duration),
+        action: RPCTypes,
+        limit: Duration,
     ) -> Result<Reply, RpcError> {
         let answer = connection
             .send(kind, self.group, 0, body)
@@ -402,8 +403,8 @@ impl Network {
         let mut part = (FrameKind::SnapshotHead, head);
         loop {
             let (kind, body) = part;
-            let timing = (RPCTypes::InstallSnapshot, limit);
-            let reply = self.ask_over(connection, kind, body, timing).await?;
+            let action = RPCTypes::InstallSnapshot;
+            let reply = self.ask_over(connection, kind, body, action, limit).await?;
             part = match reply {
                 Reply::HigherVote(vote) => return Ok(SnapshotResponse::new(vote)),
                 Reply::Here if kind == FrameKind::SnapshotEnd => return Err(unexpected(&reply)),

@@ -26,7 +26,7 @@ struct Told {
 
 impl Outage {
     /// Records a failed attempt.
-    pub(super) fn note(&mut self, (peer, address): (NodeId, &str), reason: &str) {
+    pub(super) fn note(&mut self, peer: NodeId, address: &str, reason: &str) {
         if self.is_news(Instant::now(), reason) {
             tracing::warn!("cannot reach node {peer} at {address}: {reason}");
         }

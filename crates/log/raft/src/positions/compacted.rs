@@ -11,7 +11,8 @@ use crate::machine::{OldestKept, PartitionCell, Place};
 pub(crate) async fn batches_at(
     log: &GroupLog,
     cell: &PartitionCell,
-    (offset, place): (Offset, Place),
+    offset: Offset,
+    place: Place,
 ) -> Result<Option<Vec<RewrittenBatch>>, ReadError> {
     let Some(index) = place.index else {
         return Ok(Some(Vec::new()));
@@ -42,7 +43,7 @@ pub(crate) async fn first_kept(
 ) -> Result<Result<OldestKept, Offset>, ReadError> {
     offset = offset.max(cell.compacted_before(oldest));
     while let Some(place) = cell.place_of(offset) {
-        let Some(batches) = batches_at(log, cell, (offset, place)).await? else {
+        let Some(batches) = batches_at(log, cell, offset, place).await? else {
             continue;
         };
         let mut batches = batches.iter();

@@ -144,7 +144,7 @@ async fn find_kept(
         index: first,
         offset: start,
     };
-    if let Some(kept) = walk.go_on(log, cell, (applied, oldest)).await? {
+    if let Some(kept) = walk.go_on(log, cell, applied, oldest).await? {
         return Ok(kept);
     }
     if let Some(row) =
@@ -153,7 +153,7 @@ async fn find_kept(
         walk.index = walk.index.max(row.index);
     }
     while walk.index <= applied && walk.offset < published.high_watermark {
-        if let Some(kept) = walk.go_on(log, cell, (applied, oldest)).await? {
+        if let Some(kept) = walk.go_on(log, cell, applied, oldest).await? {
             return Ok(kept);
         }
     }
@@ -190,7 +190,8 @@ impl Walk {
         &mut self,
         log: &GroupLog,
         cell: &PartitionCell,
-        (applied, oldest): (LogIndex, Timestamp),
+        applied: LogIndex,
+        oldest: Timestamp,
     ) -> Result<Option<OldestKept>, ReadError> {
         let range = self.index..applied.next();
         let entries = read_entries(log, range, READ_BYTES_MIN).await?;

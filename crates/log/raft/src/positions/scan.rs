@@ -74,7 +74,7 @@ impl Scan {
         while !self.is_nearly_full()
             && let Some(place) = cell.place_of(self.next_offset)
         {
-            let Some(left) = batches_at(log, cell, (self.next_offset, place)).await? else {
+            let Some(left) = batches_at(log, cell, self.next_offset, place).await? else {
                 continue;
             };
             self.is_compacted = true;

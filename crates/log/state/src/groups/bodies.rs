@@ -62,7 +62,7 @@ impl PartitionBody {
 }
 
 impl HoldingBody {
-    pub(super) fn new((partition, generation): (PartitionId, Generation)) -> Self {
+    pub(super) fn new(partition: PartitionId, generation: Generation) -> Self {
         Self {
             topic: partition.topic.get(),
             index: partition.index.get(),
@@ -98,7 +98,7 @@ impl SubscriptionBody {
 }
 
 impl InterestBody {
-    pub(super) fn new((interest, next_topic): &(Interest, TopicId)) -> Self {
+    pub(super) fn new(interest: &Interest, next_topic: TopicId) -> Self {
         let (topic, pattern) = match interest {
             Interest::Topic(name) => (Some(name.to_string()), None),
             Interest::Pattern(pattern) => (None, Some(pattern.clone())),

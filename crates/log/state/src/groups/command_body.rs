@@ -194,7 +194,10 @@ impl CommandBody {
             } => Self::Assign {
                 group: group.to_string(),
                 based_on,
-                targets: targets.iter().map(TargetBody::new).collect(),
+                targets: targets
+                    .iter()
+                    .map(|(member, partitions)| TargetBody::new(member, partitions))
+                    .collect(),
                 now_ms: now.as_millis(),
             },
             CoordinatorCommand::Release {
@@ -205,7 +208,10 @@ impl CommandBody {
             } => Self::Release {
                 group: group.to_string(),
                 member: member.to_string(),
-                partitions: partitions.into_iter().map(HoldingBody::new).collect(),
+                partitions: partitions
+                    .into_iter()
+                    .map(|(partition, since)| HoldingBody::new(partition, since))
+                    .collect(),
                 now_ms: now.as_millis(),
             },
             CoordinatorCommand::Leave { group, member, now } => Self::Leave {
@@ -267,9 +273,17 @@ impl CommandBody {
                 now,
             } => Self::Settle {
                 group: group.to_string(),
-                offsets: settlement.offsets.iter().map(settled_numbers).collect(),
+                offsets: settlement
+                    .offsets
+                    .iter()
+                    .map(|&(partition, offset)| settled_numbers(partition, offset))
+                    .collect(),
                 topics: numbered(settlement.topics, TopicId::get),
-                interests: settlement.interests.iter().map(InterestBody::new).collect(),
+                interests: settlement
+                    .interests
+                    .iter()
+                    .map(|(interest, next)| InterestBody::new(interest, *next))
+                    .collect(),
                 now_ms: now.as_millis(),
             },
         }
@@ -392,7 +406,10 @@ impl CommandBody {
             } => CoordinatorCommand::Settle {
                 group: group_id(WHAT, &group)?,
                 settlement: Settlement {
-                    offsets: offsets.iter().map(read_settled).collect(),
+                    offsets: offsets
+                        .iter()
+                        .map(|&(topic, index, offset)| read_settled(topic, index, offset))
+                        .collect(),
                     topics: numbered(topics, TopicId::new),
                     interests: interests
                         .into_iter()
@@ -405,12 +422,12 @@ impl CommandBody {
     }
 }
 
-fn settled_numbers((partition, offset): &(PartitionId, Offset)) -> (u64, u32, u64) {
+fn settled_numbers(partition: PartitionId, offset: Offset) -> (u64, u32, u64) {
     (partition.topic.get(), partition.index.get(), offset.get())
 }
 
-fn read_settled((topic, index, offset): &(u64, u32, u64)) -> (PartitionId, Offset) {
-    (partition_id(*topic, *index), Offset::new(*offset))
+fn read_settled(topic: u64, index: u32, offset: u64) -> (PartitionId, Offset) {
+    (partition_id(topic, index), Offset::new(offset))
 }
 
 /// Converts the topic of each count with `topic`.
@@ -420,7 +437,7 @@ fn numbered<A, B>(counts: Vec<(A, u32)>, topic: impl Fn(A) -> B) -> Vec<(B, u32)
 }
 
 impl TargetBody {
-    fn new((member, partitions): &(MemberId, Vec<PartitionId>)) -> Self {
+    fn new(member: &MemberId, partitions: &[PartitionId]) -> Self {
         let partitions = partitions.iter().copied().map(PartitionBody::new);
         Self {
             member: member.to_string(),

@@ -119,7 +119,11 @@ impl CoordinatorState {
     pub fn encode(&self) -> Vec<u8> {
         let image = StateImage {
             joins: self.joins,
-            groups: self.groups.iter().map(group_image).collect(),
+            groups: self
+                .groups
+                .iter()
+                .map(|(id, group)| group_image(id, group))
+                .collect(),
             jobs: JobsImage::new(&self.jobs),
             swept_at_ms: self.swept_at.map(Timestamp::as_millis),
             services: (self.services != Services::default()).then(|| self.services.clone()),
@@ -157,15 +161,23 @@ impl CoordinatorState {
     }
 }
 
-fn group_image((id, group): (&GroupId, &Group)) -> GroupImage {
+fn group_image(id: &GroupId, group: &Group) -> GroupImage {
     GroupImage {
         id: id.to_string(),
         membership_version: group.membership_version,
         generation: group.generation.get(),
         last_assignment_version: group.last_assignment_version,
         active_at_ms: group.active_at.as_millis(),
-        members: group.members.iter().map(member_image).collect(),
-        offsets: group.offsets.iter().map(offset_image).collect(),
+        members: group
+            .members
+            .iter()
+            .map(|(id, member)| member_image(id, member))
+            .collect(),
+        offsets: group
+            .offsets
+            .iter()
+            .map(|(partition, committed)| offset_image(partition, committed))
+            .collect(),
         settled: settled_image(&group.settled),
         protocol: (group.protocol != GroupProtocol::Flotilla).then(|| group.protocol.clone()),
     }
@@ -179,7 +191,7 @@ fn settled_image(settled: &Settled) -> Option<SettledImage> {
     let interests = settled
         .interests
         .iter()
-        .map(|(interest, next)| InterestBody::new(&(interest.clone(), *next)));
+        .map(|(interest, next)| InterestBody::new(interest, *next));
     Some(SettledImage {
         topics: topics.map(|(topic, count)| (topic.get(), *count)).collect(),
         interests: interests.collect(),
@@ -278,10 +290,12 @@ fn check_holdings(group: &Group) -> Result<(), DecodeError> {
     Ok(())
 }
 
-fn member_image((id, member): (&MemberId, &Member)) -> MemberImage {
+fn member_image(id: &MemberId, member: &Member) -> MemberImage {
     let holdings = |holdings: &BTreeMap<PartitionId, Generation>| {
-        let holdings = holdings.iter().map(|(of, since)| (*of, *since));
-        holdings.map(HoldingBody::new).collect()
+        holdings
+            .iter()
+            .map(|(of, since)| HoldingBody::new(*of, *since))
+            .collect()
     };
     let awaited = member.awaited.iter().copied().map(PartitionBody::new);
     MemberImage {
@@ -324,7 +338,7 @@ fn read_member(image: MemberImage) -> Result<(MemberId, Member), DecodeError> {
     Ok((member_id(WHAT, &image.id)?, member))
 }
 
-fn offset_image((partition, committed): (&PartitionId, &CommittedOffset)) -> OffsetImage {
+fn offset_image(partition: &PartitionId, committed: &CommittedOffset) -> OffsetImage {
     OffsetImage {
         topic: partition.topic.get(),
         index: partition.index.get(),

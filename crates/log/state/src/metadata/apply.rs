@@ -45,10 +45,7 @@ impl MetadataState {
                 replication_factor,
                 config,
                 is_internal,
-            } => {
-                let topic = (name, *is_internal);
-                self.create_topic(topic, *partitions, *replication_factor, config)
-            }
+            } => self.create_topic(name, *is_internal, *partitions, *replication_factor, config),
             MetadataCommand::AlterTopic { name, set, unset } => self.alter_topic(name, set, unset),
             MetadataCommand::AddPartitions { name, total } => self.add_partitions(name, *total),
             MetadataCommand::DeleteTopic { name } => self.delete_topic(name),
@@ -185,7 +182,8 @@ impl MetadataState {
 
     fn create_topic(
         &mut self,
-        (name, is_internal): (&TopicName, bool),
+        name: &TopicName,
+        is_internal: bool,
         partitions: u32,
         replication_factor: u32,
         config: &[(String, String)],

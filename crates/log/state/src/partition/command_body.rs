@@ -127,8 +127,8 @@ impl PartitionCommand {
             }
             Self::IdentifiedAppend(append) => {
                 let batch = append.batch.as_bytes();
-                let ids = (append.window_ms, &append.records[..]);
-                let mut out = identified_envelope(timestamp, ids, batch.len());
+                let mut out =
+                    identified_envelope(timestamp, append.window_ms, &append.records, batch.len());
                 out.put_slice(batch);
                 out.freeze()
             }
@@ -212,7 +212,7 @@ pub fn encode_identified_append(
     window_ms: u32,
     records: &[IdentifiedRecord],
 ) -> Bytes {
-    let mut out = identified_envelope(stamp.timestamp, (window_ms, records), batch.len());
+    let mut out = identified_envelope(stamp.timestamp, window_ms, records, batch.len());
     batch.stamp_into(stamp.base_offset, stamp.leader_epoch, &mut out);
     out.freeze()
 }
@@ -265,7 +265,8 @@ pub fn append_time(entry_payload: &[u8]) -> Option<Timestamp> {
 
 fn identified_envelope(
     timestamp: Timestamp,
-    (window_ms, records): (u32, &[IdentifiedRecord]),
+    window_ms: u32,
+    records: &[IdentifiedRecord],
     batch_bytes: usize,
 ) -> BytesMut {
     let body_bytes = IDS_HEAD_BYTES + records.len() * ID_BYTES + batch_bytes;

@@ -157,7 +157,11 @@ impl PartitionState {
             next_offset: self.next_offset.get(),
             log_start: self.log_start.get(),
             max_timestamp_ms: self.max_timestamp.map(Timestamp::as_millis),
-            producers: self.producers.iter().map(producer_image).collect(),
+            producers: self
+                .producers
+                .iter()
+                .map(|(id, producer, last_append)| producer_image(id, producer, last_append))
+                .collect(),
             checkpoints: self.checkpoints.iter().map(checkpoint_image).collect(),
             open: self.open.map(|open| OpenIntervalImage {
                 bytes: open.bytes,
@@ -165,7 +169,11 @@ impl PartitionState {
                 last_row: open.last_row.get(),
                 bytes_since_row: open.bytes_since_row,
             }),
-            owners: self.owners.iter().map(owner_image).collect(),
+            owners: self
+                .owners
+                .iter()
+                .map(|(job, owner)| owner_image(job, owner))
+                .collect(),
             owner_floors: self.owners.floors().map(FencingToken::get).collect(),
             message_ids: message_ids_image(&self.message_ids),
             message_id_window_ms: self.message_ids.window_ms,
@@ -247,7 +255,9 @@ fn ensure(holds: bool, contradiction: &'static str) -> Result<(), DecodeError> {
 }
 
 fn producer_image(
-    (id, producer, last_append): (ProducerId, &KnownProducer, Timestamp),
+    id: ProducerId,
+    producer: &KnownProducer,
+    last_append: Timestamp,
 ) -> ProducerImage {
     let batches = producer.batches().map(|batch| BatchImage {
         base_sequence: batch.base_sequence.get(),
@@ -348,7 +358,7 @@ fn restore_run(image: &RunImage) -> CompactionRun {
     }
 }
 
-fn owner_image((job, owner): (&JobName, &Owner)) -> OwnerImage {
+fn owner_image(job: &JobName, owner: &Owner) -> OwnerImage {
     let position = owner.position.as_ref();
     OwnerImage {
         job: job.to_string(),

@@ -120,7 +120,7 @@ impl Model {
     }
 
     /// The expected outcome for a batch with this identity in the current state.
-    fn expect(&self, id: u64, (epoch, sequence, record_count): (u16, u32, u32)) -> Expected {
+    fn expect(&self, id: u64, epoch: u16, sequence: u32, record_count: u32) -> Expected {
         let sent = self.sent(id);
         let Some(last) = sent.last() else {
             return if sequence == 0 {
@@ -153,7 +153,7 @@ impl Model {
         }
     }
 
-    fn append(&mut self, id: Option<u64>, (epoch, sequence, record_count): (u16, u32, u32)) {
+    fn append(&mut self, id: Option<u64>, epoch: u16, sequence: u32, record_count: u32) {
         if let Some(id) = id {
             let (sent, last_ms) = self.producers.entry(id).or_default();
             sent.push(SentBatch {
@@ -226,23 +226,24 @@ fn play(
             let identity = id.map_or((0, 0, *record_count), |id| {
                 model.choose(id, *sequence, *record_count)
             });
-            let by = id.map(|id| producer(id, identity.0, identity.1));
-            let batch = small_batch(identity.2, now, by);
+            let (epoch, sequence, count) = identity;
+            let by = id.map(|id| producer(id, epoch, sequence));
+            let batch = small_batch(count, now, by);
             let base = model.next_offset;
             let stamped = if *stamped_for_next { base } else { base + 1 };
             let payload = encode_append(&batch, stamp(now, Offset::new(stamped)));
             let expected = match id {
                 _ if !stamped_for_next => Expected::WrongOffset,
-                Some(id) => model.expect(*id, identity),
+                Some(id) => model.expect(*id, epoch, sequence, count),
                 None => Expected::Appended,
             };
             let outcome = apply(state, index, &payload);
             assert!(
-                expected.matches(outcome, base, identity.2),
+                expected.matches(outcome, base, count),
                 "{entry:?} {identity:?} came out as {outcome:?}, not as {expected:?}"
             );
             if matches!(expected, Expected::Appended) {
-                model.append(*id, identity);
+                model.append(*id, epoch, sequence, count);
             }
             model.forget_silent();
             payload

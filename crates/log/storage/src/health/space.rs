@@ -31,7 +31,8 @@ impl Space {
     pub(crate) fn new(
         config: &StorageConfig,
         disk: Arc<dyn Disk>,
-        (pressure, ballast): (Arc<PressureGauge>, Ballast),
+        pressure: Arc<PressureGauge>,
+        ballast: Ballast,
         free_bytes: u64,
     ) -> Self {
         let space = Self {

@@ -55,8 +55,10 @@ impl BlockBuilder {
     pub(crate) fn write(
         &mut self,
         file: &dyn DiskFile,
-        (position, ahead_bytes): (u64, u64),
-        (generation, write): (Generation, WriteNumber),
+        position: u64,
+        ahead_bytes: u64,
+        generation: Generation,
+        write: WriteNumber,
         records: &mut Vec<FrameRecord>,
     ) -> io::Result<()> {
         let header = BlockHeader {

@@ -38,7 +38,7 @@ impl CacheBudget {
     }
 
     /// Adds entries up to `last`, which are on disk. Their payloads may now be removed from memory.
-    pub(crate) fn add(&mut self, group: &Arc<Group>, last: LogId, (count, bytes): (usize, usize)) {
+    pub(crate) fn add(&mut self, group: &Arc<Group>, last: LogId, count: usize, bytes: usize) {
         let bytes = bytes + count * ENTRY_OVERHEAD_BYTES;
         self.bytes += bytes;
         self.written.push_back(Run {

@@ -77,12 +77,13 @@ impl Chain {
         let first_frame = current.frames.len();
         let ahead_bytes = current.ahead_bytes(block_bytes);
         let handle = &current.handle;
-        let stamp = (handle.generation, write);
         block
             .write(
                 &*handle.file,
-                (current.position, ahead_bytes),
-                stamp,
+                current.position,
+                ahead_bytes,
+                handle.generation,
+                write,
                 &mut current.frames,
             )
             .map_err(|error| IoFailure::new("write", &handle.path, error))?;

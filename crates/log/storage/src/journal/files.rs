@@ -133,7 +133,8 @@ impl Journal {
         let spans = file.groups.iter().filter_map(|(id, span)| {
             let group = self.shared.group(*id)?;
             let index = group.index.lock();
-            let mut entries = entries_in(&index, file.handle.sequence, (*span)?);
+            let (first, last) = (*span)?;
+            let mut entries = entries_in(&index, file.handle.sequence, first, last);
             let (first, ..) = entries.next()?;
             let last = entries.next_back().map_or(first, |(last, ..)| last);
             Some((*id, first.index, last.index))

@@ -66,7 +66,7 @@ impl Journal {
             .into_iter()
             .map(|(id, index)| (id, Arc::new(Group::new(id, index))))
             .collect();
-        let shared = Shared::new(config, (disk, clock), spares, (groups, chain.files));
+        let shared = Shared::new(config, disk, clock, spares, groups, chain.files);
         let shared = Arc::new(shared);
         let (queue, mutations) = queue();
         let is_fresh = chain.end.current.is_none();

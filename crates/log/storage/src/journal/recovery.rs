@@ -196,7 +196,7 @@ fn find_files(
     }
     let found = sequences.into_iter().map(|sequence| {
         let path = config.directory.join(file_name(sequence));
-        open_file(disk, &path, (sequence, config.salt))
+        open_file(disk, &path, sequence, config.salt)
     });
     found.collect()
 }
@@ -204,7 +204,8 @@ fn find_files(
 fn open_file(
     disk: &dyn Disk,
     path: &Path,
-    (sequence, salt): (FileSequence, u64),
+    sequence: FileSequence,
+    salt: u64,
 ) -> Result<Found, OpenError> {
     let opened = disk.open(path).and_then(|file| {
         let bytes = file.bytes()?;

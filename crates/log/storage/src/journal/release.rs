@@ -98,7 +98,7 @@ impl Writer {
             if index.drops_in_flight > 0 {
                 return None;
             }
-            leftovers.collect(&group, &index, (file.handle.sequence, *span));
+            leftovers.collect(&group, &index, file.handle.sequence, *span);
         }
         Some(leftovers)
     }
@@ -138,7 +138,8 @@ impl Leftovers {
         &mut self,
         group: &Arc<Group>,
         index: &GroupIndex,
-        (file, span): (FileSequence, Option<IndexSpan>),
+        file: FileSequence,
+        span: Option<IndexSpan>,
     ) {
         if let Some(removal) = &index.removal {
             if removal.file == Some(file) {
@@ -174,7 +175,7 @@ impl Leftovers {
         let Some((first, last)) = span else {
             return;
         };
-        for (id, slot, old) in entries_in(index, file, (first, last)) {
+        for (id, slot, old) in entries_in(index, file, first, last) {
             let cached = index.cached(id.index).cloned();
             self.bytes += FRAME_HEADER_BYTES as u64 + u64::from(slot.payload_bytes);
             let what = Item::Entry {
@@ -200,7 +201,8 @@ impl Leftovers {
 pub(super) fn entries_in(
     index: &GroupIndex,
     file: FileSequence,
-    (first, last): IndexSpan,
+    first: LogIndex,
+    last: LogIndex,
 ) -> impl DoubleEndedIterator<Item = (LogId, Slot, Place)> {
     #[expect(
         clippy::reversed_empty_ranges,
@@ -229,7 +231,7 @@ impl Leftover {
             } => {
                 let payload = match cached {
                     Some(payload) => payload.clone(),
-                    None => read_entry(from, (group, *id), (slot, *old))?,
+                    None => read_entry(from, group, *id, slot, *old)?,
                 };
                 let header = FrameHeader {
                     kind: FrameKind::Moved,
@@ -288,8 +290,10 @@ impl Leftover {
 
 fn read_entry(
     file: &JournalFileHandle,
-    (group, id): (RaftGroupId, LogId),
-    (slot, place): (&Slot, Place),
+    group: RaftGroupId,
+    id: LogId,
+    slot: &Slot,
+    place: Place,
 ) -> Result<Bytes, StorageError> {
     let meant = Meant::Entry {
         group,

@@ -60,9 +60,11 @@ pub(crate) type FailureCallback = Box<dyn FnOnce(&StorageError) + Send>;
 impl Shared {
     pub(crate) fn new(
         config: JournalConfig,
-        (disk, clock): (Arc<dyn Disk>, Arc<dyn MonotonicClock>),
+        disk: Arc<dyn Disk>,
+        clock: Arc<dyn MonotonicClock>,
         spares: Spares,
-        (groups, files): (HashMap<RaftGroupId, Arc<Group>>, FileTable),
+        groups: HashMap<RaftGroupId, Arc<Group>>,
+        files: FileTable,
     ) -> Self {
         Self {
             config,

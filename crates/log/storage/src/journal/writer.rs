@@ -402,7 +402,7 @@ fn publish<'a>(
             drop(index);
             if let Some(last) = entries.last() {
                 let bytes = entries.iter().map(|entry| entry.payload.len()).sum();
-                cache.add(group, last.id, (entries.len(), bytes));
+                cache.add(group, last.id, entries.len(), bytes);
             }
         }
         Change::Vote { group, .. } => publish_drop(group, frames, |index| {

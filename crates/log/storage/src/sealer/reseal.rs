@@ -30,9 +30,9 @@ impl Sealer {
         };
         if piece.family == EntryFamily::Leftovers {
             match self.copy_to_segment(&log, &piece) {
-                Ok(Some(segment)) => self.replace((&log, life), piece, segment)?,
+                Ok(Some(segment)) => self.replace(&log, life, piece, segment)?,
                 Ok(None) => {}
-                Err(error) => self.on_failed_copy(&log, (life, first), error)?,
+                Err(error) => self.on_failed_copy(&log, life, first, error)?,
             }
         }
         Ok(true)
@@ -43,7 +43,8 @@ impl Sealer {
     fn on_failed_copy(
         &mut self,
         log: &SealedLog,
-        (life, first): (Life, LogIndex),
+        life: Life,
+        first: LogIndex,
         error: StorageError,
     ) -> Result<(), StorageError> {
         match error {
@@ -60,7 +61,8 @@ impl Sealer {
 
     fn replace(
         &mut self,
-        (log, life): (&SealedLog, Life),
+        log: &SealedLog,
+        life: Life,
         leftovers: Piece,
         segment: SegmentFile,
     ) -> Result<(), StorageError> {

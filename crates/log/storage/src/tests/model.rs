@@ -143,7 +143,7 @@ impl Model {
                 group,
                 count,
                 bytes,
-            } => self.append(rig, group, (count, bytes)),
+            } => self.append(rig, group, count, bytes),
             Step::Truncate { group, count } => self.truncate(rig, group, count),
             Step::Purge { group, ahead } => self.purge(rig, group, ahead),
             Step::Vote { group } => self.vote(rig, group),
@@ -154,7 +154,7 @@ impl Model {
                 group,
                 unapplied,
                 boundary,
-            } => self.seal(rig, group, (unapplied, boundary)),
+            } => self.seal(rig, group, unapplied, boundary),
         }
     }
 
@@ -220,7 +220,7 @@ impl Model {
             .reset_group(RaftGroupId::new(id), Box::new(done));
     }
 
-    fn append(&mut self, rig: &Rig, id: u32, (count, bytes): (u64, usize)) {
+    fn append(&mut self, rig: &Rig, id: u32, count: u64, bytes: usize) {
         let Some(mut group) = self.group(id) else {
             return;
         };
@@ -336,7 +336,7 @@ impl Model {
         rig.group(id).write_rows(last, vec![row], done);
     }
 
-    fn seal(&mut self, rig: &Rig, id: u32, (unapplied, boundary): (u64, bool)) {
+    fn seal(&mut self, rig: &Rig, id: u32, unapplied: u64, boundary: bool) {
         let Some(group) = self.group(id) else {
             return;
         };

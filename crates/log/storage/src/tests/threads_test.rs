@@ -215,8 +215,12 @@ fn readers_never_see_two_lives_at_once_and_take_no_reset_for_damage() {
 }
 
 /// Appends entries until an append gets no response, and returns its index.
-fn append_until_full(log: &GroupLog, first: u64, answers: (&Sender<bool>, &Receiver<bool>)) -> u64 {
-    let (sender, answers) = answers;
+fn append_until_full(
+    log: &GroupLog,
+    first: u64,
+    sender: &Sender<bool>,
+    answers: &Receiver<bool>,
+) -> u64 {
     let mut next = first;
     loop {
         let answer = sender.clone();
@@ -244,13 +248,13 @@ fn what_finds_the_disk_full_waits_and_nothing_fails() {
     let log = storage.group(RaftGroupId::new(1)).unwrap();
     let (sender, answers) = channel();
     disk.set_capacity(Some(0));
-    let waiting = append_until_full(&log, 1, (&sender, &answers));
+    let waiting = append_until_full(&log, 1, &sender, &answers);
     assert_eq!(storage.stalled_for(), Duration::ZERO);
     disk.set_capacity(None);
     confirmed(&answers);
 
     disk.set_capacity(Some(0));
-    append_until_full(&log, waiting + 1, (&sender, &answers));
+    append_until_full(&log, waiting + 1, &sender, &answers);
     storage.close();
     assert_eq!(answers.recv_timeout(PATIENCE), Ok(false), "it says so");
 }

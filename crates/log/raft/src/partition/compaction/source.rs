@@ -49,8 +49,7 @@ impl<'a> Source<'a> {
             }
             let batches = match self.cell.place_of(self.offset) {
                 Some(place) => {
-                    let at = (self.offset, place);
-                    let batches = batches_at(self.log, self.cell, at).await?;
+                    let batches = batches_at(self.log, self.cell, self.offset, place).await?;
                     batches.map(|batches| self.wanted(batches, place.end))
                 }
                 None => self.read_log().await?,

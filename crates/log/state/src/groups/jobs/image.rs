@@ -51,7 +51,11 @@ impl JobsImage {
     pub(in crate::groups) fn new(jobs: &Jobs) -> Self {
         Self {
             acquisitions: jobs.acquisitions,
-            jobs: jobs.jobs.iter().map(JobImage::new).collect(),
+            jobs: jobs
+                .jobs
+                .iter()
+                .map(|(name, job)| JobImage::new(name, job))
+                .collect(),
         }
     }
 
@@ -89,7 +93,7 @@ impl JobsImage {
 }
 
 impl JobImage {
-    fn new((name, job): (&JobName, &Job)) -> Self {
+    fn new(name: &JobName, job: &Job) -> Self {
         Self {
             name: name.to_string(),
             token_count: job.token_count,

@@ -39,7 +39,10 @@ impl WorkImage {
     pub(in crate::metadata) fn unless_untouched(table: &WorkTable) -> Option<Self> {
         (table.version > 0).then(|| Self {
             version: table.version,
-            work: table.iter().map(piece_image).collect(),
+            work: table
+                .iter()
+                .map(|(id, work)| piece_image(id, work))
+                .collect(),
         })
     }
 
@@ -71,7 +74,7 @@ impl WorkImage {
     }
 }
 
-fn piece_image((id, work): (&WorkId, &Work)) -> PieceImage {
+fn piece_image(id: &WorkId, work: &Work) -> PieceImage {
     let requests = work.requests.iter();
     PieceImage {
         id: IdBody::of(id),
