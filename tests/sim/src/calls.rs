@@ -17,13 +17,13 @@ use crate::network::{Host, Network};
 use crate::record::VALUE_HEADER;
 
 const READ_BYTES: usize = 32 << 10;
-const HANDOVER_LIMIT: Duration = Duration::from_secs(2);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) enum Request {
     Append(RaftGroupId, RecordBatch),
     /// Records with message IDs, and the deduplication window in milliseconds.
     AppendIdentified(RaftGroupId, RecordBatch, u32, Vec<IdentifiedRecord>),
-    /// Any replica can answer, unless `of_leader` is set.
+    /// Any replica can respond, unless `of_leader` is set.
     Read {
         group: RaftGroupId,
         offset: Offset,
@@ -42,7 +42,7 @@ pub(crate) enum Request {
     HandOver(RaftGroupId, NodeId),
 }
 
-pub(crate) enum Answer {
+pub(crate) enum Response {
     Appended(flotilla_raft::Appended),
     Known(Vec<KnownRecord>),
     Read(Read),
@@ -51,7 +51,7 @@ pub(crate) enum Answer {
     Coordinated(Box<CoordinatorOutcome>),
     Coordination(Box<CoordinatorState>),
     HandedOver,
-    /// The request was certainly not carried out. Another node may accept it.
+    /// The request was certainly not handled. Another node may accept it.
     Refused {
         reason: String,
         leader: Option<NodeId>,
@@ -77,48 +77,48 @@ pub(crate) struct Call {
 /// Sends the response of a node to the caller.
 pub(crate) struct Reply {
     pub(crate) at: Host,
-    pub(crate) to: oneshot::Sender<Answer>,
+    pub(crate) to: oneshot::Sender<Response>,
     pub(crate) network: Network,
 }
 
 impl Call {
-    /// Answers that the connection was refused.
+    /// Responds that the connection was refused.
     pub(crate) fn refuse(self) {
-        self.reply.answer(refused("connection refused"));
+        self.reply.respond(refused("connection refused"));
     }
 }
 
 impl Reply {
-    pub(crate) fn answer(self, answer: Answer) {
-        self.network.answer(self.at, self.to, answer);
+    pub(crate) fn respond(self, response: Response) {
+        self.network.respond(self.at, self.to, response);
     }
 }
 
-fn refused(reason: impl Into<String>) -> Answer {
-    Answer::Refused {
+fn refused(reason: impl Into<String>) -> Response {
+    Response::Refused {
         reason: reason.into(),
         leader: None,
     }
 }
 
 /// Executes a request on this node.
-pub(crate) async fn carry_out(node: &RaftNode, request: Request, now: Timestamp) -> Answer {
+pub(crate) async fn handle(node: &RaftNode, request: Request, now: Timestamp) -> Response {
     match request {
         Request::Coordinate(command) => match coordinator(node) {
             Ok(coordinator) => coordinate(&coordinator, &command).await,
-            Err(answer) => answer,
+            Err(response) => response,
         },
         Request::Coordination => match coordinator(node) {
             Ok(coordinator) => look(&coordinator).await,
-            Err(answer) => answer,
+            Err(response) => response,
         },
         Request::Append(group, batch) => match partition(node, group) {
             Ok(partition) => append(&partition, &batch, now).await,
-            Err(answer) => answer,
+            Err(response) => response,
         },
         Request::AppendIdentified(group, batch, window_ms, ids) => match partition(node, group) {
             Ok(partition) => append_identified(&partition, &batch, window_ms, &ids, now).await,
-            Err(answer) => answer,
+            Err(response) => response,
         },
         Request::Read {
             group,
@@ -126,11 +126,11 @@ pub(crate) async fn carry_out(node: &RaftNode, request: Request, now: Timestamp)
             of_leader,
         } => match partition(node, group) {
             Ok(partition) => read(&partition, offset, of_leader).await,
-            Err(answer) => answer,
+            Err(response) => response,
         },
         Request::Tail(group) => match partition(node, group) {
             Ok(partition) => tail(&partition).await,
-            Err(answer) => answer,
+            Err(response) => response,
         },
         Request::Fence {
             group,
@@ -139,35 +139,35 @@ pub(crate) async fn carry_out(node: &RaftNode, request: Request, now: Timestamp)
             instance,
         } => match partition(node, group) {
             Ok(partition) => fence(&partition, job, token, instance, now).await,
-            Err(answer) => answer,
+            Err(response) => response,
         },
         Request::HandOver(group, to) => match partition(node, group) {
             Ok(partition) => {
-                partition.transfer_leader(to, HANDOVER_LIMIT).await;
-                Answer::HandedOver
+                partition.transfer_leader(to, HANDOVER_TIMEOUT).await;
+                Response::HandedOver
             }
-            Err(answer) => answer,
+            Err(response) => response,
         },
     }
 }
 
-fn partition(node: &RaftNode, group: RaftGroupId) -> Result<Partition, Answer> {
+fn partition(node: &RaftNode, group: RaftGroupId) -> Result<Partition, Response> {
     let found = node.partition(group);
     found.ok_or_else(|| refused(format!("group {group} is not served here")))
 }
 
-fn coordinator(node: &RaftNode) -> Result<Coordinator, Answer> {
+fn coordinator(node: &RaftNode) -> Result<Coordinator, Response> {
     let found = node.coordinator(crate::node::COORDINATOR);
     found.ok_or_else(|| refused("the coordinator is not served here"))
 }
 
-async fn append(partition: &Partition, batch: &RecordBatch, now: Timestamp) -> Answer {
+async fn append(partition: &Partition, batch: &RecordBatch, now: Timestamp) -> Response {
     let outcome = match partition.submit(batch, now).await {
         Ok(ticket) => ticket.wait().await,
         Err(error) => return of_append_error(&error),
     };
     match outcome {
-        Ok(appended) => Answer::Appended(appended),
+        Ok(appended) => Response::Appended(appended),
         Err(error) => of_append_error(&error),
     }
 }
@@ -178,17 +178,17 @@ async fn append_identified(
     window_ms: u32,
     ids: &[IdentifiedRecord],
     now: Timestamp,
-) -> Answer {
+) -> Response {
     let outcome = match partition
         .submit_identified(batch, window_ms, ids, now)
         .await
     {
-        Ok(Submitted::Known(known)) => return Answer::Known(known),
+        Ok(Submitted::Known(known)) => return Response::Known(known),
         Ok(Submitted::Accepted(ticket)) => ticket.wait().await,
         Err(error) => return of_append_error(&error),
     };
     match outcome {
-        Ok(appended) => Answer::Appended(appended),
+        Ok(appended) => Response::Appended(appended),
         Err(error) => of_append_error(&error),
     }
 }
@@ -199,32 +199,32 @@ async fn fence(
     token: FencingToken,
     instance: u64,
     now: Timestamp,
-) -> Answer {
+) -> Response {
     if let Err(error) = partition.wait_settled().await {
         return of_append_error(&error);
     }
     match partition.fence(job, token, instance, now).await {
-        Ok(fenced) => Answer::Fenced(fenced.epoch),
+        Ok(fenced) => Response::Fenced(fenced.epoch),
         Err(error) => of_append_error(&error),
     }
 }
 
-async fn tail(partition: &Partition) -> Answer {
+async fn tail(partition: &Partition) -> Response {
     match partition.confirm_leading().await {
-        Ok(()) => Answer::Tail(partition.high_watermark()),
+        Ok(()) => Response::Tail(partition.high_watermark()),
         Err(error) => of_append_error(&error),
     }
 }
 
-async fn read(partition: &Partition, offset: Offset, of_leader: bool) -> Answer {
+async fn read(partition: &Partition, offset: Offset, of_leader: bool) -> Response {
     if of_leader && !partition.is_leader() {
-        return Answer::Refused {
+        return Response::Refused {
             reason: "not the leader".to_owned(),
             leader: partition.leadership().leader,
         };
     }
     match read_from(partition, offset).await {
-        Ok(read) => Answer::Read(read),
+        Ok(read) => Response::Read(read),
         Err(error) => refused(error.to_string()),
     }
 }
@@ -269,38 +269,38 @@ pub(crate) async fn read_from(partition: &Partition, offset: Offset) -> Result<R
     })
 }
 
-async fn coordinate(coordinator: &Coordinator, command: &CoordinatorCommand) -> Answer {
+async fn coordinate(coordinator: &Coordinator, command: &CoordinatorCommand) -> Response {
     if let Err(error) = coordinator.wait_settled().await {
         return of_propose_error(&error);
     }
     match coordinator.propose(command).await {
-        Ok(outcome) => Answer::Coordinated(Box::new(outcome)),
+        Ok(outcome) => Response::Coordinated(Box::new(outcome)),
         Err(error) => of_propose_error(&error),
     }
 }
 
-async fn look(coordinator: &Coordinator) -> Answer {
+async fn look(coordinator: &Coordinator) -> Response {
     match coordinator.confirm_leading().await {
-        Ok(()) => Answer::Coordination(Box::new(coordinator.look(CoordinatorState::clone))),
+        Ok(()) => Response::Coordination(Box::new(coordinator.look(CoordinatorState::clone))),
         Err(error) => of_propose_error(&error),
     }
 }
 
-fn of_append_error(error: &AppendError) -> Answer {
+fn of_append_error(error: &AppendError) -> Response {
     match error {
         AppendError::Propose(error) => of_propose_error(error),
-        AppendError::Rejected(rejection) => Answer::Rejected(*rejection),
+        AppendError::Rejected(rejection) => Response::Rejected(*rejection),
     }
 }
 
-fn of_propose_error(error: &ProposeError) -> Answer {
+fn of_propose_error(error: &ProposeError) -> Response {
     let reason = error.to_string();
     match error {
-        ProposeError::NotLeader { leadership, .. } => Answer::Refused {
+        ProposeError::NotLeader { leadership, .. } => Response::Refused {
             reason,
             leader: leadership.leader,
         },
         ProposeError::Unsettled { .. } | ProposeError::TooLarge { .. } => refused(reason),
-        ProposeError::ResultUnknown { .. } | ProposeError::Stopped { .. } => Answer::Unknown,
+        ProposeError::ResultUnknown { .. } | ProposeError::Stopped { .. } => Response::Unknown,
     }
 }

@@ -100,7 +100,7 @@ fn run_here(arguments: &SeedArguments) -> anyhow::Result<ExitCode> {
     };
     let run = Run::new(arguments.seed, trace)?;
     let record = run.record.clone();
-    let outcome = run.carry_out(arguments.seed, arguments.faulty_ms);
+    let outcome = run.execute(arguments.seed, arguments.faulty_ms);
     if let Some(path) = &arguments.history {
         let mut file = std::io::BufWriter::new(std::fs::File::create(path)?);
         record.history().write_json_lines(&mut file)?;

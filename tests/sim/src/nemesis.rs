@@ -21,20 +21,20 @@ const HOUR_MS: i64 = 3_600_000;
 
 /// A scheduled action: the beginning or the end of a fault.
 #[derive(Clone, Copy, Debug)]
-enum PlannedFault {
+enum Action {
     End(usize, End),
     Start(usize),
     Resume(usize),
     Isolate(usize),
     Heal,
     Calm(usize),
-    Strike,
+    Inject,
 }
 
 pub(crate) struct Nemesis {
     /// Scheduled actions by due time in milliseconds. The second number preserves the order of actions with the same
     /// due time.
-    deeds: std::collections::BTreeMap<(u64, u64), PlannedFault>,
+    actions: std::collections::BTreeMap<(u64, u64), Action>,
     count: u64,
     /// The only node that loses segments.
     rotten: Option<usize>,
@@ -43,55 +43,55 @@ pub(crate) struct Nemesis {
 impl Nemesis {
     pub(crate) fn new(rng: &mut StdRng) -> Self {
         let mut nemesis = Self {
-            deeds: std::collections::BTreeMap::new(),
+            actions: std::collections::BTreeMap::new(),
             count: 0,
             rotten: None,
         };
         // Leave time for the first elections.
-        nemesis.plan(rng.random_range(1_000..4_000), PlannedFault::Strike);
+        nemesis.plan(rng.random_range(1_000..4_000), Action::Inject);
         nemesis
     }
 
-    fn plan(&mut self, at_ms: u64, deed: PlannedFault) {
+    fn plan(&mut self, at_ms: u64, action: Action) {
         self.count += 1;
-        self.deeds.insert((at_ms, self.count), deed);
+        self.actions.insert((at_ms, self.count), action);
     }
 
     pub(crate) fn act(&mut self, run: &mut Run) {
         let now = run.time.now_ms();
-        while let Some(entry) = self.deeds.first_entry() {
+        while let Some(entry) = self.actions.first_entry() {
             if entry.key().0 > now {
                 return;
             }
-            let deed = entry.remove();
-            self.carry_out(run, deed, now);
+            let action = entry.remove();
+            self.execute(run, action, now);
         }
     }
 
-    fn carry_out(&mut self, run: &mut Run, deed: PlannedFault, now: u64) {
-        match deed {
-            PlannedFault::End(at, end) => {
+    fn execute(&mut self, run: &mut Run, action: Action, now: u64) {
+        match action {
+            Action::End(at, end) => {
                 if run.nodes[at].is_running() {
                     run.end(at, end);
                 }
             }
-            PlannedFault::Start(at) => run.start(at),
-            PlannedFault::Resume(at) => run.nodes[at].resume(),
-            PlannedFault::Isolate(at) => isolate(run, run.nodes[at].host()),
-            PlannedFault::Heal => run.network.heal(),
-            PlannedFault::Calm(at) => run.nodes[at]
+            Action::Start(at) => run.start(at),
+            Action::Resume(at) => run.nodes[at].resume(),
+            Action::Isolate(at) => isolate(run, run.nodes[at].host()),
+            Action::Heal => run.network.heal(),
+            Action::Calm(at) => run.nodes[at]
                 .machine
                 .disk_ms_max
                 .store(2, Ordering::Relaxed),
-            PlannedFault::Strike => {
-                self.strike(run, now);
+            Action::Inject => {
+                self.inject(run, now);
                 let gap = run.rng.random_range(GAP_MS);
-                self.plan(now + gap, PlannedFault::Strike);
+                self.plan(now + gap, Action::Inject);
             }
         }
     }
 
-    fn strike(&mut self, run: &mut Run, now: u64) {
+    fn inject(&mut self, run: &mut Run, now: u64) {
         let lasts = run.rng.random_range(LASTS_MS);
         let until = now + lasts;
         match run.rng.random_range(0..16) {
@@ -107,7 +107,7 @@ impl Nemesis {
                 run.note_fault("delay", until);
                 let delay = run.rng.random_range(20..150);
                 run.network.set_delay_ms_max(delay);
-                self.plan(until, PlannedFault::Heal);
+                self.plan(until, Action::Heal);
             }
             11 => {
                 run.note_fault("slow-disk", until);
@@ -117,7 +117,7 @@ impl Nemesis {
                     .machine
                     .disk_ms_max
                     .store(slow, Ordering::Relaxed);
-                self.plan(until, PlannedFault::Calm(at));
+                self.plan(until, Action::Calm(at));
             }
             12 => {
                 run.note_fault("clock-jump", now);
@@ -137,8 +137,8 @@ impl Nemesis {
         if run.nodes[at].is_running() {
             run.note_fault("kill", until);
         }
-        self.plan(now, PlannedFault::End(at, End::Kill));
-        self.plan(until, PlannedFault::Start(at));
+        self.plan(now, Action::End(at, End::Kill));
+        self.plan(until, Action::Start(at));
     }
 
     fn cut_power(&mut self, run: &mut Run, now: u64, until: u64) {
@@ -171,8 +171,8 @@ impl Nemesis {
             run.nodes[at].doom(&mut run.rng);
             due += run.rng.random_range(DOOM_MS);
         }
-        self.plan(due, PlannedFault::End(at, End::PowerCut { keeps_sectors }));
-        self.plan(until.max(due + 1), PlannedFault::Start(at));
+        self.plan(due, Action::End(at, End::PowerCut { keeps_sectors }));
+        self.plan(until.max(due + 1), Action::Start(at));
     }
 
     /// Pauses one node, cuts the power of another one and kills the third. The first two nodes then form the majority.
@@ -186,11 +186,11 @@ impl Nemesis {
         let end = End::PowerCut {
             keeps_sectors: false,
         };
-        self.plan(cut, PlannedFault::End(victim, end));
-        self.plan(cut, PlannedFault::End(other, End::Kill));
-        self.plan(cut + 1, PlannedFault::Resume(sleeper));
-        self.plan(cut + 50, PlannedFault::Start(victim));
-        self.plan(cut + 4_000, PlannedFault::Start(other));
+        self.plan(cut, Action::End(victim, end));
+        self.plan(cut, Action::End(other, End::Kill));
+        self.plan(cut + 1, Action::Resume(sleeper));
+        self.plan(cut + 50, Action::Start(victim));
+        self.plan(cut + 4_000, Action::Start(other));
     }
 
     /// Kills a leader. A voter with a slow disk elects the third node, and then loses power. After its restart, the
@@ -213,12 +213,12 @@ impl Nemesis {
         let end = End::PowerCut {
             keeps_sectors: false,
         };
-        self.plan(cut, PlannedFault::Isolate(elected));
-        self.plan(cut, PlannedFault::End(voter, end));
-        self.plan(cut + 1, PlannedFault::Calm(voter));
-        self.plan(cut + 2, PlannedFault::Start(voter));
-        self.plan(cut + 2, PlannedFault::Start(leader));
-        self.plan(cut + 3_000, PlannedFault::Heal);
+        self.plan(cut, Action::Isolate(elected));
+        self.plan(cut, Action::End(voter, end));
+        self.plan(cut + 1, Action::Calm(voter));
+        self.plan(cut + 2, Action::Start(voter));
+        self.plan(cut + 2, Action::Start(leader));
+        self.plan(cut + 3_000, Action::Heal);
     }
 
     /// Kills a node and deletes one of its segments. It is always the same node, because the guarantee only covers a
@@ -240,7 +240,7 @@ impl Nemesis {
         {
             run.note_fault("lost-segment", until);
         }
-        self.plan(until, PlannedFault::Start(at));
+        self.plan(until, Action::Start(at));
     }
 
     fn pause(&mut self, run: &mut Run, until: u64) {
@@ -249,7 +249,7 @@ impl Nemesis {
             run.note_fault("pause", until);
         }
         run.nodes[at].pause();
-        self.plan(until, PlannedFault::Resume(at));
+        self.plan(until, Action::Resume(at));
     }
 
     fn cut_links(&mut self, run: &mut Run, until: u64) {
@@ -276,11 +276,11 @@ impl Nemesis {
                 run.network.cut(others[1], others[0]);
             }
         }
-        self.plan(until, PlannedFault::Heal);
+        self.plan(until, Action::Heal);
     }
 
     /// Ends all faults, and starts the nodes that are down.
-    pub(crate) fn mend(self, run: &mut Run) {
+    pub(crate) fn heal_all(self, run: &mut Run) {
         run.network.heal();
         for at in 0..run.nodes.len() {
             run.nodes[at].resume();
@@ -318,6 +318,6 @@ fn hand_over(run: &mut Run) {
     let to = NodeId::new(run.rng.random_range(1..=NODES));
     if to != leader {
         run.note_fault("hand-over", run.time.now_ms());
-        run.ask_in_passing(Host(leader.get()), Request::HandOver(group, to));
+        run.ask_in_background(Host(leader.get()), Request::HandOver(group, to));
     }
 }

@@ -20,7 +20,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::Receiver;
 use tokio::time::sleep;
 
-use crate::calls::carry_out;
+use crate::calls::handle;
 use crate::network::{Arrival, Host, Network, SimConnector};
 use crate::time::Time;
 
@@ -233,7 +233,7 @@ impl Node {
     pub(crate) fn end(&mut self, end: End, rng: &mut StdRng) {
         match end {
             End::Kill => self.network.close(self.host()),
-            End::PowerCut { .. } => self.network.darken(self.host()),
+            End::PowerCut { .. } => self.network.power_off(self.host()),
         }
         self.running = None;
         self.paused_ms = None;
@@ -313,8 +313,8 @@ async fn serve(raft: Arc<RaftNode>, mut inbox: Receiver<Arrival>, machine: Arc<M
             Arrival::Call(call) => {
                 let (raft, now) = (Arc::clone(&raft), machine.now());
                 tokio::spawn(async move {
-                    let answer = carry_out(&raft, call.request, now).await;
-                    call.reply.answer(answer);
+                    let response = handle(&raft, call.request, now).await;
+                    call.reply.respond(response);
                 });
             }
         }

@@ -107,8 +107,8 @@ impl Process {
 }
 
 impl<Q: Request> Pending<Q> {
-    pub(crate) fn ok(mut self, answer: Q::Answer) {
-        self.end(|draft, at| draft.ok(at, answer));
+    pub(crate) fn ok(mut self, response: Q::Answer) {
+        self.end(|draft, at| draft.ok(at, response));
     }
 
     pub(crate) fn failed(mut self, reason: &str) {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   safety    faults begin and end while clients work
-//!   liveness  all faults have ended; within a time limit, everything must work again
+//!   liveness  all faults have ended; within a timeout, everything must work again
 //!   verdict   every replica is read, and the checker verifies the history
 //! ```
 
@@ -33,10 +33,10 @@ use crate::trace::Trace;
 
 pub(crate) const NODES: u64 = 3;
 /// Maximum time until everything works again after the end of all faults. Milliseconds.
-const RECOVERY_LIMIT_MS: u64 = 40_000;
+const RECOVERY_TIMEOUT_MS: u64 = 40_000;
 /// Interval between checks of the invariants. Milliseconds.
-const LOOK_MS: u64 = 10;
-const PASSING_LIMIT: Duration = Duration::from_secs(3);
+const CHECK_INTERVAL_MS: u64 = 10;
+const BACKGROUND_CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An injected fault, in simulated time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,7 +126,7 @@ impl Run {
     }
 
     /// Injects faults for `faulty_ms`, ends all faults, and checks the history.
-    pub(crate) fn carry_out(mut self, seed: u64, faulty_ms: u64) -> Outcome {
+    pub(crate) fn execute(mut self, seed: u64, faulty_ms: u64) -> Outcome {
         let guard = self.clients.enter();
         clients::start(&self.field);
         drop(guard);
@@ -135,7 +135,7 @@ impl Run {
             nemesis.act(&mut self);
             self.pass_ms();
         }
-        nemesis.mend(&mut self);
+        nemesis.heal_all(&mut self);
         let healed_ms = self.time.now_ms();
         for fault in &mut self.faults {
             fault.ended_ms = fault.ended_ms.min(healed_ms);
@@ -211,7 +211,7 @@ impl Run {
         for node in &mut self.nodes {
             node.pass_ms();
         }
-        if self.time.now_ms().is_multiple_of(LOOK_MS) {
+        if self.time.now_ms().is_multiple_of(CHECK_INTERVAL_MS) {
             self.look();
         }
     }
@@ -257,9 +257,10 @@ impl Run {
     }
 
     /// Sends a request to a node without waiting for the response.
-    pub(crate) fn ask_in_passing(&self, node: Host, request: Request) {
+    pub(crate) fn ask_in_background(&self, node: Host, request: Request) {
         let network = self.network.clone();
-        let asking = async move { timeout(PASSING_LIMIT, network.call(node, request)).await };
+        let asking =
+            async move { timeout(BACKGROUND_CALL_TIMEOUT, network.call(node, request)).await };
         self.clients.spawn(asking);
     }
 
@@ -267,7 +268,7 @@ impl Run {
         let harness = self.record.process();
         let since = self.time.now_ms();
         while self.broken.is_empty() && !self.has_recovered() {
-            if self.time.now_ms() - since > RECOVERY_LIMIT_MS {
+            if self.time.now_ms() - since > RECOVERY_TIMEOUT_MS {
                 let state = self.describe();
                 self.break_promise("recovery", state);
             }
@@ -311,7 +312,7 @@ impl Run {
         }) && progress_in(COORDINATOR) > Some(0)
     }
 
-    /// Requests the end of each log until a confirmed leader answers.
+    /// Requests the end of each log until a confirmed leader responds.
     fn probe(&self) -> Tails {
         let tails = Tails::default();
         let guard = self.clients.enter();

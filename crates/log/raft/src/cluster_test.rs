@@ -22,8 +22,8 @@ use tokio::time::timeout;
 use crate::{GroupKind, GroupSpec, Opened, Partition, RaftConfig, RaftNode, TcpConnector};
 
 pub(crate) const GROUP: RaftGroupId = RaftGroupId::new(1);
-pub(crate) const LIMIT: Duration = Duration::from_secs(20);
-pub(crate) const BIRTH_PATIENCE: Duration = Duration::from_millis(500);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const BOOTSTRAP_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) struct Cluster {
     config: RaftConfig,
@@ -92,7 +92,7 @@ impl Cluster {
         show_logs();
         let mut cluster = Self {
             config: RaftConfig {
-                birth_patience_ms: BIRTH_PATIENCE.as_millis() as u64,
+                birth_patience_ms: BOOTSTRAP_TIMEOUT.as_millis() as u64,
                 ..config
             },
             directories: (0..count).map(|_| TempDir::new().unwrap()).collect(),
@@ -196,7 +196,7 @@ impl Cluster {
         let running = |node: NodeId| self.nodes[node.get() as usize - 1].is_some();
         let leadership =
             watching.wait_leadership(|leadership| leadership.leader.is_some_and(running));
-        let leadership = timeout(LIMIT, leadership).await.unwrap().unwrap();
+        let leadership = timeout(TIMEOUT, leadership).await.unwrap().unwrap();
         leadership.leader.unwrap().get() as usize - 1
     }
 
@@ -216,13 +216,13 @@ impl Cluster {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(LIMIT, appending).await.unwrap()
+        timeout(TIMEOUT, appending).await.unwrap()
     }
 
     pub(crate) async fn assert_holds(&self, at: usize, from: u64, end: u64) {
         let partition = self.partition(at);
         let caught_up = partition.wait_readable(Offset::new(end - 1));
-        timeout(LIMIT, caught_up).await.unwrap();
+        timeout(TIMEOUT, caught_up).await.unwrap();
         let mut next = Offset::new(from);
         let mut cursor = None;
         while next.get() < end {
@@ -329,7 +329,7 @@ async fn a_node_whose_disk_gets_slow_hands_over_what_it_leads() {
             assert_eq!(cluster.append(&batch(number)).await, Offset::new(number));
         }
     };
-    timeout(LIMIT, appending).await.unwrap();
+    timeout(TIMEOUT, appending).await.unwrap();
 }
 
 /// Other nodes have space for the records of producers.
@@ -350,9 +350,9 @@ async fn a_node_without_room_for_records_hands_over_what_it_leads() {
             tokio::task::yield_now().await;
         }
     };
-    timeout(LIMIT, connected).await.unwrap();
+    timeout(TIMEOUT, connected).await.unwrap();
     let leading = watching.partition(GROUP).unwrap();
-    assert!(leading.transfer_leader(to, LIMIT).await);
+    assert!(leading.transfer_leader(to, TIMEOUT).await);
     let handed_over = async {
         let mut numbers = 1..;
         while cluster.leader().await == full {
@@ -360,7 +360,7 @@ async fn a_node_without_room_for_records_hands_over_what_it_leads() {
             assert_eq!(cluster.append(&batch(number)).await, Offset::new(number));
         }
     };
-    timeout(LIMIT, handed_over).await.unwrap();
+    timeout(TIMEOUT, handed_over).await.unwrap();
     let leader = cluster.leader().await;
     assert!(!cluster.node(leader).able_peers().contains(&to));
 }
@@ -409,7 +409,7 @@ async fn a_follower_whose_records_were_retired_gets_every_record_that_is_left() 
             tokio::task::yield_now().await;
         }
     };
-    timeout(LIMIT, purged).await.unwrap();
+    timeout(TIMEOUT, purged).await.unwrap();
 
     cluster.restart(away).await;
     cluster.assert_holds(away, log_start.get(), records).await;
@@ -431,12 +431,12 @@ async fn a_node_that_stops_before_it_has_cut_its_log_starts_again() {
             tokio::task::yield_now().await;
         }
     };
-    timeout(LIMIT, purged).await.unwrap();
+    timeout(TIMEOUT, purged).await.unwrap();
 
     cluster.append(&batch(1)).await;
     let point = retire(&partition, 2).await;
     group.raft.trigger().snapshot().await.unwrap();
-    let metrics = group.raft.wait(Some(LIMIT));
+    let metrics = group.raft.wait(Some(TIMEOUT));
     let is_taken = metrics.metrics(
         |metrics| metrics.snapshot.is_some_and(|id| id.index >= point.get()),
         "a checkpoint at the new purge point",
@@ -461,7 +461,7 @@ pub(crate) async fn compacted_cluster() -> (Cluster, usize, LogIndex) {
     let leader = cluster.leader().await;
     let partition = cluster.partition(leader);
     let point = retire(&partition, 1).await;
-    partition.group().compact(point, LIMIT).await.unwrap();
+    partition.group().compact(point, TIMEOUT).await.unwrap();
     (cluster, leader, point)
 }
 
@@ -483,7 +483,7 @@ async fn a_clock_that_is_set_back_loses_nothing() {
     let partition = cluster.partition(cluster.leader().await);
     let year_ago = Timestamp::from_millis(now().as_millis() - YEAR_MS);
     let ticket = partition.submit(&batch(1), year_ago).await.unwrap();
-    let appended = timeout(LIMIT, ticket.wait()).await.unwrap().unwrap();
+    let appended = timeout(TIMEOUT, ticket.wait()).await.unwrap().unwrap();
     assert_eq!(appended.base_offset, Offset::new(1));
     assert_eq!(cluster.append(&batch(2)).await, Offset::new(2));
 
@@ -505,7 +505,7 @@ async fn a_partition_that_is_ahead_of_time_can_be_set_back() {
     let partition = cluster.partition(cluster.leader().await);
     let in_a_year = Timestamp::from_millis(now().as_millis() + YEAR_MS);
     let ticket = partition.submit(&batch(0), in_a_year).await.unwrap();
-    timeout(LIMIT, ticket.wait()).await.unwrap().unwrap();
+    timeout(TIMEOUT, ticket.wait()).await.unwrap().unwrap();
     cluster.append(&batch(1)).await;
     assert_eq!(partition.clock(), in_a_year);
 
@@ -553,7 +553,7 @@ async fn the_log_start_is_found_after_all_was_deleted_and_purged() {
             tokio::task::yield_now().await;
         }
     };
-    timeout(LIMIT, purged).await.unwrap();
+    timeout(TIMEOUT, purged).await.unwrap();
     assert_eq!(cluster.append(&batch(5)).await, end);
     assert_eq!(partition.log_start(hour_ago).await.unwrap(), end);
     let read = partition.read(end, None, 1 << 20, end).await.unwrap();
@@ -588,7 +588,7 @@ async fn a_reader_at_the_end_continues_after_all_was_deleted_and_purged() {
             tokio::task::yield_now().await;
         }
     };
-    timeout(LIMIT, purged).await.unwrap();
+    timeout(TIMEOUT, purged).await.unwrap();
     assert_eq!(cluster.append(&batch(5)).await, end);
     let read = partition.read(end, read.cursor, 1 << 20, end);
     assert_eq!(read.await.unwrap().next_offset, Offset::new(6));

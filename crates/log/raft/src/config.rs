@@ -67,9 +67,9 @@ impl RaftConfig {
         Duration::from_millis(self.heartbeat_ms)
     }
 
-    /// How long a node may leave a ping unanswered before the followers of the groups that it leads start to check
+    /// How long a node may take to respond to a ping before the followers of the groups that it leads start to check
     /// whether it still leads them.
-    pub(crate) fn silence_limit(&self) -> Duration {
+    pub(crate) fn silence_timeout(&self) -> Duration {
         Duration::from_millis(self.election_max_ms)
     }
 
@@ -94,7 +94,7 @@ impl RaftConfig {
             // A restarted leader must win an election before it continues: applied state is not synced.
             enable_leader_restore: Some(false),
             // Heartbeats need not stop when the leader loses its quorum. A node sends no heartbeats to a node that
-            // does not answer pings, so no follower stays with a leader that cannot hear it. The leader of an idle
+            // does not respond to pings, so no follower stays with a leader that cannot hear it. The leader of an idle
             // group, whose lease has expired, must be able to send heartbeats again.
             quorum_loss_probe_interval: None,
             // Snapshots are checkpoints at the purge point. Only this crate knows when there is a new one.

@@ -14,14 +14,14 @@ pub(crate) struct Membership {
 /// Looks up the membership of this node on each call. By default there is none: the node is still reading its data,
 /// or waits to join a cluster.
 #[derive(Default)]
-pub(crate) struct Belonging {
+pub(crate) struct MembershipLookup {
     may_found: bool,
-    look_up: Option<LookUp>,
+    look_up: Option<LookupFn>,
 }
 
-type LookUp = Box<dyn Fn(NodeId) -> Option<Membership> + Send + Sync>;
+type LookupFn = Box<dyn Fn(NodeId) -> Option<Membership> + Send + Sync>;
 
-impl Belonging {
+impl MembershipLookup {
     /// `look_up` returns `None` while there is no cluster. A node with `may_found` then forms one.
     pub(crate) fn new(
         may_found: bool,

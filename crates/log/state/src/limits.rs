@@ -63,7 +63,7 @@ pub const CLUSTER_SCHEMA_BYTES_MAX: usize = 64 << 20;
 pub const WORK_MAX: usize = 10_000;
 /// Maximum size of the configuration of a subscription, in bytes.
 pub const WORK_CONFIG_BYTES_MAX: usize = 64 << 10;
-/// Maximum number of rewinds and redrives of a subscription that wait to be carried out.
+/// Maximum number of rewinds and redrives of a subscription that wait to be handled.
 pub const WORK_REQUESTS_MAX: usize = 16;
 
 const _: () = assert!(OFFSET_INDEX_INTERVAL_BYTES < CHECKPOINT_INTERVAL_BYTES);

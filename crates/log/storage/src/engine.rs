@@ -13,7 +13,7 @@ use crate::config::StorageConfig;
 use crate::entry::Completion;
 use crate::error::StorageError;
 use crate::health::damage::Damage;
-use crate::health::failure::Failure;
+use crate::health::failure::FailureLatch;
 use crate::health::scrub_meter::ScrubMeter;
 use crate::health::sealing_failures::{SealingError, SealingFailures};
 use crate::health::space::Space;
@@ -38,7 +38,7 @@ pub(crate) struct Engine {
     pub(crate) random: u32,
     pub(crate) rows: Arc<RowQueue>,
     pub(crate) sealer_queue: Arc<SealerQueue>,
-    pub(crate) failure: Arc<Failure>,
+    pub(crate) failure: Arc<FailureLatch>,
     pub(crate) space: Arc<Space>,
     pub(crate) pressure: Arc<PressureGauge>,
     /// Groups whose stored entries are damaged or missing.

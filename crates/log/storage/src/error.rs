@@ -19,7 +19,7 @@ pub enum OpenError {
     #[error("{0}")]
     Denied(Denied),
     #[error("{0}")]
-    Io(#[source] IoFailure),
+    Io(#[source] FileError),
     /// Acknowledged data is damaged. The node must not start with it.
     #[error("{0}")]
     Corrupt(Corruption),
@@ -55,7 +55,7 @@ pub enum OpenError {
     Tables {
         directory: PathBuf,
         #[source]
-        source: TablesFailure,
+        source: BackendError,
     },
     /// A part of the data directory is missing. The store does not try to reconstruct it.
     #[error(
@@ -71,7 +71,7 @@ pub enum OpenError {
 pub enum StorageError {
     /// Reading or writing a journal file failed. Nothing more is acknowledged, and the node stops.
     #[error("{0}")]
-    Journal(#[source] IoFailure),
+    Journal(#[source] FileError),
     /// Acknowledged data is damaged and was not returned.
     #[error("{0}")]
     Corrupt(Corruption),
@@ -99,14 +99,14 @@ pub enum StorageError {
         group: RaftGroupId,
         index: LogIndex,
         #[source]
-        source: TablesFailure,
+        source: BackendError,
     },
     /// An acknowledged entry cannot be found. The replica must be rebuilt.
     #[error("entry {index} of raft group {group} is missing")]
     MissingEntry { group: RaftGroupId, index: LogIndex },
     /// Reading from or writing to the tables failed.
     #[error("reading or writing the tables failed")]
-    Tables(#[source] TablesFailure),
+    Tables(#[source] BackendError),
     /// A thread of the store has panicked. This is a bug.
     #[error("the {thread} thread panicked")]
     Panicked { thread: &'static str },
@@ -132,12 +132,12 @@ impl StorageError {
 }
 
 /// The error of RocksDB, or of its replacement in a simulation.
-pub type TablesFailure = Arc<dyn std::error::Error + Send + Sync>;
+pub type BackendError = Arc<dyn std::error::Error + Send + Sync>;
 
 /// A failed file operation.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("cannot {operation} {}", file.display())]
-pub struct IoFailure {
+pub struct FileError {
     pub operation: &'static str,
     pub file: PathBuf,
     #[source]
@@ -153,7 +153,7 @@ pub struct Corruption {
     pub reason: &'static str,
 }
 
-impl IoFailure {
+impl FileError {
     pub(crate) fn new(operation: &'static str, file: &Path, source: io::Error) -> Self {
         Self {
             operation,
@@ -163,21 +163,21 @@ impl IoFailure {
     }
 }
 
-impl IoFailure {
+impl FileError {
     /// Whether the disk is full. It may have space later.
     pub(crate) fn is_for_space(&self) -> bool {
         self.source.kind() == io::ErrorKind::StorageFull
     }
 }
 
-impl From<IoFailure> for OpenError {
-    fn from(failure: IoFailure) -> Self {
+impl From<FileError> for OpenError {
+    fn from(failure: FileError) -> Self {
         Self::Io(failure)
     }
 }
 
-impl From<IoFailure> for StorageError {
-    fn from(failure: IoFailure) -> Self {
+impl From<FileError> for StorageError {
+    fn from(failure: FileError) -> Self {
         Self::Journal(failure)
     }
 }
@@ -209,7 +209,7 @@ mod tests {
             "reading or writing the tables failed: the disk is full: No space left on device"
         );
         assert_eq!(error.root_cause().to_string(), "No space left on device");
-        let broken = IoFailure::new("sync", Path::new("7.log"), io::Error::other("broken"));
+        let broken = FileError::new("sync", Path::new("7.log"), io::Error::other("broken"));
         let error = StorageError::from(broken);
         assert_eq!(error.chain().to_string(), "cannot sync 7.log: broken");
         assert_eq!(

@@ -183,7 +183,7 @@ impl GroupLog {
             .engine
             .tables
             .last_row_at_or_before(RowFamily::Rows, &key, &floor)?;
-        Ok(found.map(|(key, value)| named_by_user(&key, value)))
+        Ok(found.map(|(key, value)| with_user_key(&key, value)))
     }
 
     /// The first `count_max` rows of a range of keys, in order.
@@ -196,7 +196,7 @@ impl GroupLog {
         let rows = self.engine.tables.rows(RowFamily::Rows, range, count_max)?;
         Ok(rows
             .into_iter()
-            .map(|(key, value)| named_by_user(&key, value))
+            .map(|(key, value)| with_user_key(&key, value))
             .collect())
     }
 
@@ -265,7 +265,7 @@ impl GroupLog {
     }
 }
 
-fn named_by_user(key: &[u8], value: Vec<u8>) -> KeyValue {
+fn with_user_key(key: &[u8], value: Vec<u8>) -> KeyValue {
     let user_key = keys::user_key_of_row(key).map(<[u8]>::to_vec);
     (
         user_key.expect("row keys begin with their group, which bounded the search"),

@@ -52,7 +52,7 @@ pub use denied::Denied;
 pub use directory_lock::lock_directory;
 pub use disk::{CrashStyle, Disk, DiskFile, Fault, RealDisk, SimDisk};
 pub use entry::{Completion, EntryKind, LogBounds, LogEntry};
-pub use error::{Corruption, IoFailure, OpenError, StorageError, TablesFailure};
+pub use error::{BackendError, Corruption, FileError, OpenError, StorageError};
 pub use group::{GroupLog, Row};
 pub use health::damage::DamageListener;
 pub use health::sealing_failures::SealingError;

@@ -13,10 +13,10 @@ use parking_lot::Mutex;
 use crate::config::StorageConfig;
 use crate::denied::Denied;
 use crate::engine::{Engine, Groups, removal_rows};
-use crate::error::{IoFailure, OpenError, StorageError};
+use crate::error::{FileError, OpenError, StorageError};
 use crate::health::ballast::Ballast;
 use crate::health::damage::Damage;
-use crate::health::failure::Failure;
+use crate::health::failure::FailureLatch;
 use crate::health::scrub_meter::ScrubMeter;
 use crate::health::sealing_failures::SealingFailures;
 use crate::health::space::Space;
@@ -56,7 +56,7 @@ fn open_directory(
     seams
         .disk
         .create_dir_all(&dir)
-        .map_err(|e| IoFailure::new("create", &dir, e))?;
+        .map_err(|e| FileError::new("create", &dir, e))?;
     let ballast = Ballast::open(&config, Arc::clone(&seams.disk));
     let free = free_bytes(&dir, seams)?;
     if free < ballast.bytes() && ballast.release() {
@@ -98,7 +98,7 @@ fn open_directory(
         }
     }
     let synced = seams.disk.sync_dir(&journal_dir);
-    synced.map_err(|error| IoFailure::new("sync", &journal_dir, error))?;
+    synced.map_err(|error| FileError::new("sync", &journal_dir, error))?;
     if is_fresh {
         // Written last: it means that both parts of the directory exist.
         write_version(tables.as_ref()).map_err(|error| failed(&dir, error))?;
@@ -108,13 +108,13 @@ fn open_directory(
     let space = Space::new(&config, Arc::clone(&seams.disk), pressure, ballast, free);
     let engine = assemble(config, space, seams, journal, tables);
     engine.identity.lock().clone_from(&stored.identity);
-    bring_together(&engine, stored, &recovered).map_err(|error| failed(&dir, error))?;
+    reconcile(&engine, stored, &recovered).map_err(|error| failed(&dir, error))?;
     Ok((engine, writer))
 }
 
-fn free_bytes(dir: &Path, seams: &Seams) -> Result<u64, IoFailure> {
+fn free_bytes(dir: &Path, seams: &Seams) -> Result<u64, FileError> {
     let free = seams.disk.free_bytes(dir);
-    free.map_err(|error| IoFailure::new("inspect", dir, error))
+    free.map_err(|error| FileError::new("inspect", dir, error))
 }
 
 /// Connects the parts of a store, with the callbacks between them.
@@ -136,7 +136,7 @@ fn assemble(
         random: (seams.journal_salt ^ (seams.journal_salt >> 32)) as u32,
         rows: Arc::new(RowQueue::default()),
         sealer_queue: Arc::new(SealerQueue::default()),
-        failure: Arc::new(Failure::default()),
+        failure: Arc::new(FailureLatch::default()),
         space: Arc::new(space),
         pressure,
         damage: Damage::default(),
@@ -180,7 +180,7 @@ fn journal_is_missing(journal_dir: &Path, seams: &Seams) -> Result<bool, OpenErr
     match seams.disk.list(journal_dir) {
         Ok(names) => Ok(names.is_empty()),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
-        Err(error) => Err(IoFailure::new("list", journal_dir, error).into()),
+        Err(error) => Err(FileError::new("list", journal_dir, error).into()),
     }
 }
 
@@ -214,11 +214,7 @@ fn write_version(tables: &dyn Tables) -> Result<(), TablesError> {
 }
 
 /// Combines the contents of the tables and of the journal, and schedules operations that a crash interrupted.
-fn bring_together(
-    engine: &Engine,
-    stored: Stored,
-    recovered: &Recovered,
-) -> Result<(), TablesError> {
+fn reconcile(engine: &Engine, stored: Stored, recovered: &Recovered) -> Result<(), TablesError> {
     let mut stored = stored;
     let mut groups = engine.groups.lock();
     groups.removed.extend(stored.removed.drain(..));

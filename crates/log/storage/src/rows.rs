@@ -18,14 +18,14 @@ use parking_lot::{Condvar, Mutex};
 use crate::clock::MonotonicClock;
 use crate::entry::Completion;
 use crate::error::StorageError;
-use crate::health::failure::Failure;
+use crate::health::failure::FailureLatch;
 use crate::health::space::Space;
 use crate::tables::{Change, Durability, Tables, TablesError};
 
 /// Maximum number of changes in one write to the table.
 const CHANGES_PER_WRITE_MAX: usize = 16_384;
 /// Pause before a write is repeated after it found the disk full.
-const FULL_DISK_PAUSE: Duration = Duration::from_secs(1);
+const FULL_DISK_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Minimum free disk space for a write to the table. After a write that failed because of a full disk, the table needs
 /// far more space before it continues.
@@ -125,7 +125,7 @@ impl RowQueue {
 pub(crate) struct RowWriter {
     pub(crate) queue: Arc<RowQueue>,
     pub(crate) tables: Arc<dyn Tables>,
-    pub(crate) failure: Arc<Failure>,
+    pub(crate) failure: Arc<FailureLatch>,
     pub(crate) clock: Arc<dyn MonotonicClock>,
     pub(crate) space: Arc<Space>,
     /// The last write found the disk full.
@@ -157,7 +157,9 @@ impl RowWriter {
                     drop(state);
                     return self.give_up(&StorageError::Closed, Vec::new());
                 }
-                self.queue.changed.wait_for(&mut state, FULL_DISK_PAUSE);
+                self.queue
+                    .changed
+                    .wait_for(&mut state, FULL_DISK_RETRY_DELAY);
             }
         }
     }

@@ -19,9 +19,9 @@ use crate::read;
 /// Maximum bytes that are read of a group at a time.
 const CHUNK_BYTES: usize = 256 << 10;
 /// Pause after the tables could not be read at all.
-const FAILURE_PAUSE: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Interval at which the thread checks whether it must stop.
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct Scrub {
     engine: Arc<Engine>,
@@ -60,7 +60,7 @@ impl Scrub {
         while !engine.sealer_queue.is_stopped() {
             if !self.run_once() {
                 let wait = self.next_read.saturating_sub(engine.clock.now());
-                engine.sealer_queue.pause(wait.min(LOOK_INTERVAL));
+                engine.sealer_queue.pause(wait.min(POLL_INTERVAL));
             }
         }
     }
@@ -91,7 +91,7 @@ impl Scrub {
             // Fatal errors were already reported where they occurred.
             Err(error) => {
                 tracing::warn!(error = %error.chain(), "the scrub cannot read stored data; trying again later");
-                self.next_read = now.saturating_add(FAILURE_PAUSE);
+                self.next_read = now.saturating_add(RETRY_DELAY);
             }
         }
         true

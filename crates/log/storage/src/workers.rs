@@ -11,8 +11,8 @@ use std::thread::{Builder, JoinHandle, panicking};
 use flotilla_types::ErrorChain;
 
 use crate::engine::Engine;
-use crate::error::{IoFailure, OpenError, StorageError};
-use crate::health::failure::Failure;
+use crate::error::{FileError, OpenError, StorageError};
+use crate::health::failure::FailureLatch;
 use crate::journal::Writer;
 use crate::rows::RowWriter;
 use crate::scrub::Scrub;
@@ -72,7 +72,7 @@ impl Workers {
             })
         });
         spawned.map_err(|error| {
-            OpenError::Io(IoFailure::new(
+            OpenError::Io(FileError::new(
                 "start the threads for",
                 &engine.config.data_dir,
                 error,
@@ -150,7 +150,7 @@ fn spawn(
 
 /// Reports a panic of the current thread when it is dropped.
 struct ReportPanic {
-    failure: Arc<Failure>,
+    failure: Arc<FailureLatch>,
     thread: &'static str,
 }
 

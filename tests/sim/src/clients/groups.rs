@@ -18,13 +18,13 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::{ClientContext, Guess, coordinate, named, now};
-use crate::calls::{Answer, Request};
+use crate::calls::{Request, Response};
 use crate::node::SHARED;
 use crate::record::{Process, seen};
 
 const GROUP: &str = "members";
 const MEMBERS: u64 = 3;
-const PAUSE_MS: u64 = 120;
+const DELAY_MS: u64 = 120;
 const STAND_STILL_ONE_IN: u32 = 60;
 const STAND_STILL_MS: u64 = 4_000;
 const LATE_ONE_IN: u32 = 8;
@@ -53,8 +53,8 @@ fn partition_id(group: RaftGroupId) -> PartitionId {
 /// Reads the state of the coordinator from a confirmed leader.
 async fn look(field: &mut ClientContext, guess: &mut Guess) -> Option<Box<CoordinatorState>> {
     match field.ask(guess.0, Request::Coordination).await {
-        Some(Answer::Coordination(state)) => Some(state),
-        Some(Answer::Refused { leader, .. }) => {
+        Some(Response::Coordination(state)) => Some(state),
+        Some(Response::Refused { leader, .. }) => {
             guess.correct(field, leader);
             None
         }
@@ -125,7 +125,7 @@ async fn live(mut field: ClientContext) {
             late: Vec::new(),
         };
         member.run(&mut field).await;
-        field.pause(PAUSE_MS).await;
+        field.pause(DELAY_MS).await;
     }
 }
 
@@ -150,7 +150,7 @@ impl Member {
             return;
         }
         while !field.is_over() {
-            field.pause(PAUSE_MS).await;
+            field.pause(DELAY_MS).await;
             if !self.notice(field).await {
                 return;
             }
@@ -186,12 +186,12 @@ impl Member {
                 subscription: Subscription::topics(topics),
                 now: now(),
             };
-            if let Some(Answer::Coordinated(outcome)) =
+            if let Some(Response::Coordinated(outcome)) =
                 coordinate(field, &mut self.guess, command).await
             {
                 return *outcome == CoordinatorOutcome::Joined;
             }
-            field.pause(PAUSE_MS).await;
+            field.pause(DELAY_MS).await;
         }
         false
     }
@@ -302,7 +302,7 @@ impl Member {
             offset: held.position,
             of_leader: false,
         };
-        let Some(Answer::Read(read)) = field.ask(node, request).await else {
+        let Some(Response::Read(read)) = field.ask(node, request).await else {
             return fetching.unknown("no answer");
         };
         let mut fetched = Fetched::of(
@@ -345,14 +345,14 @@ impl Member {
             now: now(),
         };
         match coordinate(field, &mut self.guess, command).await {
-            Some(Answer::Coordinated(outcome)) => match *outcome {
+            Some(Response::Coordinated(outcome)) => match *outcome {
                 CoordinatorOutcome::OffsetsCommitted(results) => match results.first() {
                     Some(Err(fault)) => pending.failed(&fault.to_string()),
                     _ => pending.ok(()),
                 },
                 outcome => pending.failed(&format!("{outcome:?}")),
             },
-            Some(Answer::Refused { reason, .. }) => pending.failed(&reason),
+            Some(Response::Refused { reason, .. }) => pending.failed(&reason),
             _ => pending.unknown("no answer"),
         }
     }

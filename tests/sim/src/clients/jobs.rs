@@ -13,12 +13,12 @@ use rand::RngExt;
 
 use super::producers::places;
 use super::{ClientContext, Guess, coordinate, named, now};
-use crate::calls::{Answer, Request};
+use crate::calls::{Request, Response};
 use crate::node::SHARED;
 use crate::record::{Process, batch};
 
 const JOB: &str = "turns";
-const PAUSE_MS: u64 = 150;
+const DELAY_MS: u64 = 150;
 const EXPIRE_MS: u64 = 2_500;
 const BATCHES_MAX: u32 = 25;
 /// The partition that owners write to.
@@ -32,7 +32,7 @@ async fn command(
     field: &mut ClientContext,
     guess: &mut Guess,
     command: JobCommand,
-) -> Option<Answer> {
+) -> Option<Response> {
     coordinate(field, guess, CoordinatorCommand::Job(command)).await
 }
 
@@ -41,7 +41,7 @@ pub(super) async fn end_silent(mut field: ClientContext) {
     let mut guess = Guess::new(&mut field);
     while !field.is_over() {
         field.pause(EXPIRE_MS).await;
-        let Some(Answer::Coordination(state)) = field.ask(guess.0, Request::Coordination).await
+        let Some(Response::Coordination(state)) = field.ask(guess.0, Request::Coordination).await
         else {
             guess.correct(&mut field, None);
             continue;
@@ -67,7 +67,7 @@ pub(super) async fn contend(mut field: ClientContext, number: u64) {
     let mut process = field.process();
     let mut guess = Guess::new(&mut field);
     while !field.is_over() {
-        field.pause(PAUSE_MS * 4).await;
+        field.pause(DELAY_MS * 4).await;
         let Some(count) = acquire(&mut field, &mut guess, &process, &owner).await else {
             continue;
         };
@@ -98,7 +98,7 @@ async fn acquire(
         now: now(),
     };
     match command(field, guess, acquisition).await {
-        Some(Answer::Coordinated(outcome)) => match *outcome {
+        Some(Response::Coordinated(outcome)) => match *outcome {
             CoordinatorOutcome::Job(JobOutcome::Acquired { token_count }) => {
                 let token = FencingToken::of_coordinator(0, token_count);
                 pending.ok(JobAcquired {
@@ -108,7 +108,7 @@ async fn acquire(
             }
             outcome => pending.failed(&format!("{outcome:?}")),
         },
-        Some(Answer::Refused { reason, .. }) => pending.failed(&reason),
+        Some(Response::Refused { reason, .. }) => pending.failed(&reason),
         _ => pending.unknown("no answer"),
     }
     None
@@ -132,8 +132,8 @@ async fn release(
         now: now(),
     };
     match command(field, guess, release).await {
-        Some(Answer::Coordinated(_)) => pending.ok(()),
-        Some(Answer::Refused { reason, .. }) => pending.failed(&reason),
+        Some(Response::Coordinated(_)) => pending.ok(()),
+        Some(Response::Refused { reason, .. }) => pending.failed(&reason),
         _ => pending.unknown("no answer"),
     }
 }
@@ -147,7 +147,7 @@ async fn write(field: &mut ClientContext, process: &mut Process, token: FencingT
     };
     let mut sequence = 0;
     for _ in 0..field.rng.random_range(1..=BATCHES_MAX) {
-        field.pause(PAUSE_MS).await;
+        field.pause(DELAY_MS).await;
         if field.is_over() {
             return;
         }
@@ -165,12 +165,12 @@ async fn write(field: &mut ClientContext, process: &mut Process, token: FencingT
         };
         let request = Request::Append(GROUP, batch(GROUP, &values, Some(producer)));
         match field.ask(guess.0, request).await {
-            Some(Answer::Appended(appended)) => {
+            Some(Response::Appended(appended)) => {
                 sequence += 1;
                 pending.ok(places(&appended));
             }
-            Some(Answer::Rejected(rejection)) => return pending.failed(&rejection.to_string()),
-            Some(Answer::Refused { reason, leader }) => {
+            Some(Response::Rejected(rejection)) => return pending.failed(&rejection.to_string()),
+            Some(Response::Refused { reason, leader }) => {
                 pending.failed(&reason);
                 guess.correct(field, leader);
             }
@@ -194,12 +194,12 @@ async fn fence(
             instance,
         };
         match field.ask(guess.0, request).await {
-            Some(Answer::Fenced(epoch)) => return Some(epoch),
-            Some(Answer::Rejected(_)) => return None,
-            Some(Answer::Refused { leader, .. }) => guess.correct(field, leader),
+            Some(Response::Fenced(epoch)) => return Some(epoch),
+            Some(Response::Rejected(_)) => return None,
+            Some(Response::Refused { leader, .. }) => guess.correct(field, leader),
             _ => guess.correct(field, None),
         }
-        field.pause(PAUSE_MS).await;
+        field.pause(DELAY_MS).await;
     }
     None
 }

@@ -16,13 +16,13 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::{sleep, timeout};
 
-use crate::calls::{Answer, Request};
+use crate::calls::{Request, Response};
 use crate::network::{Host, Network};
 use crate::node::PARTITIONS;
 use crate::record::{Process, Record};
 
-const CALL_LIMIT: Duration = Duration::from_millis(1_500);
-const PROBE_PAUSE_MS: u64 = 100;
+const CALL_TIMEOUT: Duration = Duration::from_millis(1_500);
+const PROBE_INTERVAL_MS: u64 = 100;
 
 /// Context of a client. Forks share everything except the random generator.
 pub(crate) struct ClientContext {
@@ -82,9 +82,9 @@ impl ClientContext {
         sleep(Duration::from_millis(pause)).await;
     }
 
-    /// Sends a request to a node. Returns `None` if it does not answer in time.
-    async fn ask(&self, node: Host, request: Request) -> Option<Answer> {
-        timeout(CALL_LIMIT, self.network.call(node, request))
+    /// Sends a request to a node. Returns `None` if it does not respond in time.
+    async fn ask(&self, node: Host, request: Request) -> Option<Response> {
+        timeout(CALL_TIMEOUT, self.network.call(node, request))
             .await
             .ok()
     }
@@ -116,14 +116,14 @@ async fn coordinate(
     field: &mut ClientContext,
     guess: &mut Guess,
     command: CoordinatorCommand,
-) -> Option<Answer> {
-    let answer = field.ask(guess.0, Request::Coordinate(command)).await;
-    match &answer {
-        Some(Answer::Refused { leader, .. }) => guess.correct(field, *leader),
-        Some(Answer::Coordinated(_)) => {}
+) -> Option<Response> {
+    let response = field.ask(guess.0, Request::Coordinate(command)).await;
+    match &response {
+        Some(Response::Refused { leader, .. }) => guess.correct(field, *leader),
+        Some(Response::Coordinated(_)) => {}
         _ => guess.correct(field, None),
     }
-    answer
+    response
 }
 
 /// The name of a partition in the history.
@@ -153,14 +153,14 @@ pub(crate) fn start(field: &ClientContext) {
     tokio::spawn(jobs::end_silent(field.fork()));
 }
 
-/// Returns the end of a log, as reported by a confirmed leader. Retries until one answers.
+/// Returns the end of a log, as reported by a confirmed leader. Retries until one responds.
 pub(crate) async fn end_of(mut field: ClientContext, group: RaftGroupId) -> Offset {
     loop {
         let node = field.anyone();
-        if let Some(Answer::Tail(offset)) = field.ask(node, Request::Tail(group)).await {
+        if let Some(Response::Tail(offset)) = field.ask(node, Request::Tail(group)).await {
             return offset;
         }
-        field.pause(PROBE_PAUSE_MS).await;
+        field.pause(PROBE_INTERVAL_MS).await;
     }
 }
 
@@ -168,9 +168,9 @@ pub(crate) async fn end_of(mut field: ClientContext, group: RaftGroupId) -> Offs
 pub(crate) async fn wait_coordinated(mut field: ClientContext) {
     loop {
         let node = field.anyone();
-        if let Some(Answer::Coordination(_)) = field.ask(node, Request::Coordination).await {
+        if let Some(Response::Coordination(_)) = field.ask(node, Request::Coordination).await {
             return;
         }
-        field.pause(PROBE_PAUSE_MS).await;
+        field.pause(PROBE_INTERVAL_MS).await;
     }
 }

@@ -11,10 +11,10 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use super::{ClientContext, Guess, named, some_partition};
-use crate::calls::{Answer, Request};
+use crate::calls::{Request, Response};
 use crate::record::{Process, batch, key_of, produce};
 
-const PAUSE_MS: u64 = 60;
+const DELAY_MS: u64 = 60;
 const RECORDS_MAX: usize = 4;
 /// Maximum number of attempts to send a batch.
 const ATTEMPTS: u32 = 12;
@@ -48,7 +48,7 @@ pub(super) async fn idempotent(mut field: ClientContext, group: RaftGroupId) {
         let mut guess = Guess::new(&mut field);
         let mut sequence = 0;
         loop {
-            field.pause(PAUSE_MS).await;
+            field.pause(DELAY_MS).await;
             if field.is_over() {
                 return;
             }
@@ -58,7 +58,9 @@ pub(super) async fn idempotent(mut field: ClientContext, group: RaftGroupId) {
                 epoch: ProducerEpoch::new(0),
                 base_sequence: Sequence::new(sequence),
             };
-            if !send_surely(&mut field, &mut guess, &process, group, producer, &values).await {
+            if !send_until_acknowledged(&mut field, &mut guess, &process, group, producer, &values)
+                .await
+            {
                 break;
             }
             sequence += u32::try_from(values.len()).unwrap_or(u32::MAX);
@@ -67,7 +69,7 @@ pub(super) async fn idempotent(mut field: ClientContext, group: RaftGroupId) {
 }
 
 /// Sends a batch until it is acknowledged. Returns false if it failed or its result is unknown.
-async fn send_surely(
+async fn send_until_acknowledged(
     field: &mut ClientContext,
     guess: &mut Guess,
     process: &Process,
@@ -86,15 +88,15 @@ async fn send_surely(
     for _ in 0..ATTEMPTS {
         let request = Request::Append(group, batch(group, values, Some(producer)));
         match field.ask(guess.0, request).await {
-            Some(Answer::Appended(appended)) => {
+            Some(Response::Appended(appended)) => {
                 pending.ok(places(&appended));
                 return true;
             }
-            Some(Answer::Refused { leader, .. }) => {
+            Some(Response::Refused { leader, .. }) => {
                 guess.correct(field, leader);
                 field.pause(100).await;
             }
-            Some(Answer::Rejected(rejection)) => {
+            Some(Response::Rejected(rejection)) => {
                 let reason = rejection.to_string();
                 if is_known_unsent {
                     pending.failed(&reason)
@@ -122,7 +124,7 @@ pub(super) async fn plain(mut field: ClientContext) {
     let mut process = field.process();
     let mut guess = Guess::new(&mut field);
     while !field.is_over() {
-        field.pause(PAUSE_MS).await;
+        field.pause(DELAY_MS).await;
         let group = some_partition(&mut field);
         let values = some_values(&mut field, &mut process);
         let pending = process.begin(produce(group, &values));
@@ -130,12 +132,12 @@ pub(super) async fn plain(mut field: ClientContext) {
             .ask(guess.0, Request::Append(group, batch(group, &values, None)))
             .await
         {
-            Some(Answer::Appended(appended)) => pending.ok(places(&appended)),
-            Some(Answer::Refused { reason, leader }) => {
+            Some(Response::Appended(appended)) => pending.ok(places(&appended)),
+            Some(Response::Refused { reason, leader }) => {
                 pending.failed(&reason);
                 guess.correct(&mut field, leader);
             }
-            Some(Answer::Rejected(rejection)) => pending.failed(&rejection.to_string()),
+            Some(Response::Rejected(rejection)) => pending.failed(&rejection.to_string()),
             Some(_) | None => pending.unknown("no answer"),
         }
     }
@@ -146,7 +148,7 @@ pub(super) async fn identified(mut field: ClientContext) {
     let mut process = field.process();
     let mut sent = Vec::new();
     while !field.is_over() {
-        field.pause(PAUSE_MS).await;
+        field.pause(DELAY_MS).await;
         // Sometimes resend an old record, like a client that missed the acknowledgement.
         let old = field.rng.random_ratio(1, AGAIN_ONE_IN);
         let (group, value) = match sent.choose(&mut field.rng) {
@@ -190,15 +192,15 @@ async fn send_identified(
         let batch = batch(group, &[value], None);
         let request = Request::AppendIdentified(group, batch, WINDOW_MS, ids.clone());
         let place = match field.ask(guess.0, request).await {
-            Some(Answer::Appended(appended)) => Place {
+            Some(Response::Appended(appended)) => Place {
                 offset: Offset::new(appended.base_offset.get()),
                 is_duplicate: false,
             },
-            Some(Answer::Known(known)) => Place {
+            Some(Response::Known(known)) => Place {
                 offset: Offset::new(known.first()?.offset.get()),
                 is_duplicate: true,
             },
-            Some(Answer::Refused { leader, .. }) => {
+            Some(Response::Refused { leader, .. }) => {
                 guess.correct(field, leader);
                 field.pause(100).await;
                 continue;

@@ -7,10 +7,10 @@ use flotilla_types::{Offset, RaftGroupId};
 use rand::RngExt;
 
 use super::{ClientContext, Guess, named};
-use crate::calls::{Answer, Request};
+use crate::calls::{Request, Response};
 use crate::record::seen;
 
-const PAUSE_MS: u64 = 80;
+const DELAY_MS: u64 = 80;
 /// A consumer crashes after one in this many reads, on average.
 const CRASH_ONE_IN: u32 = 150;
 
@@ -22,7 +22,7 @@ pub(super) async fn follow(mut field: ClientContext, group: RaftGroupId) {
         let mut guess = Guess::new(&mut field);
         let mut position = Offset::ZERO;
         while !field.is_over() {
-            field.pause(PAUSE_MS).await;
+            field.pause(DELAY_MS).await;
             let fetching = process.begin(Fetch {
                 assigned_by: AssignedBy::Assign,
             });
@@ -32,7 +32,7 @@ pub(super) async fn follow(mut field: ClientContext, group: RaftGroupId) {
                 of_leader: field.rng.random_bool(0.7),
             };
             match field.ask(guess.0, request).await {
-                Some(Answer::Read(read)) => {
+                Some(Response::Read(read)) => {
                     if read.next < position {
                         // This replica lags behind the one that was read before.
                         fetching.ok(Fetched::default());
@@ -47,7 +47,7 @@ pub(super) async fn follow(mut field: ClientContext, group: RaftGroupId) {
                         .collect();
                     fetching.ok(Fetched::of(named(group), records));
                 }
-                Some(Answer::Refused { reason, leader }) => {
+                Some(Response::Refused { reason, leader }) => {
                     fetching.failed(&reason);
                     guess.correct(&mut field, leader);
                 }
@@ -67,15 +67,15 @@ pub(super) async fn follow(mut field: ClientContext, group: RaftGroupId) {
 pub(super) async fn tails(mut field: ClientContext, group: RaftGroupId) {
     let process = field.process();
     while !field.is_over() {
-        field.pause(PAUSE_MS).await;
+        field.pause(DELAY_MS).await;
         // Any node is asked. A former leader that does not know of its successor must refuse.
         let node = field.anyone();
         let reading = process.begin(TailRead {
             partition: named(group),
         });
         match field.ask(node, Request::Tail(group)).await {
-            Some(Answer::Tail(offset)) => reading.ok(At::new(offset.get())),
-            Some(Answer::Refused { reason, .. }) => reading.failed(&reason),
+            Some(Response::Tail(offset)) => reading.ok(At::new(offset.get())),
+            Some(Response::Refused { reason, .. }) => reading.failed(&reason),
             Some(_) | None => reading.unknown("no answer"),
         }
     }

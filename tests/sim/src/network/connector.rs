@@ -11,8 +11,8 @@ use tonic::transport::Channel;
 
 use super::{Host, Network};
 
-/// Time limit for opening a connection, the same as for TCP.
-const LIMIT: Duration = Duration::from_secs(2);
+/// Timeout for opening a connection, the same as for TCP.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Opens connections from one host. The address of a node is its ID.
 pub(crate) struct SimConnector {
@@ -37,7 +37,7 @@ impl Connector for SimConnector {
                 .parse()
                 .map(Host)
                 .map_err(|error| failed(address, io::Error::other(error)))?;
-            let dialled = timeout(LIMIT, self.network.dial(self.from, host))
+            let dialled = timeout(CONNECT_TIMEOUT, self.network.dial(self.from, host))
                 .await
                 .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
             let stream = dialled.map_err(|error| failed(address, error))?;

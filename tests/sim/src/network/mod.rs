@@ -26,7 +26,7 @@ use tokio::sync::{mpsc, oneshot};
 
 pub(crate) use self::connector::SimConnector;
 use self::stream::{Ends, SimStream};
-use crate::calls::{Answer, Call, Reply, Request};
+use crate::calls::{Call, Reply, Request, Response};
 use crate::time::Time;
 use crate::trace::Trace;
 
@@ -86,7 +86,7 @@ enum Content {
     Close(Ends),
     Reset(Ends),
     Call(Box<Call>),
-    Answered(oneshot::Sender<Answer>, Answer),
+    Response(oneshot::Sender<Response>, Response),
 }
 
 impl Content {
@@ -98,7 +98,7 @@ impl Content {
             Self::Close(_) => "close",
             Self::Reset(_) => "reset",
             Self::Call(_) => "call",
-            Self::Answered(..) => "answer",
+            Self::Response(..) => "answer",
         }
     }
 }
@@ -134,7 +134,7 @@ impl Network {
     }
 
     /// Powers a host off. It does not respond any more.
-    pub(crate) fn darken(&self, host: Host) {
+    pub(crate) fn power_off(&self, host: Host) {
         self.state.lock().doors.insert(host, Listener::Dark);
     }
 
@@ -175,8 +175,8 @@ impl Network {
     }
 
     /// Sends a request from the client machine to a node. The response may never arrive.
-    pub(crate) async fn call(&self, to: Host, request: Request) -> Answer {
-        let (reply, answer) = oneshot::channel();
+    pub(crate) async fn call(&self, to: Host, request: Request) -> Response {
+        let (reply, response) = oneshot::channel();
         let call = Call {
             request,
             reply: Reply {
@@ -190,29 +190,29 @@ impl Network {
             to,
             content: Content::Call(Box::new(call)),
         });
-        match answer.await {
-            Ok(answer) => answer,
+        match response.await {
+            Ok(response) => response,
             // The request or its response was lost. The caller is not notified.
             Err(_) => std::future::pending().await,
         }
     }
 
-    pub(crate) fn answer(&self, from: Host, reply: oneshot::Sender<Answer>, answer: Answer) {
+    pub(crate) fn respond(&self, from: Host, reply: oneshot::Sender<Response>, response: Response) {
         self.send(Packet {
             from,
             to: CLIENTS,
-            content: Content::Answered(reply, answer),
+            content: Content::Response(reply, response),
         });
     }
 
     async fn dial(&self, from: Host, to: Host) -> io::Result<SimStream> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.send(Packet {
             from,
             to,
             content: Content::Dial(reply),
         });
-        match answer.await {
+        match response.await {
             Ok(result) => result,
             Err(_) => std::future::pending().await,
         }
@@ -298,7 +298,7 @@ impl Network {
                     }
                 }
             },
-            Content::Answered(reply, answer) => drop(reply.send(answer)),
+            Content::Response(reply, response) => drop(reply.send(response)),
         }
     }
 }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::type_config::{RaftLogId, StoredMembership};
 
 /// A replica that wants to leave repeats its request within this time.
-const LEAVING_LIMIT: Duration = Duration::from_secs(2);
+const LEAVING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The replicas that have recently asked to be removed. While they are listed here, they are not added by a move.
 /// Otherwise they could never delete their data.
@@ -26,7 +26,7 @@ impl Leaving {
 
     pub(crate) fn contains(&self, replica: NodeId) -> bool {
         let mut asked = self.asked.lock();
-        asked.retain(|_, at| at.elapsed() < LEAVING_LIMIT);
+        asked.retain(|_, at| at.elapsed() < LEAVING_TIMEOUT);
         asked.contains_key(&replica)
     }
 }

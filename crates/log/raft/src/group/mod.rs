@@ -21,7 +21,6 @@ use openraft::async_runtime::{Instant, WatchReceiver};
 use openraft::errors::{ClientWriteError, ForwardReason};
 use openraft::raft::{ClientWriteResult, ReadPolicy, TransferLeaderRequest};
 use tokio::sync::{oneshot, watch};
-use tokio::time::timeout;
 
 pub(crate) use self::exclusion::Exclusion;
 use self::leaving::Leaving;
@@ -134,9 +133,9 @@ impl Group {
         self.raft.server_metrics().borrow_watched().vote
     }
 
-    /// Whether this node leads and a majority has responded within `limit`. A leader that receives no responses
+    /// Whether this node leads and a majority has responded within `timeout`. A leader that receives no responses
     /// still considers itself the leader until it hears of another one.
-    pub(crate) fn is_confirmed_leader(&self, limit: Duration) -> bool {
+    pub(crate) fn is_confirmed_leader(&self, timeout: Duration) -> bool {
         if self.leading_term().is_none() {
             return false;
         }
@@ -147,7 +146,7 @@ impl Group {
         let metrics = metrics.borrow_watched();
         metrics
             .last_quorum_acked
-            .is_some_and(|acked| acked.elapsed() < limit)
+            .is_some_and(|acked| acked.elapsed() < timeout)
     }
 
     /// The term in which this node leads, if it leads.
@@ -222,7 +221,7 @@ impl Group {
         term: Term,
         on_outcome: impl FnOnce(Result<Reply, ProposeError>) + Send + 'static,
     ) {
-        self.rouse().await;
+        self.wake_for_proposal().await;
         let group = self.clone();
         let callback = Callback(Box::new(move |result: ClientWriteResult<TypeConfig>| {
             on_outcome(group.outcome(result));
@@ -271,20 +270,20 @@ impl Group {
         }
     }
 
-    /// Transfers leadership to another replica and waits until the transfer is complete or the time limit expires.
-    pub(crate) fn transfer_leader(&self, to: NodeId, limit: Duration) -> BoxFuture<'_, bool> {
+    /// Transfers leadership to another replica and waits until the transfer is complete or the timeout expires.
+    pub(crate) fn transfer_leader(&self, to: NodeId, timeout: Duration) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let Some(term) = self.leading_term() else {
                 return false;
             };
             self.quiescence.note_handover(term);
             let moving = async {
-                self.rouse().await;
+                self.wake_for_proposal().await;
                 self.raft.trigger().transfer_leader(to.get()).await.ok()?;
                 self.wait_leadership(|leadership| leadership.leader == Some(to))
                     .await
             };
-            matches!(timeout(limit, moving).await, Ok(Some(_)))
+            matches!(tokio::time::timeout(timeout, moving).await, Ok(Some(_)))
         })
     }
 
@@ -295,7 +294,7 @@ impl Group {
 
     /// Stops waiting for a leader whose process has ended. One of the other replicas stands for election
     /// immediately. The group number determines which one, so that votes do not split and leaders are distributed.
-    pub(crate) async fn succeed(&self, gone: NodeId) {
+    pub(crate) async fn replace_leader(&self, gone: NodeId) {
         let (vote, followed) = {
             let metrics = self.raft.server_metrics();
             let metrics = metrics.borrow_watched();
@@ -364,16 +363,16 @@ impl Group {
             .collect()
     }
 
-    /// Whether a follower has responded within `limit`, if this node leads. Followers of an idle group receive no
+    /// Whether a follower has responded within `timeout`, if this node leads. Followers of an idle group receive no
     /// requests.
-    pub(crate) fn has_answered(&self, replica: NodeId, limit: Duration) -> bool {
+    pub(crate) fn has_responded(&self, replica: NodeId, timeout: Duration) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let heard = metrics
             .heartbeat
             .as_ref()
             .and_then(|heard| *heard.get(&replica.get())?);
-        heard.is_some_and(|at| at.elapsed() < limit)
+        heard.is_some_and(|at| at.elapsed() < timeout)
     }
 
     /// Whether a follower has almost all entries, if this node leads.
@@ -393,10 +392,10 @@ impl Group {
     }
 
     /// Creates a new snapshot and purges the log up to it.
-    pub(crate) async fn compact(&self, up_to: LogIndex, limit: Duration) -> io::Result<()> {
+    pub(crate) async fn compact(&self, up_to: LogIndex, timeout: Duration) -> io::Result<()> {
         let stopped = |_| io::Error::other("the group has stopped");
         self.raft.trigger().snapshot().await.map_err(stopped)?;
-        let wait = self.raft.wait(Some(limit));
+        let wait = self.raft.wait(Some(timeout));
         wait.metrics(
             |metrics| metrics.snapshot.is_some_and(|id| id.index >= up_to.get()),
             "a snapshot at the purge point",

@@ -32,8 +32,8 @@ use crate::type_config::{RaftLogId, Vote};
 
 /// If a follower receives no claim for this long, it stops regarding the group as idle and looks for a leader.
 pub(crate) const UNCONFIRMED_MAX: Duration = Duration::from_secs(7);
-/// Time limit for renewing the lease of a leader whose group becomes active again.
-const RENEWAL_LIMIT: Duration = Duration::from_millis(500);
+/// Timeout for renewing the lease of a leader whose group becomes active again.
+const RENEWAL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The claim of a leader that a group is idle: the log ends at this entry, and every replica has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,8 +127,8 @@ impl Group {
 
     /// Makes the replica of the leader idle, unless a command was proposed since the counter had the value
     /// `proposals`.
-    pub(crate) fn rest_as_leader(&self, proposals: u64) {
-        self.rest();
+    pub(crate) fn quiesce_as_leader(&self, proposals: u64) {
+        self.quiesce();
         // A proposer first increments the counter and then checks whether the group is idle. This order guarantees
         // that one of the two tasks detects the other.
         if self.proposals() != proposals || self.leading_term().is_none() {
@@ -138,7 +138,7 @@ impl Group {
 
     /// Makes the replica of a follower idle if its state matches the claim of the leader. Returns whether it
     /// matches.
-    pub(crate) fn agree_to_rest(&self, claim: &QuietClaim) -> bool {
+    pub(crate) fn quiesce_as_follower(&self, claim: &QuietClaim) -> bool {
         let agrees = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -147,12 +147,12 @@ impl Group {
                 && metrics.last_log_index == Some(claim.last.index)
         };
         if agrees {
-            self.rest();
+            self.quiesce();
         }
         agrees
     }
 
-    fn rest(&self) {
+    fn quiesce(&self) {
         let mut confirmed_at = self.quiescence.confirmed_at.lock();
         *confirmed_at = Instant::now();
         if !self.quiescence.is_quiet.swap(true, Ordering::SeqCst) {
@@ -185,18 +185,18 @@ impl Group {
         let renewed = async {
             loop {
                 let acked = metrics.borrow_watched().last_quorum_acked;
-                let is_fresh = acked.is_some_and(|acked| acked.elapsed() < RENEWAL_LIMIT);
+                let is_fresh = acked.is_some_and(|acked| acked.elapsed() < RENEWAL_TIMEOUT);
                 if is_fresh || metrics.changed().await.is_err() {
                     return;
                 }
             }
         };
         // Without a majority, the proposal is refused as in any other group.
-        let _ = timeout(RENEWAL_LIMIT, renewed).await;
+        let _ = timeout(RENEWAL_TIMEOUT, renewed).await;
     }
 
     /// Records that a command is about to be proposed, and makes the group active.
-    pub(crate) async fn rouse(&self) {
+    pub(crate) async fn wake_for_proposal(&self) {
         self.quiescence.proposals.fetch_add(1, Ordering::SeqCst);
         if self.is_quiet() {
             self.wake_as_leader().await;
@@ -204,7 +204,7 @@ impl Group {
     }
 
     /// Makes an idle follower continue as if it had last heard of its leader `silence` ago.
-    pub(crate) fn doubt(&self, silence: Duration) {
+    pub(crate) fn assume_silence(&self, silence: Duration) {
         let heard_at = Instant::now().checked_sub(silence);
         let mut confirmed_at = self.quiescence.confirmed_at.lock();
         *confirmed_at = (*confirmed_at).min(heard_at.unwrap_or(*confirmed_at));

@@ -6,7 +6,7 @@ use flotilla_types::{LeaderEpoch, Offset};
 use tokio::time::{sleep, timeout};
 
 use crate::RaftConfig;
-use crate::cluster_test::{Cluster, GROUP, LIMIT, batch};
+use crate::cluster_test::{Cluster, GROUP, TIMEOUT, batch};
 
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -28,7 +28,7 @@ async fn wait_quiet(cluster: &Cluster) {
             sleep(LOOK_AGAIN).await;
         }
     };
-    timeout(LIMIT, quiet).await.unwrap();
+    timeout(TIMEOUT, quiet).await.unwrap();
 }
 
 fn epoch(cluster: &Cluster, at: usize) -> LeaderEpoch {
@@ -105,7 +105,7 @@ async fn a_quiet_group_notices_that_the_replica_of_its_leader_has_ended() {
     ended.shutdown().await.unwrap();
     let other = cluster.partition((leader + 1) % 3);
     let successor = other.wait_leadership(|now| now.epoch > before && now.leader.is_some());
-    timeout(LIMIT, successor).await.unwrap().unwrap();
+    timeout(TIMEOUT, successor).await.unwrap().unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -117,7 +117,7 @@ async fn leadership_of_a_quiet_group_can_be_handed_over() {
     let successor = (leader + 1) % 3;
     let heir_id = cluster.nodes[successor].as_ref().unwrap().node.id();
     let partition = cluster.partition(leader);
-    assert!(partition.transfer_leader(heir_id, LIMIT).await);
+    assert!(partition.transfer_leader(heir_id, TIMEOUT).await);
     assert_eq!(cluster.append(&batch(1)).await, Offset::new(1));
     for at in 0..3 {
         cluster.assert_holds(at, 0, 2).await;

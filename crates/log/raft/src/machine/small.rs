@@ -24,7 +24,7 @@ pub(crate) trait SmallState: Clone + Default + Send + 'static {
 
     fn read(image: &[u8]) -> io::Result<Self>;
     fn write(&self) -> Vec<u8>;
-    fn carry_out(&mut self, command: &[u8]) -> io::Result<Reply>;
+    fn handle(&mut self, command: &[u8]) -> io::Result<Reply>;
     fn view(&self) -> Self::View;
 }
 
@@ -39,7 +39,7 @@ impl SmallState for MetadataState {
         self.encode()
     }
 
-    fn carry_out(&mut self, command: &[u8]) -> io::Result<Reply> {
+    fn handle(&mut self, command: &[u8]) -> io::Result<Reply> {
         let command = MetadataCommand::decode(command).map_err(io::Error::other)?;
         Ok(Reply::Metadata(Box::new(self.apply(&command).outcome)))
     }
@@ -61,7 +61,7 @@ impl SmallState for CoordinatorState {
         self.encode()
     }
 
-    fn carry_out(&mut self, command: &[u8]) -> io::Result<Reply> {
+    fn handle(&mut self, command: &[u8]) -> io::Result<Reply> {
         let command = CoordinatorCommand::decode(command).map_err(io::Error::other)?;
         Ok(Reply::Coordinator(Box::new(self.apply(&command))))
     }
@@ -174,7 +174,7 @@ impl<S: SmallState> SmallCell<S> {
                 }
                 Ok(Reply::None)
             }
-            Payload::Normal(command) => inner.state.carry_out(&command.0),
+            Payload::Normal(command) => inner.state.handle(&command.0),
         }
     }
 

@@ -17,8 +17,8 @@ use crate::group::RemovalProgress;
 use crate::peer::FrameKind;
 use crate::type_config::RaftLogId;
 
-/// Time limit for the response of a leader. It is short because other replicas wait for their turn.
-const ANSWER_LIMIT: Duration = Duration::from_secs(1);
+/// Timeout for the response of a leader. It is short because other replicas wait for their turn.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl RaftNode {
     /// Tries to delete the replica of a group on this node. The group has its replicas on `others`. Returns false
@@ -50,7 +50,7 @@ impl RaftNode {
             };
             let emptied = async {
                 self.empty(id, excluded_by).await?;
-                self.note_stage(id, None).await
+                self.store_stage(id, None).await
             };
             match emptied.await {
                 Ok(()) => {
@@ -68,7 +68,7 @@ impl RaftNode {
     /// The log ID of the committed membership, if this node is not part of it.
     async fn excluded_by(&self, id: RaftGroupId, others: &[NodeId]) -> Option<RaftLogId> {
         match self
-            .ask_others(id, others, FrameKind::Expel, ANSWER_LIMIT)
+            .ask_others(id, others, FrameKind::Expel, RESPONSE_TIMEOUT)
             .await
         {
             Some(RemovalProgress::Settled(membership)) => Some(membership),

@@ -17,7 +17,7 @@ use crate::type_config::RaftLogId;
 
 impl RaftNode {
     /// The value that is stored for a group, by this process or an earlier one.
-    pub(super) async fn noted<T>(
+    pub(super) async fn stored_value<T>(
         &self,
         id: RaftGroupId,
         key: Vec<u8>,
@@ -31,12 +31,12 @@ impl RaftNode {
         let row = read_row(&notes, key)
             .await
             .map_err(|error| unreadable(error.to_string()))?;
-        let noted = row.map(decode).transpose();
-        noted.map_err(|error| unreadable(error.to_string()))
+        let stored_value = row.map(decode).transpose();
+        stored_value.map_err(|error| unreadable(error.to_string()))
     }
 
     /// Stores or deletes a value durably.
-    pub(super) async fn note_durably(&self, key: Vec<u8>, value: Option<Bytes>) -> io::Result<()> {
+    pub(super) async fn store_durably(&self, key: Vec<u8>, value: Option<Bytes>) -> io::Result<()> {
         let row = match value {
             Some(value) => Row::Put { key, value },
             None => Row::Delete { key },
@@ -63,16 +63,17 @@ impl RaftNode {
 
     /// Called before a replica is emptied. `by` is the log ID of the membership that no longer contains it. See
     /// [`Exclusion`](crate::group::Exclusion).
-    pub(super) async fn note_exclusion(&self, id: RaftGroupId, by: RaftLogId) -> io::Result<()> {
-        self.note_durably(exclusion_key(id), Some(encode_log_id(&by)))
+    pub(super) async fn store_exclusion(&self, id: RaftGroupId, by: RaftLogId) -> io::Result<()> {
+        self.store_durably(exclusion_key(id), Some(encode_log_id(&by)))
             .await
     }
 
-    pub(super) async fn noted_exclusion(
+    pub(super) async fn stored_exclusion(
         &self,
         id: RaftGroupId,
     ) -> Result<Option<RaftLogId>, OpenGroupError> {
-        self.noted(id, exclusion_key(id), decode_log_id).await
+        self.stored_value(id, exclusion_key(id), decode_log_id)
+            .await
     }
 
     /// Ends the exclusion of a replica when its log contains a newer membership.
@@ -88,7 +89,7 @@ impl RaftNode {
             return;
         }
         // If the row cannot be deleted, the next start detects that the exclusion has ended.
-        if let Err(error) = self.note_durably(exclusion_key(group.id), None).await {
+        if let Err(error) = self.store_durably(exclusion_key(group.id), None).await {
             tracing::warn!(group = %group.id, %error, "cannot delete an exclusion that has ended");
         }
     }

@@ -8,18 +8,18 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::RaftNode;
 use crate::replica::Replica;
 
-/// Time limit for purging the log of one group.
-const COMPACTION_LIMIT: Duration = Duration::from_secs(30);
+/// Timeout for purging the log of one group.
+const COMPACTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// If a journal write takes longer than this, the disk hangs. Followers cannot detect it, because heartbeats
 /// continue. Therefore the node must stop.
-const STALL_LIMIT: Duration = Duration::from_secs(20);
+const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl RaftNode {
     /// Runs until the node is dropped. The disk is monitored by a separate task, because the other tasks may have
     /// to wait for it.
     pub(super) fn start_maintenance(self: &Arc<Self>) {
         self.repeat(|node| async move { node.watch_disk().await });
-        self.repeat(|node| async move { node.care_for_groups().await });
+        self.repeat(|node| async move { node.maintain_groups().await });
     }
 
     fn repeat<F>(self: &Arc<Self>, chore: impl Fn(Arc<Self>) -> F + Send + 'static)
@@ -41,7 +41,7 @@ impl RaftNode {
 
     async fn watch_disk(&self) {
         let stalled = self.storage.stalled_for();
-        if stalled > STALL_LIMIT {
+        if stalled > STALL_TIMEOUT {
             self.fail(format!(
                 "a journal write has not completed for {} s: the disk does not respond",
                 stalled.as_secs()
@@ -51,7 +51,7 @@ impl RaftNode {
         self.check_clock().await;
     }
 
-    async fn care_for_groups(&self) {
+    async fn maintain_groups(&self) {
         while self.tasks.lock().try_join_next().is_some() {}
         let image_entries = self.config.image_entries;
         for replica in self.groups.all() {
@@ -73,7 +73,7 @@ impl RaftNode {
                 }
             };
             let Some(up_to) = due else { continue };
-            if let Err(error) = group.compact(up_to, COMPACTION_LIMIT).await {
+            if let Err(error) = group.compact(up_to, COMPACTION_TIMEOUT).await {
                 tracing::warn!(group = %group.id, %error, "cannot purge the log; trying again later");
             } else if let Replica::Partition(partition) = &replica {
                 let log_start = partition.trimmed_to();

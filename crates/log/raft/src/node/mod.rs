@@ -1,6 +1,6 @@
 //! All Raft groups of one node, its connections to other nodes, and periodic maintenance.
 
-mod birth;
+mod bootstrap;
 mod departure;
 mod exclusion_rows;
 mod maintenance;
@@ -32,13 +32,13 @@ use crate::config::{RaftConfig, RaftConfigError};
 use crate::group::{Exclusion, Group, GroupParts};
 use crate::log_store::{LogStore, Pace};
 use crate::machine::{CoordinatorCell, Machine, MetadataCell, PartitionCell, Raft, StateMachine};
-use crate::membership::Belonging;
+use crate::membership::MembershipLookup;
 use crate::partition::Partition;
 use crate::peer::{Connector, Credentials, Links, NetworkFactory, PeerServer};
 use crate::replica::{Coordinator, GroupTable, Metadata, Replica};
 
-/// Time limit for stopping the groups. With a full disk they would wait for space.
-const STOP_LIMIT: Duration = Duration::from_secs(5);
+/// Timeout for stopping the groups. With a full disk they would wait for space.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a group cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -83,7 +83,7 @@ pub enum Opened {
 
 /// Whether a replica without any data of its group may initialize the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Birth {
+enum Bootstrap {
     Allowed,
     /// The group exists on other nodes. This replica is new or was emptied.
     Forbidden,
@@ -147,8 +147,8 @@ impl RaftNode {
         });
         node.watch_storage();
         node.watch_damage();
-        node.watch_refusals();
-        node.let_idle_groups_rest();
+        node.stop_on_rejection();
+        node.start_quiescing();
         node.start_maintenance();
         node
     }
@@ -164,7 +164,7 @@ impl RaftNode {
             links: self.links.clone(),
             credentials: self.credentials.clone(),
             storage: self.storage.clone(),
-            silence_limit: self.config.silence_limit(),
+            silence_timeout: self.config.silence_timeout(),
             closing: self.closing.clone(),
         }
     }
@@ -200,7 +200,7 @@ impl RaftNode {
         replicas: Vec<NodeId>,
     ) -> BoxFuture<'_, Result<Metadata, OpenGroupError>> {
         Box::pin(async move {
-            self.meet_noted_peers().await?;
+            self.connect_stored_peers().await?;
             let id = RaftGroupId::METADATA;
             let log = self.open_log(id)?;
             let opened = log.clone();
@@ -212,7 +212,7 @@ impl RaftNode {
             let may_found = !replicas.is_empty();
             let look_up = move |peer| known.membership(peer);
             self.credentials
-                .set_belonging(Belonging::new(may_found, look_up));
+                .set_membership_lookup(MembershipLookup::new(may_found, look_up));
             self.groups.insert(id, Replica::Metadata(metadata.clone()));
             if !replicas.is_empty() {
                 self.found_cluster(group, replicas);
@@ -233,22 +233,22 @@ impl RaftNode {
             if self.storage.is_removed(spec.id) {
                 return Ok(Opened::Removed);
             }
-            let noted = self.noted_stage(spec.id).await?;
-            if spec.is_new_member && noted.is_none() {
-                self.note_newcomer(spec.id).await?;
+            let stored_value = self.stored_stage(spec.id).await?;
+            if spec.is_new_member && stored_value.is_none() {
+                self.store_newcomer(spec.id).await?;
             }
-            let birth = match noted {
-                None if spec.is_new_member => Birth::Forbidden,
-                None => Birth::Allowed,
-                Some(Stage::Newcomer | Stage::Rebuilding) => Birth::Forbidden,
+            let bootstrap = match stored_value {
+                None if spec.is_new_member => Bootstrap::Forbidden,
+                None => Bootstrap::Allowed,
+                Some(Stage::Newcomer | Stage::Rebuilding) => Bootstrap::Forbidden,
                 Some(Stage::Parked) => {
                     self.resume_rebuild(spec, Stage::Parked);
                     return Ok(Opened::Parked);
                 }
             };
-            match self.open_replica(&spec, birth).await {
+            match self.open_replica(&spec, bootstrap).await {
                 Ok(()) => {
-                    let is_whole = noted != Some(Stage::Rebuilding);
+                    let is_whole = stored_value != Some(Stage::Rebuilding);
                     if !is_whole {
                         self.resume_rebuild(spec, Stage::Rebuilding);
                     }
@@ -270,7 +270,11 @@ impl RaftNode {
         })
     }
 
-    async fn open_replica(&self, spec: &GroupSpec, birth: Birth) -> Result<(), OpenGroupError> {
+    async fn open_replica(
+        &self,
+        spec: &GroupSpec,
+        bootstrap: Bootstrap,
+    ) -> Result<(), OpenGroupError> {
         let log = self.open_log(spec.id)?;
         let opened = log.clone();
         let (group, replica) = match spec.kind {
@@ -290,8 +294,8 @@ impl RaftNode {
             }
         };
         self.groups.insert(spec.id, replica);
-        if birth == Birth::Allowed {
-            self.bring_to_life(group, spec.replicas.clone());
+        if bootstrap == Bootstrap::Allowed {
+            self.bootstrap_group(group, spec.replicas.clone());
         }
         Ok(())
     }
@@ -368,7 +372,7 @@ impl RaftNode {
         machine: Machine,
     ) -> Result<Group, OpenGroupError> {
         let id = log.id();
-        let excluded_by = self.noted_exclusion(id).await?;
+        let excluded_by = self.stored_exclusion(id).await?;
         let config = openraft::Config {
             enable_elect: excluded_by.is_none(),
             ..self.config.to_openraft(&format!("raft group {id}"))?
@@ -411,11 +415,11 @@ impl RaftNode {
 
     /// Stops the node when a peer reports that this node has lost its votes and entries. Such a node must not vote
     /// or acknowledge.
-    fn watch_refusals(&self) {
+    fn stop_on_rejection(&self) {
         let failure = self.failure.clone();
-        let mut disowned = self.credentials.disowned();
+        let mut rejection = self.credentials.watch_rejection();
         self.tasks.lock().spawn(async move {
-            if let Ok(reason) = disowned.wait_for(Option::is_some).await {
+            if let Ok(reason) = rejection.wait_for(Option::is_some).await {
                 failure.send_replace(reason.clone());
             }
         });
@@ -432,19 +436,19 @@ impl RaftNode {
     }
 
     /// Transfers all leaderships, stops all groups and saves their state. Storage stays open.
-    pub fn shutdown(&self, handover_limit: Duration) -> BoxFuture<'_, ()> {
+    pub fn shutdown(&self, handover_timeout: Duration) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let (able, connected) = (self.able_peers(), self.connected_peers());
             let successor = |group: &Group| {
                 most_advanced(group, &able).or_else(|| most_advanced(group, &connected))
             };
-            self.hand_over(successor, handover_limit).await;
+            self.transfer_leaderships(successor, handover_timeout).await;
             let replicas = self.groups.all();
             // An error means that the group has already stopped.
             let stopping = replicas
                 .iter()
                 .map(|replica| replica.group().raft.shutdown());
-            if timeout(STOP_LIMIT, join_all(stopping)).await.is_err() {
+            if timeout(STOP_TIMEOUT, join_all(stopping)).await.is_err() {
                 tracing::warn!(
                     "some raft groups did not stop in time because they wait for the disk; shutting down without them"
                 );

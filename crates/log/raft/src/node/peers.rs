@@ -21,7 +21,7 @@ use crate::replica::GroupTable;
 use crate::rows::{address_key, all_address_keys, position_of};
 
 /// More nodes than any cluster has.
-const NOTED_PEERS_MAX: usize = 10_000;
+const STORED_PEERS_MAX: usize = 10_000;
 
 /// After the connection to a leader was interrupted, how long its idle groups wait for a message from it.
 const RETURN_GRACE: Duration = Duration::from_millis(2_500);
@@ -50,10 +50,10 @@ impl RaftNode {
 
     /// Connects to the nodes whose addresses were stored earlier. The configuration may contain none of them. If
     /// all nodes start at the same time, there is no other way to find their addresses.
-    pub(super) async fn meet_noted_peers(self: &Arc<Self>) -> Result<(), OpenGroupError> {
+    pub(super) async fn connect_stored_peers(self: &Arc<Self>) -> Result<(), OpenGroupError> {
         let id = RaftGroupId::METADATA;
         let notes = self.open_log(id)?;
-        let found = blocking(move || notes.rows(all_address_keys(), NOTED_PEERS_MAX));
+        let found = blocking(move || notes.rows(all_address_keys(), STORED_PEERS_MAX));
         let found = found
             .await
             .map_err(|error| OpenGroupError::Recovery {
@@ -76,7 +76,7 @@ impl RaftNode {
 
     /// Disconnects from a node that was removed from the cluster. It is told the reason if it connects again.
     pub fn forget_peer(&self, peer: NodeId) {
-        self.credentials.disown(peer);
+        self.credentials.mark_removed(peer);
         self.links.remove(peer);
         on_silent(peer, &self.groups);
         self.noted_addresses.lock().remove(&peer);
@@ -139,13 +139,13 @@ impl RaftNode {
 
     /// The peers whose processes have responded recently.
     pub fn responsive_peers(&self) -> Vec<NodeId> {
-        let limit = self.config.leadership_doubt();
-        self.peers_where(|link| link.is_answering(limit))
+        let timeout = self.config.leadership_doubt();
+        self.peers_where(|link| link.is_responding(timeout))
     }
 
     /// The peers that may be running, but have not responded since this node started or learned about them.
     pub fn unheard_peers(&self) -> Vec<NodeId> {
-        self.peers_where(|link| !link.has_answered())
+        self.peers_where(|link| !link.has_responded())
     }
 
     pub(super) fn peers_where(&self, accept: impl Fn(&PeerLink) -> bool) -> Vec<NodeId> {
@@ -225,7 +225,7 @@ async fn on_connected(peer: NodeId, groups: &GroupTable) {
                 led.push(group.clone());
             }
         } else if group.leadership().leader == Some(peer) {
-            group.doubt(UNCONFIRMED_MAX.saturating_sub(RETURN_GRACE));
+            group.assume_silence(UNCONFIRMED_MAX.saturating_sub(RETURN_GRACE));
         }
     }
     quiesce::wake_leaders(led).await;
@@ -240,7 +240,7 @@ async fn on_gone(peer: NodeId, groups: &GroupTable) {
         .into_iter()
         .partition(|replica| replica.group().is_quiet());
     for replica in busy.iter().chain(&quiet) {
-        replica.group().succeed(peer).await;
+        replica.group().replace_leader(peer).await;
     }
 }
 
@@ -263,15 +263,17 @@ async fn keep_pinging(
 ) {
     let mut pings = interval(config.ping_interval());
     pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut answered_at = None;
+    let mut responded_at = None;
     loop {
         pings.tick().await;
         let Some(link) = link.upgrade() else { return };
-        match link.ping(clocks.ping(), config.silence_limit()).await {
-            Ok(()) => answered_at = Some(Instant::now()),
+        match link.ping(clocks.ping(), config.silence_timeout()).await {
+            Ok(()) => responded_at = Some(Instant::now()),
             // A lost connection may be restored quickly.
-            Err(error) if answered_at.is_some_and(|at| at.elapsed() >= config.silence_limit()) => {
-                answered_at = None;
+            Err(error)
+                if responded_at.is_some_and(|at| at.elapsed() >= config.silence_timeout()) =>
+            {
+                responded_at = None;
                 tracing::debug!(peer = %link.peer, %error, "a node does not respond to pings");
                 on_silent(link.peer, &groups);
             }

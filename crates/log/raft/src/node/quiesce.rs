@@ -17,39 +17,39 @@ const ROUND: Duration = Duration::from_millis(250);
 const ROUNDS_BETWEEN_CLAIMS: u32 = 8;
 /// Maximum number of claims in one message.
 const CLAIMS_PER_MESSAGE: usize = 4_096;
-/// Time limit for the response to a message with claims.
-const ANSWER_LIMIT: Duration = Duration::from_secs(1);
+/// Timeout for the response to a message with claims.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Number of groups that are made active at the same time.
 const WAKING_MAX: usize = 64;
 
 impl RaftNode {
-    pub(super) fn let_idle_groups_rest(self: &Arc<Self>) {
-        if let Some(idle_limit) = self.config.quiesce_after() {
-            let quiescing = run(Arc::downgrade(self), idle_limit);
+    pub(super) fn start_quiescing(self: &Arc<Self>) {
+        if let Some(idle_timeout) = self.config.quiesce_after() {
+            let quiescing = run(Arc::downgrade(self), idle_timeout);
             self.tasks.lock().spawn(quiescing);
         }
     }
 }
 
 /// Runs until the node is dropped.
-async fn run(node: Weak<RaftNode>, idle_limit: Duration) {
+async fn run(node: Weak<RaftNode>, idle_timeout: Duration) {
     let mut rounds = interval(ROUND);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut watch = Watch {
-        idle_limit,
+        idle_timeout,
         idle_since: BTreeMap::new(),
         round: 0,
     };
     loop {
         rounds.tick().await;
         let Some(node) = node.upgrade() else { return };
-        watch.look_around(&node).await;
+        watch.check_groups(&node).await;
     }
 }
 
 /// The observations of the previous rounds.
 struct Watch {
-    idle_limit: Duration,
+    idle_timeout: Duration,
     /// The last entry of each idle group that this node leads, and the time since which it has been the last.
     idle_since: BTreeMap<RaftGroupId, (u64, Instant)>,
     round: u32,
@@ -65,7 +65,7 @@ struct Pending {
 }
 
 impl Watch {
-    async fn look_around(&mut self, node: &RaftNode) {
+    async fn check_groups(&mut self, node: &RaftNode) {
         self.round = self.round.wrapping_add(1);
         let claims_anew = self.round.is_multiple_of(ROUNDS_BETWEEN_CLAIMS);
         if claims_anew {
@@ -118,7 +118,7 @@ impl Watch {
         if *last != claim.last.index {
             (*last, *since) = (claim.last.index, now);
         }
-        now.duration_since(*since) >= self.idle_limit
+        now.duration_since(*since) >= self.idle_timeout
     }
 }
 
@@ -145,7 +145,7 @@ async fn claim_all(node: &RaftNode, pending: Vec<Pending>) -> Vec<Group> {
     let mut disputed = Vec::new();
     for one in pending {
         if !refused.contains(&one.group.id) {
-            one.group.rest_as_leader(one.proposals);
+            one.group.quiesce_as_leader(one.proposals);
         } else if one.group.is_quiet() {
             disputed.push(one.group);
         }
@@ -161,7 +161,7 @@ async fn refused_by(node: &RaftNode, peer: NodeId, claims: &[QuietClaim]) -> Vec
     };
     let mut refused = Vec::new();
     for claims in claims.chunks(CLAIMS_PER_MESSAGE) {
-        match link.claim_quiet(claims, ANSWER_LIMIT).await {
+        match link.claim_quiet(claims, RESPONSE_TIMEOUT).await {
             Ok(groups) => refused.extend(groups),
             Err(error) => {
                 tracing::debug!(%peer, %error, "a node did not respond to the claims about idle groups");

@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::peers::most_advanced;
-use super::{Birth, GroupKind, GroupSpec, OpenGroupError, RaftNode};
+use super::{Bootstrap, GroupKind, GroupSpec, OpenGroupError, RaftNode};
 use crate::codec::{DecodeError, FORMAT, Reader};
 use crate::group::RemovalProgress;
 use crate::log_store::{completion, wait};
@@ -31,16 +31,16 @@ use crate::rows::{exclusion_key, parked_key};
 use crate::type_config::RaftLogId;
 
 /// Interval between two attempts at the next step.
-const STEP_PAUSE: Duration = Duration::from_millis(250);
+const STEP_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The same interval after a problem was logged, for example if there are too few other replicas. Then an operator
 /// must act first.
-const STUCK_PAUSE: Duration = Duration::from_secs(5);
+const STUCK_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// If no leader has responded for this long, an error is logged.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(60);
-/// Time limit for the response of a leader.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
-/// Time limit for a leadership transfer.
-const HANDOVER_LIMIT: Duration = Duration::from_secs(1);
+const NO_LEADER_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for the response of a leader.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for a leadership transfer.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The stage of a damaged replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ impl Parked {
         if is_whole {
             stages.remove(&id);
         }
-        show_count(&stages);
+        publish_count(&stages);
         is_whole
     }
 
@@ -91,12 +91,12 @@ impl Parked {
             Some(stage) => stages.insert(id, stage),
             None => stages.remove(&id),
         };
-        show_count(&stages);
+        publish_count(&stages);
         before
     }
 }
 
-fn show_count(stages: &BTreeMap<RaftGroupId, Stage>) {
+fn publish_count(stages: &BTreeMap<RaftGroupId, Stage>) {
     metrics::gauge!("flotilla_raft_parked_replicas").set(stages.len() as f64);
 }
 
@@ -169,7 +169,7 @@ impl RaftNode {
         if group.leading_term().is_some()
             && let Some(successor) = most_advanced(group, &self.connected_peers())
         {
-            group.transfer_leader(successor, HANDOVER_LIMIT).await;
+            group.transfer_leader(successor, HANDOVER_TIMEOUT).await;
         }
         self.groups.remove(id);
         // An error means that the group has already stopped.
@@ -181,7 +181,7 @@ impl RaftNode {
     /// Stores that a replica is parked, so that it is not used after a restart either. Starts the rebuild, unless
     /// one has been in progress since the stage `before`.
     pub(super) async fn park(self: &Arc<Self>, spec: GroupSpec, before: Option<Stage>) {
-        if let Err(error) = self.note_stage(spec.id, Some(Stage::Parked)).await {
+        if let Err(error) = self.store_stage(spec.id, Some(Stage::Parked)).await {
             tracing::warn!(group = %spec.id, %error, "cannot store that a replica is parked");
         }
         if before.is_none() {
@@ -220,7 +220,7 @@ impl RaftNode {
                 Some(RemovalProgress::NotLeader) | None => Progress::Waits,
             },
             Stage::Rebuilding => match self.ask_for_readmission(spec).await {
-                Some(RemovalProgress::Settled(_)) => match self.note_stage(spec.id, None).await {
+                Some(RemovalProgress::Settled(_)) => match self.store_stage(spec.id, None).await {
                     Ok(()) => Progress::Finished,
                     Err(error) => Progress::Fails(error),
                 },
@@ -238,12 +238,12 @@ impl RaftNode {
         }
         let emptied = async {
             self.empty(spec.id, excluded_by).await?;
-            self.note_stage(spec.id, Some(Stage::Rebuilding)).await
+            self.store_stage(spec.id, Some(Stage::Rebuilding)).await
         };
         if let Err(error) = emptied.await {
             return Progress::Fails(error);
         }
-        match self.open_replica(spec, Birth::Forbidden).await {
+        match self.open_replica(spec, Bootstrap::Forbidden).await {
             Ok(()) => {
                 self.parked.set(spec.id, Some(Stage::Rebuilding));
             }
@@ -263,7 +263,7 @@ impl RaftNode {
         id: RaftGroupId,
         excluded_by: RaftLogId,
     ) -> std::io::Result<()> {
-        self.note_exclusion(id, excluded_by).await?;
+        self.store_exclusion(id, excluded_by).await?;
         let (done, durable) = completion();
         self.storage.reset_group(id, done);
         wait(durable).await
@@ -286,7 +286,7 @@ impl RaftNode {
         let mut replicas = spec.replicas.clone();
         let known = self.known_peers().into_iter();
         replicas.extend(known.filter(|peer| !spec.replicas.contains(peer)));
-        self.ask_others(spec.id, &replicas, kind, ANSWER_LIMIT)
+        self.ask_others(spec.id, &replicas, kind, RESPONSE_TIMEOUT)
             .await
     }
 
@@ -296,14 +296,14 @@ impl RaftNode {
         group: RaftGroupId,
         replicas: &[NodeId],
         kind: FrameKind,
-        limit: Duration,
+        timeout: Duration,
     ) -> Option<RemovalProgress> {
         for other in replicas {
             // There is no connection to this node itself.
             let Some(link) = self.links.get(*other) else {
                 continue;
             };
-            match link.ask_standing(kind, group, limit).await {
+            match link.request_membership_change(kind, group, timeout).await {
                 Ok(RemovalProgress::NotLeader) => {}
                 Ok(removal) => return Some(removal),
                 Err(error) => tracing::debug!(%group, %other, %error, "a node did not respond"),
@@ -313,10 +313,10 @@ impl RaftNode {
     }
 
     /// Ensures that an empty replica never initializes its group, even after a restart.
-    pub(super) async fn note_newcomer(&self, id: RaftGroupId) -> Result<(), OpenGroupError> {
+    pub(super) async fn store_newcomer(&self, id: RaftGroupId) -> Result<(), OpenGroupError> {
         if self.is_empty(id) {
-            let noted = self.note_stage(id, Some(Stage::Newcomer)).await;
-            return noted.map_err(|error| OpenGroupError::Recovery {
+            let stored_value = self.store_stage(id, Some(Stage::Newcomer)).await;
+            return stored_value.map_err(|error| OpenGroupError::Recovery {
                 group: id,
                 reason: error.to_string(),
             });
@@ -325,28 +325,28 @@ impl RaftNode {
     }
 
     /// The stage that an earlier process stored for a replica.
-    pub(super) async fn noted_stage(
+    pub(super) async fn stored_stage(
         &self,
         id: RaftGroupId,
     ) -> Result<Option<Stage>, OpenGroupError> {
-        self.noted(id, parked_key(id), decode_stage).await
+        self.stored_value(id, parked_key(id), decode_stage).await
     }
 
-    pub(super) async fn note_stage(
+    pub(super) async fn store_stage(
         &self,
         id: RaftGroupId,
         stage: Option<Stage>,
     ) -> std::io::Result<()> {
-        self.note_durably(parked_key(id), stage.map(encode_stage))
+        self.store_durably(parked_key(id), stage.map(encode_stage))
             .await
     }
 
     /// Ends the rebuild of a removed group.
     pub(super) async fn forget_parked(&self, id: RaftGroupId) {
         self.parked.set(id, None);
-        let noted = self.noted_stage(id).await;
-        if !matches!(noted, Ok(None))
-            && let Err(error) = self.note_stage(id, None).await
+        let stored_value = self.stored_stage(id).await;
+        if !matches!(stored_value, Ok(None))
+            && let Err(error) = self.store_stage(id, None).await
         {
             tracing::warn!(group = %id, %error, "cannot delete the stored stage of a removed replica");
         }
@@ -371,7 +371,7 @@ enum Progress {
 async fn rebuild(node: Weak<RaftNode>, spec: GroupSpec) {
     let group = spec.id;
     let mut told = false;
-    let mut answered_at = Instant::now();
+    let mut responded_at = Instant::now();
     loop {
         {
             let Some(node) = node.upgrade() else { return };
@@ -384,15 +384,15 @@ async fn rebuild(node: Weak<RaftNode>, spec: GroupSpec) {
                     return;
                 }
                 Progress::Finished => {
-                    if let Err(error) = node.note_stage(group, Some(Stage::Parked)).await {
+                    if let Err(error) = node.store_stage(group, Some(Stage::Parked)).await {
                         tracing::warn!(%group, %error, "cannot store that a replica is parked");
                     }
                 }
                 Progress::Moves => {
                     told = false;
-                    answered_at = Instant::now();
+                    responded_at = Instant::now();
                 }
-                Progress::Waits if !told && answered_at.elapsed() >= ANSWER_PATIENCE => {
+                Progress::Waits if !told && responded_at.elapsed() >= NO_LEADER_TIMEOUT => {
                     told = true;
                     tracing::error!(
                         %group,
@@ -411,7 +411,7 @@ async fn rebuild(node: Weak<RaftNode>, spec: GroupSpec) {
                 Progress::Stuck if !told => {
                     told = true;
                     // The replica may be repaired manually before the next start, so the next start tries it again.
-                    if let Err(error) = node.note_stage(group, None).await {
+                    if let Err(error) = node.store_stage(group, None).await {
                         tracing::warn!(%group, %error, "cannot delete the stored stage of a parked replica");
                     }
                     tracing::error!(
@@ -425,7 +425,12 @@ async fn rebuild(node: Weak<RaftNode>, spec: GroupSpec) {
                 Progress::Stuck | Progress::Waits | Progress::Fails(_) => {}
             }
         }
-        tokio::time::sleep(if told { STUCK_PAUSE } else { STEP_PAUSE }).await;
+        tokio::time::sleep(if told {
+            STUCK_RETRY_DELAY
+        } else {
+            STEP_RETRY_DELAY
+        })
+        .await;
     }
 }
 

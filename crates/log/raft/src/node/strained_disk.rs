@@ -18,14 +18,14 @@ use crate::group::Group;
 
 /// If the disk has been slow or full for this long, the node transfers its leaderships.
 const HANDOVER_DUE: Duration = Duration::from_secs(2);
-/// Time limit for a leadership transfer.
-const HANDOVER_LIMIT: Duration = Duration::from_secs(1);
+/// Timeout for a leadership transfer.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl RaftNode {
     /// The peers that respond and whose disks are fast enough.
     pub fn able_peers(&self) -> Vec<NodeId> {
-        let limit = self.config.silence_limit();
-        self.peers_where(|link| link.is_answering(limit) && !link.has_strained_disk())
+        let timeout = self.config.silence_timeout();
+        self.peers_where(|link| link.is_responding(timeout) && !link.has_strained_disk())
     }
 
     /// Transfers the leaderships of this node if its disk has been slow or full for a while.
@@ -33,7 +33,7 @@ impl RaftNode {
         if strained_for(&self.storage) < HANDOVER_DUE {
             return;
         }
-        let handed_over = self.hand_over_to_able_peers().await;
+        let handed_over = self.transfer_to_healthy_peers().await;
         if handed_over > 0 {
             let slow_s = self.storage.slow_for().as_secs();
             let no_room_s = self.storage.no_room_for().as_secs();
@@ -47,26 +47,26 @@ impl RaftNode {
     }
 
     /// Transfers each leadership that an able peer with all entries can take over. Returns the number of transfers.
-    pub(super) async fn hand_over_to_able_peers(&self) -> usize {
+    pub(super) async fn transfer_to_healthy_peers(&self) -> usize {
         let able = self.able_peers();
         let successor = |group: &Group| {
             let successor = most_advanced(group, &able);
             successor.filter(|successor| group.has_caught_up(*successor))
         };
-        self.hand_over(successor, HANDOVER_LIMIT).await
+        self.transfer_leaderships(successor, HANDOVER_TIMEOUT).await
     }
 
     /// Transfers each leadership for which `successor` returns a node. Returns the number of transfers.
-    pub(super) async fn hand_over(
+    pub(super) async fn transfer_leaderships(
         &self,
         successor: impl Fn(&Group) -> Option<NodeId>,
-        limit: Duration,
+        timeout: Duration,
     ) -> usize {
         let replicas = self.groups.all();
         let handovers = replicas.iter().filter_map(|replica| {
             let group = replica.group();
             group.leading_term()?;
-            Some(group.transfer_leader(successor(group)?, limit))
+            Some(group.transfer_leader(successor(group)?, timeout))
         });
         let moved = join_all(handovers).await;
         moved.into_iter().filter(|has_moved| *has_moved).count()

@@ -8,7 +8,7 @@ impl RaftNode {
         if !self.links.clocks.is_off() {
             return;
         }
-        let handed_over = self.hand_over_to_able_peers().await;
+        let handed_over = self.transfer_to_healthy_peers().await;
         if handed_over > 0 {
             tracing::warn!(
                 handed_over,

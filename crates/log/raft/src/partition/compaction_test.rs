@@ -7,7 +7,7 @@ use flotilla_config::{CleanupPolicy, TopicConfig};
 use flotilla_types::Offset;
 use tokio::time::timeout;
 
-use crate::cluster_test::{Cluster, LIMIT, now};
+use crate::cluster_test::{Cluster, TIMEOUT, now};
 use crate::{CompactionPlan, Partition};
 
 const KEYS: u64 = 7;
@@ -82,7 +82,7 @@ async fn caught_up(cluster: &Cluster, at: usize, leader: &Partition) -> Partitio
             tokio::task::yield_now().await;
         }
     };
-    timeout(LIMIT, complete).await.unwrap();
+    timeout(TIMEOUT, complete).await.unwrap();
     partition
 }
 
@@ -114,7 +114,7 @@ async fn every_replica_keeps_the_newest_record_of_each_key() {
             tokio::task::yield_now().await;
         }
     };
-    timeout(LIMIT, purged).await.unwrap();
+    timeout(TIMEOUT, purged).await.unwrap();
     fill(&cluster, 100, &mut newest).await;
     let all = read(&leader).await;
     cluster.restart(away).await;
@@ -144,7 +144,7 @@ async fn another_leader_continues_with_what_is_left() {
             tokio::task::yield_now().await;
         }
     };
-    timeout(LIMIT, begun).await.unwrap();
+    timeout(TIMEOUT, begun).await.unwrap();
     cluster.stop(at).await;
     // It may have ended before its node.
     let _ = compaction.await.unwrap();

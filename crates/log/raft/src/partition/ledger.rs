@@ -24,38 +24,38 @@ pub(crate) struct Ledger {
 #[derive(Default)]
 pub(crate) struct LedgerEntries {
     pub(crate) pending: PendingBatches,
-    pub(crate) unanswered: usize,
+    pub(crate) unsettled: usize,
     /// A proposal was not appended as expected. The proposals after it have wrong offsets.
     pub(crate) broken: bool,
 }
 
 /// A proposal that is recorded in the ledger. It is settled exactly once: by its outcome, or as a proposal with an
 /// unknown outcome if openraft or a caller drops it.
-pub(crate) struct Unanswered {
+pub(crate) struct PendingProposal {
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) cell: Opaque<PartitionCell>,
     pub(crate) group: RaftGroupId,
-    pub(crate) answer: Option<oneshot::Sender<Result<Appended, AppendError>>>,
+    pub(crate) sender: Option<oneshot::Sender<Result<Appended, AppendError>>>,
 }
 
-impl Unanswered {
+impl PendingProposal {
     pub(crate) fn settle(mut self, outcome: Result<Appended, AppendError>) {
-        self.answer_with(outcome);
+        self.complete(outcome);
     }
 
-    fn answer_with(&mut self, outcome: Result<Appended, AppendError>) {
-        if let Some(answer) = self.answer.take() {
+    fn complete(&mut self, outcome: Result<Appended, AppendError>) {
+        if let Some(sender) = self.sender.take() {
             self.ledger.settle(outcome.is_ok(), &self.cell);
             // The caller may have given up. The batch is then stored without a response.
-            let _ = answer.send(outcome);
+            let _ = sender.send(outcome);
         }
     }
 }
 
-impl Drop for Unanswered {
+impl Drop for PendingProposal {
     fn drop(&mut self) {
         let group = self.group;
-        self.answer_with(Err(ProposeError::ResultUnknown { group }.into()));
+        self.complete(Err(ProposeError::ResultUnknown { group }.into()));
     }
 }
 
@@ -63,18 +63,18 @@ impl Ledger {
     fn settle(&self, fitted: bool, cell: &PartitionCell) {
         let applied_end = cell.with_state(PartitionState::next_offset);
         let mut entries = self.entries.lock();
-        entries.unanswered -= 1;
+        entries.unsettled -= 1;
         entries.broken |= !fitted;
         entries.pending.settle(applied_end);
-        if entries.unanswered == 0 {
+        if entries.unsettled == 0 {
             self.emptied.notify_waiters();
         }
     }
 
-    pub(crate) async fn wait_answered(&self) {
+    pub(crate) async fn wait_empty(&self) {
         loop {
             let emptied = self.emptied.notified();
-            if self.entries.lock().unanswered == 0 {
+            if self.entries.lock().unsettled == 0 {
                 return;
             }
             emptied.await;

@@ -30,7 +30,7 @@ use tokio::sync::oneshot;
 
 pub use self::compaction::{CompactionError, CompactionPlan};
 pub use self::fencing::Fenced;
-use self::ledger::{Ledger, Unanswered};
+use self::ledger::{Ledger, PendingProposal};
 use self::ticket::{Accepted, appended};
 pub use self::ticket::{Appended, Submitted, Ticket};
 use crate::group::{Group, Leadership, ProposeError, ReplicaProgress};
@@ -309,7 +309,7 @@ impl Partition {
             return Ok(term);
         }
         order.term = None;
-        self.appender.ledger.wait_answered().await;
+        self.appender.ledger.wait_empty().await;
         self.wait_applied_in(term).await?;
         let mut ledger = self.appender.ledger.entries.lock();
         ledger.pending.clear();
@@ -360,7 +360,7 @@ impl Partition {
         tokio::select! {
             _ = moved => {}
             _ = deposed => {}
-            () = self.appender.ledger.wait_answered() => {}
+            () = self.appender.ledger.wait_empty() => {}
         }
     }
 
@@ -399,17 +399,17 @@ impl Partition {
                     pending.push_identified(base_offset, record_count, records);
                 }
             }
-            ledger.unanswered += 1;
+            ledger.unsettled += 1;
         }
-        let (answer, receiver) = oneshot::channel();
-        let unanswered = Unanswered {
+        let (sender, receiver) = oneshot::channel();
+        let proposal = PendingProposal {
             ledger: self.appender.ledger.clone(),
             cell: self.cell.clone(),
             group: self.group.id,
-            answer: Some(answer),
+            sender: Some(sender),
         };
         let on_outcome = move |outcome: Result<Reply, ProposeError>| {
-            unanswered.settle(appended(outcome, term));
+            proposal.settle(appended(outcome, term));
         };
         self.group.propose(command, term, on_outcome).await;
         if Defect::AcknowledgeAtPropose.is_planted() {
@@ -462,9 +462,9 @@ impl Partition {
     pub async fn transfer_leader(
         &self,
         to: flotilla_types::NodeId,
-        limit: std::time::Duration,
+        timeout: std::time::Duration,
     ) -> bool {
-        self.group.transfer_leader(to, limit).await
+        self.group.transfer_leader(to, timeout).await
     }
 
     pub(crate) fn group(&self) -> &Group {

@@ -15,7 +15,7 @@ use flotilla_protocol::Pieces;
 use flotilla_types::{ErrorChain, NodeId, RaftGroupId};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
-use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep, timeout};
+use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep};
 
 use super::connector::{ConnectError, Connector, Destination};
 use super::frame::{Frame, FrameKind, OutgoingFrame};
@@ -25,19 +25,19 @@ use super::wire::{self, Frames, Reader, SILENCE_MAX, SILENCE_USUAL, WireError, W
 
 /// Maximum number of queued requests, in addition to the limit in bytes.
 const QUEUE_FRAMES_MAX: usize = 4_096;
-/// Maximum bytes of unanswered requests to one peer.
+/// Maximum bytes of pending requests to one peer.
 const IN_FLIGHT_BYTES_MAX: usize = 64 << 20;
 /// Frames are written when they reach this size together, or when the queue is empty.
 const WRITE_BYTES: usize = 256 << 10;
 /// Minimum time between two writes that contain only frames that are not urgent, so that most of these frames are
 /// written together with others. The commit position is also contained in the next entries. The response to a
-/// heartbeat may be needed by a leader, so the limit on the control connection is shorter.
-pub(crate) const PATIENCE: Duration = Duration::from_millis(5);
-const CONTROL_PATIENCE: Duration = Duration::from_millis(1);
-/// Time limit for connecting and exchanging greetings.
+/// heartbeat may be needed by a leader, so the delay on the control connection is shorter.
+pub(crate) const WRITE_DELAY: Duration = Duration::from_millis(5);
+const CONTROL_WRITE_DELAY: Duration = Duration::from_millis(1);
+/// Timeout for connecting and exchanging greetings.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pauses between attempts to connect. The first ones are short, for a peer that restarts.
-const RECONNECT_PAUSES_MS: [u64; 5] = [20, 50, 100, 200, 400];
+const RECONNECT_DELAYS_MS: [u64; 5] = [20, 50, 100, 200, 400];
 
 /// The purpose of a connection to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +86,7 @@ struct Shared {
 }
 
 struct Waiting {
-    answer: oneshot::Sender<Result<Bytes, ConnectionError>>,
+    sender: oneshot::Sender<Result<Bytes, ConnectionError>>,
     _room: OwnedSemaphorePermit,
 }
 
@@ -101,7 +101,7 @@ pub(crate) struct Dialer {
 }
 
 /// A pending response. Dropping it cancels the request.
-pub(crate) struct Answer {
+pub(crate) struct PendingResponse {
     peer: NodeId,
     request: u64,
     shared: Arc<Shared>,
@@ -144,7 +144,7 @@ impl PeerConnection {
         group: RaftGroupId,
         append_stream: u64,
         body: impl Into<Pieces>,
-    ) -> Result<Answer, ConnectionError> {
+    ) -> Result<PendingResponse, ConnectionError> {
         let not_connected = || ConnectionError::NotConnected(self.peer);
         if *self.shared.state.borrow() != LinkState::Up {
             return Err(not_connected());
@@ -160,11 +160,11 @@ impl PeerConnection {
         let request = self.shared.next_request.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
         let waiting = Waiting {
-            answer: sender,
+            sender,
             _room: room,
         };
         self.shared.waiting.lock().insert(request, waiting);
-        let answer = Answer {
+        let pending = PendingResponse {
             peer: self.peer,
             request,
             shared: self.shared.clone(),
@@ -179,37 +179,37 @@ impl PeerConnection {
             body,
         };
         self.queue.send(frame).await.map_err(|_| not_connected())?;
-        Ok(answer)
+        Ok(pending)
     }
 }
 
-impl Answer {
-    pub(crate) async fn within(mut self, limit: Duration) -> Result<Bytes, ConnectionError> {
-        match timeout(limit, &mut self.receiver).await {
-            Ok(Ok(answer)) => answer,
+impl PendingResponse {
+    pub(crate) async fn within(mut self, timeout: Duration) -> Result<Bytes, ConnectionError> {
+        match tokio::time::timeout(timeout, &mut self.receiver).await {
+            Ok(Ok(response)) => response,
             Ok(Err(_)) => Err(ConnectionError::Broken(self.peer)),
             Err(_) => Err(ConnectionError::Timeout(self.peer)),
         }
     }
 }
 
-impl Drop for Answer {
+impl Drop for PendingResponse {
     fn drop(&mut self) {
         self.shared.waiting.lock().remove(&self.request);
     }
 }
 
 impl Shared {
-    fn answer(&self, frame: Frame) {
+    fn on_response(&self, frame: Frame) {
         // No caller waits for the late response to a cancelled request.
         if let Some(waiting) = self.waiting.lock().remove(&frame.request) {
-            let _ = waiting.answer.send(Ok(frame.body));
+            let _ = waiting.sender.send(Ok(frame.body));
         }
     }
 
     fn fail(&self, request: u64, peer: NodeId) {
         if let Some(waiting) = self.waiting.lock().remove(&request) {
-            let _ = waiting.answer.send(Err(ConnectionError::Broken(peer)));
+            let _ = waiting.sender.send(Err(ConnectionError::Broken(peer)));
         }
     }
 
@@ -217,7 +217,7 @@ impl Shared {
         self.state.send_replace(LinkState::Down);
         let waiting = std::mem::take(&mut *self.waiting.lock());
         for (_, waiting) in waiting {
-            let _ = waiting.answer.send(Err(ConnectionError::Broken(peer)));
+            let _ = waiting.sender.send(Err(ConnectionError::Broken(peer)));
         }
     }
 }
@@ -225,20 +225,20 @@ impl Shared {
 /// Connects, serves the connection and reconnects, until the connection is dropped.
 async fn run(mut dialer: Dialer, mut queued: mpsc::Receiver<OutgoingFrame>, shared: Arc<Shared>) {
     let mut attempt = 0;
-    let mut complaints = Complaints::default();
+    let mut error_log = ErrorLog::default();
     while !queued.is_closed() {
-        match timeout(CONNECT_TIMEOUT, open(&dialer)).await {
+        match tokio::time::timeout(CONNECT_TIMEOUT, open(&dialer)).await {
             Ok(Ok((reader, writer))) => {
                 attempt = 0;
-                complaints.end(&dialer);
+                error_log.end(&dialer);
                 tracing::debug!(peer = %dialer.peer, connection = ?dialer.kind, "connected to a peer");
                 shared.state.send_replace(LinkState::Up);
-                let patience = match dialer.kind {
-                    ConnectionKind::Control => CONTROL_PATIENCE,
-                    ConnectionKind::Data | ConnectionKind::Snapshot => PATIENCE,
+                let delay = match dialer.kind {
+                    ConnectionKind::Control => CONTROL_WRITE_DELAY,
+                    ConnectionKind::Data | ConnectionKind::Snapshot => WRITE_DELAY,
                 };
-                let gatherer = Gatherer::new(&mut queued, patience);
-                let ended = serve(gatherer, reader, writer, &shared).await;
+                let batcher = WriteBatcher::new(&mut queued, delay);
+                let ended = serve(batcher, reader, writer, &shared).await;
                 shared.fail_all(dialer.peer);
                 tracing::debug!(peer = %dialer.peer, connection = ?dialer.kind, ?ended, "disconnected from a peer");
             }
@@ -246,7 +246,7 @@ async fn run(mut dialer: Dialer, mut queued: mpsc::Receiver<OutgoingFrame>, shar
                 if let OpenError::Refused(farewell) = &error {
                     dialer.credentials.on_farewell(farewell);
                 }
-                complaints.note(&dialer, &error);
+                error_log.note(&dialer, &error);
                 let state = if error.is_refused() {
                     LinkState::Gone
                 } else {
@@ -255,7 +255,7 @@ async fn run(mut dialer: Dialer, mut queued: mpsc::Receiver<OutgoingFrame>, shar
                 shared.state.send_replace(state);
             }
             Err(_) => {
-                complaints.note(&dialer, &OpenError::Silent);
+                error_log.note(&dialer, &OpenError::Silent);
                 shared.state.send_replace(LinkState::Down);
             }
         }
@@ -263,7 +263,7 @@ async fn run(mut dialer: Dialer, mut queued: mpsc::Receiver<OutgoingFrame>, shar
         while let Ok(frame) = queued.try_recv() {
             shared.fail(frame.request, dialer.peer);
         }
-        let pause = RECONNECT_PAUSES_MS[attempt.min(RECONNECT_PAUSES_MS.len() - 1)];
+        let pause = RECONNECT_DELAYS_MS[attempt.min(RECONNECT_DELAYS_MS.len() - 1)];
         attempt += 1;
         tokio::select! {
             () = sleep(Duration::from_millis(pause)) => {}
@@ -274,16 +274,16 @@ async fn run(mut dialer: Dialer, mut queued: mpsc::Receiver<OutgoingFrame>, shar
 
 /// Limits the log messages while there is no connection, so that not every attempt is logged.
 #[derive(Default)]
-struct Complaints {
+struct ErrorLog {
     /// The last error that requires action by an operator.
     last: Option<String>,
     outage: Outage,
 }
 
-impl Complaints {
+impl ErrorLog {
     fn note(&mut self, dialer: &Dialer, error: &OpenError) {
         tracing::debug!(peer = %dialer.peer, connection = ?dialer.kind, %error, "cannot connect");
-        if error.is_for_people() {
+        if error.needs_operator() {
             let reason = ErrorChain(error).to_string();
             if self.last.as_ref() != Some(&reason) {
                 tracing::error!(peer = %dialer.peer, reason, "cannot connect to a peer");
@@ -323,7 +323,7 @@ enum OpenError {
 impl OpenError {
     /// Whether the problem requires action by an operator: the peer is not the expected node, or could not prove
     /// its identity.
-    fn is_for_people(&self) -> bool {
+    fn needs_operator(&self) -> bool {
         match self {
             Self::Hello(_) => true,
             Self::Connect(ConnectError::Dial { source, .. }) => {
@@ -357,11 +357,11 @@ async fn open(dialer: &Dialer) -> Result<(Reader, Writer), OpenError> {
     let (mut reader, mut writer) = wire::split(stream, SILENCE_MAX);
     let opening = writer.open(dialer.credentials.hello()).await;
     opening.map_err(WireError::Io)?;
-    let answer = reader.greeting().await?.ok_or(OpenError::NoHello)?;
-    match answer.kind {
-        FrameKind::Hello => dialer.credentials.check(answer.body, Some(dialer.peer))?,
+    let response = reader.greeting().await?.ok_or(OpenError::NoHello)?;
+    match response.kind {
+        FrameKind::Hello => dialer.credentials.check(response.body, Some(dialer.peer))?,
         FrameKind::Farewell => {
-            let farewell = Farewell::decode(answer.body).map_err(WireError::Malformed)?;
+            let farewell = Farewell::decode(response.body).map_err(WireError::Malformed)?;
             return Err(OpenError::Refused(farewell));
         }
         _ => return Err(OpenError::NoHello),
@@ -371,7 +371,7 @@ async fn open(dialer: &Dialer) -> Result<(Reader, Writer), OpenError> {
 
 /// Transfers frames until one direction ends.
 async fn serve(
-    mut queued: Gatherer<'_>,
+    mut queued: WriteBatcher<'_>,
     mut reader: Reader,
     mut writer: Writer,
     shared: &Shared,
@@ -394,7 +394,7 @@ async fn serve(
     };
     let receiving = async {
         while let Some(frame) = reader.next().await? {
-            shared.answer(frame);
+            shared.on_response(frame);
         }
         Ok(())
     };
@@ -405,20 +405,20 @@ async fn serve(
 }
 
 /// Collects frames that are written together.
-pub(crate) struct Gatherer<'q> {
+pub(crate) struct WriteBatcher<'q> {
     queued: &'q mut mpsc::Receiver<OutgoingFrame>,
-    patience: Duration,
+    delay: Duration,
     /// Frames that are not urgent are not written alone before this time. On a connection that was quiet, it has
     /// passed, and they are sent at once.
     timer: Pin<Box<Sleep>>,
 }
 
-impl<'q> Gatherer<'q> {
-    pub(crate) fn new(queued: &'q mut mpsc::Receiver<OutgoingFrame>, patience: Duration) -> Self {
+impl<'q> WriteBatcher<'q> {
+    pub(crate) fn new(queued: &'q mut mpsc::Receiver<OutgoingFrame>, delay: Duration) -> Self {
         Self {
             queued,
-            patience,
-            timer: Box::pin(sleep(patience)),
+            delay,
+            timer: Box::pin(sleep(delay)),
         }
     }
 
@@ -450,7 +450,7 @@ impl<'q> Gatherer<'q> {
             biased;
             next = self.queued.recv() => next,
             () = &mut self.timer => {
-                self.timer.as_mut().reset(Instant::now() + self.patience);
+                self.timer.as_mut().reset(Instant::now() + self.delay);
                 None
             }
         }

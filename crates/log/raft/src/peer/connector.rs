@@ -61,7 +61,7 @@ pub struct TcpConnector {
 
 /// The protocol of a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Speech {
+enum Protocol {
     Frames,
     Calls,
 }
@@ -79,13 +79,13 @@ impl TcpConnector {
         &self,
         node: Option<NodeId>,
         address: &str,
-        speech: Speech,
+        protocol: Protocol,
     ) -> io::Result<Box<dyn PeerStream>> {
         let stream = connect_tcp(address, self.source, self.timeout).await?;
         match &self.keyring {
             None => Ok(Box::new(stream)),
             Some(keyring) => {
-                let is_http_2 = speech == Speech::Calls;
+                let is_http_2 = protocol == Protocol::Calls;
                 Ok(Box::new(keyring.dial(node, is_http_2, stream).await?))
             }
         }
@@ -95,7 +95,7 @@ impl TcpConnector {
 impl Connector for TcpConnector {
     fn dial<'a>(&'a self, to: Destination<'a>) -> Connecting<'a, Box<dyn PeerStream>> {
         Box::pin(async move {
-            let opening = self.open(to.node, to.address, Speech::Frames);
+            let opening = self.open(to.node, to.address, Protocol::Frames);
             let opened = timeout(self.timeout, opening)
                 .await
                 .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
@@ -118,7 +118,7 @@ impl Connector for TcpConnector {
                 let this = this.clone();
                 async move {
                     let address = uri.authority().map_or("", |address| address.as_str());
-                    let opened = this.open(node, address, Speech::Calls).await;
+                    let opened = this.open(node, address, Protocol::Calls).await;
                     opened.map(TokioIo::new)
                 }
             });

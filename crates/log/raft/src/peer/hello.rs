@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::frame::{FrameKind, OutgoingFrame};
 use crate::codec::{DecodeError, FORMAT, Reader};
-use crate::membership::Belonging;
+use crate::membership::MembershipLookup;
 
 const FORMAT_VERSION: u32 = 2;
 
@@ -23,13 +23,13 @@ pub(crate) struct Credentials {
     /// The newest start of each peer, from its greeting or from the metadata group, with the earlier starts that
     /// the peer remembered.
     known: Mutex<BTreeMap<NodeId, Lineage>>,
-    belonging: RwLock<Belonging>,
+    membership_lookup: RwLock<MembershipLookup>,
     /// The format level of each peer, as of its last greeting.
     format_levels: Mutex<BTreeMap<NodeId, FormatLevel>>,
     /// The nodes that were removed from the cluster.
     removed: Mutex<BTreeSet<NodeId>>,
     /// The reason that a peer gave when it refused this node permanently.
-    disowned: watch::Sender<Option<String>>,
+    rejection: watch::Sender<Option<String>>,
 }
 
 /// Why a connection of a peer is refused.
@@ -81,16 +81,16 @@ impl Credentials {
             node,
             lineage,
             known: Mutex::default(),
-            belonging: RwLock::default(),
+            membership_lookup: RwLock::default(),
             format_levels: Mutex::default(),
             removed: Mutex::default(),
-            disowned: watch::channel(None).0,
+            rejection: watch::channel(None).0,
         }
     }
 
     /// Sets the source of the cluster membership that is sent to peers.
-    pub(crate) fn set_belonging(&self, belonging: Belonging) {
-        *self.belonging.write() = belonging;
+    pub(crate) fn set_membership_lookup(&self, membership_lookup: MembershipLookup) {
+        *self.membership_lookup.write() = membership_lookup;
     }
 
     /// The newest formats that the peer can read. `None` before its first greeting.
@@ -100,14 +100,14 @@ impl Credentials {
 
     /// Becomes `Some` when a peer reports that this node has lost votes or entries that it acknowledged, or that it
     /// was removed.
-    pub(crate) fn disowned(&self) -> watch::Receiver<Option<String>> {
-        self.disowned.subscribe()
+    pub(crate) fn watch_rejection(&self) -> watch::Receiver<Option<String>> {
+        self.rejection.subscribe()
     }
 
     /// Records why a peer refused the connection.
     pub(crate) fn on_farewell(&self, farewell: &Farewell) {
-        if farewell.is_for_good {
-            self.disowned.send_replace(Some(farewell.reason.clone()));
+        if farewell.is_permanent {
+            self.rejection.send_replace(Some(farewell.reason.clone()));
         }
     }
 
@@ -122,7 +122,7 @@ impl Credentials {
     }
 
     /// Refuses the node from now on.
-    pub(crate) fn disown(&self, node: NodeId) {
+    pub(crate) fn mark_removed(&self, node: NodeId) {
         self.removed.lock().insert(node);
     }
 
@@ -131,15 +131,15 @@ impl Credentials {
     }
 
     pub(crate) fn hello(&self) -> OutgoingFrame {
-        let belonging = self.belonging.read();
-        let membership = belonging.membership(self.node);
+        let membership_lookup = self.membership_lookup.read();
+        let membership = membership_lookup.membership(self.node);
         let hello = Hello {
             format_version: FORMAT_VERSION,
             cluster: self.cluster,
             node: self.node,
             lineage: self.lineage.clone(),
             format_level: FormatLevel::CURRENT.get(),
-            is_founder: belonging.may_found() && membership.is_none(),
+            is_founder: membership_lookup.may_found() && membership.is_none(),
             founding: membership.and_then(|membership| membership.founding),
         };
         OutgoingFrame::notice(FrameKind::Hello, hello.encode())
@@ -193,7 +193,7 @@ impl Credentials {
     /// have formed two clusters with the same name.
     fn check_founding(&self, hello: &Hello) -> Result<(), HelloError> {
         let node = hello.node;
-        let Some(membership) = self.belonging.read().membership(node) else {
+        let Some(membership) = self.membership_lookup.read().membership(node) else {
             return Ok(());
         };
         if hello.is_founder && !membership.has_peer {
@@ -210,7 +210,7 @@ impl Credentials {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Farewell {
     /// The peer must not take part in the cluster any more.
-    is_for_good: bool,
+    is_permanent: bool,
     pub(crate) reason: String,
 }
 
@@ -218,7 +218,7 @@ impl Farewell {
     pub(crate) fn encode(&self) -> OutgoingFrame {
         let mut body = BytesMut::new();
         body.put_u8(FORMAT);
-        body.put_u8(self.is_for_good.into());
+        body.put_u8(self.is_permanent.into());
         body.put_slice(self.reason.as_bytes());
         OutgoingFrame::notice(FrameKind::Farewell, body.freeze())
     }
@@ -227,7 +227,7 @@ impl Farewell {
         let mut reader = Reader::new(body);
         reader.version()?;
         Ok(Self {
-            is_for_good: reader.bool("the permanence flag of a refusal")?,
+            is_permanent: reader.bool("the permanence flag of a refusal")?,
             reason: String::from_utf8_lossy(&reader.rest()).into_owned(),
         })
     }
@@ -236,7 +236,7 @@ impl Farewell {
 impl From<&HelloError> for Farewell {
     fn from(error: &HelloError) -> Self {
         Self {
-            is_for_good: matches!(
+            is_permanent: matches!(
                 error,
                 HelloError::OtherPast { .. }
                     | HelloError::Removed { .. }
@@ -328,12 +328,12 @@ mod tests {
             .check(wiped.hello().body.into_bytes(), None)
             .unwrap_err();
         wiped.on_farewell(&Farewell {
-            is_for_good: false,
+            is_permanent: false,
             reason: "for another reason".to_owned(),
         });
-        assert_eq!(*wiped.disowned().borrow(), None);
+        assert_eq!(*wiped.watch_rejection().borrow(), None);
         wiped.on_farewell(&Farewell::from(&refused));
-        assert_eq!(*wiped.disowned().borrow(), Some(refused.to_string()));
+        assert_eq!(*wiped.watch_rejection().borrow(), Some(refused.to_string()));
     }
 
     #[test]
@@ -341,18 +341,18 @@ mod tests {
         let here = here();
         let peer = credentials(1, PEER.get(), Lineage::first(1));
         assert_eq!(here.check(peer.hello().body.into_bytes(), None), Ok(PEER));
-        here.disown(PEER);
+        here.mark_removed(PEER);
         let refused = here
             .check(peer.hello().body.into_bytes(), None)
             .unwrap_err();
         assert_eq!(refused, HelloError::Removed { node: PEER });
         peer.on_farewell(&Farewell::from(&refused));
-        assert!(peer.disowned().borrow().is_some());
+        assert!(peer.watch_rejection().borrow().is_some());
     }
 
     /// A node that forms a cluster, or belongs to one that also contains `nodes`.
-    fn belonging(nodes: Option<(u64, &'static [u64])>) -> Belonging {
-        Belonging::new(true, move |peer| {
+    fn membership_lookup(nodes: Option<(u64, &'static [u64])>) -> MembershipLookup {
+        MembershipLookup::new(true, move |peer| {
             let (founding, nodes) = nodes?;
             Some(Membership {
                 founding: Some(FoundingId::new(founding)),
@@ -361,37 +361,46 @@ mod tests {
         })
     }
 
-    fn greet(there: Belonging, here: Belonging) -> Result<NodeId, HelloError> {
+    fn greet(there: MembershipLookup, here: MembershipLookup) -> Result<NodeId, HelloError> {
         let peer = credentials(1, PEER.get(), Lineage::first(1));
-        peer.set_belonging(there);
+        peer.set_membership_lookup(there);
         let node = self::here();
-        node.set_belonging(here);
+        node.set_membership_lookup(here);
         node.check(peer.hello().body.into_bytes(), None)
     }
 
     #[test]
     fn a_founder_that_the_cluster_was_founded_without_has_to_join() {
-        let founders = greet(belonging(None), belonging(None));
+        let founders = greet(membership_lookup(None), membership_lookup(None));
         assert_eq!(founders, Ok(PEER));
-        let late = greet(belonging(None), belonging(Some((7, &[1, 2, 3]))));
+        let late = greet(
+            membership_lookup(None),
+            membership_lookup(Some((7, &[1, 2, 3]))),
+        );
         assert_eq!(late, Ok(PEER), "it founded the cluster, too");
-        let refused = greet(belonging(None), belonging(Some((7, &[1]))));
+        let refused = greet(membership_lookup(None), membership_lookup(Some((7, &[1]))));
         assert_eq!(refused, Err(HelloError::FoundedWithout { node: PEER }));
-        assert!(Farewell::from(&refused.unwrap_err()).is_for_good);
-        let joining = greet(Belonging::default(), belonging(Some((7, &[1]))));
+        assert!(Farewell::from(&refused.unwrap_err()).is_permanent);
+        let joining = greet(
+            MembershipLookup::default(),
+            membership_lookup(Some((7, &[1]))),
+        );
         assert_eq!(joining, Ok(PEER));
     }
 
     #[test]
     fn two_clusters_of_one_name_stay_apart() {
-        let there = || belonging(Some((8, &[1, 2])));
-        let refused = greet(there(), belonging(Some((7, &[1, 2]))));
+        let there = || membership_lookup(Some((8, &[1, 2])));
+        let refused = greet(there(), membership_lookup(Some((7, &[1, 2]))));
         assert_eq!(refused, Err(HelloError::OtherFounding { node: PEER }));
         assert!(
-            !Farewell::from(&refused.unwrap_err()).is_for_good,
+            !Farewell::from(&refused.unwrap_err()).is_permanent,
             "both go on without each other"
         );
-        assert_eq!(greet(there(), belonging(Some((8, &[1, 2])))), Ok(PEER));
+        assert_eq!(
+            greet(there(), membership_lookup(Some((8, &[1, 2])))),
+            Ok(PEER)
+        );
     }
 
     #[test]

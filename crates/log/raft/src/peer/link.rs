@@ -41,22 +41,26 @@ impl PeerLink {
         *self.state().borrow() == LinkState::Up
     }
 
-    /// Whether the process of the peer has responded within `limit`.
-    pub(crate) fn is_answering(&self, limit: Duration) -> bool {
+    /// Whether the process of the peer has responded within `timeout`.
+    pub(crate) fn is_responding(&self, timeout: Duration) -> bool {
         let heard_at = *self.heard_at.lock();
-        self.is_up() && heard_at.is_some_and(|at| at.elapsed() < limit)
+        self.is_up() && heard_at.is_some_and(|at| at.elapsed() < timeout)
     }
 
     /// Whether the process of the peer has ever responded on this link.
-    pub(crate) fn has_answered(&self) -> bool {
+    pub(crate) fn has_responded(&self) -> bool {
         self.heard_at.lock().is_some()
     }
 
     /// Sends a ping with the time of this node, and waits for the response.
-    pub(crate) async fn ping(&self, clock: Bytes, limit: Duration) -> Result<(), ConnectionError> {
+    pub(crate) async fn ping(
+        &self,
+        clock: Bytes,
+        timeout: Duration,
+    ) -> Result<(), ConnectionError> {
         let group = RaftGroupId::METADATA;
-        let answer = self.control.send(FrameKind::Ping, group, 0, clock);
-        let reply = Reply::decode(answer.await?.within(limit).await?);
+        let response = self.control.send(FrameKind::Ping, group, 0, clock);
+        let reply = Reply::decode(response.await?.within(timeout).await?);
         let now = Some(Instant::now());
         if let Ok(Reply::HereAndStrained) = reply {
             *self.strained_at.lock() = now;
@@ -76,11 +80,11 @@ impl PeerLink {
     pub(crate) async fn claim_quiet(
         &self,
         claims: &[QuietClaim],
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Vec<RaftGroupId>, ConnectionError> {
         let (group, body) = (RaftGroupId::METADATA, encode_claims(claims));
-        let answer = self.control.send(FrameKind::Quiesce, group, 0, body);
-        match Reply::decode(answer.await?.within(limit).await?) {
+        let response = self.control.send(FrameKind::Quiesce, group, 0, body);
+        match Reply::decode(response.await?.within(timeout).await?) {
             Ok(Reply::NotQuiet(groups)) => Ok(groups),
             Ok(_) | Err(_) => Err(ConnectionError::Broken(self.peer)),
         }
@@ -103,14 +107,14 @@ impl PeerLink {
 
     /// Asks the peer, as the leader of a group, to remove the replica of this node from the group or to add it
     /// again.
-    pub(crate) async fn ask_standing(
+    pub(crate) async fn request_membership_change(
         &self,
         kind: FrameKind,
         group: RaftGroupId,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<RemovalProgress, ConnectionError> {
-        let answer = self.control.send(kind, group, 0, Bytes::new()).await?;
-        match Reply::decode(answer.within(limit).await?) {
+        let response = self.control.send(kind, group, 0, Bytes::new()).await?;
+        match Reply::decode(response.within(timeout).await?) {
             Ok(Reply::RemovalProgress(removal)) => Ok(removal),
             Ok(Reply::Refused(_)) => Ok(RemovalProgress::NotLeader),
             Ok(_) | Err(_) => Err(ConnectionError::Broken(self.peer)),
@@ -194,9 +198,10 @@ impl Links {
         self.inner.lock().links.get(&peer).cloned()
     }
 
-    /// Whether the process of a peer has responded within `limit`.
-    pub(crate) fn is_answering(&self, peer: NodeId, limit: Duration) -> bool {
-        self.get(peer).is_some_and(|link| link.is_answering(limit))
+    /// Whether the process of a peer has responded within `timeout`.
+    pub(crate) fn is_responding(&self, peer: NodeId, timeout: Duration) -> bool {
+        self.get(peer)
+            .is_some_and(|link| link.is_responding(timeout))
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<PeerLink>> {

@@ -20,7 +20,7 @@ type AppendRequest = AppendEntriesRequest<TypeConfig>;
 /// Why a node did not process a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum Refusal {
+pub(crate) enum RequestError {
     /// The node has no replica of the group, or not yet.
     NoReplica = 1,
     /// The run of appends to which the request belongs has ended.
@@ -40,7 +40,7 @@ pub(crate) enum Reply {
     Conflict(RaftLogId),
     HigherVote(Vote),
     Vote(VoteResponse<TypeConfig>),
-    Refused(Refusal),
+    Refused(RequestError),
     RemovalProgress(RemovalProgress),
     /// Response to a ping, and to messages that only need an acknowledgement.
     Here,
@@ -99,7 +99,10 @@ pub(crate) fn decode_append(body: Bytes) -> Result<AppendRequest, DecodeError> {
 
 /// Verifies the checksums of the record batches in a request, so that data damaged by the network or by faulty
 /// memory is not stored.
-pub(crate) fn verify_batches(group: RaftGroupId, request: &AppendRequest) -> Result<(), Refusal> {
+pub(crate) fn verify_batches(
+    group: RaftGroupId,
+    request: &AppendRequest,
+) -> Result<(), RequestError> {
     if group == RaftGroupId::METADATA {
         return Ok(());
     }
@@ -108,11 +111,11 @@ pub(crate) fn verify_batches(group: RaftGroupId, request: &AppendRequest) -> Res
             continue;
         };
         if let Some(batch) = batch_bytes(&command.0) {
-            RecordBatch::parse(batch).map_err(|_| Refusal::Corrupt)?;
+            RecordBatch::parse(batch).map_err(|_| RequestError::Corrupt)?;
         }
-        let rewritten = rewritten_batches(&command.0).map_err(|_| Refusal::Corrupt)?;
+        let rewritten = rewritten_batches(&command.0).map_err(|_| RequestError::Corrupt)?;
         for stored in rewritten.into_iter().flatten() {
-            RecordBatch::parse(stored.batch.into_bytes()).map_err(|_| Refusal::Corrupt)?;
+            RecordBatch::parse(stored.batch.into_bytes()).map_err(|_| RequestError::Corrupt)?;
         }
     }
     Ok(())
@@ -295,11 +298,11 @@ impl Reply {
                 Self::Vote(VoteResponse::new(vote, last_log_id, granted))
             }
             6 => Self::Refused(match reader.u8("a refusal")? {
-                1 => Refusal::NoReplica,
-                2 => Refusal::StreamEnded,
-                3 => Refusal::Stopped,
-                4 => Refusal::Corrupt,
-                5 => Refusal::TooLarge,
+                1 => RequestError::NoReplica,
+                2 => RequestError::StreamEnded,
+                3 => RequestError::Stopped,
+                4 => RequestError::Corrupt,
+                5 => RequestError::TooLarge,
                 value => {
                     return Err(DecodeError::Unknown {
                         what: "the reason of a refusal",
@@ -423,7 +426,7 @@ mod tests {
             Reply::Conflict(log_id(1, 2)),
             Reply::HigherVote(vote),
             Reply::Vote(VoteResponse::new(vote, Some(log_id(1, 2)), true)),
-            Reply::Refused(Refusal::StreamEnded),
+            Reply::Refused(RequestError::StreamEnded),
             Reply::RemovalProgress(RemovalProgress::Needed),
             Reply::RemovalProgress(RemovalProgress::Settled(log_id(3, 77))),
             Reply::Here,

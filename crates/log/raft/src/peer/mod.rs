@@ -9,15 +9,15 @@
 //!
 //! Each node opens two connections to every peer. All groups share them. The messages are frames directly on TCP,
 //! because HTTP/2 between nodes cost a fifth of the processor time of every batch. Every request has an ID, and
-//! either gets its response within a time limit or fails. A request that did neither would block log purging
+//! either gets its response within a timeout or fails. A request that did neither would block log purging
 //! forever.
 
 mod clocks;
-mod coming_snapshot;
 mod connection;
 mod connector;
 mod frame;
 mod hello;
+mod incoming_snapshot;
 mod link;
 mod message;
 mod network;

@@ -37,7 +37,7 @@ use crate::type_config::{Snapshot, SnapshotData, TypeConfig, Vote};
 type RpcError = RPCError<TypeConfig>;
 type AppendResults<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>;
 
-/// Maximum number of unanswered replication requests of one group, and their maximum bytes.
+/// Maximum number of pending replication requests of one group, and their maximum bytes.
 const WINDOW_REQUESTS: usize = 8;
 const WINDOW_BYTES: usize = 4 << 20;
 /// Size of the pieces in which a snapshot is sent. Each piece is sent after the previous one was acknowledged.
@@ -51,7 +51,7 @@ pub(crate) struct NetworkFactory {
     links: Arc<Links>,
     credentials: Arc<Credentials>,
     replication_timeout: Duration,
-    silence_limit: Duration,
+    silence_timeout: Duration,
 }
 
 impl NetworkFactory {
@@ -66,7 +66,7 @@ impl NetworkFactory {
             links,
             credentials,
             replication_timeout: config.replication_timeout(),
-            silence_limit: config.leadership_doubt(),
+            silence_timeout: config.leadership_doubt(),
         }
     }
 
@@ -77,7 +77,7 @@ impl NetworkFactory {
             links: self.links.clone(),
             credentials: self.credentials.clone(),
             replication_timeout: self.replication_timeout,
-            silence_limit: self.silence_limit,
+            silence_timeout: self.silence_timeout,
             purpose,
         }
     }
@@ -109,7 +109,7 @@ pub(crate) struct Network {
     links: Arc<Links>,
     credentials: Arc<Credentials>,
     replication_timeout: Duration,
-    silence_limit: Duration,
+    silence_timeout: Duration,
     purpose: Purpose,
 }
 
@@ -120,9 +120,14 @@ impl Network {
     }
 
     /// Sends a request on the control connection and waits for the response.
-    async fn ask(&self, kind: FrameKind, body: Bytes, limit: Duration) -> Result<Reply, RpcError> {
+    async fn ask(
+        &self,
+        kind: FrameKind,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Reply, RpcError> {
         let link = self.link()?;
-        self.ask_over(&link.control, kind, body, RPCTypes::Vote, limit)
+        self.ask_over(&link.control, kind, body, RPCTypes::Vote, timeout)
             .await
     }
 
@@ -132,16 +137,16 @@ impl Network {
         kind: FrameKind,
         body: impl Into<Pieces>,
         action: RPCTypes,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Reply, RpcError> {
-        let answer = connection
+        let response = connection
             .send(kind, self.group, 0, body)
             .await
             .map_err(|error| unreachable(&error))?;
-        let body = answer
-            .within(limit)
+        let body = response
+            .within(timeout)
             .await
-            .map_err(|error| self.rpc_error(error, action, limit))?;
+            .map_err(|error| self.rpc_error(error, action, timeout))?;
         Reply::decode(body).map_err(|error| RpcError::Network(NetworkError::new(&error)))
     }
 
@@ -230,10 +235,10 @@ impl NetStreamAppend<TypeConfig> for Network {
     {
         Box::pin(async move {
             let link = self.link()?;
-            let (kind, limit) = match self.purpose {
+            let (kind, timeout) = match self.purpose {
                 // The heartbeat would prevent the peer from electing another leader, although this leader cannot
                 // hear it.
-                Purpose::Heartbeat if !link.is_answering(self.silence_limit) => {
+                Purpose::Heartbeat if !link.is_responding(self.silence_timeout) => {
                     return Err(unreachable(&ConnectionError::NotConnected(self.target)));
                 }
                 Purpose::Heartbeat => (FrameKind::Heartbeat, option.soft_ttl()),
@@ -246,7 +251,7 @@ impl NetStreamAppend<TypeConfig> for Network {
                 kind,
                 group: self.group,
                 append_stream: NEXT_APPEND_STREAM.fetch_add(1, Ordering::Relaxed),
-                limit,
+                timeout,
                 window: FuturesOrdered::new(),
                 window_bytes: 0,
             };
@@ -265,7 +270,7 @@ impl NetStreamAppend<TypeConfig> for Network {
                     }
                     Ok(other) => Some((Err(unexpected(&other)), None)),
                     Err(error) => {
-                        let error = network.rpc_error(error, RPCTypes::AppendEntries, run.limit);
+                        let error = network.rpc_error(error, RPCTypes::AppendEntries, run.timeout);
                         Some((Err(error), None))
                     }
                 }
@@ -285,7 +290,7 @@ struct AppendRun<S> {
     kind: FrameKind,
     group: RaftGroupId,
     append_stream: u64,
-    limit: Duration,
+    timeout: Duration,
     window: FuturesOrdered<BoxFuture<'static, Outcome>>,
     window_bytes: usize,
 }
@@ -332,14 +337,14 @@ where
             .connection()
             .send(kind, self.group, self.append_stream, body)
             .await;
-        let limit = self.limit;
+        let timeout = self.timeout;
         let peer = self.link.peer;
         self.window.push_back(Box::pin(async move {
-            let answer = match sent {
-                Ok(answer) => answer.within(limit).await,
+            let response = match sent {
+                Ok(response) => response.within(timeout).await,
                 Err(error) => Err(error),
             };
-            let reply = answer
+            let reply = response
                 .and_then(|body| Reply::decode(body).map_err(|_| ConnectionError::Broken(peer)));
             (bytes, reply)
         }));
@@ -364,24 +369,24 @@ impl NetSnapshot<TypeConfig> for Network {
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let link = self.link()?;
-        let limit = option.soft_ttl();
+        let timeout = option.soft_ttl();
         let (connection, serving) = link.snapshot_connection();
         let network = &*self;
         let transfer = async move {
             tokio::select! {
-                sent = network.send_snapshot(&connection, vote, snapshot, limit) => sent,
+                sent = network.send_snapshot(&connection, vote, snapshot, timeout) => sent,
                 () = serving => Err(unreachable(&ConnectionError::NotConnected(network.target))),
             }
         };
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            result = tokio::time::timeout(limit, transfer) => match result {
+            result = tokio::time::timeout(timeout, transfer) => match result {
                 Ok(result) => result.map_err(Into::into),
                 Err(_) => Err(StreamingError::Timeout(Timeout {
                     action: RPCTypes::InstallSnapshot,
                     id: self.credentials.node.get(),
                     target: self.target.get(),
-                    timeout: limit,
+                    timeout,
                 })),
             },
         }
@@ -395,7 +400,7 @@ impl Network {
         connection: &PeerConnection,
         vote: Vote,
         snapshot: Snapshot,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<SnapshotResponse<TypeConfig>, RpcError> {
         connection.wait_up().await;
         let head = encode_snapshot_head(&vote, &snapshot.meta);
@@ -404,7 +409,9 @@ impl Network {
         loop {
             let (kind, body) = part;
             let action = RPCTypes::InstallSnapshot;
-            let reply = self.ask_over(connection, kind, body, action, limit).await?;
+            let reply = self
+                .ask_over(connection, kind, body, action, timeout)
+                .await?;
             part = match reply {
                 Reply::HigherVote(vote) => return Ok(SnapshotResponse::new(vote)),
                 Reply::Here if kind == FrameKind::SnapshotEnd => return Err(unexpected(&reply)),

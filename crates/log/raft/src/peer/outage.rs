@@ -8,18 +8,18 @@ use flotilla_types::{ErrorChain, NodeId};
 use tokio::time::Instant;
 
 /// A restart takes less time and is not logged.
-const PATIENCE: Duration = Duration::from_secs(5);
+const LOG_DELAY: Duration = Duration::from_secs(5);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 
 /// An outage begins with the first failed attempt to connect.
 #[derive(Debug, Default)]
 pub(super) struct Outage {
     began_at: Option<Instant>,
-    told: Option<Told>,
+    logged: Option<Logged>,
 }
 
 #[derive(Debug)]
-struct Told {
+struct Logged {
     at: Instant,
     reason: String,
 }
@@ -27,7 +27,7 @@ struct Told {
 impl Outage {
     /// Records a failed attempt.
     pub(super) fn note(&mut self, peer: NodeId, address: &str, reason: &str) {
-        if self.is_news(Instant::now(), reason) {
+        if self.should_log(Instant::now(), reason) {
             tracing::warn!("cannot reach node {peer} at {address}: {reason}");
         }
     }
@@ -35,27 +35,27 @@ impl Outage {
     /// Records that the peer is connected again.
     pub(super) fn end(&mut self, peer: NodeId) {
         let outage = std::mem::take(self);
-        if outage.told.is_some() {
+        if outage.logged.is_some() {
             tracing::info!("connected to node {peer} again");
         }
     }
 
-    fn is_news(&mut self, now: Instant, reason: &str) -> bool {
+    fn should_log(&mut self, now: Instant, reason: &str) -> bool {
         let began_at = *self.began_at.get_or_insert(now);
-        let is_due = match &self.told {
-            None => now >= began_at + PATIENCE,
-            Some(told) => {
-                let interval = if told.reason == reason {
+        let is_due = match &self.logged {
+            None => now >= began_at + LOG_DELAY,
+            Some(logged) => {
+                let interval = if logged.reason == reason {
                     REMINDER_INTERVAL
                 } else {
-                    PATIENCE
+                    LOG_DELAY
                 };
-                now >= told.at + interval
+                now >= logged.at + interval
             }
         };
         if is_due {
             let reason = reason.to_owned();
-            self.told = Some(Told { at: now, reason });
+            self.logged = Some(Logged { at: now, reason });
         }
         is_due
     }
@@ -94,7 +94,8 @@ mod tests {
         let mut outage = Outage::default();
         let start = Instant::now();
         let mut told_at = |range: std::ops::Range<u64>, reason: &str| {
-            let news = |second: &u64| outage.is_news(start + Duration::from_secs(*second), reason);
+            let news =
+                |second: &u64| outage.should_log(start + Duration::from_secs(*second), reason);
             range.filter(news).collect::<Vec<_>>()
         };
         assert_eq!(told_at(0..130, "refused"), [5, 65, 125]);

@@ -17,13 +17,13 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::coming_snapshot::ComingSnapshot;
-use super::connection::{Gatherer, PATIENCE};
+use super::connection::{WRITE_DELAY, WriteBatcher};
 use super::frame::{Frame, FrameKind, OutgoingFrame};
 use super::hello::{Credentials, Farewell};
+use super::incoming_snapshot::IncomingSnapshot;
 use super::link::Links;
 use super::message::{
-    Refusal, Reply, decode_append, decode_claims, decode_snapshot_head, decode_transfer,
+    Reply, RequestError, decode_append, decode_claims, decode_snapshot_head, decode_transfer,
     decode_vote_request, heartbeat_reply, verify_batches,
 };
 use super::wire::{self, PREFACE, PeerStream, Reader, SILENCE_MAX, Stream, WireError, Writer};
@@ -34,18 +34,18 @@ use crate::replica::{GroupTable, Replica};
 use crate::type_config::TypeConfig;
 
 /// Maximum number of responses that wait to be sent on one connection.
-const ANSWERS_MAX: usize = 4_096;
+const RESPONSES_MAX: usize = 4_096;
 /// Maximum number of waiting appends of one group. It is greater than the window of a sender, so the queue is never
 /// full.
 const APPENDS_WAITING_MAX: usize = 64;
 /// Maximum number of requests in progress on one connection, without the appends of the groups.
-const TASKS_MAX: usize = NODE_REPLICAS_MAX as usize + ANSWERS_MAX;
+const TASKS_MAX: usize = NODE_REPLICAS_MAX as usize + RESPONSES_MAX;
 /// Maximum size of a received snapshot in bytes.
 const SNAPSHOT_BYTES_MAX: usize = 256 << 20;
 /// After a leadership transfer, how long the idle replicas of a group wait for the new leader.
-const HEIR_GRACE: Duration = Duration::from_secs(1);
-/// Time limit for the greeting of a peer.
-const GREETING_LIMIT: Duration = Duration::from_secs(3);
+const SUCCESSOR_GRACE: Duration = Duration::from_secs(1);
+/// Timeout for the greeting of a peer.
+const GREETING_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Serves the connections of other nodes to this node.
 #[derive(Clone)]
@@ -55,7 +55,7 @@ pub struct PeerServer {
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) storage: Storage,
     /// A leader that has not responded for this long may have lost its leadership.
-    pub(crate) silence_limit: Duration,
+    pub(crate) silence_timeout: Duration,
     /// Closes every connection, so that peers detect immediately that this node has stopped.
     pub(crate) closing: CancellationToken,
 }
@@ -83,7 +83,7 @@ impl PeerServer {
         Box::pin(async move {
             let (mut reader, mut writer) = wire::split(stream, SILENCE_MAX);
             let greeting = self.greet(proven, &mut reader, &mut writer);
-            let greeting = timeout(GREETING_LIMIT, greeting);
+            let greeting = timeout(GREETING_TIMEOUT, greeting);
             let peer = match greeting.await {
                 Ok(Ok(Some(peer))) => peer,
                 // Any client may connect to this port and send anything.
@@ -95,7 +95,7 @@ impl PeerServer {
                 }
             };
             tracing::debug!(%peer, "a peer has connected");
-            match self.answer(peer, reader, writer).await {
+            match self.serve_requests(peer, reader, writer).await {
                 Err(error @ (WireError::Malformed(_) | WireError::TooLong(_))) => {
                     tracing::error!(%peer, %error, "received invalid data from a peer; closing the connection");
                 }
@@ -104,27 +104,27 @@ impl PeerServer {
         })
     }
 
-    async fn answer(
+    async fn serve_requests(
         &self,
         peer: NodeId,
         reader: Reader,
         mut writer: Writer,
     ) -> Result<(), WireError> {
-        let (answers, mut queued) = mpsc::channel(ANSWERS_MAX);
+        let (responses, mut queued) = mpsc::channel(RESPONSES_MAX);
         let connection = Connection {
             peer,
             groups: self.groups.clone(),
             links: self.links.clone(),
             storage: self.storage.clone(),
-            silence_limit: self.silence_limit,
-            answers,
+            silence_timeout: self.silence_timeout,
+            responses,
             appends: HashMap::new(),
             snapshot: None,
             tasks: JoinSet::new(),
-            has_complained: false,
+            has_warned: false,
         };
-        let mut queued = Gatherer::new(&mut queued, PATIENCE);
-        let answering = async {
+        let mut queued = WriteBatcher::new(&mut queued, WRITE_DELAY);
+        let responding = async {
             while let Some(first) = queued.first().await {
                 let sending = writer.send(queued.gather(first).await);
                 // A peer that does not read is treated like one that does not send.
@@ -137,7 +137,7 @@ impl PeerServer {
         // No task outlives the connection.
         tokio::select! {
             ended = connection.run(reader) => ended,
-            ended = answering => ended,
+            ended = responding => ended,
         }
     }
 
@@ -175,14 +175,14 @@ struct Connection {
     groups: Arc<GroupTable>,
     links: Arc<Links>,
     storage: Storage,
-    silence_limit: Duration,
-    answers: mpsc::Sender<OutgoingFrame>,
+    silence_timeout: Duration,
+    responses: mpsc::Sender<OutgoingFrame>,
     appends: HashMap<RaftGroupId, AppendStream>,
-    snapshot: Option<ComingSnapshot>,
+    snapshot: Option<IncomingSnapshot>,
     /// The requests in progress. They end with the connection.
     tasks: JoinSet<()>,
     /// It was already logged that the peer does not read its responses.
-    has_complained: bool,
+    has_warned: bool,
 }
 
 fn refuse_vote(group: &Group) -> VoteResponse<TypeConfig> {
@@ -193,8 +193,8 @@ fn refuse_vote(group: &Group) -> VoteResponse<TypeConfig> {
 struct AppendStream {
     id: u64,
     requests: mpsc::Sender<AppendEntriesRequest<TypeConfig>>,
-    /// The frames that the group has not answered yet, in order.
-    unanswered: Arc<Mutex<VecDeque<Frame>>>,
+    /// The frames that the group has not responded to yet, in order.
+    pending: Arc<Mutex<VecDeque<Frame>>>,
 }
 
 impl Connection {
@@ -219,14 +219,14 @@ impl Connection {
                 } else {
                     Reply::Here
                 };
-                self.answer(&frame, &reply);
+                self.respond(&frame, &reply);
                 return Ok(());
             }
             FrameKind::Quiesce => return self.on_claims(&frame),
             _ => {}
         }
         let Some(replica) = self.groups.get(frame.group) else {
-            self.refuse(&frame, Refusal::NoReplica);
+            self.refuse(&frame, RequestError::NoReplica);
             return Ok(());
         };
         let group = replica.group().clone();
@@ -234,11 +234,11 @@ impl Connection {
             FrameKind::Append | FrameKind::Commit => self.on_append(frame, group),
             FrameKind::Heartbeat => {
                 let request = decode_append(frame.body.clone())?;
-                self.spawn_answer(frame, async move {
+                self.spawn_response(frame, async move {
                     let previous = request.prev_log_id;
                     match group.raft.append_entries(request).await {
                         Ok(response) => heartbeat_reply(previous, response),
-                        Err(_) => Reply::Refused(Refusal::Stopped),
+                        Err(_) => Reply::Refused(RequestError::Stopped),
                     }
                 });
                 Ok(())
@@ -246,20 +246,20 @@ impl Connection {
             FrameKind::Vote => {
                 let request = decode_vote_request(frame.body.clone())?;
                 if !group.exclusion.admits(request.last_log_id) {
-                    self.answer(&frame, &Reply::Vote(refuse_vote(&group)));
+                    self.respond(&frame, &Reply::Vote(refuse_vote(&group)));
                     return Ok(());
                 }
-                self.spawn_answer(frame, async move {
+                self.spawn_response(frame, async move {
                     let response = group.raft.vote(request).await;
                     group.wake();
-                    response.map_or(Reply::Refused(Refusal::Stopped), Reply::Vote)
+                    response.map_or(Reply::Refused(RequestError::Stopped), Reply::Vote)
                 });
                 Ok(())
             }
             FrameKind::PreVote => self.on_pre_vote(frame, group),
             FrameKind::TransferLeader => self.on_transfer(frame, group),
             FrameKind::Expel | FrameKind::Readmit => {
-                self.on_standing(frame, replica);
+                self.on_membership_request(frame, replica);
                 Ok(())
             }
             FrameKind::SnapshotHead => self.on_snapshot_head(&frame),
@@ -289,22 +289,22 @@ impl Connection {
             .iter()
             .filter(|claim| {
                 let replica = self.groups.get(claim.group);
-                !replica.is_some_and(|replica| replica.group().agree_to_rest(claim))
+                !replica.is_some_and(|replica| replica.group().quiesce_as_follower(claim))
             })
             .map(|claim| claim.group)
             .collect();
-        self.answer(frame, &Reply::NotQuiet(disputed));
+        self.respond(frame, &Reply::NotQuiet(disputed));
         Ok(())
     }
 
     fn on_pre_vote(&mut self, frame: Frame, group: Group) -> Result<(), DecodeError> {
         let request = decode_vote_request(frame.body.clone())?;
         if !group.exclusion.admits(request.last_log_id) {
-            self.answer(&frame, &Reply::Vote(refuse_vote(&group)));
+            self.respond(&frame, &Reply::Vote(refuse_vote(&group)));
             return Ok(());
         }
         let refusal = self.refuse_while_quiet(&group);
-        self.spawn_answer(frame, async move {
+        self.spawn_response(frame, async move {
             if let Some(refusal) = refusal {
                 if group.leading_term().is_some() {
                     // The heartbeat tells the peer which node leads.
@@ -313,7 +313,7 @@ impl Connection {
                 return Reply::Vote(refusal);
             }
             let response = group.raft.pre_vote(request).await;
-            response.map_or(Reply::Refused(Refusal::Stopped), Reply::Vote)
+            response.map_or(Reply::Refused(RequestError::Stopped), Reply::Vote)
         });
         Ok(())
     }
@@ -324,72 +324,72 @@ impl Connection {
             return None;
         }
         let leader = group.leadership().leader?;
-        let is_answering = |node| self.links.is_answering(node, self.silence_limit);
+        let is_responding = |node| self.links.is_responding(node, self.silence_timeout);
         let is_there = if leader == group.node {
-            group.is_majority(is_answering)
+            group.is_majority(is_responding)
         } else {
-            is_answering(leader)
+            is_responding(leader)
         };
         is_there.then(|| refuse_vote(group))
     }
 
     fn on_transfer(&mut self, frame: Frame, group: Group) -> Result<(), DecodeError> {
         let request = decode_transfer(frame.body.clone())?;
-        self.spawn_answer(frame, async move {
-            let is_heir = *request.to_node_id() == group.node.get();
+        self.spawn_response(frame, async move {
+            let is_successor = *request.to_node_id() == group.node.get();
             let verdict = group.raft.handle_transfer_leader(request).await;
-            if is_heir {
+            if is_successor {
                 group.wake();
             } else {
                 // The new leader is about to ask for the vote of this replica, unless it has failed.
-                group.doubt(UNCONFIRMED_MAX.saturating_sub(HEIR_GRACE));
+                group.assume_silence(UNCONFIRMED_MAX.saturating_sub(SUCCESSOR_GRACE));
             }
-            verdict.map_or(Reply::Refused(Refusal::Stopped), |_| Reply::Here)
+            verdict.map_or(Reply::Refused(RequestError::Stopped), |_| Reply::Here)
         });
         Ok(())
     }
 
     fn on_snapshot_head(&mut self, frame: &Frame) -> Result<(), DecodeError> {
         let (vote, meta) = decode_snapshot_head(frame.body.clone())?;
-        self.snapshot = Some(ComingSnapshot {
+        self.snapshot = Some(IncomingSnapshot {
             group: frame.group,
             vote,
             meta,
             image: BytesMut::new(),
         });
-        self.answer(frame, &Reply::Here);
+        self.respond(frame, &Reply::Here);
         Ok(())
     }
 
     fn on_snapshot_piece(&mut self, frame: &Frame) {
-        let coming = self.snapshot.as_mut();
-        let Some(coming) = coming.filter(|coming| coming.group == frame.group) else {
-            return self.refuse(frame, Refusal::StreamEnded);
+        let incoming = self.snapshot.as_mut();
+        let Some(incoming) = incoming.filter(|incoming| incoming.group == frame.group) else {
+            return self.refuse(frame, RequestError::StreamEnded);
         };
-        if coming.image.len() + frame.body.len() > SNAPSHOT_BYTES_MAX {
+        if incoming.image.len() + frame.body.len() > SNAPSHOT_BYTES_MAX {
             self.snapshot = None;
-            return self.refuse(frame, Refusal::TooLarge);
+            return self.refuse(frame, RequestError::TooLarge);
         }
-        coming.image.extend_from_slice(&frame.body);
-        self.answer(frame, &Reply::Here);
+        incoming.image.extend_from_slice(&frame.body);
+        self.respond(frame, &Reply::Here);
     }
 
     fn on_snapshot_end(&mut self, frame: Frame, group: Group) {
-        let coming = self.snapshot.take();
-        let Some(coming) = coming.filter(|coming| coming.group == frame.group) else {
-            return self.refuse(&frame, Refusal::StreamEnded);
+        let incoming = self.snapshot.take();
+        let Some(incoming) = incoming.filter(|incoming| incoming.group == frame.group) else {
+            return self.refuse(&frame, RequestError::StreamEnded);
         };
-        self.spawn_answer(frame, async move { coming.install(&group).await });
+        self.spawn_response(frame, async move { incoming.install(&group).await });
     }
 
     /// A peer may only ask for its own replica.
-    fn on_standing(&mut self, frame: Frame, replica: Replica) {
+    fn on_membership_request(&mut self, frame: Frame, replica: Replica) {
         // A node cannot work without the metadata, so its replica is never replaced in this way.
         if matches!(replica, Replica::Metadata(_)) {
-            return self.refuse(&frame, Refusal::NoReplica);
+            return self.refuse(&frame, RequestError::NoReplica);
         }
         let (peer, leaves) = (self.peer, frame.kind == FrameKind::Expel);
-        self.spawn_answer(frame, async move {
+        self.spawn_response(frame, async move {
             Reply::RemovalProgress(if leaves {
                 replica.remove_voter(peer).await
             } else {
@@ -413,17 +413,17 @@ impl Connection {
             return Ok(());
         };
         if current.id != frame.append_stream {
-            self.refuse(&frame, Refusal::StreamEnded);
+            self.refuse(&frame, RequestError::StreamEnded);
             return Ok(());
         }
-        let mut unanswered = current.unanswered.lock();
+        let mut pending = current.pending.lock();
         // The body is decoded. Only the address of the response is needed.
-        unanswered.push_back(frame.address());
+        pending.push_back(frame.address());
         if current.requests.try_send(request).is_err() {
-            let frame = unanswered.pop_back();
-            drop(unanswered);
+            let frame = pending.pop_back();
+            drop(pending);
             if let Some(frame) = frame {
-                self.refuse(&frame, Refusal::StreamEnded);
+                self.refuse(&frame, RequestError::StreamEnded);
             }
         }
         Ok(())
@@ -432,14 +432,14 @@ impl Connection {
     /// Starts a run of appends. The previous run ends because its sender is dropped.
     fn start_appends(&mut self, frame: &Frame, group: Group) {
         let (requests, input) = mpsc::channel(APPENDS_WAITING_MAX);
-        let unanswered: Arc<Mutex<VecDeque<Frame>>> = Arc::default();
+        let pending: Arc<Mutex<VecDeque<Frame>>> = Arc::default();
         let run = AppendStream {
             id: frame.append_stream,
             requests,
-            unanswered: unanswered.clone(),
+            pending: pending.clone(),
         };
         self.appends.insert(frame.group, run);
-        let answers = self.answers.clone();
+        let responses = self.responses.clone();
         self.tasks.spawn(async move {
             let input = tokio_stream::wrappers::ReceiverStream::new(input);
             let results = group.raft.stream_append(input);
@@ -448,43 +448,55 @@ impl Connection {
                 group.wake();
                 let reply = match result {
                     Ok(result) => Reply::from(result),
-                    Err(_) => Reply::Refused(Refusal::Stopped),
+                    Err(_) => Reply::Refused(RequestError::Stopped),
                 };
-                let Some(frame) = unanswered.lock().pop_front() else {
+                let Some(frame) = pending.lock().pop_front() else {
                     return;
                 };
-                if answers.send(frame.reply_to(reply.encode())).await.is_err() {
+                if responses
+                    .send(frame.reply_to(reply.encode()))
+                    .await
+                    .is_err()
+                {
                     return;
                 }
             }
-            let rest = std::mem::take(&mut *unanswered.lock());
+            let rest = std::mem::take(&mut *pending.lock());
             for frame in rest {
-                let reply = Reply::Refused(Refusal::StreamEnded);
-                if answers.send(frame.reply_to(reply.encode())).await.is_err() {
+                let reply = Reply::Refused(RequestError::StreamEnded);
+                if responses
+                    .send(frame.reply_to(reply.encode()))
+                    .await
+                    .is_err()
+                {
                     return;
                 }
             }
         });
     }
 
-    fn spawn_answer(&mut self, frame: Frame, reply: impl Future<Output = Reply> + Send + 'static) {
-        let (answers, frame) = (self.answers.clone(), frame.address());
+    fn spawn_response(
+        &mut self,
+        frame: Frame,
+        reply: impl Future<Output = Reply> + Send + 'static,
+    ) {
+        let (responses, frame) = (self.responses.clone(), frame.address());
         self.tasks.spawn(async move {
             let body = reply.await.encode();
             // If the connection is closed, the peer has already cancelled the request.
-            let _ = answers.send(frame.reply_to(body)).await;
+            let _ = responses.send(frame.reply_to(body)).await;
         });
     }
 
-    fn refuse(&mut self, frame: &Frame, refusal: Refusal) {
-        self.answer(frame, &Reply::Refused(refusal));
+    fn refuse(&mut self, frame: &Frame, refusal: RequestError) {
+        self.respond(frame, &Reply::Refused(refusal));
     }
 
-    fn answer(&mut self, frame: &Frame, reply: &Reply) {
+    fn respond(&mut self, frame: &Frame, reply: &Reply) {
         let reply = frame.reply_to(reply.encode());
-        let is_taken = self.answers.try_send(reply).is_ok();
+        let is_taken = self.responses.try_send(reply).is_ok();
         // One slow peer would otherwise cause a message for each of its groups.
-        if !is_taken && !std::mem::replace(&mut self.has_complained, true) {
+        if !is_taken && !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(peer = %self.peer, "a peer does not read its responses; dropping some of them");
         }
     }

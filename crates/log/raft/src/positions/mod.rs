@@ -144,7 +144,7 @@ async fn find_kept(
         index: first,
         offset: start,
     };
-    if let Some(kept) = walk.go_on(log, cell, applied, oldest).await? {
+    if let Some(kept) = walk.advance(log, cell, applied, oldest).await? {
         return Ok(kept);
     }
     if let Some(row) =
@@ -153,7 +153,7 @@ async fn find_kept(
         walk.index = walk.index.max(row.index);
     }
     while walk.index <= applied && walk.offset < published.high_watermark {
-        if let Some(kept) = walk.go_on(log, cell, applied, oldest).await? {
+        if let Some(kept) = walk.advance(log, cell, applied, oldest).await? {
             return Ok(kept);
         }
     }
@@ -186,7 +186,7 @@ struct Walk {
 
 impl Walk {
     /// Searches the next few entries for one that was appended at `oldest` or later.
-    async fn go_on(
+    async fn advance(
         &mut self,
         log: &GroupLog,
         cell: &PartitionCell,

@@ -90,8 +90,8 @@ impl Coordinator {
     }
 
     /// Transfers leadership to another replica. Returns false if the transfer did not complete in time.
-    pub async fn transfer_leader(&self, to: NodeId, limit: Duration) -> bool {
-        self.group.transfer_leader(to, limit).await
+    pub async fn transfer_leader(&self, to: NodeId, timeout: Duration) -> bool {
+        self.group.transfer_leader(to, timeout).await
     }
 
     /// Changes whenever commands have been applied.

@@ -73,8 +73,8 @@ impl Metadata {
     }
 
     /// Transfers leadership to another replica. Returns false if the transfer did not complete in time.
-    pub async fn transfer_leader(&self, to: NodeId, limit: Duration) -> bool {
-        self.group.transfer_leader(to, limit).await
+    pub async fn transfer_leader(&self, to: NodeId, timeout: Duration) -> bool {
+        self.group.transfer_leader(to, timeout).await
     }
 
     pub fn voters(&self) -> Vec<NodeId> {

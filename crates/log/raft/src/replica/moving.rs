@@ -24,8 +24,8 @@ use crate::group::ENTRIES_BEHIND_MAX;
 use crate::partition::Partition;
 use crate::type_config::StoredMembership;
 
-/// Time limit for a leadership transfer.
-const HANDOVER_LIMIT: Duration = Duration::from_secs(2);
+/// Timeout for a leadership transfer.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A new replica that has not responded for this long may be down. It constantly receives requests, because a group
 /// with a new replica never becomes idle.
@@ -148,7 +148,7 @@ impl Metadata {
 impl Replica {
     fn take_step<'a>(&'a self, wanted: &'a Wanted<'a>) -> BoxFuture<'a, MoveStep> {
         Box::pin(async move {
-            let Some(committed) = self.sure_membership().await else {
+            let Some(committed) = self.confirmed_membership().await else {
                 return MoveStep::NotLeader;
             };
             if wanted.is_met(&committed) {
@@ -207,7 +207,7 @@ impl Replica {
                 self.change_membership(ChangeMembers::ReplaceAllVoters(all))
                     .await;
             } else if let Some(successor) = successor {
-                self.hand_over(successor).await;
+                self.transfer_leadership(successor).await;
             }
             return MoveStep::CHANGED;
         }
@@ -225,7 +225,7 @@ impl Replica {
     fn entries_behind(&self, mut replicas: impl Iterator<Item = NodeId>) -> Option<u64> {
         let progress = self.group().progress();
         replicas.try_fold(0, |most, replica| {
-            if !self.group().has_answered(replica, SILENCE_MAX) {
+            if !self.group().has_responded(replica, SILENCE_MAX) {
                 return None;
             }
             let known = progress.iter().find(|known| known.node == replica)?;
@@ -241,13 +241,13 @@ impl Replica {
         candidates.find(|node| {
             voters.contains(&node.get())
                 && group.has_caught_up(*node)
-                && group.has_answered(*node, SILENCE_MAX)
+                && group.has_responded(*node, SILENCE_MAX)
         })
     }
 
-    async fn hand_over(&self, successor: NodeId) {
+    async fn transfer_leadership(&self, successor: NodeId) {
         let group = self.group();
-        if !group.transfer_leader(successor, HANDOVER_LIMIT).await {
+        if !group.transfer_leader(successor, HANDOVER_TIMEOUT).await {
             tracing::debug!(group = %group.id, %successor, "the leadership transfer did not complete; retrying");
         }
     }

@@ -6,7 +6,7 @@ use flotilla_types::{NodeId, Offset};
 use tokio::time::timeout;
 
 use super::moving::SILENCE_MAX;
-use crate::cluster_test::{BIRTH_PATIENCE, Cluster, GROUP, LIMIT, batch, now, spec};
+use crate::cluster_test::{BOOTSTRAP_TIMEOUT, Cluster, GROUP, TIMEOUT, batch, now, spec};
 use crate::{GroupSpec, MoveStep, Partition, RaftConfig};
 
 /// More entries than a replica may lack when it becomes a voter.
@@ -65,7 +65,7 @@ impl Cluster {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(LIMIT, moving).await.unwrap();
+        timeout(TIMEOUT, moving).await.unwrap();
     }
 
     async fn drop_others(&self, to: &[NodeId]) {
@@ -78,7 +78,7 @@ impl Cluster {
                     tokio::task::yield_now().await;
                 }
             };
-            timeout(LIMIT, dropping).await.unwrap();
+            timeout(TIMEOUT, dropping).await.unwrap();
             assert!(!running.node.has_opened(GROUP));
         }
     }
@@ -100,7 +100,7 @@ impl Cluster {
                 }
             }
         };
-        timeout(LIMIT, appending).await.unwrap();
+        timeout(TIMEOUT, appending).await.unwrap();
     }
 
     /// Appends until `doing` is complete, and returns the number of records.
@@ -160,7 +160,7 @@ async fn a_move_goes_on_after_its_leader_died_at_any_step() {
                 taken += u32::from(cluster.step(&to).await != MoveStep::NotLeader);
             }
         };
-        timeout(LIMIT, moving).await.unwrap();
+        timeout(TIMEOUT, moving).await.unwrap();
         let died = cluster.leading().map_or(0, |(at, _)| at);
         cluster.stop(died).await;
         for number in RECORDS..RECORDS + 10 {
@@ -241,7 +241,7 @@ async fn a_replica_that_comes_back_votes_for_nobody_who_lacks_what_it_had() {
     cluster.restart(2).await;
     let partition = cluster.partition(2);
     let elected = partition.wait_leadership(|now| now.leader == Some(NodeId::new(3)));
-    assert!(timeout(6 * BIRTH_PATIENCE, elected).await.is_err());
+    assert!(timeout(6 * BOOTSTRAP_TIMEOUT, elected).await.is_err());
 
     cluster.restart(0).await;
     cluster.restart(3).await;
@@ -293,17 +293,17 @@ async fn a_new_replica_that_is_gone_gets_no_vote() {
             tokio::task::yield_now().await;
         }
     };
-    timeout(LIMIT, learning).await.unwrap();
+    timeout(TIMEOUT, learning).await.unwrap();
     cluster.stop(at(newcomer)).await;
     let silent = async {
         while cluster
             .leading()
-            .is_none_or(|(_, partition)| partition.group().has_answered(newcomer, SILENCE_MAX))
+            .is_none_or(|(_, partition)| partition.group().has_responded(newcomer, SILENCE_MAX))
         {
             tokio::task::yield_now().await;
         }
     };
-    timeout(LIMIT, silent).await.unwrap();
+    timeout(TIMEOUT, silent).await.unwrap();
     let step = cluster.step(&to).await;
     assert_eq!(
         step,
@@ -348,5 +348,5 @@ async fn a_new_member_never_brings_its_group_to_life() {
     cluster.node(3).open_group(spec).await.unwrap();
     let partition = cluster.partition(3);
     let born = partition.wait_leadership(|leadership| leadership.leader.is_some());
-    assert!(timeout(3 * BIRTH_PATIENCE, born).await.is_err());
+    assert!(timeout(3 * BOOTSTRAP_TIMEOUT, born).await.is_err());
 }

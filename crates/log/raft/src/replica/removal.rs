@@ -27,7 +27,7 @@ pub(crate) const VOTERS_MIN: usize = 3;
 impl Replica {
     /// Removes a replica from the membership.
     pub(crate) async fn remove_voter(&self, replica: NodeId) -> RemovalProgress {
-        let Some(membership) = self.sure_membership().await else {
+        let Some(membership) = self.confirmed_membership().await else {
             return RemovalProgress::NotLeader;
         };
         self.group().leaving.note(replica);
@@ -49,7 +49,7 @@ impl Replica {
 
     /// Adds a replica again: first as a learner, then as a voter when it has almost all entries.
     pub(crate) async fn readmit(&self, replica: NodeId) -> RemovalProgress {
-        let Some(membership) = self.sure_membership().await else {
+        let Some(membership) = self.confirmed_membership().await else {
             return RemovalProgress::NotLeader;
         };
         let id = replica.get();
@@ -73,7 +73,7 @@ impl Replica {
     }
 
     /// The committed membership, if a majority confirms that this node leads.
-    pub(crate) async fn sure_membership(&self) -> Option<StoredMembership> {
+    pub(crate) async fn confirmed_membership(&self) -> Option<StoredMembership> {
         self.group().confirm_leading().await.ok()?;
         Some(self.applied_membership())
     }
@@ -81,7 +81,7 @@ impl Replica {
     /// Changes the membership. If this fails, the caller tries again later.
     pub(crate) async fn change_membership(&self, change: ChangeMembers<u64, ()>) {
         let group = self.group().id;
-        self.group().rouse().await;
+        self.group().wake_for_proposal().await;
         match self
             .group()
             .raft

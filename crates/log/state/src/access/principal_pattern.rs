@@ -9,10 +9,10 @@ use super::AccessRuleError;
 
 /// One or several principals. Nodes are not included, because they need no rules.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct PrincipalPattern(pub(super) Who);
+pub struct PrincipalPattern(pub(super) Subject);
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Who {
+pub(super) enum Subject {
     /// Not authenticated.
     Anonymous,
     /// Authenticated with any method.
@@ -29,12 +29,14 @@ impl PrincipalPattern {
     pub fn parse(text: &str) -> Result<Self, AccessRuleError> {
         let (kind, name) = match text.split_once(':') {
             Some(parts) => parts,
-            None if text == "*" => return Ok(Self(Who::Proven)),
-            None if text == PrincipalKind::Anonymous.as_str() => return Ok(Self(Who::Anonymous)),
+            None if text == "*" => return Ok(Self(Subject::Proven)),
+            None if text == PrincipalKind::Anonymous.as_str() => {
+                return Ok(Self(Subject::Anonymous));
+            }
             None => return Err(unknown_principal(text)),
         };
         if kind == "scope" {
-            return parse_scope(name).map(|scope| Self(Who::Scope(scope)));
+            return parse_scope(name).map(|scope| Self(Subject::Scope(scope)));
         }
         let kind = match PrincipalKind::parse(kind) {
             None | Some(PrincipalKind::Anonymous) => return Err(unknown_principal(text)),
@@ -42,21 +44,21 @@ impl PrincipalPattern {
             Some(kind) => kind,
         };
         if name == "*" {
-            return Ok(Self(Who::Kind(kind)));
+            return Ok(Self(Subject::Kind(kind)));
         }
         refuse_wildcard(name)?;
         Principal::named(kind, name)?;
-        Ok(Self(Who::Named(kind, name.to_owned())))
+        Ok(Self(Subject::Named(kind, name.to_owned())))
     }
 
     pub fn matches(&self, principal: &Principal) -> bool {
         let kind = principal.kind();
         match &self.0 {
-            Who::Anonymous => kind == PrincipalKind::Anonymous,
-            Who::Proven => kind != PrincipalKind::Anonymous,
-            Who::Kind(wanted) => kind == *wanted,
-            Who::Scope(scope) => kind == PrincipalKind::Token && principal.has_scope(scope),
-            Who::Named(wanted, name) => kind == *wanted && principal.name() == name,
+            Subject::Anonymous => kind == PrincipalKind::Anonymous,
+            Subject::Proven => kind != PrincipalKind::Anonymous,
+            Subject::Kind(wanted) => kind == *wanted,
+            Subject::Scope(scope) => kind == PrincipalKind::Token && principal.has_scope(scope),
+            Subject::Named(wanted, name) => kind == *wanted && principal.name() == name,
         }
     }
 }
@@ -91,11 +93,11 @@ fn unknown_principal(found: &str) -> AccessRuleError {
 impl fmt::Display for PrincipalPattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Who::Anonymous => f.write_str(PrincipalKind::Anonymous.as_str()),
-            Who::Proven => f.write_str("*"),
-            Who::Kind(kind) => write!(f, "{}:*", kind.as_str()),
-            Who::Scope(scope) => write!(f, "scope:{scope}"),
-            Who::Named(kind, name) => write!(f, "{}:{name}", kind.as_str()),
+            Subject::Anonymous => f.write_str(PrincipalKind::Anonymous.as_str()),
+            Subject::Proven => f.write_str("*"),
+            Subject::Kind(kind) => write!(f, "{}:*", kind.as_str()),
+            Subject::Scope(scope) => write!(f, "scope:{scope}"),
+            Subject::Named(kind, name) => write!(f, "{}:{name}", kind.as_str()),
         }
     }
 }

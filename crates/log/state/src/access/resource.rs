@@ -39,7 +39,7 @@ pub struct ResourcePattern {
     name: Option<NamePattern>,
 }
 
-/// A text names nothing that access is about.
+/// A string does not name a resource.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ResourceError {
     #[error(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use flotilla_types::{Principal, PrincipalKind};
 
-use super::principal_pattern::Who;
+use super::principal_pattern::Subject;
 use super::{AccessAction, AccessRule, Resource, ResourceKind};
 
 /// A sorted set of rules. An empty set allows nothing.
@@ -105,11 +105,11 @@ impl AccessRules {
 impl Index {
     fn insert(&mut self, rule: Arc<AccessRule>) {
         let granted = match &rule.principal().0 {
-            Who::Anonymous => &mut self.anonymous,
-            Who::Proven => &mut self.proven,
-            Who::Kind(kind) => self.kinds.entry(*kind).or_default(),
-            Who::Scope(scope) => self.scopes.entry(scope.clone()).or_default(),
-            Who::Named(kind, name) => {
+            Subject::Anonymous => &mut self.anonymous,
+            Subject::Proven => &mut self.proven,
+            Subject::Kind(kind) => self.kinds.entry(*kind).or_default(),
+            Subject::Scope(scope) => self.scopes.entry(scope.clone()).or_default(),
+            Subject::Named(kind, name) => {
                 let names = self.names.entry(*kind).or_default();
                 names.entry(name.clone()).or_default()
             }

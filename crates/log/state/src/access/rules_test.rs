@@ -10,16 +10,16 @@ fn rules(texts: &[&str]) -> AccessRules {
         .collect()
 }
 
-fn who(text: &str) -> Principal {
+fn subject(text: &str) -> Principal {
     Principal::parse(text).unwrap()
 }
 
 fn with_claim(principal: &str, name: &str, value: &str) -> Principal {
-    who(principal).with_facts([], [(name.to_owned(), value.to_owned())])
+    subject(principal).with_facts([], [(name.to_owned(), value.to_owned())])
 }
 
 fn with_scope(principal: &str, scope: &str) -> Principal {
-    who(principal).with_facts([scope.to_owned()], [])
+    subject(principal).with_facts([scope.to_owned()], [])
 }
 
 fn action(text: &str) -> AccessAction {
@@ -65,7 +65,7 @@ fn an_integration_writes_its_own_topic_and_no_other() {
     assert!(!allows(&rules, &key, "publish topic:integrations.abc.data"));
     assert!(!allows(
         &rules,
-        &who("token:weather"),
+        &subject("token:weather"),
         "publish topic:integrations.abc.data"
     ));
 }
@@ -77,7 +77,7 @@ fn without_rules_nobody_may_do_anything_but_nodes() {
         let resource = Resource::parse(resource).unwrap();
         for action in AccessAction::EVERY {
             for principal in ["anonymous", "token:a", "key:a", "certificate:a"] {
-                assert!(!rules.allows(&who(principal), *action, resource));
+                assert!(!rules.allows(&subject(principal), *action, resource));
             }
             assert!(rules.allows(&Principal::node(), *action, resource));
         }
@@ -88,8 +88,8 @@ fn without_rules_nobody_may_do_anything_but_nodes() {
 fn everybody_is_who_has_proven_who_they_are() {
     let rules = rules(&["* consume group:billing", "anonymous describe cluster"]);
     for principal in ["token:a", "key:a", "certificate:a"] {
-        assert!(allows(&rules, &who(principal), "consume group:billing"));
-        assert!(!allows(&rules, &who(principal), "describe cluster"));
+        assert!(allows(&rules, &subject(principal), "consume group:billing"));
+        assert!(!allows(&rules, &subject(principal), "describe cluster"));
     }
     assert!(!allows(
         &rules,
@@ -130,27 +130,31 @@ fn whoever_may_do_anything_may_also_see_it() {
         "key:a all topic:t",
     ] {
         let rules = rules(&[rule]);
-        assert!(rules.visible(&who("key:a"), ResourceKind::Topic, "t"));
-        assert!(!rules.visible(&who("key:a"), ResourceKind::Topic, "u"));
-        assert!(!rules.visible(&who("key:a"), ResourceKind::Group, "t"));
-        assert!(!rules.visible(&who("key:b"), ResourceKind::Topic, "t"));
+        assert!(rules.visible(&subject("key:a"), ResourceKind::Topic, "t"));
+        assert!(!rules.visible(&subject("key:a"), ResourceKind::Topic, "u"));
+        assert!(!rules.visible(&subject("key:a"), ResourceKind::Group, "t"));
+        assert!(!rules.visible(&subject("key:b"), ResourceKind::Topic, "t"));
     }
     let own = rules(&["key:a own job:j", "key:a alter access"]);
-    assert!(allows(&own, &who("key:a"), "describe job:j"));
-    assert!(own.visible(&who("key:a"), ResourceKind::Access, ""));
-    assert!(!own.visible(&who("key:a"), ResourceKind::Cluster, ""));
+    assert!(allows(&own, &subject("key:a"), "describe job:j"));
+    assert!(own.visible(&subject("key:a"), ResourceKind::Access, ""));
+    assert!(!own.visible(&subject("key:a"), ResourceKind::Cluster, ""));
     let seeing = rules(&["key:a describe topic:t"]);
-    assert!(!allows(&seeing, &who("key:a"), "publish topic:t"));
+    assert!(!allows(&seeing, &subject("key:a"), "publish topic:t"));
 }
 
 #[test]
 fn all_is_what_can_be_done_to_such_a_thing() {
     let rules = rules(&["key:ci all topic:test-*"]);
     for action in ResourceKind::Topic.actions() {
-        assert!(rules.allows(&who("key:ci"), *action, Resource::Topic("test-1")));
+        assert!(rules.allows(&subject("key:ci"), *action, Resource::Topic("test-1")));
     }
-    assert!(!rules.allows(&who("key:ci"), AccessAction::Own, Resource::Topic("test-1")));
-    assert!(!allows(&rules, &who("key:ci"), "publish topic:orders"));
+    assert!(!rules.allows(
+        &subject("key:ci"),
+        AccessAction::Own,
+        Resource::Topic("test-1")
+    ));
+    assert!(!allows(&rules, &subject("key:ci"), "publish topic:orders"));
 }
 
 #[test]
@@ -163,7 +167,7 @@ fn who_is_refused_is_told_what_is_missing() {
     ]);
     let publish = AccessAction::Publish;
     let orders = Resource::Topic("orders");
-    let Explanation::Denied { nearest } = rules.explain(&who("key:a"), publish, orders) else {
+    let Explanation::Denied { nearest } = rules.explain(&subject("key:a"), publish, orders) else {
         panic!("it is denied");
     };
     let nearest: Vec<_> = nearest
@@ -176,7 +180,7 @@ fn who_is_refused_is_told_what_is_missing() {
         ("key:b publish topic:orders".to_owned(), Miss::Principal),
     ];
     assert_eq!(nearest, expected);
-    let allowed = rules.explain(&who("key:b"), publish, orders);
+    let allowed = rules.explain(&subject("key:b"), publish, orders);
     let rule = AccessRule::parse("key:b publish topic:orders").unwrap();
     assert_eq!(allowed, Explanation::Allowed(&rule));
     let node = Principal::node();
@@ -190,7 +194,11 @@ fn an_explanation_stays_short() {
         .collect();
     let texts: Vec<_> = texts.iter().map(String::as_str).collect();
     let rules = rules(&texts);
-    let denied = rules.explain(&who("key:a"), AccessAction::Publish, Resource::Topic("x"));
+    let denied = rules.explain(
+        &subject("key:a"),
+        AccessAction::Publish,
+        Resource::Topic("x"),
+    );
     let Explanation::Denied { nearest } = denied else {
         panic!("it is denied");
     };

@@ -7,8 +7,8 @@ use flotilla_types::{Defect, Generation, GroupId, MemberId, PartitionId, Timesta
 
 use super::kafka::GroupProtocol;
 use super::{
-    CommitFault, CommittedOffset, CoordinatorCommand, CoordinatorOutcome, CoordinatorState, Group,
-    GroupRejection, Member, OffsetCommit, Subscription,
+    CommitRejection, CommittedOffset, CoordinatorCommand, CoordinatorOutcome, CoordinatorState,
+    Group, GroupRejection, Member, OffsetCommit, Subscription,
 };
 use crate::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 
@@ -121,7 +121,7 @@ impl CoordinatorState {
         introduction: &Introduction<'_>,
         now: Timestamp,
     ) -> Effect {
-        self.refuse_one_too_many(id)?;
+        self.check_group_limit(id)?;
         let known = self.groups.get(id);
         if known.is_some_and(|group| group.is_full_for(member)) {
             return Err(GroupRejection::GroupFull { group: id.clone() });
@@ -224,8 +224,8 @@ impl CoordinatorState {
         id: &GroupId,
         commits: &[OffsetCommit],
         now: Timestamp,
-    ) -> Result<Vec<Result<(), CommitFault>>, GroupRejection> {
-        self.refuse_one_too_many(id)?;
+    ) -> Result<Vec<Result<(), CommitRejection>>, GroupRejection> {
+        self.check_group_limit(id)?;
         if let Some(group) = self.groups.get(id) {
             refuse_members(id, group)?;
         }
@@ -261,7 +261,7 @@ impl CoordinatorState {
         let swept_at = self.swept_at.replace(now);
         for group in self.groups.values_mut() {
             group.active_at = match swept_at {
-                Some(swept_at) => skip_leap(group.active_at, swept_at, now),
+                Some(swept_at) => adjust_for_clock_jump(group.active_at, swept_at, now),
                 None => now,
             };
         }
@@ -279,7 +279,7 @@ impl CoordinatorState {
         self.swept_at.map_or(now, |swept_at| swept_at.max(now))
     }
 
-    pub(super) fn refuse_one_too_many(&self, id: &GroupId) -> Result<(), GroupRejection> {
+    pub(super) fn check_group_limit(&self, id: &GroupId) -> Result<(), GroupRejection> {
         if self.groups.len() >= COORDINATOR_GROUPS_MAX && !self.groups.contains_key(id) {
             return Err(GroupRejection::CoordinatorFull { group: id.clone() });
         }
@@ -358,14 +358,14 @@ impl Group {
         member: Option<&MemberId>,
         commits: &[OffsetCommit],
         now: Timestamp,
-    ) -> Vec<Result<(), CommitFault>> {
+    ) -> Vec<Result<(), CommitRejection>> {
         let member = member.and_then(|member| self.members.get(member));
         let mut results = Vec::with_capacity(commits.len());
         for commit in commits {
             let generation = commit.generation;
             let is_stale = member.is_some_and(|member| !member.has(commit.partition, generation));
             results.push(if is_stale && !Defect::CommitUnfenced.is_planted() {
-                Err(CommitFault::StaleGeneration { generation })
+                Err(CommitRejection::StaleGeneration { generation })
             } else {
                 store(&mut self.offsets, commit, now)
             });
@@ -381,9 +381,9 @@ fn store(
     offsets: &mut BTreeMap<PartitionId, CommittedOffset>,
     commit: &OffsetCommit,
     now: Timestamp,
-) -> Result<(), CommitFault> {
+) -> Result<(), CommitRejection> {
     if offsets.len() >= GROUP_OFFSETS_MAX && !offsets.contains_key(&commit.partition) {
-        return Err(CommitFault::GroupFull);
+        return Err(CommitRejection::GroupFull);
     }
     let committed = CommittedOffset {
         offset: commit.offset,
@@ -395,7 +395,7 @@ fn store(
 }
 
 /// Moves a time forward if the clock jumps between two sweeps, but never into the future.
-fn skip_leap(time: Timestamp, swept_at: Timestamp, now: Timestamp) -> Timestamp {
+fn adjust_for_clock_jump(time: Timestamp, swept_at: Timestamp, now: Timestamp) -> Timestamp {
     let passed = now.as_millis().saturating_sub(swept_at.as_millis());
     let leap = passed - passed.clamp(0, SWEEP_INTERVAL_MAX_MS);
     Timestamp::from_millis(time.as_millis().saturating_add(leap)).min(now)

@@ -5,7 +5,7 @@ use super::test_commands::{
     leave, member_id, partition, release, share, the_group, topics,
 };
 use super::{
-    CommitFault, CoordinatorCommand, CoordinatorOutcome, CoordinatorState, GroupRejection,
+    CommitRejection, CoordinatorCommand, CoordinatorOutcome, CoordinatorState, GroupRejection,
     OffsetCommit, Subscription,
 };
 use crate::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
@@ -105,7 +105,7 @@ fn a_member_commits_what_it_holds_or_gives_up_in_that_generation() {
     let _ = distribute(&mut state, &[("a", &[0]), ("b", &[1])]);
     let by_a = commit(Some("a"), &[(0, 1, 5), (1, 1, 6), (0, 2, 7), (2, 2, 8)]);
     let stale = |number| {
-        Err(CommitFault::StaleGeneration {
+        Err(CommitRejection::StaleGeneration {
             generation: generation(number),
         })
     };
@@ -247,9 +247,9 @@ fn a_group_remembers_so_many_offsets() {
     };
     let _ = state.apply(&fill);
     let outcome = state.apply(&commit(None, &[(most, 0, 1), (0, 0, 1)]));
-    let results = vec![Err(CommitFault::GroupFull), Ok(())];
+    let results = vec![Err(CommitRejection::GroupFull), Ok(())];
     assert_eq!(outcome, CoordinatorOutcome::OffsetsCommitted(results));
-    assert_eq!(CommitFault::GroupFull.code(), ErrorCode::GroupFull);
+    assert_eq!(CommitRejection::GroupFull.code(), ErrorCode::GroupFull);
     assert_eq!(CoordinatorState::decode(&state.encode()).unwrap(), state);
 }
 

@@ -45,7 +45,7 @@ impl Group {
         let mut is_changed = false;
         for (id, member) in &mut self.members {
             let target = targets.get(id).unwrap_or(&nothing);
-            let aimed = aim(member, target, &taken, generation);
+            let aimed = share_for_target(member, target, &taken, generation);
             is_changed |= aimed.awaited != member.awaited;
             if aimed.held != member.held || aimed.revoked != member.revoked {
                 is_changed = true;
@@ -147,7 +147,7 @@ struct Share {
 }
 
 /// The share of a member when it changes to `target`.
-fn aim(
+fn share_for_target(
     member: &Member,
     target: &BTreeSet<PartitionId>,
     taken: &BTreeSet<PartitionId>,

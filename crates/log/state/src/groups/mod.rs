@@ -48,6 +48,6 @@ mod test_commands;
 pub use command::{CoordinatorCommand, OffsetCommit};
 pub use group::{CommittedOffset, Group, Member, Subscription};
 pub use jobs::{Job, JobCommand, JobOutcome, JobOwner, JobRejection, Jobs};
-pub use outcome::{CommitFault, CoordinatorOutcome, GroupRejection};
+pub use outcome::{CommitRejection, CoordinatorOutcome, GroupRejection};
 pub use settling::{Interest, Settlement};
 pub use state::CoordinatorState;

@@ -27,7 +27,7 @@ pub enum CoordinatorOutcome {
     /// The member is not in the group. It may never have been a member.
     Left,
     /// One result for each commit, in the order of the command.
-    OffsetsCommitted(Vec<Result<(), CommitFault>>),
+    OffsetsCommitted(Vec<Result<(), CommitRejection>>),
     Deleted,
     Forgotten,
     GroupsExpired {
@@ -77,14 +77,14 @@ impl GroupRejection {
 
 /// Why one offset of a commit was not stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CommitFault {
+pub enum CommitRejection {
     #[error("the consumer group already has the maximum of {GROUP_OFFSETS_MAX} committed offsets")]
     GroupFull,
     #[error("the member does not hold the partition in generation {generation}")]
     StaleGeneration { generation: Generation },
 }
 
-impl CommitFault {
+impl CommitRejection {
     pub const fn code(self) -> ErrorCode {
         match self {
             Self::GroupFull => ErrorCode::GroupFull,

@@ -62,7 +62,7 @@ impl MetadataState {
             MetadataCommand::Together {
                 topics_version,
                 commands,
-            } => self.carry_out_together(*topics_version, commands),
+            } => self.apply_transaction(*topics_version, commands),
             MetadataCommand::ChangePlacement {
                 placement_version,
                 duties,
@@ -350,7 +350,7 @@ impl MetadataState {
     }
 
     /// Applies the commands to a copy of the state. The copy replaces the state if no command is rejected.
-    fn carry_out_together(&mut self, topics_version: u64, commands: &[MetadataCommand]) -> Effect {
+    fn apply_transaction(&mut self, topics_version: u64, commands: &[MetadataCommand]) -> Effect {
         if topics_version != self.topics_version {
             return Err(MetadataRejection::TopicsChanged {
                 expected: topics_version,

@@ -302,7 +302,7 @@ fn an_old_copy_of_a_data_directory_cannot_register() {
     let rejection = rejected(&mut state, &register(1, copy));
     assert!(matches!(rejection, MetadataRejection::OtherPast { .. }));
 
-    // It was registered twice, because the first answer was lost, and started without being
+    // It was registered twice, because the first response was lost, and started without being
     // registered.
     let again = state.apply(&register(1, original.clone()));
     assert_eq!(again.outcome, MetadataOutcome::NodeRegistered);

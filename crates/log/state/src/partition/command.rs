@@ -23,7 +23,7 @@ pub enum PartitionCommand {
     },
     /// Appends records, unless one of their message IDs is already stored.
     IdentifiedAppend(IdentifiedAppend),
-    /// The time of this entry counts from here on, also if the log has told a later one. Nodes read it from format
+    /// The time of this entry counts from here on, even if the log contains a later one. Nodes read it from format
     /// level 1 on.
     SetClockBack,
     /// Appends records of the owner of a job, with its source position. Nodes read it from format level 1 on.

@@ -24,7 +24,7 @@ const TOMBSTONE_SHARE: u64 = 20;
 /// Runs that only remove tombstones are at least this far apart.
 const TOMBSTONE_WAIT_MS_MIN: u64 = 60 * 60 * 1_000;
 /// Fewer tombstones wait for a run for this many times `delete_retention_ms`.
-const FEW_TOMBSTONES_PATIENCE: u64 = 7;
+const FEW_TOMBSTONES_WAIT_FACTOR: u64 = 7;
 
 /// One run of the compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,9 +130,13 @@ impl PartitionState {
             return false;
         };
         let are_many = run.tombstone_count.saturating_mul(TOMBSTONE_SHARE) >= run.record_count;
-        let patience = if are_many { 1 } else { FEW_TOMBSTONES_PATIENCE };
+        let factor = if are_many {
+            1
+        } else {
+            FEW_TOMBSTONES_WAIT_FACTOR
+        };
         let wait_ms = config.delete_retention_ms.max(TOMBSTONE_WAIT_MS_MIN);
-        run.tombstone_count > 0 && is_past(wait_ms.saturating_mul(patience))
+        run.tombstone_count > 0 && is_past(wait_ms.saturating_mul(factor))
     }
 
     fn oldest_interval(&self) -> Option<Timestamp> {

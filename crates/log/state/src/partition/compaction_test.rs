@@ -126,11 +126,11 @@ fn a_run_is_due_when_it_is_worth_it_or_has_waited_long_enough() {
             .needs_compaction(at(24 * 60), &keeps_tombstones)
     );
     append(&mut replica, 1);
-    let patient = TopicConfig {
+    let long_lag = TopicConfig {
         min_cleanable_thousandths: 1_000,
         max_compaction_lag_ms: Some(24 * 60 * MINUTE_MS as u64),
         ..keeps_tombstones
     };
-    assert!(!replica.state.needs_compaction(at(24 * 60 - 1), &patient));
-    assert!(replica.state.needs_compaction(at(24 * 60), &patient));
+    assert!(!replica.state.needs_compaction(at(24 * 60 - 1), &long_lag));
+    assert!(replica.state.needs_compaction(at(24 * 60), &long_lag));
 }

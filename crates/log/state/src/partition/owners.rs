@@ -136,7 +136,7 @@ impl OwnerTable {
     }
 
     /// Records that the producer of an owner has appended at this offset.
-    pub(super) fn hear(&mut self, producer: ProducerId, offset: Offset) {
+    pub(super) fn record_append(&mut self, producer: ProducerId, offset: Offset) {
         let job = producer.token().and_then(|token| self.jobs.get(&token));
         let Some(job) = job.cloned() else { return };
         if let Some(owner) = self.owners.get_mut(&job) {

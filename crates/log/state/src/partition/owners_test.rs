@@ -79,7 +79,7 @@ fn an_owner_whose_token_has_passed_on_appends_nothing() {
 }
 
 /// Each producer of an owner begins at the first sequence. The second one must not be taken for the
-/// first, or its records would be answered as duplicates and lost.
+/// first, or its records would be treated as duplicates and lost.
 #[test]
 fn a_second_producer_of_an_owner_is_another_one() {
     let mut replica = Replica::new();

@@ -227,11 +227,11 @@ impl PartitionState {
             };
             self.producers
                 .remember(producer.id, producer.epoch, remembered, self.now);
-            self.owners.hear(producer.id, self.next_offset);
+            self.owners.record_append(producer.id, self.next_offset);
         }
         let base_offset = self.next_offset;
         self.next_offset = base_offset.advance(u64::from(record_count));
-        self.count_in(index, batch, changes);
+        self.add_to_interval(index, batch, changes);
         Outcome::Appended {
             base_offset,
             end_offset: self.next_offset,
@@ -285,7 +285,7 @@ impl PartitionState {
     }
 
     /// Adds an appended batch to the open interval, and ends the interval if it is full.
-    fn count_in(&mut self, index: LogIndex, batch: &RecordBatch, changes: &mut Vec<Change>) {
+    fn add_to_interval(&mut self, index: LogIndex, batch: &RecordBatch, changes: &mut Vec<Change>) {
         let bytes = batch.len() as u64;
         let newest = batch.max_timestamp();
         let max_timestamp = self.max_timestamp.map_or(newest, |max| max.max(newest));
@@ -326,7 +326,7 @@ impl PartitionState {
         }
     }
 
-    /// Adds a checkpoint, also if there are no records since the last one.
+    /// Adds a checkpoint, even if there are no records since the last one.
     pub(super) fn add_checkpoint(&mut self, index: LogIndex, changes: &mut Vec<Change>) {
         let open = self.open.take();
         let last = self.checkpoints.back();

@@ -1,7 +1,7 @@
 //! Records which groups have damaged or missing stored entries, and notifies listeners.
 //!
 //! Such damage affects one replica. The node continues, and the group is parked and rebuilt from the other
-//! replicas. Damage to the journal affects all groups and is a [`Failure`](crate::health::failure::Failure).
+//! replicas. Damage to the journal affects all groups and is reported to the [`FailureLatch`](crate::health::failure::FailureLatch).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use crate::error::StorageError;
 
 /// Stores the first failure. Every listener is called once for it, even if it registers later.
 #[derive(Default)]
-pub(crate) struct Failure {
+pub(crate) struct FailureLatch {
     state: Mutex<State>,
 }
 
@@ -18,7 +18,7 @@ struct State {
     listeners: Vec<Listener>,
 }
 
-impl Failure {
+impl FailureLatch {
     pub(crate) fn report(&self, error: &StorageError) {
         let listeners = {
             let mut state = self.state.lock();
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn early_and_late_listeners_hear_of_the_first_failure_once() {
-        let failure = Failure::default();
+        let failure = FailureLatch::default();
         let calls = Arc::new(AtomicU32::new(0));
         let listener = |calls: &Arc<AtomicU32>| -> Listener {
             let calls = Arc::clone(calls);

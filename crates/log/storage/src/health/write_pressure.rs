@@ -161,12 +161,12 @@ const fn is_full(was_full: bool, bytes: u64, bytes_max: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::rig::HandClock;
+    use crate::tests::rig::ManualClock;
 
     fn gauge() -> PressureGauge {
         let mut config = StorageConfig::new("data");
         (config.journal_bytes_max, config.journal_index_bytes_max) = (100, 8);
-        PressureGauge::new(&config, Arc::new(HandClock::default()))
+        PressureGauge::new(&config, Arc::new(ManualClock::default()))
     }
 
     #[test]

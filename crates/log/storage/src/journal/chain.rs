@@ -11,7 +11,7 @@ use super::format::{
 };
 use super::shared::Shared;
 use super::spares::Spare;
-use crate::error::IoFailure;
+use crate::error::FileError;
 use flotilla_types::Defect;
 
 /// Zeros are written ahead of blocks up to this size.
@@ -64,7 +64,7 @@ impl Chain {
     pub(crate) fn write(
         &mut self,
         block: &mut BlockBuilder,
-    ) -> Result<(FileSequence, &[FrameRecord]), IoFailure> {
+    ) -> Result<(FileSequence, &[FrameRecord]), FileError> {
         let began = self.shared.clock.now();
         let block_bytes = block.block_bytes();
         self.make_room(block)?;
@@ -86,7 +86,7 @@ impl Chain {
                 write,
                 &mut current.frames,
             )
-            .map_err(|error| IoFailure::new("write", &handle.path, error))?;
+            .map_err(|error| FileError::new("write", &handle.path, error))?;
         if !Defect::SkipSync.is_planted() {
             handle.sync()?;
         }
@@ -104,7 +104,7 @@ impl Chain {
 
     /// Starts a new file if the block does not fit into the current one. If the disk has no space for a new file,
     /// nothing is changed.
-    pub(crate) fn make_room(&mut self, block: &BlockBuilder) -> Result<(), IoFailure> {
+    pub(crate) fn make_room(&mut self, block: &BlockBuilder) -> Result<(), FileError> {
         let (block_bytes, frame_count) = (block.block_bytes(), block.frame_count());
         let current = self.end.current.as_ref();
         if current.is_some_and(|current| current.has_room(block_bytes, frame_count)) {
@@ -127,7 +127,7 @@ impl Chain {
         &self,
         full: Option<CurrentFile>,
         spare: &Spare,
-    ) -> Result<CurrentFile, IoFailure> {
+    ) -> Result<CurrentFile, FileError> {
         let sequence = match full {
             Some(full) => {
                 self.close(&full)?;
@@ -152,7 +152,7 @@ impl Chain {
         })
     }
 
-    fn close(&self, full: &CurrentFile) -> Result<(), IoFailure> {
+    fn close(&self, full: &CurrentFile) -> Result<(), FileError> {
         let last_write = self.end.next_write.previous();
         let written = full.handle.close(&full.frames, full.position, last_write)?;
         self.shared.count_written(written);
@@ -161,7 +161,7 @@ impl Chain {
     }
 
     /// Durably converts a spare file into the file with the given number.
-    fn begin(&self, sequence: FileSequence, spare: &Path) -> Result<JournalFileHandle, IoFailure> {
+    fn begin(&self, sequence: FileSequence, spare: &Path) -> Result<JournalFileHandle, FileError> {
         let config = &self.shared.config;
         let path = config.directory.join(file_name(sequence));
         let disk = &self.shared.disk;
@@ -170,7 +170,7 @@ impl Chain {
             let bytes = file.bytes()?;
             Ok((file, bytes))
         });
-        let (file, bytes) = opened.map_err(|error| IoFailure::new("begin", &path, error))?;
+        let (file, bytes) = opened.map_err(|error| FileError::new("begin", &path, error))?;
         self.shared.spares.sync()?;
         let handle = JournalFileHandle {
             sequence,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use flotilla_types::RaftGroupId;
 
-use super::file::{JournalFileHandle, Meant};
+use super::file::{ExpectedFrame, JournalFileHandle};
 use super::format::{
     Defect, FileHeader, FileSequence, FrameKind, FrameRecord, PAGE_BYTES, WriteNumber,
 };
@@ -17,7 +17,7 @@ use super::group::Place;
 use super::handle::Journal;
 use super::scan::Scan;
 use super::table::FileState;
-use crate::error::{IoFailure, StorageError};
+use crate::error::{FileError, StorageError};
 
 /// Progress of the check of all full files.
 #[derive(Debug, Default)]
@@ -36,9 +36,9 @@ struct OpenCheck {
 }
 
 /// Why the next write of a file is invalid.
-enum Suspicion {
+enum InvalidWrite {
     Defect(Defect),
-    Io(IoFailure),
+    Io(FileError),
 }
 
 impl Journal {
@@ -58,7 +58,7 @@ impl Journal {
                     check.open = Some(OpenCheck { file, scan });
                     return Ok(Some(PAGE_BYTES));
                 }
-                Err(suspicion) => return self.look_closer(check, &file, 0, suspicion).map(Some),
+                Err(suspicion) => return self.inspect(check, &file, 0, suspicion).map(Some),
             }
         }
         let Some(mut open) = check.open.take() else {
@@ -81,10 +81,10 @@ impl Journal {
                 check.done = Some(handle.sequence);
                 return Ok(Some(0));
             }
-            Ok(false) => Suspicion::Defect(open.scan.end),
-            Err(failure) => Suspicion::Io(failure),
+            Ok(false) => InvalidWrite::Defect(open.scan.end),
+            Err(failure) => InvalidWrite::Io(failure),
         };
-        self.look_closer(check, &open.file, position, suspicion)
+        self.inspect(check, &open.file, position, suspicion)
             .map(Some)
     }
 
@@ -96,16 +96,16 @@ impl Journal {
 
     /// Called if a write is invalid. Checks whether the damage affects needed data, and completes the file. Returns
     /// the number of bytes that were read.
-    fn look_closer(
+    fn inspect(
         &self,
         check: &mut FileCheck,
         file: &FileState,
         position: u64,
-        suspicion: Suspicion,
+        suspicion: InvalidWrite,
     ) -> Result<u64, StorageError> {
         let handle = &file.handle;
         check.done = Some(handle.sequence);
-        let outcome = self.check_what_counts(handle, position, &suspicion);
+        let outcome = self.check_live_frames(handle, position, &suspicion);
         // The file may have been released and reused in the meantime.
         if !self.has(handle) {
             return Ok(0);
@@ -113,8 +113,8 @@ impl Journal {
         match outcome {
             Ok(()) => {
                 let reason: &dyn std::fmt::Display = match &suspicion {
-                    Suspicion::Defect(defect) => defect,
-                    Suspicion::Io(failure) => failure,
+                    InvalidWrite::Defect(defect) => defect,
+                    InvalidWrite::Io(failure) => failure,
                 };
                 tracing::warn!(file = %handle.path.display(), position, %reason, "damage in data of the journal that is no longer needed");
                 Ok(file.used_bytes)
@@ -132,17 +132,17 @@ impl Journal {
         present.is_some_and(|present| Arc::ptr_eq(present, handle))
     }
 
-    fn check_what_counts(
+    fn check_live_frames(
         &self,
         handle: &JournalFileHandle,
         position: u64,
-        suspicion: &Suspicion,
+        suspicion: &InvalidWrite,
     ) -> Result<(), StorageError> {
         // Without the index, a start would read the whole file and find the damage.
         let Some((_, frames)) = handle.read_index()? else {
             return Err(match suspicion {
-                Suspicion::Defect(defect) => handle.corruption(position, defect).into(),
-                Suspicion::Io(failure) => failure.clone().into(),
+                InvalidWrite::Defect(defect) => handle.corruption(position, defect).into(),
+                InvalidWrite::Io(failure) => failure.clone().into(),
             });
         };
         let mut last_votes: HashMap<RaftGroupId, &FrameRecord> = HashMap::new();
@@ -172,21 +172,21 @@ impl Journal {
         }
         let header = &frame.header;
         let (group, payload_bytes) = (header.group, header.payload_bytes);
-        let meant = match header.kind {
-            FrameKind::Vote => Meant::Vote {
+        let expected = match header.kind {
+            FrameKind::Vote => ExpectedFrame::Vote {
                 group,
                 payload_bytes,
             },
-            _ => Meant::Entry {
+            _ => ExpectedFrame::Entry {
                 group,
                 id: header.id,
                 kind: header.entry_kind,
                 payload_bytes,
             },
         };
-        let read = handle.read_frames(frame.position, meant.frame_bytes());
+        let read = handle.read_frames(frame.position, expected.frame_bytes());
         let checked = read.map_err(StorageError::from).and_then(|bytes| {
-            let payload = handle.check_frame(&bytes, &meant);
+            let payload = handle.check_frame(&bytes, &expected);
             payload.map_err(|defect| {
                 let position = u64::from(frame.position);
                 handle.corruption(position, defect).into()
@@ -218,16 +218,18 @@ impl Journal {
 }
 
 /// Reads the number of the first write from the first page of the file.
-fn read_first_write(handle: &JournalFileHandle) -> Result<WriteNumber, Suspicion> {
+fn read_first_write(handle: &JournalFileHandle) -> Result<WriteNumber, InvalidWrite> {
     let mut page = vec![0; PAGE_BYTES as usize];
-    handle.read(0, &mut page).map_err(Suspicion::Io)?;
+    handle.read(0, &mut page).map_err(InvalidWrite::Io)?;
     match FileHeader::decode(&page) {
         Ok(Ok(header))
             if (header.sequence, header.generation) == (handle.sequence, handle.generation) =>
         {
             Ok(header.first_write)
         }
-        Ok(_) => Err(Suspicion::Defect("the file header belongs to another file")),
-        Err(defect) => Err(Suspicion::Defect(defect)),
+        Ok(_) => Err(InvalidWrite::Defect(
+            "the file header belongs to another file",
+        )),
+        Err(defect) => Err(InvalidWrite::Defect(defect)),
     }
 }

@@ -13,7 +13,7 @@ use super::format::{
 };
 use crate::disk::DiskFile;
 use crate::entry::EntryKind;
-use crate::error::{Corruption, IoFailure};
+use crate::error::{Corruption, FileError};
 
 #[derive(Debug)]
 pub(crate) struct JournalFileHandle {
@@ -27,7 +27,7 @@ pub(crate) struct JournalFileHandle {
 
 /// The frame that a reader expects at a position.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Meant {
+pub(crate) enum ExpectedFrame {
     Entry {
         group: RaftGroupId,
         id: LogId,
@@ -40,7 +40,7 @@ pub(crate) enum Meant {
     },
 }
 
-impl Meant {
+impl ExpectedFrame {
     pub(crate) const fn frame_bytes(&self) -> usize {
         let (Self::Entry { payload_bytes, .. } | Self::Vote { payload_bytes, .. }) = self;
         FRAME_HEADER_BYTES + *payload_bytes as usize
@@ -71,7 +71,7 @@ impl Meant {
 
 impl JournalFileHandle {
     /// Starts a new generation of the file: writes and syncs the header, before any other write.
-    pub(crate) fn begin(&self, first_write: WriteNumber) -> Result<(), IoFailure> {
+    pub(crate) fn begin(&self, first_write: WriteNumber) -> Result<(), FileError> {
         let header = FileHeader {
             sequence: self.sequence,
             pages: (self.bytes / PAGE_BYTES) as u32,
@@ -89,7 +89,7 @@ impl JournalFileHandle {
         frames: &[FrameRecord],
         index_position: u64,
         last_write: u64,
-    ) -> Result<u64, IoFailure> {
+    ) -> Result<u64, FileError> {
         let index = encode_index(frames);
         let trailer = Trailer {
             generation: self.generation,
@@ -104,7 +104,7 @@ impl JournalFileHandle {
     }
 
     /// The index from `close`, with its trailer. `None` if it does not exist or is damaged.
-    pub(crate) fn read_index(&self) -> Result<Option<(Trailer, Vec<FrameRecord>)>, IoFailure> {
+    pub(crate) fn read_index(&self) -> Result<Option<(Trailer, Vec<FrameRecord>)>, FileError> {
         let mut page = vec![0; PAGE_BYTES as usize];
         self.read(self.bytes - PAGE_BYTES, &mut page)?;
         let Some(trailer) = Trailer::decode(&page, self.generation) else {
@@ -124,35 +124,39 @@ impl JournalFileHandle {
     }
 
     /// Reads a range of bytes that contains frames.
-    pub(crate) fn read_frames(&self, position: u32, bytes: usize) -> Result<Bytes, IoFailure> {
+    pub(crate) fn read_frames(&self, position: u32, bytes: usize) -> Result<Bytes, FileError> {
         let read = self.file.read_vec_at(u64::from(position), bytes);
-        let read = read.map_err(|error| IoFailure::new("read", &self.path, error))?;
+        let read = read.map_err(|error| FileError::new("read", &self.path, error))?;
         Ok(Bytes::from(read))
     }
 
     /// Checks that the first frame in `bytes` is the expected one, and returns its payload.
-    pub(crate) fn check_frame(&self, bytes: &Bytes, meant: &Meant) -> Result<Bytes, Defect> {
+    pub(crate) fn check_frame(
+        &self,
+        bytes: &Bytes,
+        expected: &ExpectedFrame,
+    ) -> Result<Bytes, Defect> {
         let seed = self.generation.checksum_seed();
         let (found, payload) = FrameHeader::decode(seed, bytes)?;
-        if !meant.is(&found) {
+        if !expected.is(&found) {
             return Err("a different frame is stored at this position");
         }
         Ok(bytes.slice_ref(payload))
     }
 
-    pub(crate) fn read(&self, position: u64, buffer: &mut [u8]) -> Result<(), IoFailure> {
+    pub(crate) fn read(&self, position: u64, buffer: &mut [u8]) -> Result<(), FileError> {
         let read = self.file.read_exact_at(position, buffer);
-        read.map_err(|error| IoFailure::new("read", &self.path, error))
+        read.map_err(|error| FileError::new("read", &self.path, error))
     }
 
-    pub(crate) fn sync(&self) -> Result<(), IoFailure> {
+    pub(crate) fn sync(&self) -> Result<(), FileError> {
         let synced = self.file.sync_data();
-        synced.map_err(|error| IoFailure::new("sync", &self.path, error))
+        synced.map_err(|error| FileError::new("sync", &self.path, error))
     }
 
-    pub(crate) fn write_page(&self, position: u64, bytes: &[u8]) -> Result<(), IoFailure> {
+    pub(crate) fn write_page(&self, position: u64, bytes: &[u8]) -> Result<(), FileError> {
         let written = self.file.write_all_at(position, &mut [IoSlice::new(bytes)]);
-        written.map_err(|error| IoFailure::new("write", &self.path, error))
+        written.map_err(|error| FileError::new("write", &self.path, error))
     }
 
     pub(crate) fn corruption(&self, position: u64, reason: Defect) -> Corruption {

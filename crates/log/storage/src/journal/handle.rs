@@ -21,7 +21,7 @@ use super::{JournalConfig, Recovered, RecoveredGroup, Writer, read};
 use crate::clock::MonotonicClock;
 use crate::disk::Disk;
 use crate::entry::{Completion, LogBounds, LogEntry};
-use crate::error::{IoFailure, OpenError, StorageError};
+use crate::error::{FileError, OpenError, StorageError};
 use crate::life::Life;
 
 /// Maximum size of one change.
@@ -57,7 +57,7 @@ impl Journal {
                 .map_or(Ok(()), |parent| disk.sync_dir(parent))?;
             disk.list(directory)
         });
-        let names = listed.map_err(|error| IoFailure::new("list", directory, error))?;
+        let names = listed.map_err(|error| FileError::new("list", directory, error))?;
         let spares = Spares::open(&config, Arc::clone(&disk), &names)?;
         let chain = recover(&config, &*disk, &names, &spares)?;
         let groups = chain.replay.finish(&chain.files)?;

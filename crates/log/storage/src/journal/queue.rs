@@ -43,7 +43,7 @@ pub(super) struct QueueReceiver(Arc<Queue>);
 #[derive(Debug)]
 pub(super) enum Received {
     Mutation(Mutation),
-    /// The time limit has expired.
+    /// The timeout has expired.
     Nothing,
     /// All senders are gone.
     End,
@@ -82,8 +82,8 @@ impl Drop for QueueSender {
 }
 
 impl QueueReceiver {
-    /// Waits for the next change, up to `limit` if there is one.
-    pub(super) fn receive(&self, limit: Option<Duration>) -> Received {
+    /// Waits for the next change, up to `timeout` if there is one.
+    pub(super) fn receive(&self, timeout: Option<Duration>) -> Received {
         let mut state = self.0.state.lock();
         loop {
             if let Some(mutation) = state.mutations.pop_front() {
@@ -92,11 +92,11 @@ impl QueueReceiver {
             if state.senders == 0 {
                 return Received::End;
             }
-            let Some(limit) = limit else {
+            let Some(timeout) = timeout else {
                 self.0.changed.wait(&mut state);
                 continue;
             };
-            let waited = self.0.changed.wait_for(&mut state, limit);
+            let waited = self.0.changed.wait_for(&mut state, timeout);
             if waited.timed_out() && state.mutations.is_empty() && state.senders > 0 {
                 return Received::Nothing;
             }
@@ -186,8 +186,8 @@ mod tests {
     #[test]
     fn nothing_comes_in_time() {
         let (_sender, receiver) = queue();
-        let limit = Some(Duration::from_millis(1));
-        assert!(matches!(receiver.receive(limit), Received::Nothing));
+        let timeout = Some(Duration::from_millis(1));
+        assert!(matches!(receiver.receive(timeout), Received::Nothing));
         assert!(receiver.take().is_none() && receiver.is_empty());
     }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flotilla_types::{LogId, LogIndex};
 
-use super::file::Meant;
+use super::file::ExpectedFrame;
 use super::format::FileSequence;
 use super::group::{Group, GroupIndex, Place};
 use super::shared::Shared;
@@ -221,15 +221,15 @@ impl<'a> Piece<'a> {
             let Payload::OnDisk { place, bytes } = planned.payload else {
                 continue;
             };
-            let meant = Meant::Entry {
+            let expected = ExpectedFrame::Entry {
                 group: group.id,
                 id: planned.id,
                 kind: planned.kind,
                 payload_bytes: bytes,
             };
             let start = (u64::from(place.position) - self.start) as usize;
-            let frame = piece.slice(start..start + meant.frame_bytes());
-            let payload = handle.check_frame(&frame, &meant).map_err(|defect| {
+            let frame = piece.slice(start..start + expected.frame_bytes());
+            let payload = handle.check_frame(&frame, &expected).map_err(|defect| {
                 let corruption = handle.corruption(u64::from(place.position), defect);
                 self.miss(planned, corruption.into())
             })?;

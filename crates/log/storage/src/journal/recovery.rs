@@ -20,7 +20,7 @@ use super::scan::{damaged, has_later_write, scan};
 use super::spares::Spares;
 use super::table::FileTable;
 use crate::disk::Disk;
-use crate::error::{Corruption, IoFailure, OpenError};
+use crate::error::{Corruption, FileError, OpenError};
 
 /// The contents of the files.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ pub(super) fn recover(
     }
     if let Some((handle, header)) = unborn {
         let defect = header.err().unwrap_or_default();
-        chain.discard_unborn(&handle, defect, spares)?;
+        chain.discard_headerless(&handle, defect, spares)?;
     }
     spares.sync()?;
     Ok(chain)
@@ -157,7 +157,7 @@ impl RecoveredChain {
 
     /// Converts the last file into a spare file if its header was never written. The header is synced before the
     /// first write. So if a file without a header contains a write, it was damaged.
-    fn discard_unborn(
+    fn discard_headerless(
         &self,
         handle: &JournalFileHandle,
         defect: Defect,
@@ -211,7 +211,7 @@ fn open_file(
         let bytes = file.bytes()?;
         Ok((file, bytes))
     });
-    let (file, bytes) = opened.map_err(|error| IoFailure::new("open", path, error))?;
+    let (file, bytes) = opened.map_err(|error| FileError::new("open", path, error))?;
     let mut handle = JournalFileHandle {
         sequence,
         generation: Generation::of(salt, sequence),
@@ -255,7 +255,7 @@ fn cut_short(handle: &JournalFileHandle) -> OpenError {
 }
 
 /// Writes a range of a file again with the same contents, and syncs it.
-fn write_again(handle: &JournalFileHandle, start: u64, end: u64) -> Result<(), IoFailure> {
+fn write_again(handle: &JournalFileHandle, start: u64, end: u64) -> Result<(), FileError> {
     let mut bytes = vec![0; (end - start) as usize];
     handle.read(start, &mut bytes)?;
     handle.write_page(start, &bytes)?;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flotilla_types::{LogId, LogIndex, RaftGroupId};
 
-use super::file::{JournalFileHandle, Meant};
+use super::file::{ExpectedFrame, JournalFileHandle};
 use super::format::{FRAME_HEADER_BYTES, FileSequence, FrameHeader, FrameKind};
 use super::group::{Group, GroupIndex, Latest, Place, Slot};
 use super::table::{FileState, IndexSpan};
@@ -295,13 +295,13 @@ fn read_entry(
     slot: &Slot,
     place: Place,
 ) -> Result<Bytes, StorageError> {
-    let meant = Meant::Entry {
+    let expected = ExpectedFrame::Entry {
         group,
         id,
         kind: slot.kind,
         payload_bytes: slot.payload_bytes,
     };
-    let bytes = file.read_frames(place.position, meant.frame_bytes())?;
-    let payload = file.check_frame(&bytes, &meant);
+    let bytes = file.read_frames(place.position, expected.frame_bytes())?;
+    let payload = file.check_frame(&bytes, &expected);
     payload.map_err(|defect| file.corruption(u64::from(place.position), defect).into())
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flotilla_types::{LogId, LogIndex, RaftGroupId};
 
-use super::file::{JournalFileHandle, Meant};
+use super::file::{ExpectedFrame, JournalFileHandle};
 use super::format::{FrameHeader, FrameKind, FrameRecord};
 use super::group::{GroupIndex, Latest, Place, Slot};
 use super::table::FileTable;
@@ -168,12 +168,12 @@ fn read_vote(
     files: &FileTable,
 ) -> Result<Bytes, OpenError> {
     let file = handle(place, files);
-    let meant = Meant::Vote {
+    let expected = ExpectedFrame::Vote {
         group,
         payload_bytes: header.payload_bytes,
     };
-    let bytes = file.read_frames(place.position, meant.frame_bytes())?;
-    let vote = file.check_frame(&bytes, &meant);
+    let bytes = file.read_frames(place.position, expected.frame_bytes())?;
+    let vote = file.check_frame(&bytes, &expected);
     vote.map_err(|defect| file.corruption(u64::from(place.position), defect).into())
 }
 

@@ -9,7 +9,7 @@ use super::file::JournalFileHandle;
 use super::format::{
     BLOCK_HEADER_BYTES, BlockHeader, Defect, FrameHeader, FrameRecord, PAGE_BYTES, WriteNumber,
 };
-use crate::error::{IoFailure, OpenError};
+use crate::error::{FileError, OpenError};
 
 /// Bytes that are read at a time during the search for later writes.
 const SEARCH_BYTES: u64 = 1 << 20;
@@ -28,7 +28,7 @@ pub(super) struct Scan {
 }
 
 /// Reads all complete writes of a file.
-pub(super) fn scan(file: &JournalFileHandle, first_write: WriteNumber) -> Result<Scan, IoFailure> {
+pub(super) fn scan(file: &JournalFileHandle, first_write: WriteNumber) -> Result<Scan, FileError> {
     let mut scan = Scan::new(first_write);
     let mut buffer = Vec::new();
     while scan.advance(file, &mut buffer)? {}
@@ -51,7 +51,7 @@ impl Scan {
         &mut self,
         file: &JournalFileHandle,
         buffer: &mut Vec<u8>,
-    ) -> Result<bool, IoFailure> {
+    ) -> Result<bool, FileError> {
         let frames = self.frames.len();
         match next_block(file, self, buffer)? {
             Ok(block_bytes) => {
@@ -75,7 +75,7 @@ pub(super) fn has_later_write(
     file: &JournalFileHandle,
     position: u64,
     is_ours: impl Fn(&BlockHeader) -> bool,
-) -> Result<bool, IoFailure> {
+) -> Result<bool, FileError> {
     let mut position = position;
     let mut buffer = Vec::new();
     while position < file.bytes {
@@ -104,7 +104,7 @@ fn next_block(
     file: &JournalFileHandle,
     scan: &mut Scan,
     buffer: &mut Vec<u8>,
-) -> Result<Result<u64, Defect>, IoFailure> {
+) -> Result<Result<u64, Defect>, FileError> {
     let limit = file.bytes.saturating_sub(PAGE_BYTES);
     if scan.position + PAGE_BYTES > limit {
         return Ok(Err("the file is full"));

@@ -27,7 +27,7 @@ pub(crate) struct Shared {
     pub(crate) files: Mutex<FileTable>,
     pub(crate) spares: Spares,
     pub(crate) bytes_written: AtomicU64,
-    pub(crate) failure: Failure,
+    pub(crate) failure: FailureLatch,
     /// Called with the size of the journal whenever a new file is started.
     pub(crate) on_growth: OnceLock<GrowthCallback>,
     /// Called to free space when the disk is full.
@@ -43,7 +43,7 @@ pub(crate) struct Shared {
 
 /// The first failure, and its listeners.
 #[derive(Default)]
-pub(crate) struct Failure(Mutex<FailureState>);
+pub(crate) struct FailureLatch(Mutex<FailureState>);
 
 #[derive(Default)]
 struct FailureState {
@@ -74,7 +74,7 @@ impl Shared {
             files: Mutex::new(files),
             spares,
             bytes_written: AtomicU64::new(0),
-            failure: Failure::default(),
+            failure: FailureLatch::default(),
             on_growth: OnceLock::new(),
             on_full: OnceLock::new(),
             waiting_since: Mutex::new(None),
@@ -139,7 +139,7 @@ impl Shared {
     }
 }
 
-impl Failure {
+impl FailureLatch {
     /// Registers a callback for a failure. It is called immediately if the journal has already failed.
     pub(crate) fn subscribe(&self, callback: FailureCallback) {
         let mut state = self.0.lock();
@@ -184,8 +184,8 @@ impl std::fmt::Debug for FullCallback {
     }
 }
 
-impl std::fmt::Debug for Failure {
+impl std::fmt::Debug for FailureLatch {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Failure").field(&self.error()).finish()
+        f.debug_tuple("FailureLatch").field(&self.error()).finish()
     }
 }

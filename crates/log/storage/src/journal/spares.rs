@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 
 use super::JournalConfig;
 use crate::disk::Disk;
-use crate::error::IoFailure;
+use crate::error::FileError;
 
 const SPARE_PREFIX: &str = "spare-";
 const UNFINISHED_PREFIX: &str = "new-";
@@ -55,7 +55,7 @@ impl Spares {
         config: &JournalConfig,
         disk: Arc<dyn Disk>,
         names: &[String],
-    ) -> Result<Self, IoFailure> {
+    ) -> Result<Self, FileError> {
         let spares = Self {
             disk,
             directory: config.directory.clone(),
@@ -84,7 +84,7 @@ impl Spares {
 
     /// Returns a file for at least `needed` bytes, which must not exceed the usual size: an available one if
     /// possible, otherwise a new one.
-    pub(crate) fn take(&self, needed: u64) -> Result<Spare, IoFailure> {
+    pub(crate) fn take(&self, needed: u64) -> Result<Spare, FileError> {
         let mut state = self.state.lock();
         let ready = state.ready.pop();
         state.fewest_ready = state.fewest_ready.min(state.ready.len());
@@ -109,7 +109,7 @@ impl Spares {
     }
 
     /// Deletes up to `count` files, but keeps at least `kept`. Returns the number of deleted files.
-    pub(crate) fn give_back(&self, count: usize, kept: usize) -> Result<usize, IoFailure> {
+    pub(crate) fn give_back(&self, count: usize, kept: usize) -> Result<usize, FileError> {
         let mut state = self.state.lock();
         let count = count.min(state.ready.len().saturating_sub(kept));
         let given: Vec<_> = state.ready.drain(..count).collect();
@@ -123,7 +123,7 @@ impl Spares {
     }
 
     /// Creates a spare file if there is none.
-    pub(crate) fn prepare(&self) -> Result<(), IoFailure> {
+    pub(crate) fn prepare(&self) -> Result<(), FileError> {
         if self.count() == 0 {
             let spare = self.allocate(self.file_bytes)?;
             self.state.lock().ready.push(spare);
@@ -132,7 +132,7 @@ impl Spares {
     }
 
     /// Creates a file of any size.
-    pub(crate) fn allocate(&self, bytes: u64) -> Result<Spare, IoFailure> {
+    pub(crate) fn allocate(&self, bytes: u64) -> Result<Spare, FileError> {
         let (unfinished, path) = self.next_names();
         let allocated = self
             .disk
@@ -142,21 +142,21 @@ impl Spares {
         named.map_err(|error| {
             // If the incomplete file cannot be deleted now, the next start deletes it.
             let _ = self.disk.remove(&unfinished);
-            IoFailure::new("allocate", &path, error)
+            FileError::new("allocate", &path, error)
         })?;
         Ok(Spare { path, touched: 0 })
     }
 
     /// Durably ends the use of a file. It becomes a spare file that was written up to `touched`, or is deleted if
     /// there are enough.
-    pub(crate) fn recycle(&self, path: &Path, bytes: u64, touched: u64) -> Result<(), IoFailure> {
+    pub(crate) fn recycle(&self, path: &Path, bytes: u64, touched: u64) -> Result<(), FileError> {
         if bytes != self.file_bytes || self.count() >= self.kept_max {
             self.remove(path)?;
             return self.sync();
         }
         let (_, name) = self.next_names();
         let renamed = self.disk.rename(path, &name);
-        renamed.map_err(|error| IoFailure::new("rename", path, error))?;
+        renamed.map_err(|error| FileError::new("rename", path, error))?;
         self.sync()?;
         let mut state = self.state.lock();
         state.ready.push(Spare {
@@ -166,12 +166,12 @@ impl Spares {
         Ok(())
     }
 
-    fn adopt(&self, path: PathBuf) -> Result<(), IoFailure> {
+    fn adopt(&self, path: PathBuf) -> Result<(), FileError> {
         let bytes = self
             .disk
             .open(&path)
             .and_then(|file| file.bytes())
-            .map_err(|error| IoFailure::new("open", &path, error))?;
+            .map_err(|error| FileError::new("open", &path, error))?;
         if bytes == self.file_bytes && self.count() < self.kept_max.max(1) {
             self.state.lock().ready.push(Spare { path, touched: 0 });
             return Ok(());
@@ -179,18 +179,18 @@ impl Spares {
         self.remove(&path)
     }
 
-    fn remove(&self, path: &Path) -> Result<(), IoFailure> {
+    fn remove(&self, path: &Path) -> Result<(), FileError> {
         match self.disk.remove(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(IoFailure::new("remove", path, error))
+                Err(FileError::new("remove", path, error))
             }
             _ => Ok(()),
         }
     }
 
-    pub(crate) fn sync(&self) -> Result<(), IoFailure> {
+    pub(crate) fn sync(&self) -> Result<(), FileError> {
         let synced = self.disk.sync_dir(&self.directory);
-        synced.map_err(|error| IoFailure::new("sync", &self.directory, error))
+        synced.map_err(|error| FileError::new("sync", &self.directory, error))
     }
 
     fn next_names(&self) -> (PathBuf, PathBuf) {

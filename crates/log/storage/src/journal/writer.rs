@@ -20,7 +20,7 @@ use super::mutation::{Change, Done, Mutation, Released};
 use super::queue::{QueueReceiver, Received};
 use super::shared::Shared;
 use crate::entry::EntryKind;
-use crate::error::{IoFailure, StorageError};
+use crate::error::{FileError, StorageError};
 use crate::life::Life;
 
 /// When a write has this size, no more changes are added to it.
@@ -28,7 +28,7 @@ const WRITE_BYTES_MAX: u64 = 4 << 20;
 /// Maximum number of changes in a write.
 const WRITE_MUTATIONS_MAX: usize = 4_096;
 /// Interval at which the writer checks for free space on a full disk.
-const SPACE_PAUSE: Duration = Duration::from_millis(100);
+const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the journal must be idle before it durably records that its last write is durable.
 const WATERMARK_DELAY: Duration = Duration::from_millis(50);
 
@@ -86,8 +86,8 @@ impl Writer {
     pub(crate) fn run(mut self) {
         self.waits_for_space = true;
         while !matches!(self.state, State::Closed) {
-            let limit = self.owes_watermark.then_some(WATERMARK_DELAY);
-            match self.queue.receive(limit) {
+            let timeout = self.owes_watermark.then_some(WATERMARK_DELAY);
+            match self.queue.receive(timeout) {
                 Received::Mutation(first) => self.process(first),
                 Received::Nothing => self.write_watermark(),
                 Received::End => {
@@ -112,7 +112,7 @@ impl Writer {
     /// Durably records that everything written so far is durable. At startup, damage to this data can then be
     /// distinguished from an incomplete write. An idle journal does this soon after its last write.
     pub(crate) fn write_watermark(&mut self) {
-        self.heed_failure();
+        self.check_failure();
         if !self.owes_watermark || !matches!(self.state, State::Running) {
             return;
         }
@@ -130,7 +130,7 @@ impl Writer {
     }
 
     /// Durably records that everything found at startup is durable. Overwrites an incomplete last write.
-    pub(super) fn seal_recovery(&mut self) -> Result<(), IoFailure> {
+    pub(super) fn seal_recovery(&mut self) -> Result<(), FileError> {
         self.chain.write(&mut self.block)?;
         Ok(())
     }
@@ -138,7 +138,7 @@ impl Writer {
     fn process(&mut self, first: Mutation) {
         self.shared.start_waiting();
         let last = self.collect(first);
-        self.heed_failure();
+        self.check_failure();
         if matches!(self.state, State::Running) {
             let written = self.write_batch();
             if let Err(error) = written {
@@ -207,7 +207,7 @@ impl Writer {
                 tracing::error!(%failure, "the disk is full: writes wait until there is free space");
             }
             // There is no notification when space becomes available.
-            thread::park_timeout(SPACE_PAUSE);
+            thread::park_timeout(SPACE_POLL_INTERVAL);
         }
         if self.shared.lacks_space.load(Ordering::Relaxed) {
             tracing::info!("the disk has free space for the journal again");
@@ -295,7 +295,7 @@ impl Writer {
     }
 
     /// Stops acknowledging if a failure was detected elsewhere, for example by a reader that found damage.
-    fn heed_failure(&mut self) {
+    fn check_failure(&mut self) {
         if matches!(self.state, State::Running)
             && let Some(error) = self.shared.failure.error()
         {

@@ -33,13 +33,13 @@ use crate::sealer::run::{Demand, Gathered};
 use crate::sealer_queue::SealerTask;
 
 /// Interval at which the sealer checks for work if it is not notified.
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval at which the free space is measured and statistics are published.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which unneeded spare journal files are deleted.
 const SPARES_INTERVAL: Duration = Duration::from_secs(10);
 /// Pause after a failure, such as a full disk.
-const FAILURE_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 pub(crate) struct Sealer {
     engine: Arc<Engine>,
@@ -105,8 +105,8 @@ impl Sealer {
                         sealer_queue.pause(engine.clock.now().saturating_sub(started));
                     }
                 }
-                Outcome::Idle => sealer_queue.wait(LOOK_INTERVAL),
-                Outcome::Failed => sealer_queue.pause(FAILURE_PAUSE),
+                Outcome::Idle => sealer_queue.wait(POLL_INTERVAL),
+                Outcome::Failed => sealer_queue.pause(RETRY_DELAY),
             }
         }
     }
@@ -117,7 +117,7 @@ impl Sealer {
     }
 
     fn step(&mut self) -> Outcome {
-        self.report_now_and_then();
+        self.report_periodically();
         let worked = self.work();
         if worked.is_ok() {
             // The failed operation was repeated: it stays queued until it succeeds.
@@ -217,7 +217,7 @@ impl Sealer {
 
     /// Deletes spare journal files: as many as needed to reach the reserve of free disk space, and those that are
     /// not used.
-    fn give_spares_back(&mut self, now: Duration) {
+    fn release_spares(&mut self, now: Duration) {
         let Engine { journal, space, .. } = &*self.engine;
         let mut given = journal.free_spares(space.missing_bytes());
         if given.is_ok() && now >= self.last_look_at_spares + SPARES_INTERVAL {
@@ -247,7 +247,7 @@ impl Sealer {
         }
     }
 
-    fn report_now_and_then(&mut self) {
+    fn report_periodically(&mut self) {
         let now = self.engine.clock.now();
         if self
             .last_report
@@ -258,7 +258,7 @@ impl Sealer {
         self.last_report = Some(now);
         self.may_release = true;
         self.engine.space.look();
-        self.give_spares_back(now);
+        self.release_spares(now);
         self.engine.space.restore_ballast();
         let journal = &self.engine.journal;
         self.engine.pressure.observe_journal(journal.bytes());

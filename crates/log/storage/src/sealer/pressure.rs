@@ -20,7 +20,7 @@ const BATCH_BYTES: u64 = LEFTOVERS_MEMTABLE_BYTES as u64 / 4 * 3;
 /// Bytes that may be copied forward to release one journal file while the journal is within its limit.
 const COPY_BYTES_MAX: u64 = 256 << 10;
 /// Pause if nothing in the journal can be sealed.
-const NO_ROOM_PAUSE: Duration = Duration::from_secs(1);
+const NO_ROOM_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl Sealer {
     /// Seals runs from the oldest files until the journal is within its limit. One step writes at most one segment
@@ -35,7 +35,7 @@ impl Sealer {
             self.asked_for_room = false;
             self.made_room |= self.seal_pressed()?;
             if !self.engine.sealer_queue.is_waiting(SealerTask::MakeRoom) && !self.made_room {
-                self.give_up_until(now + NO_ROOM_PAUSE);
+                self.give_up_until(now + NO_ROOM_RETRY_DELAY);
             }
             return Ok(true);
         }
@@ -46,7 +46,7 @@ impl Sealer {
         let logs = self.logs_in_oldest_files();
         self.asked_for_room = self.engine.ask_after_sync(SealerTask::MakeRoom, logs);
         if !self.asked_for_room {
-            self.give_up_until(now + NO_ROOM_PAUSE);
+            self.give_up_until(now + NO_ROOM_RETRY_DELAY);
         }
         Ok(self.asked_for_room)
     }

@@ -10,7 +10,7 @@ use crate::sealer::Sealer;
 /// A request to release files.
 pub(crate) struct Release {
     released: Released,
-    answer: Receiver<Result<(), StorageError>>,
+    receiver: Receiver<Result<(), StorageError>>,
 }
 
 impl Sealer {
@@ -19,8 +19,8 @@ impl Sealer {
     pub(crate) fn release_files(&mut self) -> Result<bool, StorageError> {
         let mut recycled = 0;
         if let Some(release) = &self.release {
-            let answer = match release.answer.try_recv() {
-                Ok(answer) => answer,
+            let result = match release.receiver.try_recv() {
+                Ok(result) => result,
                 Err(TryRecvError::Empty) => return Ok(false),
                 Err(TryRecvError::Disconnected) => Err(StorageError::Closed),
             };
@@ -28,11 +28,11 @@ impl Sealer {
             self.release = None;
             let journal_bytes = self.engine.journal.bytes();
             self.engine.pressure.observe_journal(journal_bytes);
-            answer?;
+            result?;
         }
         if self.may_release && self.engine.journal.has_full_file() {
             self.may_release = false;
-            let (sender, answer) = bounded(1);
+            let (sender, receiver) = bounded(1);
             let done = Box::new(move |result| {
                 // The sealer may have ended already.
                 let _ = sender.send(result);
@@ -41,7 +41,7 @@ impl Sealer {
                 .engine
                 .journal
                 .copy_forward(self.copy_bytes_max(), done);
-            self.release = Some(Release { released, answer });
+            self.release = Some(Release { released, receiver });
             return Ok(true);
         }
         Ok(recycled > 0)

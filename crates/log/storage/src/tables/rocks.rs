@@ -56,7 +56,7 @@ impl RocksTables {
         empty_directory(&sealing_dir)?;
         let tables_dir = dir.join("tables");
         let database = options::database(config);
-        rocks_damage::mend_file_list(&tables_dir);
+        rocks_damage::repair_file_list(&tables_dir);
         refuse_newer_families(&database, &tables_dir)?;
         let cache = options::block_cache(config);
         let families = || {

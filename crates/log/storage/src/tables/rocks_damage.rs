@@ -102,7 +102,7 @@ fn table_file_in(message: &str) -> Option<&str> {
 }
 
 /// Cuts off the last change of the list of files if a power failure interrupted it.
-pub(crate) fn mend_file_list(dir: &Path) {
+pub(crate) fn repair_file_list(dir: &Path) {
     let current = fs::read_to_string(dir.join("CURRENT")).unwrap_or_default();
     let path = dir.join(current.trim_end());
     // RocksDB reports an error if the file cannot be read.
@@ -372,7 +372,7 @@ mod tests {
             fs::write(list, bytes).unwrap();
             let refused = DB::open_cf_descriptors(&options, copy.path(), Vec::new());
             assert!(refused.is_err_and(|error| is_damage(&error)));
-            mend_file_list(copy.path());
+            repair_file_list(copy.path());
             open(&options, copy.path(), Vec::new).unwrap();
         }
     }

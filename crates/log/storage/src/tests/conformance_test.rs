@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_types::{LogIndex, RaftGroupId};
 
-use super::rig::{Rig, World, entries, entry, log_id, unheard};
+use super::rig::{Rig, World, entries, entry, ignore_result, log_id};
 use crate::error::StorageError;
 use crate::group::Row;
 
@@ -77,7 +77,7 @@ fn what_is_not_applied_stays_in_the_journal() {
             Some(true)
         );
         // The last piece is not closed, so it can be replaced.
-        rig.group(7).truncate_from(index(41), unheard());
+        rig.group(7).truncate_from(index(41), ignore_result());
         let replaced: Vec<_> = (41..50).map(|number| entry(7, number, 2, 30)).collect();
         rig.durably(|done| rig.group(7).append(replaced.clone(), done));
         rig.assert_holds(7, &[entries(7, 1..41, 1_000), replaced].concat());
@@ -334,7 +334,7 @@ fn a_read_of_at_least_an_amount_ends_with_the_entry_that_reaches_it() {
 fn rows_reach_their_table_only_after_the_log_entries_behind_them() {
     on_both(|mut rig| {
         let log = rig.group(7);
-        log.append(entries(7, 1..3, 10), unheard());
+        log.append(entries(7, 1..3, 10), ignore_result());
         log.write_rows(Some(index(2)), vec![put("a", "1"), put("b", "2")], None);
         assert_eq!(log.row(b"a").unwrap(), None);
         rig.settle();

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_types::{LogIndex, RaftGroupId};
 
-use super::rig::{Rig, World, answer, entries, log_id, unheard};
+use super::rig::{Rig, World, completion, entries, ignore_result, log_id};
 use crate::disk::{CrashStyle, Fault};
 use crate::error::{OpenError, StorageError};
 use crate::group::Row;
@@ -70,7 +70,7 @@ fn nothing_is_sealed_above_a_purge_that_may_be_undone() {
     rig.tables().set_full(false);
     let next = rig.disk().operations();
     rig.disk().inject(Fault::Fail(next, ErrorKind::Other));
-    rig.group(7).purge_to(log_id(1, 20), unheard());
+    rig.group(7).purge_to(log_id(1, 20), ignore_result());
     rig.settle();
     rig.abandon();
     rig.disk().crash(CrashStyle::Unsynced);
@@ -84,7 +84,7 @@ fn rows_wait_for_space_in_their_order() {
     let rig = Rig::simulated();
     let failed = watched(&rig);
     rig.tables().set_full(true);
-    let (done, durable) = answer();
+    let (done, durable) = completion();
     rig.group(7).write_rows(None, row(), Some(done));
     rig.settle();
     assert!(durable.lock().is_none() && rig.group(7).row(b"k").unwrap().is_none());
@@ -140,7 +140,7 @@ fn a_write_that_waits_is_a_stall() {
     let rig = Rig::simulated();
     rig.append(7, 1..2, 10);
     assert_eq!(rig.storage().stalled_for(), Duration::ZERO);
-    rig.group(7).append(entries(7, 2..3, 10), unheard());
+    rig.group(7).append(entries(7, 2..3, 10), ignore_result());
     rig.pass(Duration::from_secs(5));
     assert_eq!(rig.storage().stalled_for(), Duration::from_secs(5));
     rig.settle();

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flotilla_types::{LogIndex, RaftGroupId};
 use parking_lot::Mutex;
 
-use super::rig::{Rig, World, answer, entries, entry, log_id, unheard};
+use super::rig::{Rig, World, completion, entries, entry, ignore_result, log_id};
 use crate::disk::{CrashStyle, Fault};
 use crate::entry::{LogBounds, LogEntry};
 use crate::error::StorageError;
@@ -131,14 +131,14 @@ fn what_was_on_its_way_when_a_group_was_reset_does_not_come_back() {
         grown(&rig);
         let log = rig.group(7);
         // Nothing of this is durable yet, and the sealer has not started.
-        log.append(entries(7, 90..140, 1_000), unheard());
+        log.append(entries(7, 90..140, 1_000), ignore_result());
         log.allow_sealing(LogIndex::new(139), &[LogIndex::new(100)]);
-        log.purge_to(log_id(1, 30), unheard());
+        log.purge_to(log_id(1, 30), ignore_result());
         log.write_rows(Some(LogIndex::new(120)), row("120"), None);
-        let (done, reset) = answer();
+        let (done, reset) = completion();
         rig.storage().reset_group(GROUP, done);
         let anew: Vec<_> = (1..4).map(|index| entry(7, index, 1, 333)).collect();
-        log.append(anew.clone(), unheard());
+        log.append(anew.clone(), ignore_result());
         log.write_rows(Some(LogIndex::new(3)), row("3"), None);
         drop(log);
         rig.settle();
@@ -157,8 +157,8 @@ fn what_was_on_its_way_when_a_group_was_reset_does_not_come_back() {
 fn reset_at(rig: &Rig, moment: Moment, anew: &[LogEntry]) {
     let (storage, log, anew) = (rig.storage().clone(), rig.group(7), anew.to_vec());
     rig.tables().interrupt(moment, move || {
-        storage.reset_group(GROUP, unheard());
-        log.append(anew, unheard());
+        storage.reset_group(GROUP, ignore_result());
+        log.append(anew, ignore_result());
     });
 }
 
@@ -389,7 +389,7 @@ fn damaged() -> Rig {
 fn stopped_reset(inject: impl FnOnce(&Rig), style: CrashStyle) -> bool {
     let mut rig = damaged();
     inject(&rig);
-    let (done, reset) = answer();
+    let (done, reset) = completion();
     rig.storage().reset_group(GROUP, done);
     for _ in 0..50 {
         rig.storage().step();

@@ -29,9 +29,9 @@ pub(crate) enum World {
 
 /// A clock that is set by a test.
 #[derive(Debug, Default)]
-pub(crate) struct HandClock(AtomicU64);
+pub(crate) struct ManualClock(AtomicU64);
 
-impl MonotonicClock for HandClock {
+impl MonotonicClock for ManualClock {
     fn now(&self) -> Duration {
         Duration::from_millis(self.0.load(Ordering::Relaxed))
     }
@@ -41,25 +41,22 @@ impl MonotonicClock for HandClock {
 pub(crate) struct Rig {
     pub(crate) world: World,
     pub(crate) config: StorageConfig,
-    pub(crate) clock: Arc<HandClock>,
+    pub(crate) clock: Arc<ManualClock>,
     starts: u64,
     storage: Option<Storage>,
 }
 
 /// The result of a completion, when it was called.
-pub(crate) type Answer = Arc<Mutex<Option<Result<(), StorageError>>>>;
+pub(crate) type ResultSlot = Arc<Mutex<Option<Result<(), StorageError>>>>;
 
-pub(crate) fn answer() -> (Completion, Answer) {
-    let answer = Answer::default();
-    let filled = Arc::clone(&answer);
-    (
-        Box::new(move |result| *filled.lock() = Some(result)),
-        answer,
-    )
+pub(crate) fn completion() -> (Completion, ResultSlot) {
+    let slot = ResultSlot::default();
+    let filled = Arc::clone(&slot);
+    (Box::new(move |result| *filled.lock() = Some(result)), slot)
 }
 
 /// A completion for changes whose result is not needed.
-pub(crate) fn unheard() -> Completion {
+pub(crate) fn ignore_result() -> Completion {
     Box::new(|_| ())
 }
 
@@ -193,11 +190,10 @@ impl Rig {
     }
 
     pub(crate) fn outcome_of(&self, change: impl FnOnce(Completion)) -> Result<(), StorageError> {
-        let (done, answer) = answer();
+        let (done, slot) = completion();
         change(done);
         self.settle();
-        answer
-            .lock()
+        slot.lock()
             .take()
             .expect("a change that settled was answered")
     }

@@ -21,7 +21,7 @@ const BATCH: u64 = 10;
 const END: u64 = 1 + BATCHES * BATCH;
 /// Number of entries that remain when the rest is purged.
 const KEPT: u64 = 400;
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn config(dir: &std::path::Path) -> StorageConfig {
     let mut config = StorageConfig::new(dir.join("data"));
@@ -34,10 +34,10 @@ fn config(dir: &std::path::Path) -> StorageConfig {
     config
 }
 
-fn confirmed(answers: &Receiver<bool>) {
+fn confirmed(results: &Receiver<bool>) {
     assert!(
-        answers
-            .recv_timeout(PATIENCE)
+        results
+            .recv_timeout(TIMEOUT)
             .expect("every change is answered")
     );
 }
@@ -45,16 +45,16 @@ fn confirmed(answers: &Receiver<bool>) {
 /// Writes a log in batches, applies it, ends intervals, and purges old entries.
 fn write(log: &GroupLog) {
     let group = log.id().get();
-    let (sender, answers) = channel();
+    let (sender, results) = channel();
     for batch in 0..BATCHES {
         let first = 1 + batch * BATCH;
         let last = LogIndex::new(first + BATCH - 1);
-        let answer = sender.clone();
+        let done_sender = sender.clone();
         log.append(
             entries(group, first..first + BATCH, 700),
-            Box::new(move |outcome| answer.send(outcome.is_ok()).unwrap()),
+            Box::new(move |outcome| done_sender.send(outcome.is_ok()).unwrap()),
         );
-        confirmed(&answers);
+        confirmed(&results);
         let boundaries: &[LogIndex] = if batch % 8 == 7 { &[last] } else { &[] };
         log.allow_sealing(last, boundaries);
         let value = bytes::Bytes::from(last.get().to_string());
@@ -67,12 +67,12 @@ fn write(log: &GroupLog) {
             None,
         );
         if batch % 20 == 19 && last.get() > KEPT {
-            let answer = sender.clone();
+            let done_sender = sender.clone();
             log.purge_to(
                 log_id(1, last.get() - KEPT),
-                Box::new(move |outcome| answer.send(outcome.is_ok()).unwrap()),
+                Box::new(move |outcome| done_sender.send(outcome.is_ok()).unwrap()),
             );
-            confirmed(&answers);
+            confirmed(&results);
         }
     }
 }
@@ -142,24 +142,24 @@ const LIFE_END: u64 = 301;
 
 /// Writes and resets the log repeatedly. Each life is written in a separate term and applied.
 fn live(storage: &Storage, log: &GroupLog) {
-    let (sender, answers) = channel();
+    let (sender, results) = channel();
     for life in 1..=LIVES {
         for first in (1..LIFE_END).step_by(20) {
             let batch = (first..first + 20).map(|index| entry(log.id().get(), index, life, 700));
-            let answer = sender.clone();
+            let done_sender = sender.clone();
             log.append(
                 batch.collect(),
-                Box::new(move |outcome| answer.send(outcome.is_ok()).unwrap()),
+                Box::new(move |outcome| done_sender.send(outcome.is_ok()).unwrap()),
             );
-            confirmed(&answers);
+            confirmed(&results);
             log.allow_sealing(LogIndex::new(first + 19), &[]);
         }
         if life < LIVES {
-            let answer = sender.clone();
+            let done_sender = sender.clone();
             let done =
-                Box::new(move |outcome: Result<(), _>| answer.send(outcome.is_ok()).unwrap());
+                Box::new(move |outcome: Result<(), _>| done_sender.send(outcome.is_ok()).unwrap());
             storage.reset_group(log.id(), done);
-            confirmed(&answers);
+            confirmed(&results);
         }
     }
 }
@@ -219,16 +219,16 @@ fn append_until_full(
     log: &GroupLog,
     first: u64,
     sender: &Sender<bool>,
-    answers: &Receiver<bool>,
+    results: &Receiver<bool>,
 ) -> u64 {
     let mut next = first;
     loop {
-        let answer = sender.clone();
+        let done_sender = sender.clone();
         log.append(
             entries(log.id().get(), next..next + 1, 10_000),
-            Box::new(move |outcome| answer.send(outcome.is_ok()).unwrap()),
+            Box::new(move |outcome| done_sender.send(outcome.is_ok()).unwrap()),
         );
-        match answers.recv_timeout(Duration::from_secs(1)) {
+        match results.recv_timeout(Duration::from_secs(1)) {
             Ok(is_durable) => assert!(is_durable),
             Err(_) => return next,
         }
@@ -246,15 +246,15 @@ fn what_finds_the_disk_full_waits_and_nothing_fails() {
     };
     let storage = Storage::open(config("/".as_ref()), seams).unwrap();
     let log = storage.group(RaftGroupId::new(1)).unwrap();
-    let (sender, answers) = channel();
+    let (sender, results) = channel();
     disk.set_capacity(Some(0));
-    let waiting = append_until_full(&log, 1, &sender, &answers);
+    let waiting = append_until_full(&log, 1, &sender, &results);
     assert_eq!(storage.stalled_for(), Duration::ZERO);
     disk.set_capacity(None);
-    confirmed(&answers);
+    confirmed(&results);
 
     disk.set_capacity(Some(0));
-    append_until_full(&log, waiting + 1, &sender, &answers);
+    append_until_full(&log, waiting + 1, &sender, &results);
     storage.close();
-    assert_eq!(answers.recv_timeout(PATIENCE), Ok(false), "it says so");
+    assert_eq!(results.recv_timeout(TIMEOUT), Ok(false), "it says so");
 }

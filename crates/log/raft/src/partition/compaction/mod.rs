@@ -29,10 +29,10 @@ use crate::positions::{ReadError, corrupt};
 
 /// Bytes of batches in one entry, approximately.
 const ENTRY_BYTES: usize = 1 << 20;
-/// Time limit for an entry.
-const PROPOSAL_LIMIT: Duration = Duration::from_secs(30);
+/// Timeout for an entry.
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum pause after an entry.
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+const THROTTLE_DELAY_MAX: Duration = Duration::from_millis(100);
 
 /// Why a compaction has not ended.
 #[derive(Debug, thiserror::Error)]
@@ -97,7 +97,7 @@ impl Partition {
     ) -> BoxFuture<'a, Result<(), CompactionError>> {
         Box::pin(async move {
             let group = self.raft_group();
-            let settled = timeout(PROPOSAL_LIMIT, self.wait_settled()).await;
+            let settled = timeout(PROPOSAL_TIMEOUT, self.wait_settled()).await;
             settled.map_err(|_| ProposeError::Unsettled { group })??;
             let (newest, clean_to) = self.newest_offsets(config, plan).await?;
             let run = self.run_to(clean_to, plan.now).await?;
@@ -143,8 +143,8 @@ impl Partition {
             if batches.is_empty() {
                 return Ok((newest, until));
             }
-            let noted = blocking(move || note_all(newest, &batches, start..until));
-            let (now, full_at) = noted.await.map_err(std::io::Error::other)??;
+            let stored_value = blocking(move || note_all(newest, &batches, start..until));
+            let (now, full_at) = stored_value.await.map_err(std::io::Error::other)??;
             newest = now;
             if let Some(full_at) = full_at {
                 return Ok((newest, full_at));
@@ -208,7 +208,7 @@ impl Partition {
                     next = self.propose_rewrite(next, clock.now()).await?;
                     bytes = 0;
                     // Other requests get at least as much time.
-                    sleep(began.elapsed().min(PAUSE_MAX)).await;
+                    sleep(began.elapsed().min(THROTTLE_DELAY_MAX)).await;
                     began = Instant::now();
                 }
             }
@@ -244,7 +244,7 @@ impl Partition {
         now: Timestamp,
     ) -> Result<(), AppendError> {
         let group = self.raft_group();
-        match timeout(PROPOSAL_LIMIT, self.propose_command(command, now)).await {
+        match timeout(PROPOSAL_TIMEOUT, self.propose_command(command, now)).await {
             Ok(proposed) => proposed.map(drop),
             Err(_) => Err(ProposeError::ResultUnknown { group }.into()),
         }
@@ -278,13 +278,13 @@ fn note_all(
 ) -> Result<(NewestOffsets, Option<Offset>), ReadError> {
     let mut full_at = None;
     for stored in batches {
-        let noted = stored.batch.visit_records(|record| {
+        let stored_value = stored.batch.visit_records(|record| {
             let key = record.key.filter(|_| range.contains(&record.offset));
             if full_at.is_none() && key.is_some_and(|key| !newest.note(key, record.offset)) {
                 full_at = Some(record.offset);
             }
         });
-        noted.map_err(corrupt)?;
+        stored_value.map_err(corrupt)?;
         if full_at.is_some() {
             break;
         }

@@ -107,9 +107,9 @@ mod tests {
     #[test]
     fn the_memory_has_an_end() {
         let mut newest = NewestOffsets::new(Offset::new(0), u64::MAX, 1_600);
-        let noted =
+        let stored_value =
             (0..).take_while(|key: &u64| newest.note(&key.to_be_bytes(), Offset::new(*key)));
-        assert_eq!(noted.count(), 80);
+        assert_eq!(stored_value.count(), 80);
         assert!(newest.note(&0_u64.to_be_bytes(), Offset::new(200)));
         assert!(newest.has_newer(&0_u64.to_be_bytes(), Offset::new(199)));
     }

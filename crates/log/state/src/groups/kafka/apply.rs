@@ -25,7 +25,7 @@ impl CoordinatorState {
         if is_new && matches!(command, KafkaCommand::DeleteOffsets { .. }) {
             return Err(KafkaRejection::UnknownGroup);
         }
-        self.refuse_one_too_many(id)
+        self.check_group_limit(id)
             .map_err(|_| KafkaRejection::GroupFull)?;
         let group = self.groups.entry(id.clone());
         let group = group.or_insert_with(|| Group::new(now));

@@ -1,4 +1,4 @@
-//! Both protocols with simulated clients that join, leave, restart and answer late in any order.
+//! Both protocols with simulated clients that join, leave, restart and respond late in any order.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -68,7 +68,7 @@ impl<'a> Balance<'a> {
                     continue;
                 }
                 let with = with.filter(|node| !self.groups[at].to.contains(node));
-                if let Some(node) = with.or_else(|| self.idlest_without(at)) {
+                if let Some(node) = with.or_else(|| self.least_loaded_without(at)) {
                     self.change(at, |to| to[position] = node);
                 }
             }
@@ -84,7 +84,7 @@ impl<'a> Balance<'a> {
                 Some(_) => 0,
             };
             for _ in 0..missing {
-                if let Some(node) = self.idlest_without(at) {
+                if let Some(node) = self.least_loaded_without(at) {
                     self.change(at, |to| to.push(node));
                 }
             }
@@ -157,12 +157,12 @@ impl<'a> Balance<'a> {
         if most.preferred_leaders <= fewest.preferred_leaders + 1 {
             return false;
         }
-        self.pass_leadership_on(most) || self.swap(most.node, fewest.node)
+        self.shift_leadership_chain(most) || self.swap(most.node, fewest.node)
     }
 
     /// Finds a path to the reachable node with the fewest preferred leaders. Each step of the path is a group that
     /// one node leads and the next node holds. No replica moves.
-    fn pass_leadership_on(&mut self, from: NodeLoad) -> bool {
+    fn shift_leadership_chain(&mut self, from: NodeLoad) -> bool {
         let mut led_and_held: BTreeMap<NodeId, BTreeMap<NodeId, usize>> = BTreeMap::new();
         for (at, group) in self.groups.iter().enumerate() {
             let held = led_and_held.entry(group.to[0]).or_default();
@@ -245,7 +245,7 @@ impl<'a> Balance<'a> {
     }
 
     /// The node with the fewest replicas that has no replica of this group. Running nodes are preferred.
-    fn idlest_without(&self, at: usize) -> Option<NodeId> {
+    fn least_loaded_without(&self, at: usize) -> Option<NodeId> {
         let held = &self.groups[at].to;
         let others = self
             .loads

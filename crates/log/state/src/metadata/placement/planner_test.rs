@@ -39,7 +39,7 @@ fn replace(dead: u64, with: Option<u64>) -> Goal {
     }
 }
 
-fn carry_out(state: &mut MetadataState, plan: &Plan) {
+fn execute(state: &mut MetadataState, plan: &Plan) {
     let applied = state.apply(&plan.command());
     assert_eq!(applied.outcome, MetadataOutcome::PlacementChanged);
     assert_eq!(applied.change.is_none(), plan.is_empty());
@@ -61,7 +61,7 @@ fn finish_all(state: &mut MetadataState) {
 /// Plans, applies the plan and completes its moves.
 fn reach(state: &mut MetadataState, goal: Goal, live: &BTreeSet<NodeId>) -> Plan {
     let plan = state.plan(goal, live).unwrap();
-    carry_out(state, &plan);
+    execute(state, &plan);
     finish_all(state);
     plan
 }
@@ -163,9 +163,9 @@ fn cancelling_a_drain_before_anything_has_moved_moves_little() {
     let mut state = cluster(4);
     let _ = apply(&mut state, &create("orders", 16, 3));
     let drain = state.plan(Goal::Drain(node(2)), &all(&state)).unwrap();
-    carry_out(&mut state, &drain);
+    execute(&mut state, &drain);
     let cancel = state.plan(Goal::CancelDrain(node(2)), &all(&state));
-    carry_out(&mut state, &cancel.unwrap());
+    execute(&mut state, &cancel.unwrap());
     assert_even(&state);
     let kept = state
         .partitions_on(node(2))
@@ -426,7 +426,7 @@ proptest! {
             for planned in &plan.moves {
                 prop_assert_eq!(&planned.from[..], state.placement(planned.raft_group).unwrap().wanted());
             }
-            carry_out(&mut state, &plan);
+            execute(&mut state, &plan);
             assert_kept(&state);
             if !matches!(goal, Goal::Replace { .. }) {
                 assert_even(&state);

@@ -16,7 +16,7 @@ impl MetadataState {
     /// The target voters of the metadata group after `current`, sorted by ID, at least one. Nodes that have not
     /// registered yet are founding nodes, and remain voters. New voters are chosen from the nodes that respond, if
     /// there are enough.
-    pub fn wanted_metadata_voters(&self, current: &[NodeId], answering: &[NodeId]) -> Vec<NodeId> {
+    pub fn wanted_metadata_voters(&self, current: &[NodeId], responding: &[NodeId]) -> Vec<NodeId> {
         let leaves = |node: &NodeId| {
             let duty = self.duty(*node);
             matches!(duty, Some(NodeDuty::Draining | NodeDuty::Removed))
@@ -26,7 +26,7 @@ impl MetadataState {
         let count = voters.len().max(VOTERS_MIN) | 1;
         voters.retain(|node| !leaves(node));
         let mut candidates: Vec<_> = self.active_nodes().collect();
-        candidates.sort_by_key(|node| !answering.contains(node));
+        candidates.sort_by_key(|node| !responding.contains(node));
         for node in candidates {
             if voters.len() >= count {
                 break;

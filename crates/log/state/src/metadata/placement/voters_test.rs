@@ -14,16 +14,16 @@ fn give(state: &mut MetadataState, duties: &[(u64, NodeDuty)]) {
     let _ = apply(state, &command);
 }
 
-/// While all nodes answer.
+/// While all nodes respond.
 fn wanted(state: &MetadataState, current: &[u64]) -> Vec<u64> {
     let all: Vec<_> = state.nodes().map(|node| node.id.get()).collect();
     wanted_of(state, current, &all)
 }
 
-fn wanted_of(state: &MetadataState, current: &[u64], answering: &[u64]) -> Vec<u64> {
-    let [current, answering] = [current, answering]
+fn wanted_of(state: &MetadataState, current: &[u64], responding: &[u64]) -> Vec<u64> {
+    let [current, responding] = [current, responding]
         .map(|nodes| nodes.iter().copied().map(NodeId::new).collect::<Vec<_>>());
-    let wanted = state.wanted_metadata_voters(&current, &answering);
+    let wanted = state.wanted_metadata_voters(&current, &responding);
     wanted.into_iter().map(NodeId::get).collect()
 }
 

@@ -31,7 +31,7 @@ pub enum WorkCommand {
         id: WorkId,
         request: Arc<str>,
     },
-    /// Removes a request that was carried out. Has no effect if the request does not exist.
+    /// Removes a request that was handled. Has no effect if the request does not exist.
     FinishRequest {
         id: WorkId,
         number: u64,

@@ -2,7 +2,7 @@
 //!
 //! This module stores the configuration, not the progress. Every node reads it, and each piece of work is done by
 //! one node. One-time operations, such as a rewind, are numbered requests. A request is stored until the node that
-//! does the work has carried it out, so it is not lost if a node fails.
+//! does the work has handled it, so it is not lost if a node fails.
 
 mod apply;
 #[cfg(test)]

@@ -538,8 +538,8 @@ fn real_threads_on_a_real_disk_lose_nothing() {
 }
 
 fn waiter() -> (Completion, Receiver<Result<(), StorageError>>) {
-    let (answer, outcome) = crossbeam_channel::bounded(1);
-    let done = Box::new(move |result| answer.send(result).unwrap());
+    let (sender, outcome) = crossbeam_channel::bounded(1);
+    let done = Box::new(move |result| sender.send(result).unwrap());
     (done, outcome)
 }
 

@@ -89,7 +89,7 @@ impl Rig {
         })
     }
 
-    /// Executes the steps, also after the disk has failed.
+    /// Executes the steps, even after the disk has failed.
     pub(super) fn run(&mut self, steps: &[Step]) {
         for step in steps {
             self.step(step);

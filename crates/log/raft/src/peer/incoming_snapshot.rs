@@ -3,19 +3,19 @@
 use bytes::BytesMut;
 use flotilla_types::RaftGroupId;
 
-use super::message::{Refusal, Reply};
+use super::message::{Reply, RequestError};
 use crate::group::Group;
 use crate::type_config::{Snapshot, SnapshotData, SnapshotMeta, Vote};
 
 /// A snapshot that has not been received completely yet.
-pub(super) struct ComingSnapshot {
+pub(super) struct IncomingSnapshot {
     pub(super) group: RaftGroupId,
     pub(super) vote: Vote,
     pub(super) meta: SnapshotMeta,
     pub(super) image: BytesMut,
 }
 
-impl ComingSnapshot {
+impl IncomingSnapshot {
     /// Installs the snapshot in the replica. Called when all pieces were received.
     pub(super) async fn install(self, group: &Group) -> Reply {
         let snapshot = Snapshot {
@@ -24,7 +24,7 @@ impl ComingSnapshot {
         };
         match group.raft.install_full_snapshot(self.vote, snapshot).await {
             Ok(installed) => Reply::HigherVote(installed.vote),
-            Err(_) => Reply::Refused(Refusal::Stopped),
+            Err(_) => Reply::Refused(RequestError::Stopped),
         }
     }
 }

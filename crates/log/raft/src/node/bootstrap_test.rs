@@ -6,7 +6,7 @@ use tokio::time::timeout;
 
 use super::*;
 use crate::GroupSpec;
-use crate::cluster_test::{Cluster, LIMIT, batch, spec};
+use crate::cluster_test::{Cluster, TIMEOUT, batch, spec};
 
 /// The state of some of the other replicas at that time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,8 +36,8 @@ async fn assert_lives_without_its_first_leader(node_count: usize, count: usize, 
         let partition = cluster.node(at).partition(begun.id).unwrap();
         if at < count {
             let raft = &partition.group().raft;
-            let answer = raft.vote(VoteRequest::new(vote, first)).await.unwrap();
-            assert!(answer.vote_granted);
+            let response = raft.vote(VoteRequest::new(vote, first)).await.unwrap();
+            assert!(response.vote_granted);
             if traces == Traces::Beginnings {
                 let voters = begun.replicas.iter().map(|id| id.get()).collect();
                 let begun = raft.append_entries(first_append(vote, &voters)).await;
@@ -57,7 +57,7 @@ async fn assert_lives_without_its_first_leader(node_count: usize, count: usize, 
             tokio::task::yield_now().await;
         }
     };
-    timeout(LIMIT, agreeing).await.unwrap();
+    timeout(TIMEOUT, agreeing).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -88,5 +88,5 @@ async fn a_replica_knows_whether_it_hears_a_leader() {
     cluster.stop(2).await;
     let left = cluster.partition(0);
     let deserted = async { while hears_leader(left.group()).await {} };
-    timeout(LIMIT, deserted).await.unwrap();
+    timeout(TIMEOUT, deserted).await.unwrap();
 }

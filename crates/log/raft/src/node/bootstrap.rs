@@ -10,7 +10,7 @@ use openraft::entry::RaftEntry;
 use openraft::errors::{InitializeError, NotAllowed, RaftError};
 use openraft::metrics::WaitError;
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::RaftNode;
 use crate::codec::from_log_id;
@@ -18,22 +18,22 @@ use crate::group::Group;
 use crate::type_config::{CommittedLeaderId, Entry, Membership, RaftLogId, TypeConfig, Vote};
 
 /// Interval between two checks of the connected nodes.
-const GREETING_PAUSE: Duration = Duration::from_millis(10);
+const GREETING_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl RaftNode {
     /// Ensures that a group gets its first entry, which contains its voters. The preferred leader appends it
     /// immediately, so that it also becomes the first leader. The other replicas append it only if they hear
     /// nothing from the preferred leader.
-    pub(super) fn bring_to_life(&self, group: Group, replicas: Vec<NodeId>) {
+    pub(super) fn bootstrap_group(&self, group: Group, replicas: Vec<NodeId>) {
         let is_preferred = replicas.first() == Some(&self.node);
-        let patience = Duration::from_millis(self.config.birth_patience_ms);
+        let timeout = Duration::from_millis(self.config.birth_patience_ms);
         if group.exclusion.holds() {
             return;
         }
         self.tasks.lock().spawn(async move {
             let voters = replicas.iter().map(|id| id.get()).collect();
-            begin(&group, &voters, is_preferred, patience).await;
-            leave_lost_term(&group, patience).await;
+            begin(&group, &voters, is_preferred, timeout).await;
+            leave_lost_term(&group, timeout).await;
         });
     }
 
@@ -42,23 +42,23 @@ impl RaftNode {
     /// long as it can wait for them.
     pub(super) fn found_cluster(self: &Arc<Self>, group: Group, founders: Vec<NodeId>) {
         let node = Arc::downgrade(self);
-        let patience = Duration::from_millis(self.config.birth_patience_ms);
-        let disowned = self.credentials.disowned();
+        let timeout = Duration::from_millis(self.config.birth_patience_ms);
+        let rejection = self.credentials.watch_rejection();
         self.tasks.lock().spawn(async move {
             if group.log.bounds().last.is_none() {
-                let _ = timeout(patience, greeted(&node, &founders)).await;
+                let _ = tokio::time::timeout(timeout, wait_connected(&node, &founders)).await;
             }
-            if disowned.borrow().is_none()
+            if rejection.borrow().is_none()
                 && let Some(node) = node.upgrade()
             {
-                node.bring_to_life(group, founders);
+                node.bootstrap_group(group, founders);
             }
         });
     }
 }
 
 /// Returns when all of these nodes are connected to this one.
-async fn greeted(node: &Weak<RaftNode>, founders: &[NodeId]) {
+async fn wait_connected(node: &Weak<RaftNode>, founders: &[NodeId]) {
     while let Some(node) = node.upgrade() {
         let linked = node.connected_peers();
         let is_linked = |founder: &NodeId| *founder == node.node || linked.contains(founder);
@@ -66,12 +66,12 @@ async fn greeted(node: &Weak<RaftNode>, founders: &[NodeId]) {
             return;
         }
         drop(node);
-        sleep(GREETING_PAUSE).await;
+        sleep(GREETING_POLL_INTERVAL).await;
     }
 }
 
 /// Returns when the log has a first entry.
-async fn begin(group: &Group, voters: &BTreeSet<u64>, is_preferred: bool, patience: Duration) {
+async fn begin(group: &Group, voters: &BTreeSet<u64>, is_preferred: bool, timeout: Duration) {
     let mut vote = None;
     if is_preferred {
         vote = initialise(group, voters).await;
@@ -79,7 +79,7 @@ async fn begin(group: &Group, voters: &BTreeSet<u64>, is_preferred: bool, patien
             return;
         }
     }
-    while !reaches(group, 0, patience).await {
+    while !reaches(group, 0, timeout).await {
         let before = vote;
         vote = initialise(group, voters).await;
         match vote {
@@ -94,9 +94,9 @@ async fn begin(group: &Group, voters: &BTreeSet<u64>, is_preferred: bool, patien
     }
 }
 
-/// Whether the log has an entry at this index within `patience`.
-async fn reaches(group: &Group, index: u64, patience: Duration) -> bool {
-    let waiting = group.raft.wait(Some(patience));
+/// Whether the log has an entry at this index within `timeout`.
+async fn reaches(group: &Group, index: u64, timeout: Duration) -> bool {
+    let waiting = group.raft.wait(Some(timeout));
     let waiting = waiting.log_index_at_least(Some(index), "the first entries of a group");
     !matches!(waiting.await, Err(WaitError::Timeout(..)))
 }
@@ -122,8 +122,8 @@ async fn initialise(group: &Group, voters: &BTreeSet<u64>) -> Option<Vote> {
 /// from every node, so this replica appends it as if it had received it from that candidate.
 async fn begin_without(vote: Vote, group: &Group, voters: &BTreeSet<u64>) {
     // A failed attempt is repeated.
-    let answer = group.raft.append_entries(first_append(vote, voters)).await;
-    if answer.is_ok_and(|answer| answer.is_success()) {
+    let response = group.raft.append_entries(first_append(vote, voters)).await;
+    if response.is_ok_and(|response| response.is_success()) {
         tracing::info!(group = %group.id, "initialized a raft group without its first leader, which is lost");
         // An election is needed immediately, because another node may lead in the term of that candidate.
         let _ = group.raft.trigger().elect(false).await;
@@ -135,8 +135,8 @@ async fn begin_without(vote: Vote, group: &Group, voters: &BTreeSet<u64>) {
 async fn hears_leader(group: &Group) -> bool {
     let next = Vote::new(group.vote().leader_id.term + 1, group.node.get());
     let last = group.log.bounds().last.map(from_log_id);
-    let answer = group.raft.pre_vote(VoteRequest::new(next, last)).await;
-    answer.is_ok_and(|answer| !answer.vote_granted)
+    let response = group.raft.pre_vote(VoteRequest::new(next, last)).await;
+    response.is_ok_and(|response| !response.vote_granted)
 }
 
 /// The first request that a leader with this vote sends.
@@ -156,12 +156,12 @@ fn first_append(vote: Vote, voters: &BTreeSet<u64>) -> AppendEntriesRequest<Type
 
 /// Leaves a term whose leader is lost. A replica that appended the first entry without its first leader, and
 /// stopped before it left that term, would ignore every other leader in this term.
-async fn leave_lost_term(group: &Group, patience: Duration) {
+async fn leave_lost_term(group: &Group, timeout: Duration) {
     let vote = group.vote();
     let follows = vote.committed && vote.leader_id.voted_for != group.node.get();
     // The replica refuses other candidates for a while after its leader is lost, so several attempts may be
     // necessary.
-    while follows && group.vote() == vote && !reaches(group, 1, patience).await {
+    while follows && group.vote() == vote && !reaches(group, 1, timeout).await {
         if !hears_leader(group).await && group.vote() == vote {
             let _ = group.raft.trigger().elect(false).await;
         }
@@ -169,5 +169,5 @@ async fn leave_lost_term(group: &Group, patience: Duration) {
 }
 
 #[cfg(test)]
-#[path = "birth_test.rs"]
+#[path = "bootstrap_test.rs"]
 mod tests;
