@@ -280,7 +280,7 @@ pub(crate) fn batch(number: u64) -> RecordBatch {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_leader_goes_on_where_the_old_one_stopped() {
+async fn new_leader_continues_at_the_next_offset() {
     let mut cluster = Cluster::start().await;
     for number in 0..20 {
         assert_eq!(cluster.append(&batch(number)).await, Offset::new(number));
@@ -310,7 +310,7 @@ async fn a_repeated_batch_keeps_its_offset_across_leaders() {
 
 /// A follower with a slow disk does not delay writes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_disk_gets_slow_hands_over_what_it_leads() {
+async fn node_with_a_slow_disk_transfers_its_leaderships() {
     let cluster = Cluster::start().await;
     cluster.append(&batch(0)).await;
     let slow = cluster.leader().await;
@@ -334,7 +334,7 @@ async fn a_node_whose_disk_gets_slow_hands_over_what_it_leads() {
 
 /// Other nodes have space for the records of producers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_room_for_records_hands_over_what_it_leads() {
+async fn node_with_a_full_disk_transfers_its_leaderships() {
     let mut cluster = Cluster::start().await;
     cluster.append(&batch(0)).await;
     let full = (cluster.leader().await + 1) % 3;
@@ -367,7 +367,7 @@ async fn a_node_without_room_for_records_hands_over_what_it_leads() {
 
 /// After all founding nodes were replaced, no node has the address of another one in its configuration.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_that_all_start_at_once_remember_where_the_others_are() {
+async fn peer_addresses_survive_a_restart_of_all_nodes() {
     let mut cluster = Cluster::start().await;
     cluster.append(&batch(0)).await;
     for at in 0..3 {
@@ -386,7 +386,7 @@ async fn nodes_that_all_start_at_once_remember_where_the_others_are() {
 
 /// A snapshot of the latest state would make the follower skip retained records.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_whose_records_were_retired_gets_every_record_that_is_left() {
+async fn follower_behind_the_log_start_receives_all_retained_records() {
     let mut cluster = Cluster::start().await;
     cluster.append(&batch(0)).await;
     let leader = cluster.leader().await;
@@ -422,7 +422,7 @@ async fn a_follower_whose_records_were_retired_gets_every_record_that_is_left() 
 
 /// A checkpoint at a new purge point replaces the previous one, and the log is purged a little later.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_stops_before_it_has_cut_its_log_starts_again() {
+async fn node_restarts_after_stopping_before_its_log_was_purged() {
     let (mut cluster, leader, _) = compacted_cluster().await;
     let partition = cluster.partition(leader);
     let group = partition.group().clone();

@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn votes_read_what_they_write_and_refuse_other_versions() {
+    fn votes_round_trip_and_other_versions_are_refused() {
         let vote = Vote::new_committed(7, 3);
         let bytes = encode_vote(&vote);
         assert_eq!(decode_vote(bytes.clone()), Ok(vote));

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_defaults_work_and_nonsense_is_refused() {
+    fn defaults_are_valid_and_invalid_settings_are_refused() {
         assert!(RaftConfig::default().to_openraft("test").is_ok());
         let upside_down = RaftConfig {
             election_min_ms: 900,

@@ -173,7 +173,7 @@ mod tests {
     use crate::type_config::{CommittedLeaderId, Membership};
 
     #[test]
-    fn images_read_what_they_write() {
+    fn images_round_trip() {
         let log_id = RaftLogId::new(CommittedLeaderId::new(3), 41);
         let image = Image {
             applied: Some(log_id),
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn index_rows_sort_by_offset_and_read_what_they_write() {
+    fn index_rows_sort_by_offset_and_round_trip() {
         let row = IndexRow {
             base_offset: Offset::new(300),
             index: LogIndex::new(17),

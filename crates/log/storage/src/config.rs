@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_volume_of_a_directory_that_is_to_be_made_is_known() {
+    fn volume_size_is_found_for_a_missing_directory() {
         let directory = tempfile::tempdir().unwrap();
         let known = volume_bytes(directory.path());
         assert!(known.is_some());

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn the_message_says_what_to_change() {
+    fn permission_error_names_the_remedy() {
         assert!(
             denied("/data/LOCK", 0).contains("chown -R 7 /data (/data/LOCK belongs to user 0)")
         );
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_denied_in_a_directory_of_our_own() {
+    fn own_directory_is_not_reported_as_denied() {
         let directory = tempfile::tempdir().unwrap();
         fs::create_dir(directory.path().join("journal")).unwrap();
         fs::write(directory.path().join("journal/spare-1"), "").unwrap();

@@ -200,7 +200,7 @@ mod tests {
     use crate::tables::TablesError;
 
     #[test]
-    fn a_chain_names_every_reason_once() {
+    fn error_chain_names_each_cause_once() {
         let full = io::Error::new(io::ErrorKind::StorageFull, "No space left on device");
         let error = StorageError::from(TablesError::NoSpace(Arc::new(full)));
         assert_eq!(error.to_string(), "reading or writing the tables failed");

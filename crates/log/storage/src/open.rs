@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_entry_that_is_nowhere_is_named() {
+    fn first_missing_entry_is_reported() {
         assert_eq!(missing(&[(2, 7)], None, Some(7), None), Some(1));
         assert_eq!(missing(&[], None, None, Some((3, 5))), Some(1));
         assert_eq!(missing(&[(9, 20)], Some(7), Some(20), None), Some(8));

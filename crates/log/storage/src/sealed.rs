@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn a_larger_piece_takes_the_place_of_the_small_ones() {
+    fn larger_piece_replaces_the_small_ones() {
         let log = log();
         for (first, last) in [(1, 1), (2, 3), (4, 4), (5, 9)] {
             log.add(LIFE, piece(first, last));
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_begun_in_a_life_that_has_ended_changes_nothing() {
+    fn sealing_begun_before_a_reset_changes_nothing() {
         let log = log();
         log.allow(index(9), &[]);
         log.set_sealable(LIFE, index(9));
@@ -430,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_sealed_before_the_pieces_of_former_lives_are_swept_away() {
+    fn sealing_waits_until_pieces_from_before_a_reset_are_deleted() {
         let log = log();
         log.add(LIFE, piece(1, 4));
         let life = log.begin_life(|life| life);

@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_group_waits_once_and_in_turn() {
+    fn groups_are_queued_once_and_in_order() {
         let sealer_queue = SealerQueue::default();
         for group in [7, 3, 7, 5] {
             sealer_queue.ask(SealerTask::SealNow, RaftGroupId::new(group));

@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_younger_membership_ends_an_exclusion() {
+    fn only_a_newer_membership_ends_an_exclusion() {
         let exclusion = Exclusion::new(log_id(2, 7));
         assert!(!exclusion.end_by(&StoredMembership::default()));
         assert!(!exclusion.end_by(&membership(7)));
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_lacks_the_membership_gets_no_vote() {
+    fn candidate_without_the_membership_gets_no_vote() {
         let exclusion = Exclusion::new(log_id(2, 7));
         assert!(!exclusion.admits(None));
         assert!(!exclusion.admits(log_id(1, 90)));

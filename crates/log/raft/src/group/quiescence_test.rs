@@ -36,7 +36,7 @@ fn epoch(cluster: &Cluster, at: usize) -> LeaderEpoch {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_idle_group_stands_still_and_wakes_to_take_a_batch() {
+async fn idle_group_quiesces_and_wakes_for_an_append() {
     let cluster = start().await;
     cluster.append(&batch(0)).await;
     for number in 1..4 {
@@ -51,7 +51,7 @@ async fn an_idle_group_stands_still_and_wakes_to_take_a_batch() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_leader_of_a_quiet_group_is_believed_and_can_be_asked() {
+async fn leader_of_a_quiet_group_stays_confirmed() {
     let cluster = start().await;
     cluster.append(&batch(0)).await;
     wait_quiet(&cluster).await;
@@ -78,7 +78,7 @@ async fn a_quiet_group_whose_leader_is_gone_elects_another() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_starts_leaves_the_leader_of_a_quiet_group_alone() {
+async fn starting_follower_does_not_depose_the_leader_of_a_quiet_group() {
     let mut cluster = start().await;
     cluster.append(&batch(0)).await;
     wait_quiet(&cluster).await;
@@ -127,7 +127,7 @@ async fn leadership_of_a_quiet_group_can_be_handed_over() {
 /// A leader that was asked to transfer its leadership accepts no more proposals, even if the transfer fails. It
 /// must therefore stop claiming that the group is idle. Otherwise no new leader would ever be elected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_quiet_group_that_is_handed_to_a_node_that_has_died_elects_somebody() {
+async fn quiet_group_elects_a_leader_after_a_transfer_to_a_dead_node() {
     let mut cluster = start().await;
     cluster.append(&batch(0)).await;
     wait_quiet(&cluster).await;

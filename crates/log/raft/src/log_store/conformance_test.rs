@@ -45,7 +45,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, Guard> for Builder {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn storage_keeps_the_contract_of_openraft() {
+async fn log_store_passes_the_openraft_conformance_suite() {
     show_logs();
     Suite::test_all(Builder).await.unwrap();
 }

@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_go_at_the_rate_and_a_pause_is_not_made_up_for() {
+    fn rate_is_enforced_and_idle_time_is_not_saved_up() {
         let pace = Pace::new(1_000);
         let start = Instant::now() + Duration::from_secs(1);
         let second = Duration::from_secs(1);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rate_falls_while_tasks_are_late_and_comes_back() {
+    fn rate_falls_while_tasks_are_late_and_then_recovers() {
         let pace = Pace::new(6_000);
         let second = Duration::from_secs(1);
         // The time for 6,000 bytes at the current rate.
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_catches_up_gets_more_than_comes_in() {
+    fn catch_up_rate_exceeds_the_intake_rate() {
         let pace = Pace::new(6_000);
         pace.note_intake(20_000);
         let later = Instant::now() + Duration::from_secs(2);

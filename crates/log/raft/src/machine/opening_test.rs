@@ -5,7 +5,7 @@ use crate::cluster_test::{batch, compacted_cluster};
 /// A follower receives a checkpoint for a part of the log that it already has, and stops before it has deleted that
 /// part.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_an_installed_checkpoint_stands_for_is_dropped_at_the_next_start() {
+async fn entries_covered_by_an_installed_checkpoint_are_dropped_at_startup() {
     let (mut cluster, leader, point) = compacted_cluster().await;
     let partition = cluster.partition(leader);
     let checkpoint = partition.cell.current_checkpoint().await.unwrap().unwrap();

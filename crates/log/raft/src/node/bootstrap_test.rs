@@ -61,18 +61,18 @@ async fn assert_lives_without_its_first_leader(node_count: usize, count: usize, 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_lives_though_whoever_began_it_is_gone_for_good() {
+async fn group_elects_a_leader_after_its_first_leader_is_lost() {
     assert_lives_without_its_first_leader(3, 2, Traces::Votes).await;
 }
 
 /// The other replicas initialize the group in the term in which the lost leader had one vote.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_vote_for_a_lost_node_shuts_nobody_out() {
+async fn vote_for_a_lost_node_does_not_block_elections() {
     assert_lives_without_its_first_leader(5, 1, Traces::Votes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_beginning_without_a_lost_node_that_was_cut_short_shuts_nobody_out() {
+async fn interrupted_bootstrap_without_a_lost_node_does_not_block_elections() {
     assert_lives_without_its_first_leader(5, 1, Traces::Beginnings).await;
 }
 

@@ -466,7 +466,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_note_reads_what_was_noted() {
+    fn rebuild_stages_round_trip() {
         for stage in [Stage::Parked, Stage::Rebuilding, Stage::Newcomer] {
             assert_eq!(decode_stage(encode_stage(stage)), Ok(stage));
         }

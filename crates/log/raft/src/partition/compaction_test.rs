@@ -125,7 +125,7 @@ async fn every_replica_keeps_the_newest_record_of_each_key() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_leader_continues_with_what_is_left() {
+async fn new_leader_continues_an_unfinished_compaction() {
     let mut cluster = Cluster::start_nodes(3).await;
     let mut newest = Newest::new();
     fill(&cluster, 0, &mut newest).await;
@@ -168,7 +168,7 @@ async fn another_leader_continues_with_what_is_left() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_tombstone_deletes_its_key_and_goes_later() {
+async fn tombstone_deletes_its_key_and_is_removed_later() {
     let cluster = Cluster::start_nodes(3).await;
     cluster.append(&batch(&[(1, Some(1)), (2, Some(1))])).await;
     cluster.append(&batch(&[(1, None)])).await;

@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_ping_shows_how_far_a_clock_is_ahead_for_a_while() {
+    async fn ping_reports_the_clock_offset_until_it_expires() {
         let here = clocks(1_000);
         here.on_ping(PEER, &clocks(91_000).ping());
         assert_eq!(here.ahead(), BTreeMap::from([(PEER, 90_000)]));
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ping_without_a_time_shows_nothing() {
+    fn ping_without_a_time_reports_no_clock_offset() {
         let here = clocks(1_000);
         here.on_ping(PEER, &Clocks::default().ping());
         assert!(here.ahead().is_empty());

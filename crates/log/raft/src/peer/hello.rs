@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_registered_counts_more_than_what_was_shown() {
+    fn registered_start_takes_precedence_over_the_presented_one() {
         let here = here();
         let wiped = Lineage::first(8).started_again(9).started_again(10);
         assert_eq!(show(&here, &wiped), Ok(PEER), "nothing is known yet");
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_forgot_what_is_only_known_here_may_pass() {
+    fn node_that_lost_only_unregistered_starts_is_accepted() {
         let here = here();
         let old = Lineage::first(7);
         here.expect_start(PEER, old.current());
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_founder_that_the_cluster_was_founded_without_has_to_join() {
+    fn founder_left_out_of_the_founding_must_join() {
         let founders = greet(membership_lookup(None), membership_lookup(None));
         assert_eq!(founders, Ok(PEER));
         let late = greet(
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn two_clusters_of_one_name_stay_apart() {
+    fn clusters_with_the_same_name_refuse_each_other() {
         let there = || membership_lookup(Some((8, &[1, 2])));
         let refused = greet(there(), membership_lookup(Some((7, &[1, 2]))));
         assert_eq!(refused, Err(HelloError::OtherFounding { node: PEER }));
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_of_the_release_before_reads_format_level_0() {
+    fn peer_without_a_format_level_has_level_0() {
         let here = here();
         assert_eq!(here.format_level(PEER), None);
         let old = Hello {

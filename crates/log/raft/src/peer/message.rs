@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn replication_requests_read_what_they_write() {
+    fn replication_requests_round_trip() {
         let request = AppendRequest {
             vote: Vote::new_committed(4, 2),
             prev_log_id: Some(log_id(3, 9)),
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_read_what_they_write() {
+    fn claims_round_trip() {
         let claims = [1, 90_000].map(|group| QuietClaim {
             group: RaftGroupId::new(group),
             vote: Vote::new_committed(4, 2),
@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn replies_read_what_they_write() {
+    fn replies_round_trip() {
         let vote = Vote::new(7, 1);
         let replies = [
             Reply::Matched(None),

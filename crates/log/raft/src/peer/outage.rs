@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_outage_is_told_when_it_lasts_and_once_a_minute() {
+    fn lasting_outage_is_logged_once_a_minute() {
         let mut outage = Outage::default();
         let start = Instant::now();
         let mut told_at = |range: std::ops::Range<u64>, reason: &str| {
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn reasons_say_where_to_look() {
+    fn outage_reasons_name_the_likely_cause() {
         let reason = |error: io::Error| reason(&error);
         assert!(reason(io::ErrorKind::TimedOut.into()).contains("firewall"));
         assert!(reason(io::ErrorKind::ConnectionRefused.into()).contains("refused"));

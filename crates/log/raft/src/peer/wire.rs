@@ -282,14 +282,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_begins_otherwise_is_no_node() {
+    async fn connection_with_a_wrong_preface_is_refused() {
         for words in [&b"PRI * HTTP/2.0"[..], b"FLOT"] {
             assert!(!reader(words).preface().await.unwrap());
         }
     }
 
     #[tokio::test]
-    async fn a_silent_peer_is_given_up() {
+    async fn connection_of_a_silent_peer_times_out() {
         let (_near, far) = duplex(100);
         let (mut reader, _) = split(Box::new(far), Duration::from_millis(1));
         assert!(matches!(reader.next().await, Err(WireError::Silent)));

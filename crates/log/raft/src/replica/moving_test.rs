@@ -123,7 +123,7 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replicas_move_under_writes_and_come_back_to_where_they_were() {
+async fn replicas_move_away_and_back_during_writes() {
     let cluster = Cluster::start_nodes(6).await;
     for number in 0..RECORDS {
         cluster.append_on_leader(number).await;
@@ -146,7 +146,7 @@ async fn replicas_move_under_writes_and_come_back_to_where_they_were() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_move_goes_on_after_its_leader_died_at_any_step() {
+async fn move_continues_after_its_leader_dies_at_any_step() {
     for steps in 1..=5 {
         let mut cluster = Cluster::start_nodes(6).await;
         let (from, to) = (nodes([1, 2, 3]), nodes([4, 5, 6]));
@@ -176,7 +176,7 @@ async fn a_move_goes_on_after_its_leader_died_at_any_step() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_move_can_be_given_another_end() {
+async fn target_of_a_move_can_be_changed() {
     let cluster = Cluster::start_nodes(5).await;
     for number in 0..RECORDS {
         cluster.append_on_leader(number).await;
@@ -197,7 +197,7 @@ async fn a_move_can_be_given_another_end() {
 /// The log begins with a membership in which one node is the only voter. When this node reads the log again, it
 /// must not become leader because of it: the group would have two histories.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_comes_back_does_not_go_by_memberships_of_old() {
+async fn readded_replica_ignores_old_memberships() {
     // Slow enough for an election during the transfer.
     let config = RaftConfig {
         catch_up_bytes_per_second: 4 << 20,
@@ -223,7 +223,7 @@ async fn a_replica_that_comes_back_does_not_go_by_memberships_of_old() {
 /// A replica that left the group has lost the entries that it acknowledged. Its vote must not elect a candidate
 /// that never had them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_comes_back_votes_for_nobody_who_lacks_what_it_had() {
+async fn readded_replica_refuses_candidates_that_lack_its_former_entries() {
     let mut cluster = Cluster::start_nodes(4).await;
     cluster.append_on_leader(0).await;
     cluster.assert_holds(2, 0, 1).await;
@@ -253,7 +253,7 @@ async fn a_replica_that_comes_back_votes_for_nobody_who_lacks_what_it_had() {
 
 /// The leader must leave, and the only other replica that stays cannot take over the leadership.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_move_goes_on_although_its_preferred_leader_is_gone() {
+async fn move_continues_without_its_preferred_leader() {
     let mut cluster = Cluster::start_nodes(5).await;
     cluster.append_on_leader(0).await;
     let (from, to) = (nodes([1, 2, 3]), nodes([2, 4, 5]));
@@ -270,7 +270,7 @@ async fn a_move_goes_on_although_its_preferred_leader_is_gone() {
 /// A replica that was stopped may never return, and a group of two voters that waits for one of them accepts no
 /// writes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_replica_that_is_gone_gets_no_vote() {
+async fn unreachable_new_replica_does_not_become_a_voter() {
     let mut cluster = Cluster::start_nodes(4).await;
     cluster.append_on_leader(0).await;
     let pair = nodes_of(&[1, 2]);
@@ -316,7 +316,7 @@ async fn a_new_replica_that_is_gone_gets_no_vote() {
 
 /// A replica continues to serve if no leader can confirm that it is no longer needed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_dropped_without_a_majority() {
+async fn replica_is_not_dropped_without_a_majority() {
     let mut cluster = Cluster::start_nodes(3).await;
     cluster.append_on_leader(0).await;
     cluster.assert_holds(0, 0, 1).await;
@@ -330,7 +330,7 @@ async fn nothing_is_dropped_without_a_majority() {
 /// After a restart, a node does not know which replica it was about to delete. A replica without data of its group
 /// never initializes the group again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_member_never_brings_its_group_to_life() {
+async fn new_member_never_bootstraps_its_group() {
     let mut cluster = Cluster::start_nodes(4).await;
     let spec = GroupSpec {
         replicas: nodes([4, 2, 3]),

@@ -162,7 +162,7 @@ fn fits(pattern: &[Option<char>], name: &[char]) -> bool {
 
 proptest! {
     #[test]
-    fn rules_are_read_as_they_are_written(rule in rule()) {
+    fn generated_rules_round_trip(rule in rule()) {
         let text = rule.to_string();
         let read = AccessRule::parse(&text).unwrap();
         prop_assert_eq!(&read, &rule);
@@ -170,7 +170,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_read_from_any_text_is_written_and_read_alike(
+    fn rules_parsed_from_arbitrary_strings_round_trip(
         text in "[a-z:*{} .ä/]{0,30}",
         resource in "(topic|group|job|cluster|access)?:?[a-z*{}:]{0,12}",
     ) {
@@ -182,7 +182,7 @@ proptest! {
     }
 
     #[test]
-    fn patterns_match_what_trying_everything_matches(
+    fn patterns_agree_with_a_brute_force_matcher(
         pieces in pieces(),
         name in name(),
         principal in principal(),
@@ -195,7 +195,7 @@ proptest! {
     }
 
     #[test]
-    fn the_index_answers_as_if_every_rule_were_asked(
+    fn rule_index_agrees_with_a_linear_scan(
         granted in prop::collection::vec(rule(), 0..40),
         revoked in prop::collection::vec(any::<prop::sample::Index>(), 0..10),
         again in prop::collection::vec(rule(), 0..10),

@@ -26,7 +26,7 @@ fn matches(pattern: &str, topic: &str, principal: &Principal) -> bool {
 }
 
 #[test]
-fn rules_are_written_as_they_are_read() {
+fn rules_round_trip_through_their_string() {
     for text in [
         "token:weather publish topic:integrations.weather.data",
         "token:* publish topic:integrations.{claim:client_id}.data",
@@ -44,14 +44,14 @@ fn rules_are_written_as_they_are_read() {
 }
 
 #[test]
-fn one_rule_has_one_text() {
+fn rules_have_one_canonical_string() {
     let spaced = "  key:ci   all\ttopic:a**b*** ";
     assert_eq!(rule(spaced).to_string(), "key:ci all topic:a*b*");
     assert_eq!(rule(spaced), rule("key:ci all topic:a*b*"));
 }
 
 #[test]
-fn a_refusal_says_what_to_write_instead() {
+fn parse_errors_name_the_correct_form() {
     for (text, advice) in [
         ("key:ci all", "three words, PRINCIPAL ACTION RESOURCE"),
         ("key:ci may publish topic:a", "three words"),
@@ -91,7 +91,7 @@ fn a_refusal_says_what_to_write_instead() {
 }
 
 #[test]
-fn a_wildcard_stands_for_any_run_of_characters_and_for_none() {
+fn wildcard_matches_zero_or_more_characters() {
     let somebody = token("x", &[]);
     for (pattern, topic, fits) in [
         ("*", "a", true),
@@ -137,7 +137,7 @@ fn a_claim_is_taken_literally() {
 }
 
 #[test]
-fn a_template_that_stands_for_nothing_matches_nothing() {
+fn template_without_a_value_matches_nothing() {
     let nobody = Principal::anonymous();
     for pattern in [
         "{claim:x}",
@@ -155,7 +155,7 @@ fn a_template_that_stands_for_nothing_matches_nothing() {
 }
 
 #[test]
-fn templates_and_wildcards_go_together() {
+fn templates_combine_with_wildcards() {
     let principal = token("weather", &[("tenant", "acme")]);
     for (topic, fits) in [
         ("acme.weather", true),
@@ -174,7 +174,7 @@ fn templates_and_wildcards_go_together() {
 }
 
 #[test]
-fn many_wildcards_take_no_time() {
+fn matching_many_wildcards_is_fast() {
     let pattern = "a*".repeat(400) + "b";
     let topic = "a".repeat(249);
     assert!(!matches(&pattern, &topic, &token("x", &[])));

@@ -71,7 +71,7 @@ fn an_integration_writes_its_own_topic_and_no_other() {
 }
 
 #[test]
-fn without_rules_nobody_may_do_anything_but_nodes() {
+fn only_nodes_are_allowed_without_rules() {
     let rules = AccessRules::default();
     for resource in ["topic:a", "group:a", "job:a", "cluster", "access"] {
         let resource = Resource::parse(resource).unwrap();
@@ -85,7 +85,7 @@ fn without_rules_nobody_may_do_anything_but_nodes() {
 }
 
 #[test]
-fn everybody_is_who_has_proven_who_they_are() {
+fn wildcard_principal_matches_only_authenticated_callers() {
     let rules = rules(&["* consume group:billing", "anonymous describe cluster"]);
     for principal in ["token:a", "key:a", "certificate:a"] {
         assert!(allows(&rules, &subject(principal), "consume group:billing"));
@@ -100,7 +100,7 @@ fn everybody_is_who_has_proven_who_they_are() {
 }
 
 #[test]
-fn a_scope_counts_in_a_token_only() {
+fn scopes_match_only_tokens() {
     let rules = rules(&["scope:events publish topic:orders"]);
     assert!(allows(
         &rules,
@@ -120,7 +120,7 @@ fn a_scope_counts_in_a_token_only() {
 }
 
 #[test]
-fn whoever_may_do_anything_may_also_see_it() {
+fn any_permission_makes_a_resource_visible() {
     for rule in [
         "key:a publish topic:t",
         "key:a consume topic:t",
@@ -144,7 +144,7 @@ fn whoever_may_do_anything_may_also_see_it() {
 }
 
 #[test]
-fn all_is_what_can_be_done_to_such_a_thing() {
+fn action_all_covers_the_actions_of_the_resource_kind() {
     let rules = rules(&["key:ci all topic:test-*"]);
     for action in ResourceKind::Topic.actions() {
         assert!(rules.allows(&subject("key:ci"), *action, Resource::Topic("test-1")));
@@ -158,7 +158,7 @@ fn all_is_what_can_be_done_to_such_a_thing() {
 }
 
 #[test]
-fn who_is_refused_is_told_what_is_missing() {
+fn denial_names_the_nearest_rules() {
     let rules = rules(&[
         "key:a consume topic:orders",
         "key:a publish topic:payments",
@@ -206,7 +206,7 @@ fn an_explanation_stays_short() {
 }
 
 #[test]
-fn what_is_asked_for_can_be_written_down() {
+fn requested_resources_parse_from_strings() {
     for text in [
         "topic:orders",
         "group:billing",

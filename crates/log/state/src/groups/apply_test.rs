@@ -37,7 +37,7 @@ fn expire_groups(now: i64, idle_ms: u64) -> CoordinatorCommand {
 }
 
 #[test]
-fn the_first_member_makes_the_group() {
+fn first_member_creates_the_group() {
     let mut state = CoordinatorState::new();
     assert_eq!(state.group(&group_id("g")), None);
     let subscription = topics(&["b", "a", "b"]);
@@ -54,7 +54,7 @@ fn the_first_member_makes_the_group() {
 }
 
 #[test]
-fn a_member_that_joins_again_keeps_what_it_has() {
+fn rejoining_member_keeps_its_partitions() {
     let mut state = coordinator(&["a", "b"]);
     let _ = distribute(&mut state, &[("a", &[0]), ("b", &[1])]);
     let (before, membership) = (share(&state, "a"), the_group(&state).membership_version());
@@ -86,7 +86,7 @@ fn only_the_membership_that_was_silent_expires() {
 }
 
 #[test]
-fn to_leave_twice_does_no_harm() {
+fn leaving_is_idempotent() {
     let mut state = coordinator(&["a"]);
     assert_eq!(state.apply(&leave("a")), CoordinatorOutcome::Left);
     let before = state.clone();
@@ -99,7 +99,7 @@ fn to_leave_twice_does_no_harm() {
 }
 
 #[test]
-fn a_member_commits_what_it_holds_or_gives_up_in_that_generation() {
+fn member_commits_only_held_or_revoked_partitions_of_its_generation() {
     let mut state = coordinator(&["a", "b"]);
     let _ = distribute(&mut state, &[("a", &[0, 1])]);
     let _ = distribute(&mut state, &[("a", &[0]), ("b", &[1])]);
@@ -129,7 +129,7 @@ fn a_member_commits_what_it_holds_or_gives_up_in_that_generation() {
 }
 
 #[test]
-fn offsets_are_set_without_a_member_while_there_is_none() {
+fn commit_without_a_member_requires_an_empty_group() {
     let mut state = CoordinatorState::new();
     let empty = state.apply(&commit(None, &[]));
     assert_eq!(empty, CoordinatorOutcome::OffsetsCommitted(Vec::new()));
@@ -147,7 +147,7 @@ fn offsets_are_set_without_a_member_while_there_is_none() {
 }
 
 #[test]
-fn commands_for_what_is_not_there_are_refused() {
+fn commands_for_unknown_groups_and_members_are_refused() {
     let mut state = CoordinatorState::new();
     for command in [release("a", &[]), commit(Some("a"), &[(0, 0, 1)]), delete()] {
         let rejection = rejected(&mut state, &command);
@@ -166,7 +166,7 @@ fn commands_for_what_is_not_there_are_refused() {
 }
 
 #[test]
-fn a_group_that_nobody_touched_is_forgotten_unless_it_has_members() {
+fn inactive_group_expires_unless_it_has_members() {
     let mut state = coordinator(&["a"]);
     let none = CoordinatorOutcome::GroupsExpired { count: 0 };
     assert_eq!(state.apply(&expire_groups(1_000, 1)), none);
@@ -179,7 +179,7 @@ fn a_group_that_nobody_touched_is_forgotten_unless_it_has_members() {
 }
 
 #[test]
-fn a_clock_that_leaps_makes_no_group_old() {
+fn clock_jump_does_not_expire_groups() {
     const MINUTE: i64 = 60_000;
     const DAY: i64 = 24 * 60 * MINUTE;
     const WEEK_MS: u64 = 7 * DAY as u64;
@@ -205,7 +205,7 @@ fn a_clock_that_leaps_makes_no_group_old() {
 }
 
 #[test]
-fn groups_and_coordinators_take_so_much_and_no_more() {
+fn groups_and_coordinators_enforce_their_limits() {
     let mut state = CoordinatorState::new();
     for number in 0..GROUP_MEMBERS_MAX {
         let _ = state.apply(&join(&format!("m{number}")));
@@ -236,7 +236,7 @@ fn groups_and_coordinators_take_so_much_and_no_more() {
 }
 
 #[test]
-fn a_group_remembers_so_many_offsets() {
+fn group_enforces_its_offset_limit() {
     let mut state = CoordinatorState::new();
     let most = u32::try_from(GROUP_OFFSETS_MAX).unwrap();
     let fill = CoordinatorCommand::CommitOffsets {

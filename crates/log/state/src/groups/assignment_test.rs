@@ -110,7 +110,7 @@ proptest! {
     }
 
     #[test]
-    fn with_equal_wishes_as_little_as_possible_moves(
+    fn equal_subscriptions_move_the_fewest_partitions(
         members in 1_usize..9,
         count in 0_u32..60,
         owners in prop::collection::vec(0_usize..12, 60),
@@ -131,7 +131,7 @@ proptest! {
     }
 
     #[test]
-    fn when_one_leaves_nobody_loses_anything(
+    fn remaining_members_keep_their_partitions_when_one_leaves(
         members in 2_usize..12,
         count in 0_u32..80,
         leaver in any::<prop::sample::Index>(),
@@ -147,7 +147,7 @@ proptest! {
     }
 
     #[test]
-    fn when_one_joins_only_its_quota_moves(members in 1_usize..12, count in 0_u32..80) {
+    fn joining_member_takes_only_its_quota(members in 1_usize..12, count in 0_u32..80) {
         let current = assign(&equal_wishes(1..members + 1, count), &Shares::new());
         let wanted = equal_wishes(0..members + 1, count);
         let assigned = assign(&wanted, &current);
@@ -163,7 +163,7 @@ proptest! {
 }
 
 #[test]
-fn members_and_partitions_of_nobody_are_no_trouble() {
+fn assignment_handles_idle_members_and_unwanted_partitions() {
     let nobody = Shares::new();
     assert_eq!(assign(&nobody, &equal_wishes(0..2, 5)), nobody);
     let idle = equal_wishes(0..2, 0);
@@ -171,7 +171,7 @@ fn members_and_partitions_of_nobody_are_no_trouble() {
 }
 
 #[test]
-fn a_member_that_has_just_taken_gives_to_one_that_could_not_take_before() {
+fn balancing_moves_partitions_through_intermediate_members() {
     let of = |range: std::ops::Range<u32>| range.map(|index| partition_id(1, index)).collect();
     let wanted = Shares::from([
         (member(0), of(0..8)),

@@ -39,7 +39,7 @@ fn a_free_partition_is_held_at_once_and_a_taken_one_is_awaited() {
 }
 
 #[test]
-fn a_released_partition_goes_to_whoever_awaits_it() {
+fn released_partition_goes_to_the_waiting_member() {
     let mut state = handing_over();
     let before = (version(&state, "a"), version(&state, "b"));
     let not_revoked = release("a", &[(0, 1), (2, 2), (9, 1)]);
@@ -55,7 +55,7 @@ fn a_released_partition_goes_to_whoever_awaits_it() {
 }
 
 #[test]
-fn a_revoked_partition_that_is_given_back_never_changed_hands() {
+fn cancelled_revocation_keeps_the_holder() {
     let mut state = handing_over();
     let outcome = distribute(&mut state, &[("a", &[0, 1, 2]), ("b", &[3])]);
     assert_eq!(outcome, assigned(3));
@@ -67,7 +67,7 @@ fn a_revoked_partition_that_is_given_back_never_changed_hands() {
 }
 
 #[test]
-fn the_one_that_awaits_may_change_before_the_release() {
+fn waiting_member_may_change_before_the_release() {
     let mut state = handing_over();
     let _ = state.apply(&join("c"));
     let targets: &[(&str, &[u32])] = &[("a", &[0, 1]), ("b", &[3]), ("c", &[2])];
@@ -78,7 +78,7 @@ fn the_one_that_awaits_may_change_before_the_release() {
 }
 
 #[test]
-fn a_member_that_is_gone_leaves_its_partitions_to_those_that_await_them() {
+fn partitions_of_a_removed_member_go_to_waiting_members() {
     for gone in [leave("a"), expire("a", 1)] {
         let mut state = handing_over();
         let membership = the_group(&state).membership_version();
@@ -105,7 +105,7 @@ fn a_partition_of_a_member_that_is_gone_is_never_granted_in_its_generation() {
 }
 
 #[test]
-fn the_same_distribution_again_is_no_new_generation() {
+fn unchanged_distribution_keeps_the_generation() {
     let mut state = handing_over();
     let before = state.clone();
     let targets: &[(&str, &[u32])] = &[("a", &[1, 0]), ("b", &[3, 2])];

@@ -523,7 +523,7 @@ fn handing_over() -> CoordinatorState {
 }
 
 #[test]
-fn commands_have_the_bytes_that_were_promised() {
+fn command_encodings_are_stable() {
     let g = [0x61, b'g'];
     let a = [0x61, b'a'];
     let join_bytes = [

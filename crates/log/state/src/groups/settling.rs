@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_settled_once() {
+    fn initial_offset_is_settled_once() {
         let mut state = coordinator(&["a"]);
         let first = settle(&[(0, 9), (1, 4)], Settlement::default());
         assert_eq!(state.apply(&first), CoordinatorOutcome::Settled);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_that_is_gone_has_no_place() {
+    fn missing_group_gets_no_initial_offset() {
         let mut state = CoordinatorState::new();
         let outcome = state.apply(&settle(&[(0, 3)], Settlement::default()));
         assert!(matches!(outcome, CoordinatorOutcome::Rejected(_)));
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_and_partitions_that_come_later_are_told_apart() {
+    fn later_topics_and_partitions_are_distinguished() {
         let mut state = coordinator(&["a"]);
         let interest = Interest::Pattern("ord.*".to_owned());
         let settlement = |next| Settlement {

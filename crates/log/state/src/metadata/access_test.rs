@@ -61,7 +61,7 @@ fn a_granted_rule_allows_until_it_is_revoked() {
 }
 
 #[test]
-fn granting_twice_and_revoking_what_is_not_there_change_nothing() {
+fn grant_and_revoke_are_idempotent() {
     let mut state = cluster(1);
     let (outcome, _) = apply(&mut state, &access(&[WEATHER, WEATHER], &[CI]));
     assert_eq!(outcome, changed(1, 0));
@@ -81,7 +81,7 @@ fn granting_twice_and_revoking_what_is_not_there_change_nothing() {
 }
 
 #[test]
-fn rules_have_a_bound_and_are_granted_all_or_not_at_all() {
+fn rules_are_limited_and_granted_atomically() {
     let mut state = cluster(1);
     let many: Vec<_> = (0..ACCESS_RULES_MAX)
         .map(|n| format!("key:ci publish topic:t{n}"))
@@ -140,7 +140,7 @@ fn no_two_keys_have_one_name_or_one_id() {
 }
 
 #[test]
-fn keys_have_a_bound() {
+fn number_of_keys_is_limited() {
     let mut state = cluster(1);
     for n in 0..KEYS_MAX {
         let _ = apply(&mut state, &add_key(&format!("k{n}"), &format!("id{n}"), 1));
@@ -152,7 +152,7 @@ fn keys_have_a_bound() {
 }
 
 #[test]
-fn every_change_of_access_has_a_version_and_nothing_else_has() {
+fn only_access_changes_raise_the_access_version() {
     let mut state = cluster(1);
     assert_eq!(state.access_version(), 0);
     let commands = [
@@ -175,7 +175,7 @@ fn every_change_of_access_has_a_version_and_nothing_else_has() {
 }
 
 #[test]
-fn access_that_changes_together_with_topics_is_one_change() {
+fn transaction_with_access_and_topics_is_one_change() {
     let mut state = cluster(1);
     let together = MetadataCommand::Together {
         topics_version: state.topics_version(),
@@ -209,7 +209,7 @@ fn hashes_are_not_shown() {
 }
 
 #[test]
-fn images_from_before_there_was_access_are_read_and_written_alike() {
+fn images_without_access_data_round_trip() {
     let before = [1, 0x89, 0, 0x80, 0x80, 1, 1, 0, 0x80, 0, 0];
     let state = MetadataState::decode(&before).unwrap();
     assert_eq!(state, MetadataState::new());
@@ -271,7 +271,7 @@ fn images_that_contradict_themselves_are_refused() {
 }
 
 #[test]
-fn commands_about_access_have_the_bytes_that_were_promised() {
+fn access_command_encodings_are_stable() {
     let grant = access(&["* all job:*"], &[]);
     let mut expected = vec![1, 0x82, 11, 0x82, 0x81, 0x6B];
     expected.extend(b"* all job:*");

@@ -120,7 +120,7 @@ fn a_topic_that_cannot_be_created_is_refused_with_its_reason() {
 }
 
 #[test]
-fn a_node_takes_so_many_replicas_and_no_more() {
+fn node_enforces_replica_limit() {
     let mut state = cluster(2);
     let _ = apply(&mut state, &create("full", NODE_REPLICAS_MAX, 2));
     for refused in [
@@ -143,7 +143,7 @@ fn a_node_takes_so_many_replicas_and_no_more() {
 }
 
 #[test]
-fn configuration_changes_as_a_whole_or_not_at_all() {
+fn configuration_changes_are_atomic() {
     let mut state = cluster(1);
     let _ = apply(&mut state, &create("orders", 1, 1));
     let _ = apply(
@@ -313,7 +313,7 @@ fn an_old_copy_of_a_data_directory_cannot_register() {
 }
 
 #[test]
-fn producer_ids_are_given_out_once() {
+fn producer_ids_are_unique() {
     let mut state = MetadataState::new();
     let mut seen = BTreeSet::new();
     for count in [1, 1_000, 7] {
@@ -333,7 +333,7 @@ fn producer_ids_are_given_out_once() {
 }
 
 #[test]
-fn ids_that_run_out_are_refused() {
+fn allocation_is_refused_when_ids_are_exhausted() {
     let mut state = cluster(1);
     state.next_raft_group = group(u32::MAX - 1);
     assert_eq!(
@@ -381,7 +381,7 @@ fn register_schema(topic: &str, latest_version: u32, schema: &str) -> MetadataCo
 }
 
 #[test]
-fn a_schema_follows_the_one_that_it_was_checked_against() {
+fn schema_registration_requires_the_checked_version() {
     let mut state = cluster(1);
     let _ = state.apply(&create("orders", 1, 1));
     let id = TopicId::new(1);
@@ -435,7 +435,7 @@ fn together(topics_version: u64, commands: &[MetadataCommand]) -> MetadataComman
 }
 
 #[test]
-fn several_commands_have_their_effect_together_or_not_at_all() {
+fn transactions_are_atomic() {
     let mut state = cluster(1);
     let _ = state.apply(&create("orders", 1, 1));
     let before = (state.version(), state.topics_version());
@@ -458,7 +458,7 @@ fn several_commands_have_their_effect_together_or_not_at_all() {
 }
 
 #[test]
-fn what_was_worked_out_for_other_topics_is_not_carried_out() {
+fn transaction_for_a_stale_topics_version_is_refused() {
     let mut state = cluster(1);
     let seen = state.topics_version();
     let _ = state.apply(&create("orders", 1, 1));
@@ -472,7 +472,7 @@ fn what_was_worked_out_for_other_topics_is_not_carried_out() {
 }
 
 #[test]
-fn nothing_to_do_together_is_no_change() {
+fn empty_transaction_changes_nothing() {
     let mut state = cluster(1);
     let applied = state.apply(&together(0, &[]));
     assert_eq!(applied.outcome, MetadataOutcome::DoneTogether);

@@ -214,7 +214,7 @@ fn assert_sound(state: &MetadataState, groups_ever: &mut BTreeSet<RaftGroupId>) 
 
 proptest! {
     #[test]
-    fn every_state_is_sound_and_alike_on_every_node(
+    fn states_keep_their_invariants_and_agree_on_all_nodes(
         commands in prop::collection::vec(command(), 1..60),
         image_after in any::<prop::sample::Index>(),
     ) {
@@ -304,7 +304,7 @@ proptest! {
 }
 
 #[test]
-fn commands_have_the_bytes_that_were_promised() {
+fn command_encodings_are_stable() {
     assert_eq!(delete("ab").encode(), [1, 0x82, 4, 0x81, 0x62, b'a', b'b']);
     assert_eq!(
         create("t", 3, 1).encode(),

@@ -170,7 +170,7 @@ fn a_plan_with_one_wrong_move_changes_nothing() {
 }
 
 #[test]
-fn a_removed_node_is_gone_for_ever() {
+fn removal_of_a_node_is_permanent() {
     let mut state = one_partition();
     let removal = change(&state, &[(1, NodeDuty::Removed)], &[(GROUP, &[2, 3, 4])]);
     let _ = apply(&mut state, &removal);
@@ -223,7 +223,7 @@ fn a_partition_that_is_deleted_while_it_moves_is_gone() {
 }
 
 #[test]
-fn what_is_placed_while_others_move_makes_the_end_even() {
+fn placement_during_moves_ends_balanced() {
     let mut state = cluster(1);
     let _ = apply(&mut state, &create("orders", 4, 1));
     let _ = state.apply(&register(2, Lineage::first(1)));

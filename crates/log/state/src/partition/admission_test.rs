@@ -49,7 +49,7 @@ fn a_batch_sent_again_while_it_is_pending_waits_for_the_first_one() {
 }
 
 #[test]
-fn no_more_batches_of_a_producer_are_in_flight_than_are_remembered() {
+fn batches_in_flight_are_limited_to_the_remembered_number() {
     let mut replica = Replica::new();
     let mut pending = PendingBatches::new();
     for sequence in 0..5 {
@@ -188,7 +188,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
     #[test]
-    fn the_leader_foresees_what_apply_will_say(steps in prop::collection::vec(step(), 1..120)) {
+    fn admission_predicts_the_outcome_of_apply(steps in prop::collection::vec(step(), 1..120)) {
         let mut leader = Leader {
             replica: Replica::new(),
             pending: PendingBatches::new(),

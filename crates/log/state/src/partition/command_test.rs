@@ -80,7 +80,7 @@ fn a_batch_with_message_ids_is_cut_out_without_a_copy_as_well() {
 }
 
 #[test]
-fn control_commands_have_the_bytes_that_were_promised() {
+fn control_command_encodings_are_stable() {
     let trim = PartitionCommand::TrimTo {
         log_start: Offset::new(1_000),
     };
@@ -119,7 +119,7 @@ fn control_commands_have_the_bytes_that_were_promised() {
 }
 
 #[test]
-fn what_a_newer_program_wrote_is_named_as_such() {
+fn data_of_a_newer_release_is_reported_as_such() {
     let decode = |bytes: &'static [u8]| PartitionCommand::decode(&Bytes::from_static(bytes));
     assert!(matches!(
         decode(&[2, 3, 0, 0, 0, 0, 0, 0, 0, 0]),

@@ -48,7 +48,7 @@ fn assert_image_is_whole(replica: &Replica) {
 }
 
 #[test]
-fn the_old_log_goes_when_everything_in_it_is_rewritten() {
+fn old_log_is_purgeable_when_fully_rewritten() {
     let mut replica = Replica::new();
     append(&mut replica, 10);
     let begun_at = LogIndex::new(replica.next_index);
@@ -91,7 +91,7 @@ fn a_former_leader_cannot_disturb_a_run() {
 }
 
 #[test]
-fn a_run_is_due_when_it_is_worth_it_or_has_waited_long_enough() {
+fn compaction_is_due_by_dirty_share_or_by_age() {
     let mut replica = Replica::new();
     let config = compacting();
     let at = |minutes: i64| millis(minutes * MINUTE_MS);

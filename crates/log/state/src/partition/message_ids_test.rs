@@ -37,7 +37,7 @@ fn a_batch_with_a_known_id_changes_nothing() {
 }
 
 #[test]
-fn the_leader_says_where_known_records_are() {
+fn admission_returns_the_offsets_of_known_records() {
     let mut replica = Replica::new();
     let _ = replica.append(&small_batch(5, millis(0), None), millis(0));
     let _ = replica.append_identified(&["a", "b"], WINDOW_MS, millis(0));
@@ -52,7 +52,7 @@ fn the_leader_says_where_known_records_are() {
 }
 
 #[test]
-fn an_id_on_its_way_is_waited_for() {
+fn admission_waits_for_a_pending_message_id() {
     let mut replica = Replica::new();
     let mut pending = PendingBatches::new();
     pending.push_identified(Offset::ZERO, 1, &identified(&["a"]));
@@ -72,7 +72,7 @@ fn an_id_on_its_way_is_waited_for() {
 }
 
 #[test]
-fn an_id_counts_as_long_as_its_window() {
+fn message_id_expires_with_its_window() {
     let mut replica = Replica::new();
     let _ = replica.append_identified(&["a"], WINDOW_MS, millis(0));
     assert_eq!(
@@ -99,7 +99,7 @@ fn an_id_counts_as_long_as_its_window() {
 }
 
 #[test]
-fn ids_that_count_no_more_take_no_room() {
+fn expired_message_ids_free_their_space() {
     let mut replica = Replica::new();
     let empty = replica.state.encode().len();
     let _ = replica.append_identified(&["a", "b", "c"], WINDOW_MS, millis(0));
@@ -109,7 +109,7 @@ fn ids_that_count_no_more_take_no_room() {
 }
 
 #[test]
-fn no_more_ids_are_taken_than_can_be_remembered() {
+fn partition_enforces_message_id_limit() {
     let mut ids = MessageIds::default();
     let remember = |ids: &mut MessageIds, number: u128, at| {
         let id = MessageId::from_bytes(number.to_be_bytes());

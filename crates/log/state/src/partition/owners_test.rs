@@ -63,7 +63,7 @@ fn an_owner_appends_only_after_it_was_fenced_in() {
 }
 
 #[test]
-fn an_owner_whose_token_has_passed_on_appends_nothing() {
+fn superseded_owner_cannot_append() {
     let mut replica = Replica::new();
     let _ = replica.fence("sync", token(1));
     assert_eq!(replica.produce_owned(token(1), 0), appended(0, 1));
@@ -81,7 +81,7 @@ fn an_owner_whose_token_has_passed_on_appends_nothing() {
 /// Each producer of an owner begins at the first sequence. The second one must not be taken for the
 /// first, or its records would be treated as duplicates and lost.
 #[test]
-fn a_second_producer_of_an_owner_is_another_one() {
+fn second_producer_of_an_owner_gets_a_new_identity() {
     let mut replica = Replica::new();
     let id = ProducerId::owned(token(1)).get();
     let fenced_in = |end_offset, epoch| Outcome::Fenced {
@@ -106,7 +106,7 @@ fn a_second_producer_of_an_owner_is_another_one() {
 }
 
 #[test]
-fn an_owner_that_was_just_fenced_in_is_not_the_one_that_is_forgotten() {
+fn newest_owner_is_not_evicted() {
     let mut replica = Replica::new();
     for count in 1..=PARTITION_OWNERS_MAX as u64 {
         let _ = replica.fence(&format!("job-{count}"), token(count));
@@ -141,7 +141,7 @@ fn jobs_do_not_fence_one_another_and_share_no_token() {
 }
 
 #[test]
-fn tokens_that_no_coordinator_gives_out_are_refused() {
+fn invalid_tokens_are_refused() {
     let mut replica = Replica::new();
     for impossible in [0, u64::MAX, 1 << 56] {
         let impossible = FencingToken::new(impossible);
@@ -206,7 +206,7 @@ proptest! {
 }
 
 #[test]
-fn a_producer_without_owner_is_not_concerned() {
+fn producer_without_an_owner_is_not_fenced() {
     let mut replica = Replica::new();
     let _ = replica.fence("sync", token(1));
     assert_eq!(replica.produce(1, producer(1, 0, 0)), appended(0, 1));

@@ -19,7 +19,7 @@ fn a_batch_sent_again_keeps_its_offsets() {
 }
 
 #[test]
-fn five_batches_are_remembered_and_no_more() {
+fn only_the_last_five_batches_are_remembered() {
     let mut replica = Replica::new();
     for sequence in 0..6 {
         let _ = replica.produce(1, producer(1, 0, sequence));
@@ -95,7 +95,7 @@ fn an_unknown_producer_starts_at_zero() {
 }
 
 #[test]
-fn the_sequence_goes_on_at_zero_after_its_end() {
+fn sequence_wraps_around_to_zero() {
     let last = RememberedBatch {
         base_sequence: Sequence::new((1 << 31) - 2),
         record_count: 2,
@@ -129,7 +129,7 @@ fn a_silent_producer_is_forgotten_by_replicated_time_when_others_write() {
 }
 
 #[test]
-fn a_producer_that_comes_back_before_it_is_forgotten_goes_on() {
+fn producer_continues_if_it_returns_before_it_expires() {
     let mut replica = Replica::new();
     let first = small_batch(1, millis(0), Some(producer(1, 0, 0)));
     let second = small_batch(1, millis(0), Some(producer(1, 0, 1)));
@@ -141,7 +141,7 @@ fn a_producer_that_comes_back_before_it_is_forgotten_goes_on() {
 }
 
 #[test]
-fn of_too_many_producers_the_most_silent_one_is_forgotten() {
+fn least_recently_active_producer_is_evicted_at_the_limit() {
     let mut replica = Replica::new();
     let count = PARTITION_PRODUCERS_MAX as u64;
     for id in 0..count {

@@ -44,7 +44,7 @@ fn append(replica: &mut Replica, time: i64) {
 }
 
 #[test]
-fn intervals_go_by_age_from_the_front() {
+fn retention_by_age_deletes_the_oldest_intervals() {
     let state = intervals(&[100, 200, 200, 900]).state;
     let config = keep_ms(1_000);
     assert_eq!(state.retention_step(millis(1_100), &config), None);
@@ -55,7 +55,7 @@ fn intervals_go_by_age_from_the_front() {
 }
 
 #[test]
-fn nothing_goes_when_nothing_is_asked_for() {
+fn unlimited_retention_deletes_nothing() {
     let config = TopicConfig {
         retention_ms: None,
         retention_bytes: None,
@@ -89,7 +89,7 @@ fn an_open_interval_without_readable_records_is_closed() {
 }
 
 #[test]
-fn intervals_go_by_size_while_the_bound_stays_filled() {
+fn retention_by_size_keeps_at_least_the_limit() {
     let state = intervals(&[1, 2, 3, 4]).state;
     let interval = state.retained_bytes() / 4;
     let step = |bytes| state.retention_step(millis(0), &keep_bytes(bytes));
@@ -104,7 +104,7 @@ proptest! {
     /// Retention always comes to rest, loses no record that is young and inside the size bound, and
     /// leaves at most the interval that crosses the bound.
     #[test]
-    fn retention_keeps_what_it_promises_and_drops_the_rest(
+    fn retention_keeps_required_records_and_deletes_the_rest(
         intervals in prop::collection::vec((prop::collection::vec(0_i64..1_000, 1..4), any::<bool>()), 0..8),
         now in 0_i64..10_000,
         retention_ms in 1_000_u64..4_000,

@@ -135,7 +135,7 @@ fn the_first_batch_of_an_interval_has_an_index_row() {
 }
 
 #[test]
-fn index_rows_come_by_bytes_and_by_entries() {
+fn index_rows_are_written_by_bytes_and_by_entries() {
     let mut replica = Replica::new();
     let half = large_batch(OFFSET_INDEX_INTERVAL_BYTES as usize / 2, millis(0));
     let by_bytes = [1, 0, 1, 0, 1];

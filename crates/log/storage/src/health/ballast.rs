@@ -89,7 +89,7 @@ mod tests {
     use crate::disk::SimDisk;
 
     #[test]
-    fn space_is_held_back_once_and_given_back_once() {
+    fn ballast_is_reserved_once_and_released_once() {
         let disk = SimDisk::new();
         let mut config = StorageConfig::new("/data");
         config.disk_reserve_bytes = 3_000;

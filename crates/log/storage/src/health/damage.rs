@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn each_listener_hears_once_of_each_group_until_it_is_reset() {
+    fn damage_is_reported_once_per_listener_and_group_until_a_reset() {
         let damage = Damage::default();
         let (early, late) = (Heard::default(), Heard::default());
         damage.listen(listener(&early));

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn early_and_late_listeners_hear_of_the_first_failure_once() {
+    fn first_failure_is_reported_once_to_early_and_late_listeners() {
         let failure = FailureLatch::default();
         let calls = Arc::new(AtomicU32::new(0));
         let listener = |calls: &Arc<AtomicU32>| -> Listener {

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn trouble_that_lasts_is_logged_once_a_minute() {
+    fn lasting_sealing_failure_is_logged_once_a_minute() {
         let sealing_failures = SealingFailures::default();
         let logged =
             |second| sealing_failures.note(&StorageError::Closed, Duration::from_secs(second));

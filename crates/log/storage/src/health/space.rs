@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_stop_at_the_reserve_and_come_back_a_quarter_above_it() {
+    fn writes_stop_at_the_reserve_and_resume_a_quarter_above_it() {
         let meter = Meter::new(100, 1_000);
         for (free, accepts) in [
             (100, true),

@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn listeners_hear_of_every_change_and_first_how_it_is() {
+    fn listeners_get_the_current_pressure_and_every_change() {
         let gauge = gauge();
         gauge.observe_disk(true);
         let heard = Arc::new(Mutex::new(Vec::new()));

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_sent_comes_out_in_order_and_then_the_end() {
+    fn queue_delivers_in_order_and_then_closes() {
         let sum = Arc::default();
         let (sender, receiver) = queue();
         let other = sender.clone();
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_comes_in_time() {
+    fn receive_times_out_on_an_empty_queue() {
         let (_sender, receiver) = queue();
         let timeout = Some(Duration::from_millis(1));
         assert!(matches!(receiver.receive(timeout), Received::Nothing));
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_takes_any_more_is_completed_or_given_back() {
+    fn mutations_are_completed_or_returned_when_the_receiver_is_gone() {
         let sum = Arc::default();
         let (sender, receiver) = queue();
         assert!(sender.send(numbered(1, &sum)).is_none());

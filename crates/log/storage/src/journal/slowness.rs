@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_row_of_slow_writes_makes_a_slow_disk() {
+    fn only_consecutive_slow_writes_make_a_disk_slow() {
         let slowness = Slowness::default();
         let lasted = |now| slowness.lasted(ms(now), Duration::ZERO);
         slowness.observe(ms(0), ms(500));
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_under_way_counts_as_soon_as_it_is_slow() {
+    fn unfinished_write_counts_as_soon_as_it_is_slow() {
         let slowness = Slowness::default();
         assert_eq!(slowness.lasted(ms(100), ms(100)), Duration::ZERO);
         assert_eq!(slowness.lasted(ms(900), ms(900)), ms(900));

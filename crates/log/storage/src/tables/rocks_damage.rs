@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_is_whole_cut_short_or_damaged() {
+    fn write_ahead_log_is_classified_as_whole_truncated_or_damaged() {
         let log = [record(1, b"one"), record(2, b"two"), record(4, b"three")].concat();
         assert_eq!(end_of_log(&log), LogEnd::Whole);
         assert_eq!(end_of_log(&[]), LogEnd::Whole);
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_under_which_power_was_cut_keeps_nobody_from_opening() {
+    fn database_opens_after_a_torn_write() {
         let dir = TempDir::new().unwrap();
         let options = options::database(&StorageConfig::new(dir.path()));
         let db = open(&options, dir.path(), Vec::new).unwrap();
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_to_the_list_of_files_under_which_power_was_cut_keeps_nobody_from_opening() {
+    fn database_opens_after_a_torn_change_of_the_file_list() {
         let dir = TempDir::new().unwrap();
         let mut options = options::database(&StorageConfig::new(dir.path()));
         options.set_disable_auto_compactions(true);
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_names_its_file() {
+    fn table_file_is_found_in_an_error_message() {
         let message = "Corruption: block checksum mismatch in /data/tables/000009.sst offset 4";
         assert_eq!(table_file_in(message), Some("000009.sst"));
         assert_eq!(table_file_in("IO error: no space"), None);

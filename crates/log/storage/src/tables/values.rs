@@ -280,7 +280,7 @@ mod tests {
         }
 
         #[test]
-        fn no_bytes_make_a_decoder_panic(bytes: Vec<u8>) {
+        fn decoders_never_panic(bytes: Vec<u8>) {
             let key = EntryKey::new(RaftGroupId::new(1), LogIndex::new(1));
             prop_assert!(StoredEntry::decode(key, &bytes).is_err());
             let _ = decode_identity(&bytes);

@@ -66,7 +66,7 @@ fn no_segment_reaches_across_a_boundary() {
 }
 
 #[test]
-fn what_is_not_applied_stays_in_the_journal() {
+fn unapplied_entries_stay_in_the_journal() {
     on_both(|rig| {
         rig.append(7, 1..101, 1_000);
         rig.group(7).allow_sealing(index(40), &[]);
@@ -140,7 +140,7 @@ fn leftovers_that_have_grown_become_a_segment() {
 }
 
 #[test]
-fn the_space_of_purged_leftovers_comes_back() {
+fn space_of_purged_leftovers_is_freed() {
     on_both(|mut rig| {
         rig.config.segment_bytes_min = 32 << 10;
         rig.reopen();
@@ -208,7 +208,7 @@ fn a_purge_drops_whole_segments_and_hides_the_rest() {
 }
 
 #[test]
-fn a_purge_above_the_end_leaves_an_empty_log_that_goes_on_after_it() {
+fn purge_above_the_end_leaves_an_empty_log_that_continues_after_it() {
     on_both(|mut rig| {
         rig.append(7, 1..51, 1_000);
         rig.seal(7, &[50]);
@@ -235,7 +235,7 @@ fn a_purge_above_the_end_leaves_an_empty_log_that_goes_on_after_it() {
 }
 
 #[test]
-fn logs_of_no_one_and_one_entry_survive_a_reopen() {
+fn logs_with_zero_or_one_entry_survive_a_reopen() {
     on_both(|mut rig| {
         rig.durably(|done| rig.group(1).save_vote(Bytes::from_static(b"vote"), done));
         rig.append(2, 0..1, 0);
@@ -400,7 +400,7 @@ fn rows_belong_to_their_group() {
 }
 
 #[test]
-fn a_removed_group_is_gone_for_ever_and_others_are_not() {
+fn removal_of_a_group_is_permanent_and_spares_other_groups() {
     on_both(|mut rig| {
         for group in 1..3 {
             rig.append(group, 1..51, 1_000);

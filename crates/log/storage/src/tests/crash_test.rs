@@ -117,7 +117,7 @@ fn crash_with(inject: impl Fn(&Rig), style: CrashStyle, rows_kept: usize) {
 }
 
 #[test]
-fn the_scripted_life_uses_everything() {
+fn scripted_run_covers_every_operation() {
     let mut rig = rig();
     let mut model = Model::new();
     model.watch(&rig);
@@ -303,7 +303,7 @@ fn random_lives(seed: u64) {
 }
 
 #[test]
-fn random_lives_lose_nothing_acknowledged() {
+fn random_runs_lose_nothing_acknowledged() {
     for seed in 0..1_000 {
         let outcome = std::panic::catch_unwind(|| random_lives(seed));
         assert!(outcome.is_ok(), "seed {seed}");

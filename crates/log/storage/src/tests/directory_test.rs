@@ -39,7 +39,7 @@ fn identity_is_adopted_once_and_counts_starts() {
 }
 
 #[test]
-fn a_directory_that_was_wiped_is_another_one() {
+fn wiped_directory_gets_a_new_identity() {
     on_both(|mut before| {
         let (cluster, node) = (ClusterId::new([7; 16]), NodeId::new(3));
         let known = before.storage().adopt_identity(cluster, node).unwrap();
@@ -143,7 +143,7 @@ fn a_directory_of_an_older_version_is_refused() {
 }
 
 #[test]
-fn half_a_directory_is_refused() {
+fn incomplete_directory_is_refused() {
     for half in ["journal", "tables"] {
         let mut rig = Rig::new(World::real());
         rig.append(7, 1..3, 10);

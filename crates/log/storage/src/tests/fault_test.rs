@@ -148,7 +148,7 @@ fn a_write_that_waits_is_a_stall() {
 }
 
 #[test]
-fn writers_are_refused_before_the_disk_is_full_and_let_in_again() {
+fn writes_are_refused_before_the_disk_is_full_and_resume_later() {
     let mut rig = Rig::simulated();
     rig.close();
     rig.config.disk_reserve_bytes = 1 << 20;
@@ -226,7 +226,7 @@ fn a_flipped_bit_in_a_segment_file_is_found_at_the_read() {
 }
 
 #[test]
-fn what_a_crash_left_of_an_unfinished_segment_is_swept_away() {
+fn unfinished_segment_is_deleted_after_a_crash() {
     let mut rig = Rig::new(World::real());
     rig.append(7, 1..3, 10);
     rig.close();
@@ -409,7 +409,7 @@ fn a_journal_that_has_lost_its_end_is_refused_wherever_that_was() {
 }
 
 #[test]
-fn a_group_that_applies_nothing_more_leaves_the_others_their_room() {
+fn stalled_group_does_not_use_up_the_journal_of_others() {
     let rig = Rig::simulated();
     rig.append(7, 1..151, 1_000);
     for round in 0..30 {

@@ -36,7 +36,7 @@ fn spare_files(rig: &Rig) -> usize {
 }
 
 #[test]
-fn spare_files_give_way_to_records_and_to_those_who_need_them() {
+fn spare_files_are_released_when_space_is_needed() {
     for is_short in [true, false] {
         let rig = Rig::simulated();
         // Many writes, because a large one gets a file of its own size.
@@ -97,7 +97,7 @@ fn a_group_is_removed_on_a_full_disk_and_the_next_start_has_room() {
 }
 
 #[test]
-fn journal_files_come_back_although_nothing_can_be_sealed() {
+fn journal_files_are_released_even_if_nothing_can_be_sealed() {
     let rig = Rig::simulated();
     rig.append(7, 1..401, 1_000);
     rig.append(8, 1..101, 1_000);

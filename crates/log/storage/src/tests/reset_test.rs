@@ -87,7 +87,7 @@ fn a_reset_group_has_its_vote_and_nothing_else() {
 }
 
 #[test]
-fn a_log_that_began_anew_is_written_sealed_and_purged_like_any_other() {
+fn reset_log_is_written_sealed_and_purged_normally() {
     on_both(|mut rig| {
         grown(&rig);
         rig.durably(|done| rig.storage().reset_group(GROUP, done));
@@ -112,7 +112,7 @@ fn a_log_that_began_anew_is_written_sealed_and_purged_like_any_other() {
 }
 
 #[test]
-fn a_log_that_began_anew_may_begin_above_a_purge_point() {
+fn reset_log_may_begin_above_a_purge_point() {
     on_both(|mut rig| {
         grown(&rig);
         rig.durably(|done| rig.storage().reset_group(GROUP, done));
@@ -126,7 +126,7 @@ fn a_log_that_began_anew_may_begin_above_a_purge_point() {
 }
 
 #[test]
-fn what_was_on_its_way_when_a_group_was_reset_does_not_come_back() {
+fn changes_in_flight_do_not_survive_a_reset() {
     on_both(|mut rig| {
         grown(&rig);
         let log = rig.group(7);
@@ -163,7 +163,7 @@ fn reset_at(rig: &Rig, moment: Moment, anew: &[LogEntry]) {
 }
 
 #[test]
-fn a_read_that_a_reset_interrupts_is_of_the_new_log_alone() {
+fn read_interrupted_by_a_reset_returns_only_the_new_log() {
     let rig = Rig::simulated();
     rig.append(7, 1..61, 1_000);
     rig.seal(7, &[60]);
@@ -176,7 +176,7 @@ fn a_read_that_a_reset_interrupts_is_of_the_new_log_alone() {
 }
 
 #[test]
-fn what_the_sealer_was_making_when_the_group_was_reset_is_swept_away() {
+fn segment_in_progress_is_deleted_after_a_reset() {
     for moment in [Moment::Ingest, Moment::Flush, Moment::Scan] {
         println!("{moment:?}");
         let mut rig = Rig::simulated();
@@ -215,7 +215,7 @@ fn what_the_sealer_was_making_when_the_group_was_reset_is_swept_away() {
 }
 
 #[test]
-fn a_reset_outlives_the_release_of_the_file_that_held_it() {
+fn reset_survives_the_release_of_its_journal_file() {
     on_both(|mut rig| {
         grown(&rig);
         for _ in 0..2 {
@@ -411,7 +411,7 @@ fn stopped_reset(inject: impl FnOnce(&Rig), style: CrashStyle) -> bool {
 }
 
 #[test]
-fn a_damaged_group_is_as_damaged_or_new_after_a_crash() {
+fn damaged_group_is_unchanged_or_reset_after_a_crash() {
     let mut told = 0;
     for at in 0..8 {
         for fault in [Fault::StopBefore, Fault::StopAfter] {

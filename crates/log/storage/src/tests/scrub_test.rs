@@ -54,7 +54,7 @@ fn grown(world: World) -> Rig {
 }
 
 #[test]
-fn a_sound_store_is_read_over_and_over_and_nothing_is_found() {
+fn scrub_repeats_and_finds_nothing_in_an_intact_store() {
     for world in World::both() {
         let rig = grown(world);
         for passes in 1..4 {
@@ -75,7 +75,7 @@ fn a_sound_store_is_read_over_and_over_and_nothing_is_found() {
 }
 
 #[test]
-fn it_keeps_its_pace() {
+fn scrub_keeps_to_its_rate() {
     let mut rig = Rig::simulated();
     rig.append(7, 1..1_001, 1_000);
     rig.seal(7, &[]);
@@ -109,7 +109,7 @@ fn it_keeps_its_pace() {
 }
 
 #[test]
-fn it_can_be_switched_off() {
+fn scrub_can_be_disabled() {
     let mut rig = Rig::simulated();
     rig.config.scrub_bytes_per_second = 0;
     rig.reopen();
@@ -278,7 +278,7 @@ fn a_damaged_vote_in_a_full_journal_file_stops_the_node() {
 }
 
 #[test]
-fn damage_in_a_journal_file_where_nothing_counts_stops_nobody() {
+fn damage_to_obsolete_journal_frames_does_not_stop_the_node() {
     let rig = filled();
     let failed = watched(&rig);
     let oldest = journal_files(&rig).remove(0);

@@ -189,7 +189,7 @@ fn watch(log: &GroupLog) {
 }
 
 #[test]
-fn readers_never_see_two_lives_at_once_and_take_no_reset_for_damage() {
+fn readers_never_mix_logs_across_a_reset_or_report_it_as_damage() {
     let dir = tempfile::tempdir().unwrap();
     let storage = Storage::open(config(dir.path()), Seams::real()).unwrap();
     let log = |storage: &Storage, id| storage.group(RaftGroupId::new(id)).unwrap();
@@ -237,7 +237,7 @@ fn append_until_full(
 }
 
 #[test]
-fn what_finds_the_disk_full_waits_and_nothing_fails() {
+fn writes_wait_on_a_full_disk_and_do_not_fail() {
     let (disk, tables) = (SimDisk::new(), MemoryTables::new());
     let seams = Seams {
         disk: Arc::new(disk.clone()),

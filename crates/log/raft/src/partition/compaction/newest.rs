@@ -86,7 +86,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_knows_the_newest_offset_of_each_key(
+        fn newest_offset_of_each_key_is_kept(
             keys in prop::collection::vec(prop::collection::vec(0_u8..4, 0..3), 1..200),
         ) {
             let first = Offset::new(1_000);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_memory_has_an_end() {
+    fn memory_for_keys_is_bounded() {
         let mut newest = NewestOffsets::new(Offset::new(0), u64::MAX, 1_600);
         let stored_value =
             (0..).take_while(|key: &u64| newest.note(&key.to_be_bytes(), Offset::new(*key)));

@@ -67,7 +67,7 @@ fn without_effect(jobs: &mut Jobs, command: &JobCommand) -> JobOutcome {
 }
 
 #[test]
-fn the_first_owner_makes_the_job_and_gets_a_token() {
+fn first_owner_creates_the_job_and_gets_a_token() {
     let mut jobs = Jobs::default();
     assert_eq!(jobs.apply(&acquire_at("j", "a", 5)), acquired(1));
     let owner = the_job(&jobs).owner.as_ref().unwrap();
@@ -78,7 +78,7 @@ fn the_first_owner_makes_the_job_and_gets_a_token() {
 }
 
 #[test]
-fn a_job_is_not_given_to_a_second_owner_who_hears_of_the_first() {
+fn second_owner_is_refused_with_the_current_owner() {
     let mut jobs = Jobs::default();
     let _ = jobs.apply(&acquire("a"));
     let JobOutcome::Rejected(rejection) = without_effect(&mut jobs, &acquire("b")) else {
@@ -94,7 +94,7 @@ fn a_job_is_not_given_to_a_second_owner_who_hears_of_the_first() {
 }
 
 #[test]
-fn to_ask_again_as_the_owner_gives_the_same_token() {
+fn repeated_acquire_returns_the_same_token() {
     let mut jobs = Jobs::default();
     let _ = jobs.apply(&acquire("a"));
     let again = JobCommand::Acquire {
@@ -145,7 +145,7 @@ fn only_the_present_ownership_is_released() {
 }
 
 #[test]
-fn an_owner_that_asked_again_meanwhile_does_not_expire() {
+fn renewed_ownership_does_not_expire() {
     let mut jobs = Jobs::default();
     let _ = jobs.apply(&acquire("a"));
     let _ = jobs.apply(&acquire("a"));
@@ -177,7 +177,7 @@ fn a_job_that_was_forgotten_begins_with_a_greater_token() {
 }
 
 #[test]
-fn a_coordinator_holds_so_many_jobs_and_no_more() {
+fn coordinator_enforces_job_limit() {
     let mut jobs = Jobs::default();
     for number in 0..COORDINATOR_JOBS_MAX {
         let _ = jobs.apply(&acquire_at(&format!("j{number}"), "a", 0));
@@ -198,7 +198,7 @@ fn a_coordinator_holds_so_many_jobs_and_no_more() {
 }
 
 #[test]
-fn commands_have_the_bytes_that_were_promised() {
+fn command_encodings_are_stable() {
     let encoded = |command| CoordinatorCommand::Job(command).encode();
     let (j, a) = ([0x61, b'j'], [0x61, b'a']);
     let acquire_bytes = [

@@ -69,7 +69,7 @@ fn too_few_nodes_place_nothing() {
 
 proptest! {
     #[test]
-    fn replicas_are_distinct_and_uneven_nodes_come_closer(
+    fn replicas_are_distinct_and_reduce_imbalance(
         held in prop::collection::vec((0_u64..20, 0_u64..20), 1..8),
         partitions in 0_u32..60,
         replication_factor in 1_usize..8,

@@ -6,7 +6,7 @@ use crate::metadata::LeaderTransfer;
 use crate::metadata::test_commands::{apply, cluster, create};
 
 #[test]
-fn leaders_move_to_preferred_nodes_that_live() {
+fn leaders_move_to_running_preferred_nodes() {
     let mut state = cluster(3);
     let _ = apply(&mut state, &create("orders", 3, 3));
     let (one, two, three) = (NodeId::new(1), NodeId::new(2), NodeId::new(3));

@@ -105,7 +105,7 @@ fn coordinators(replication_factor: u32) -> MetadataCommand {
 }
 
 #[test]
-fn a_node_that_is_added_gets_its_share_and_others_get_nothing() {
+fn only_the_added_node_receives_replicas() {
     let mut state = cluster(3);
     let _ = apply(&mut state, &create("orders", 12, 3));
     join(&mut state, 4);
@@ -140,7 +140,7 @@ fn a_node_that_is_added_gets_a_share_of_each_topic() {
 }
 
 #[test]
-fn what_a_drained_node_held_is_spread_and_nothing_else_moves() {
+fn drain_moves_only_the_replicas_of_the_drained_node() {
     let mut state = cluster(4);
     let _ = apply(&mut state, &create("orders", 16, 3));
     let held = state.partitions_on(node(2)).count();
@@ -174,7 +174,7 @@ fn cancelling_a_drain_before_anything_has_moved_moves_little() {
 }
 
 #[test]
-fn a_dead_node_is_replaced_by_the_one_that_takes_its_place() {
+fn dead_node_is_replaced_by_its_substitute() {
     let mut state = cluster(3);
     let _ = apply(&mut state, &create("orders", 7, 3));
     let _ = apply(&mut state, &coordinators(3));
@@ -201,7 +201,7 @@ fn a_dead_node_is_replaced_by_the_one_that_takes_its_place() {
 }
 
 #[test]
-fn without_a_substitute_the_others_share_what_a_dead_node_held() {
+fn replicas_of_a_dead_node_are_spread_without_a_substitute() {
     let mut state = cluster(5);
     let _ = apply(&mut state, &create("orders", 10, 3));
     let held = state.partitions_on(node(5)).count();
@@ -249,7 +249,7 @@ fn coordinators_of_a_small_cluster_get_the_replicas_that_they_lack() {
 }
 
 #[test]
-fn what_cannot_be_planned_is_refused_with_its_reason() {
+fn impossible_goals_are_refused_with_a_reason() {
     let mut state = cluster(3);
     let _ = apply(&mut state, &create("orders", 3, 3));
     join(&mut state, 4);
@@ -441,7 +441,7 @@ proptest! {
     }
 
     #[test]
-    fn evening_out_copies_no_more_than_it_must(
+    fn rebalancing_copies_the_fewest_replicas(
         nodes in 2_u64..7,
         replication_factor in 1_u32..4,
         partitions in 1_u32..30,

@@ -28,7 +28,7 @@ fn wanted_of(state: &MetadataState, current: &[u64], responding: &[u64]) -> Vec<
 }
 
 #[test]
-fn voters_stay_while_they_can() {
+fn eligible_voters_are_kept() {
     let mut state = cluster(5);
     assert_eq!(wanted(&state, &[3, 4, 5]), [3, 4, 5]);
     give(&mut state, &[(4, NodeDuty::Spare)]);
@@ -49,7 +49,7 @@ fn active_nodes_take_the_place_of_voters_that_leave() {
 }
 
 #[test]
-fn a_node_that_does_not_answer_is_the_last_to_get_a_vote() {
+fn unresponsive_node_is_the_last_choice_as_a_voter() {
     let mut state = cluster(5);
     give(&mut state, &[(3, NodeDuty::Draining)]);
     assert_eq!(wanted_of(&state, &[1, 2, 3], &[1, 2, 3, 5]), [1, 2, 5]);
@@ -67,7 +67,7 @@ fn a_lone_founder_gets_two_more_voters() {
 }
 
 #[test]
-fn somebody_always_votes() {
+fn set_of_voters_is_never_empty() {
     let mut state = cluster(1);
     give(&mut state, &[(1, NodeDuty::Draining)]);
     assert_eq!(wanted(&state, &[1]), [1]);
@@ -75,7 +75,7 @@ fn somebody_always_votes() {
 
 proptest! {
     #[test]
-    fn what_is_wanted_stays_wanted(
+    fn wanted_voters_are_stable(
         duties in prop::collection::vec(0_usize..4, 1..9),
         current in prop::collection::btree_set(1_u64..9, 1..6),
     ) {

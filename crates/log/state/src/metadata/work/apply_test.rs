@@ -63,7 +63,7 @@ fn a_configuration_that_has_changed_since_it_was_read_is_not_replaced() {
 }
 
 #[test]
-fn a_request_stays_until_it_is_carried_out() {
+fn request_stays_until_it_is_handled() {
     let mut state = MetadataState::new();
     apply(&mut state, create()).unwrap();
     let request = || WorkCommand::Request {

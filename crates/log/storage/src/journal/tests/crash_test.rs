@@ -135,7 +135,7 @@ fn crash_styles(seed: u64) -> [CrashStyle; 4] {
 }
 
 #[test]
-fn the_script_shows_everything_and_recycles_files() {
+fn script_covers_every_operation_and_recycles_files() {
     let mut rig = Rig::new(SimDisk::new());
     let mut names = BTreeSet::new();
     for step in script() {
@@ -153,7 +153,7 @@ fn the_script_shows_everything_and_recycles_files() {
 }
 
 #[test]
-fn whatever_the_machine_was_doing_when_it_stopped_nothing_acknowledged_is_lost() {
+fn crash_at_any_operation_loses_nothing_acknowledged() {
     let mut rig = Rig::new(SimDisk::new());
     rig.run(&script());
     let operations = rig.disk.operations();
@@ -387,7 +387,7 @@ fn every_flipped_bit_of_the_last_acknowledged_write_stops_the_start() {
 }
 
 #[test]
-fn a_former_life_of_a_file_is_never_read() {
+fn earlier_generation_of_a_file_is_never_read() {
     // Fill files with entries of one group, release all of them, and reuse them.
     let mut rig = Rig::new(SimDisk::new());
     let mut index = 0;
@@ -473,7 +473,7 @@ fn a_newer_format_is_refused_by_name() {
 }
 
 #[test]
-fn the_disk_that_is_full_lets_votes_through_as_long_as_there_is_a_spare() {
+fn full_disk_accepts_votes_while_a_spare_file_exists() {
     let mut rig = Rig::new(SimDisk::new());
     rig.step(&Step::Append {
         group: 0,

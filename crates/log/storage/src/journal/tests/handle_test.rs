@@ -138,7 +138,7 @@ fn a_read_is_bounded_but_returns_at_least_one_entry() {
 }
 
 #[test]
-fn a_hole_is_refused_in_turn_and_changes_nothing() {
+fn append_with_a_gap_is_refused_in_order_and_changes_nothing() {
     let (journal, mut writer) = open(&SimDisk::new());
     let outcomes = Outcomes::default();
     journal.append(GROUP, vec![entry(1, 5, "five")], outcomes.of(0));
@@ -210,7 +210,7 @@ fn a_removed_group_stays_removed_until_it_is_forgotten() {
 }
 
 #[test]
-fn memory_holds_what_is_not_durable_and_the_newest_of_the_rest() {
+fn cache_keeps_unsynced_entries_and_the_newest_synced_ones() {
     let (journal, mut writer) = open(&SimDisk::new());
     let cached = |number| {
         journal
@@ -271,7 +271,7 @@ fn a_group_without_quorum_pins_no_file() {
 }
 
 #[test]
-fn a_file_with_more_than_may_be_copied_is_kept() {
+fn file_above_the_copy_limit_is_kept() {
     let (journal, mut writer) = open(&SimDisk::new());
     while journal.files().len() < 2 {
         let next = journal
@@ -297,7 +297,7 @@ fn a_file_with_more_than_may_be_copied_is_kept() {
 }
 
 #[test]
-fn a_file_is_not_judged_while_a_change_that_drops_something_is_in_flight() {
+fn file_is_not_released_while_a_dropping_change_is_in_flight() {
     let disk = SimDisk::new();
     let (journal, mut writer) = open(&disk);
     journal.save_vote(GROUP, Bytes::from("first"), nothing());
@@ -383,7 +383,7 @@ fn damage_that_a_reader_finds_is_not_served_and_ends_acknowledgements() {
 }
 
 #[test]
-fn a_failed_write_fails_everything_that_waits_and_all_that_comes() {
+fn failed_write_fails_all_pending_and_later_changes() {
     let disk = SimDisk::new();
     let (journal, mut writer) = open(&disk);
     let outcomes = Outcomes::default();
@@ -410,7 +410,7 @@ fn a_failed_write_fails_everything_that_waits_and_all_that_comes() {
 }
 
 #[test]
-fn what_comes_after_the_shutdown_is_told_so() {
+fn changes_after_the_shutdown_are_refused() {
     let disk = SimDisk::new();
     let (journal, mut writer) = open(&disk);
     let outcomes = Outcomes::default();
@@ -544,7 +544,7 @@ fn waiter() -> (Completion, Receiver<Result<(), StorageError>>) {
 }
 
 #[test]
-fn a_reset_leaves_the_vote_and_an_empty_log_that_begins_where_it_likes() {
+fn reset_keeps_the_vote_and_lets_the_log_begin_at_any_index() {
     let disk = SimDisk::new();
     let (journal, mut writer) = open(&disk);
     let outcomes = Outcomes::default();
@@ -567,7 +567,7 @@ fn a_reset_leaves_the_vote_and_an_empty_log_that_begins_where_it_likes() {
 }
 
 #[test]
-fn what_was_sealed_in_a_life_that_has_ended_releases_nothing() {
+fn seal_from_before_a_reset_releases_nothing() {
     let (journal, mut writer) = open(&SimDisk::new());
     journal.append(GROUP, vec![entry(1, 0, "a"), entry(1, 1, "b")], nothing());
     drop(journal.reset_group(GROUP, Life::new(1), nothing()));
@@ -581,7 +581,7 @@ fn what_was_sealed_in_a_life_that_has_ended_releases_nothing() {
 }
 
 #[test]
-fn an_entry_is_not_looked_for_where_one_of_a_former_life_is() {
+fn entry_is_not_read_from_its_place_before_a_reset() {
     let (journal, mut writer) = open(&SimDisk::new());
     // So large that the writer takes it alone, while the rest is queued already.
     journal.append(GROUP, vec![entry(1, 0, vec![7; 5 << 20])], nothing());
