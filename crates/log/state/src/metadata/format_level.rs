@@ -5,6 +5,8 @@
 /// this version only when every node can read it. A release that adds a command, or a field that must not be lost,
 /// has the next level.
 ///
+/// Levels 0 and 1 are released and frozen. Any new command or field needs level 2.
+///
 /// | level | adds |
 /// |---|---|
 /// | 0 | everything before format levels existed |
