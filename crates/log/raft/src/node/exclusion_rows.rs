@@ -31,8 +31,8 @@ impl RaftNode {
         let row = read_row(&notes, key)
             .await
             .map_err(|error| unreadable(error.to_string()))?;
-        let stored_value = row.map(decode).transpose();
-        stored_value.map_err(|error| unreadable(error.to_string()))
+        let stored = row.map(decode).transpose();
+        stored.map_err(|error| unreadable(error.to_string()))
     }
 
     /// Stores or deletes a value durably.

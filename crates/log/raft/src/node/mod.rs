@@ -233,11 +233,11 @@ impl RaftNode {
             if self.storage.is_removed(spec.id) {
                 return Ok(Opened::Removed);
             }
-            let stored_value = self.stored_stage(spec.id).await?;
-            if spec.is_new_member && stored_value.is_none() {
+            let stored = self.stored_stage(spec.id).await?;
+            if spec.is_new_member && stored.is_none() {
                 self.store_newcomer(spec.id).await?;
             }
-            let bootstrap = match stored_value {
+            let bootstrap = match stored {
                 None if spec.is_new_member => Bootstrap::Forbidden,
                 None => Bootstrap::Allowed,
                 Some(Stage::Newcomer | Stage::Rebuilding) => Bootstrap::Forbidden,
@@ -248,7 +248,7 @@ impl RaftNode {
             };
             match self.open_replica(&spec, bootstrap).await {
                 Ok(()) => {
-                    let is_whole = stored_value != Some(Stage::Rebuilding);
+                    let is_whole = stored != Some(Stage::Rebuilding);
                     if !is_whole {
                         self.resume_rebuild(spec, Stage::Rebuilding);
                     }

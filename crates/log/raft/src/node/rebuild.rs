@@ -315,8 +315,8 @@ impl RaftNode {
     /// Ensures that an empty replica never initializes its group, even after a restart.
     pub(super) async fn store_newcomer(&self, id: RaftGroupId) -> Result<(), OpenGroupError> {
         if self.is_empty(id) {
-            let stored_value = self.store_stage(id, Some(Stage::Newcomer)).await;
-            return stored_value.map_err(|error| OpenGroupError::Recovery {
+            let stored = self.store_stage(id, Some(Stage::Newcomer)).await;
+            return stored.map_err(|error| OpenGroupError::Recovery {
                 group: id,
                 reason: error.to_string(),
             });
@@ -344,8 +344,8 @@ impl RaftNode {
     /// Ends the rebuild of a removed group.
     pub(super) async fn forget_parked(&self, id: RaftGroupId) {
         self.parked.set(id, None);
-        let stored_value = self.stored_stage(id).await;
-        if !matches!(stored_value, Ok(None))
+        let stored = self.stored_stage(id).await;
+        if !matches!(stored, Ok(None))
             && let Err(error) = self.store_stage(id, None).await
         {
             tracing::warn!(group = %id, %error, "cannot delete the stored stage of a removed replica");

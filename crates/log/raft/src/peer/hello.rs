@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn node_that_lost_only_unregistered_starts_is_accepted() {
+    fn node_that_forgot_starts_before_its_registration_is_accepted() {
         let here = here();
         let old = Lineage::first(7);
         here.expect_start(PEER, old.current());

@@ -10,12 +10,21 @@ use crate::type_config::{Snapshot, SnapshotData, SnapshotMeta, Vote};
 /// A snapshot that has not been received completely yet.
 pub(super) struct IncomingSnapshot {
     pub(super) group: RaftGroupId,
-    pub(super) vote: Vote,
-    pub(super) meta: SnapshotMeta,
+    vote: Vote,
+    meta: SnapshotMeta,
     pub(super) image: BytesMut,
 }
 
 impl IncomingSnapshot {
+    pub(super) fn new(group: RaftGroupId, vote: Vote, meta: SnapshotMeta) -> Self {
+        Self {
+            group,
+            vote,
+            meta,
+            image: BytesMut::new(),
+        }
+    }
+
     /// Installs the snapshot in the replica. Called when all pieces were received.
     pub(super) async fn install(self, group: &Group) -> Reply {
         let snapshot = Snapshot {

@@ -4,7 +4,6 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::BytesMut;
 use flotilla_state::limits::NODE_REPLICAS_MAX;
 use flotilla_storage::Storage;
 use flotilla_types::{NodeId, RaftGroupId};
@@ -351,12 +350,7 @@ impl Connection {
 
     fn on_snapshot_head(&mut self, frame: &Frame) -> Result<(), DecodeError> {
         let (vote, meta) = decode_snapshot_head(frame.body.clone())?;
-        self.snapshot = Some(IncomingSnapshot {
-            group: frame.group,
-            vote,
-            meta,
-            image: BytesMut::new(),
-        });
+        self.snapshot = Some(IncomingSnapshot::new(frame.group, vote, meta));
         self.respond(frame, &Reply::Here);
         Ok(())
     }

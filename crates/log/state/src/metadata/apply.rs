@@ -27,7 +27,6 @@ const PRODUCER_ID_MAX: u64 = ProducerId::OWNED - 1;
 pub(super) type Effect = Result<(MetadataOutcome, Option<MetadataChange>), MetadataRejection>;
 
 impl MetadataState {
-    #[expect(clippy::too_many_lines, reason = "each command is one arm")]
     pub fn apply(&mut self, command: &MetadataCommand) -> Applied {
         let effect = match command {
             MetadataCommand::RegisterNode {

@@ -81,7 +81,7 @@ fn superseded_owner_cannot_append() {
 /// Each producer of an owner begins at the first sequence. The second one must not be taken for the
 /// first, or its records would be treated as duplicates and lost.
 #[test]
-fn second_producer_of_an_owner_gets_a_new_identity() {
+fn second_producer_of_an_owner_gets_a_new_epoch() {
     let mut replica = Replica::new();
     let id = ProducerId::owned(token(1)).get();
     let fenced_in = |end_offset, epoch| Outcome::Fenced {

@@ -82,7 +82,7 @@ impl Drop for QueueSender {
 }
 
 impl QueueReceiver {
-    /// Waits for the next change, up to `timeout` if there is one.
+    /// Waits for the next change, for at most `timeout` if it is set.
     pub(super) fn receive(&self, timeout: Option<Duration>) -> Received {
         let mut state = self.0.state.lock();
         loop {
