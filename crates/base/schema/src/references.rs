@@ -7,6 +7,7 @@
 use std::collections::{HashMap, HashSet};
 
 use jsonschema::{Uri, uri};
+use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
 use crate::draft::Draft;
@@ -185,20 +186,13 @@ impl<'a> References<'a> {
 }
 
 fn percent_decoded(text: &str) -> Option<String> {
-    let mut decoded = Vec::with_capacity(text.len());
-    let mut bytes = text.bytes();
-    while let Some(byte) = bytes.next() {
-        if byte != b'%' {
-            decoded.push(byte);
-            continue;
-        }
-        let digits = [bytes.next()?, bytes.next()?].map(|digit| char::from(digit).to_digit(16));
-        let [Some(high), Some(low)] = digits else {
-            return None;
-        };
-        decoded.push(u8::try_from(high * 16 + low).ok()?);
+    // The library keeps an invalid escape as it is.
+    let mut escapes = text.split('%').skip(1).map(str::as_bytes);
+    let is_hex = |digits: &[u8]| digits.iter().all(u8::is_ascii_hexdigit);
+    if !escapes.all(|rest| rest.get(..2).is_some_and(is_hex)) {
+        return None;
     }
-    String::from_utf8(decoded).ok()
+    Some(percent_decode_str(text).decode_utf8().ok()?.into_owned())
 }
 
 #[cfg(test)]

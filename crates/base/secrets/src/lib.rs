@@ -14,6 +14,7 @@ use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use data_encoding::HEXLOWER;
 use flotilla_encoding::read_text;
 
 pub use reference::{read_secret_file, read_secret_variable};
@@ -160,9 +161,8 @@ impl Key {
     fn new(text: &str) -> Self {
         let key = digest(&SHA256, text.as_bytes());
         let id = digest(&SHA256, key.as_ref());
-        let id = id.as_ref()[..4].iter().map(|byte| format!("{byte:02x}"));
         Self {
-            id: id.collect(),
+            id: HEXLOWER.encode(&id.as_ref()[..4]),
             key: RandomizedNonceKey::new(&AES_256_GCM, key.as_ref())
                 .expect("invariant: a hash has the length of a key"),
         }
