@@ -1,60 +1,42 @@
 //! Incremental decoding of UTF-16 with a byte-order mark.
 
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
+
 /// Converts UTF-16 to UTF-8. The input can be split at any byte.
-#[derive(Clone, Debug)]
 pub struct Utf16Decoder {
-    read_unit: fn([u8; 2]) -> u16,
-    /// The first byte of an incomplete code unit.
-    half_unit: Option<u8>,
-    /// The first half of an incomplete surrogate pair.
-    high_surrogate: Option<u16>,
+    decoder: Decoder,
+    /// Length of the incomplete code unit or surrogate pair at the end of the input. The library does not expose it.
+    pending_bytes: usize,
 }
 
 impl Utf16Decoder {
     /// Creates a decoder for text that starts with a byte-order mark, which is 2 bytes long. `None` if there is
     /// no mark.
     pub fn of(text: &[u8]) -> Option<Self> {
-        let read_unit = match text {
-            [0xff, 0xfe, ..] => u16::from_le_bytes,
-            [0xfe, 0xff, ..] => u16::from_be_bytes,
-            _ => return None,
-        };
+        let (encoding, _) = Encoding::for_bom(text).filter(|(encoding, _)| *encoding != UTF_8)?;
         Some(Self {
-            read_unit,
-            half_unit: None,
-            high_surrogate: None,
+            decoder: encoding.new_decoder_without_bom_handling(),
+            pending_bytes: 0,
         })
     }
 
     /// Decodes `bytes` and appends the result to `text`. Returns whether the input is valid.
     #[must_use]
     pub fn decode(&mut self, bytes: &[u8], text: &mut Vec<u8>) -> bool {
-        for byte in bytes {
-            let Some(first) = self.half_unit.take() else {
-                self.half_unit = Some(*byte);
-                continue;
-            };
-            let unit = (self.read_unit)([first, *byte]);
-            let units = match self.high_surrogate.take() {
-                Some(high) => [Some(high), Some(unit)],
-                None if (0xd800..0xdc00).contains(&unit) => {
-                    self.high_surrogate = Some(unit);
-                    continue;
-                }
-                None => [None, Some(unit)],
-            };
-            for character in char::decode_utf16(units.into_iter().flatten()) {
-                let Ok(character) = character else {
-                    return false;
-                };
-                text.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
-            }
-        }
-        true
+        let decoder = &mut self.decoder;
+        let Some(capacity) = decoder.max_utf8_buffer_length_without_replacement(bytes.len()) else {
+            return false;
+        };
+        let mut decoded = String::with_capacity(capacity);
+        let (result, _) = decoder.decode_to_string_without_replacement(bytes, &mut decoded, false);
+        self.pending_bytes += bytes.len();
+        self.pending_bytes -= 2 * decoded.encode_utf16().count();
+        text.extend_from_slice(decoded.as_bytes());
+        result == DecoderResult::InputEmpty
     }
 
     /// Whether no code unit or surrogate pair is incomplete.
     pub const fn is_at_end(&self) -> bool {
-        self.half_unit.is_none() && self.high_surrogate.is_none()
+        self.pending_bytes == 0
     }
 }
