@@ -12,7 +12,6 @@ mod bounded_text;
 mod compatibility;
 mod document;
 mod draft;
-mod engine;
 mod error;
 mod formats;
 mod keywords;
@@ -26,10 +25,8 @@ mod reduction;
 mod references;
 mod schema;
 mod subschemas;
-mod targets;
-mod unique_items;
 mod unused;
-mod violation;
+mod validation;
 
 #[cfg(test)]
 mod hostile_test;
@@ -46,4 +43,4 @@ pub use compatibility::{Incompatibilities, Incompatibility, check_compatible};
 pub use error::SchemaError;
 pub use schema::Schema;
 pub use unused::Warning;
-pub use violation::{Violation, Violations};
+pub use validation::violation::{Violation, Violations};

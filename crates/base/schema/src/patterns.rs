@@ -6,11 +6,11 @@ use regex::RegexBuilder;
 
 use crate::SchemaError;
 use crate::bounded_text::bounded;
-use crate::engine;
 use crate::limits::{
     SCHEMA_PATTERN_BYTES_MAX, SCHEMA_PATTERN_PROGRAM_BYTES_MAX, SCHEMA_PATTERNS_MAX,
     SCHEMA_PROGRAMS_BYTES_MAX,
 };
+use crate::validation::engine;
 
 /// The smallest size limit that is tried, in bytes.
 const SMALLEST_PROGRAM_BYTES: usize = 4 << 10;

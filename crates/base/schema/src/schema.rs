@@ -11,11 +11,9 @@ use crate::document::{Document, TARGET};
 use crate::draft::Draft;
 use crate::limits::{SCHEMA_BYTES_MAX, SCHEMA_DEPTH_MAX, SCHEMA_NODES_MAX, VIOLATIONS_MAX};
 use crate::pointer::join;
-use crate::targets::{Targets, TooDeep};
-use crate::{
-    SchemaError, Violation, Violations, Warning, engine, meta_schema, reach, reduction, targets,
-    unused, violation,
-};
+use crate::validation::targets::{Targets, TooDeep};
+use crate::validation::{engine, targets, violation};
+use crate::{SchemaError, Violation, Violations, Warning, meta_schema, reach, reduction, unused};
 
 /// Maximum size of a payload, in bytes, for which all violations are reported. The library stores every violation,
 /// so for larger payloads only the first one is requested.

@@ -5,10 +5,11 @@ use serde_json::Value;
 use super::judge::Judge;
 use super::types::TypeSet;
 use super::writer::Writer;
+use crate::Schema;
 use crate::bounded_text::bounded;
 use crate::document::nodes;
 use crate::pointer::join;
-use crate::{Schema, engine, targets};
+use crate::validation::{engine, targets};
 
 /// Number of values behind references that are validated in one step of the comparison.
 const REFERRED_NODES_A_STEP: u64 = 50;

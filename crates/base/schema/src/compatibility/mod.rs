@@ -65,7 +65,7 @@ use flotilla_types::SchemaCompatibility;
 use crate::Schema;
 use crate::limits::VIOLATIONS_MAX;
 use crate::pointer::DisplayPointer;
-use crate::violation::write_list;
+use crate::validation::violation::write_list;
 use judge::{Judge, Reads};
 
 /// A reason for which two schemas are not compatible.

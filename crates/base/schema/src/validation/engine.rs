@@ -9,8 +9,8 @@ use crate::document::{Document, TARGET};
 use crate::draft::Draft;
 use crate::limits::SCHEMA_PATTERN_PROGRAM_BYTES_MAX;
 use crate::pointer::DisplayPointer;
-use crate::targets::{CompiledTarget, Link, Targets};
-use crate::unique_items;
+use crate::validation::targets::{CompiledTarget, Link, Targets};
+use crate::validation::unique_items;
 
 /// Maximum memory of a running regular expression in bytes. Most of them use little of it. If the memory is too
 /// small, states are computed again: with 256 KiB, `[a-z]{1,990}` takes a minute per megabyte.

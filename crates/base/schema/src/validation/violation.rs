@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::bounded_text::bounded;
 use crate::document::TARGET;
 use crate::pointer::DisplayPointer;
-use crate::targets::Targets;
+use crate::validation::targets::Targets;
 
 /// A violation of one rule of the schema.
 #[derive(Clone, Debug, PartialEq, Eq)]
