@@ -1,7 +1,9 @@
 //! The checksum of a batch: CRC-32C over all bytes after the checksum field.
 
 use crate::BatchError;
-use crate::header::BatchHeader;
+
+/// The position of the first byte after the checksum field.
+const CHECKSUMMED_START: usize = 21;
 
 /// Whether the checksum must be verified, or was already verified by the source of the bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,7 +14,7 @@ pub(crate) enum ChecksumCheck {
 
 /// Computes the checksum of a whole batch. The value of its checksum field is ignored.
 pub(crate) fn compute(batch: &[u8]) -> u32 {
-    crc32c::crc32c(&batch[BatchHeader::CHECKSUMMED_START..])
+    crc32c::crc32c(&batch[CHECKSUMMED_START..])
 }
 
 /// Compares the checksum of a whole batch with the stored one.

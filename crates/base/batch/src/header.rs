@@ -90,7 +90,6 @@ impl BatchHeader {
     pub(crate) const BYTES: usize = 61;
     /// The length field counts the bytes after this position.
     const LENGTH_END: usize = 12;
-    pub(crate) const CHECKSUMMED_START: usize = 21;
 
     /// The total length of the batch at the start of `bytes`, according to its header. It is within the limit,
     /// but may exceed the available bytes.

@@ -20,6 +20,7 @@
 
 mod builder;
 mod checksum;
+mod codecs;
 mod compaction;
 mod compression;
 mod cursor;

@@ -8,16 +8,52 @@ use reqwest::{Client, Response, StatusCode, Url, redirect};
 use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 
-use crate::issuer::FetchFailure;
 use crate::issuer_config::IssuerConfig;
-use crate::key_set::KeySet;
+use crate::key_set::{KeySet, KeySetError};
 use crate::sanitized::SanitizedText;
 use crate::strict_json::parse_object;
 
 /// Time limit for fetching keys, including discovery.
 const FETCH_LIMIT: Duration = Duration::from_secs(5);
 /// Maximum size of a document, in bytes.
-pub(crate) const DOCUMENT_BYTES_MAX: usize = 256 << 10;
+const DOCUMENT_BYTES_MAX: usize = 256 << 10;
+
+/// Why keys could not be fetched.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FetchFailure {
+    #[error("the issuer is unreachable: {reason}")]
+    Unreachable { reason: String },
+    #[error("the issuer did not answer within {seconds} seconds")]
+    TookTooLong { seconds: u64 },
+    #[error("the issuer answered with HTTP status {status} instead of 200")]
+    Status { status: u16 },
+    #[error("the issuer's document is larger than {DOCUMENT_BYTES_MAX} bytes")]
+    TooLarge,
+    #[error("the discovery document is not a JSON object with issuer and jwks_uri")]
+    NotADiscovery,
+    #[error("the discovery document belongs to a different issuer, {seen}")]
+    OtherIssuer { seen: SanitizedText },
+    #[error("keys cannot be fetched from {url}: use https, or http on this machine only")]
+    AddressRefused { url: SanitizedText },
+    #[error(transparent)]
+    Keys(#[from] KeySetError),
+}
+
+impl FetchFailure {
+    /// The value of the metric label.
+    pub(crate) const fn label(&self) -> &'static str {
+        match self {
+            Self::Unreachable { .. } => "unreachable",
+            Self::TookTooLong { .. } => "took_too_long",
+            Self::Status { .. } => "status",
+            Self::TooLarge => "too_large",
+            Self::NotADiscovery => "not_a_discovery",
+            Self::OtherIssuer { .. } => "other_issuer",
+            Self::AddressRefused { .. } => "address_refused",
+            Self::Keys(_) => "bad_keys",
+        }
+    }
+}
 
 /// Fetches the keys of one issuer.
 pub(crate) struct Fetcher {

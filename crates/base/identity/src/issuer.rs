@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::algorithm::Algorithm;
-use crate::fetch::{DOCUMENT_BYTES_MAX, Fetcher};
+use crate::clock::Clock;
+use crate::fetch::{FetchFailure, Fetcher};
 use crate::issuer_config::IssuerConfig;
-use crate::issuers::Clock;
-use crate::key_set::{KEY_ID_BYTES_MAX, KeySet, KeySetError};
+use crate::key_set::{KEY_ID_BYTES_MAX, KeySet};
 use crate::metrics::IssuerMetrics;
 use crate::refused::{TokenRefused, seconds_between};
 use crate::sanitized::SanitizedText;
@@ -30,43 +30,6 @@ const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Interval at which the metric for the age of the keys is updated.
 const AGE_INTERVAL: Duration = Duration::from_secs(5);
-
-/// Why keys could not be fetched.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum FetchFailure {
-    #[error("the issuer is unreachable: {reason}")]
-    Unreachable { reason: String },
-    #[error("the issuer did not answer within {seconds} seconds")]
-    TookTooLong { seconds: u64 },
-    #[error("the issuer answered with HTTP status {status} instead of 200")]
-    Status { status: u16 },
-    #[error("the issuer's document is larger than {DOCUMENT_BYTES_MAX} bytes")]
-    TooLarge,
-    #[error("the discovery document is not a JSON object with issuer and jwks_uri")]
-    NotADiscovery,
-    #[error("the discovery document belongs to a different issuer, {seen}")]
-    OtherIssuer { seen: SanitizedText },
-    #[error("keys cannot be fetched from {url}: use https, or http on this machine only")]
-    AddressRefused { url: SanitizedText },
-    #[error(transparent)]
-    Keys(#[from] KeySetError),
-}
-
-impl FetchFailure {
-    /// The value of the metric label.
-    pub(crate) const fn label(&self) -> &'static str {
-        match self {
-            Self::Unreachable { .. } => "unreachable",
-            Self::TookTooLong { .. } => "took_too_long",
-            Self::Status { .. } => "status",
-            Self::TooLarge => "too_large",
-            Self::NotADiscovery => "not_a_discovery",
-            Self::OtherIssuer { .. } => "other_issuer",
-            Self::AddressRefused { .. } => "address_refused",
-            Self::Keys(_) => "bad_keys",
-        }
-    }
-}
 
 /// The current state of an issuer.
 #[derive(Clone, Debug, PartialEq, Eq)]

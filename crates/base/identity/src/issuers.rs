@@ -8,20 +8,17 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::checks::{Checks, finding, is_expired, issuer_of};
+use crate::clock::Clock;
 use crate::explanation::{Check, Finding};
 use crate::fetch::Fetcher;
 use crate::issuer::{Issuer, IssuerStatus};
 use crate::issuer_config::{IssuerConfig, IssuerConfigError};
 use crate::metrics::{self, Accepted};
-use crate::refused::TokenRefused;
+use crate::refused::{TOKEN_BYTES_MAX, TokenRefused};
 use crate::sanitized::{OrMissing, SanitizedText};
 use crate::token_cache::{GoodToken, TokenCache, TokenHash};
-use crate::unverified_token::{TOKEN_BYTES_MAX, UnverifiedToken};
+use crate::unverified_token::UnverifiedToken;
 use crate::verified_token::VerifiedToken;
-
-/// Returns the current time. The clock should match those of the issuers: if it is slower by more than the
-/// leeway, expired tokens are accepted; if it is faster, valid tokens are refused.
-pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// Why token verification cannot be started.
 #[derive(Debug, thiserror::Error)]

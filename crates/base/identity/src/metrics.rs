@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 
-use crate::issuer::FetchFailure;
+use crate::fetch::FetchFailure;
 use crate::key_set::KeySet;
 use crate::refused::TokenRefused;
 

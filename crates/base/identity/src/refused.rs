@@ -4,7 +4,9 @@ use flotilla_types::Timestamp;
 
 use crate::explanation::Check;
 use crate::sanitized::{OrMissing, SanitizedText};
-use crate::unverified_token::TOKEN_BYTES_MAX;
+
+/// Maximum size of a token, in bytes. It must fit into a request header.
+pub(crate) const TOKEN_BYTES_MAX: usize = 8 << 10;
 
 /// The check that failed, with the value that was checked. It never contains the token or its signature.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

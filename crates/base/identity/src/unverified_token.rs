@@ -5,12 +5,10 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use flotilla_types::Timestamp;
 use serde_json::Value;
 
-use crate::refused::{ClaimFault, TokenRefused};
+use crate::refused::{ClaimFault, TOKEN_BYTES_MAX, TokenRefused};
 use crate::sanitized::SanitizedText;
 use crate::strict_json::{JsonFault, Members, parse_object};
 
-/// Maximum size of a token, in bytes. It must fit into a request header.
-pub(crate) const TOKEN_BYTES_MAX: usize = 8 << 10;
 /// The last second of the year 9999. Greater values are invalid.
 const SECONDS_MAX: i64 = 253_402_300_799;
 
