@@ -6,10 +6,11 @@ use crate::checksum::{self, ChecksumCheck};
 use crate::limits::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX};
 use crate::{BatchError, Compression};
 
-const MAGIC: u8 = 2;
+pub(crate) const MAGIC: u8 = 2;
 
 const CODEC_BITS: u16 = 0b111;
 const LOG_APPEND_TIME_BIT: u16 = 1 << 3;
+const TRANSACTIONAL_BIT: u16 = 1 << 4;
 
 /// Value of the producer fields in a batch without a producer, and of the leader epoch in a batch that no
 /// leader has written to its log.
@@ -67,6 +68,32 @@ impl TimestampType {
     pub fn parse(text: &str) -> Option<Self> {
         let mut all = [Self::Create, Self::LogAppend].into_iter();
         all.find(|kind| kind.as_str() == text)
+    }
+}
+
+/// The fields that identify the kind of a batch, read without validating the batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BatchFormat {
+    magic: u8,
+    attributes: u16,
+}
+
+impl BatchFormat {
+    /// `None` if `batch` ends before these fields do.
+    pub fn peek(batch: &[u8]) -> Option<Self> {
+        Some(Self {
+            magic: *batch.get(16)?,
+            attributes: u16::from_be_bytes(*batch.get(21..)?.first_chunk()?),
+        })
+    }
+
+    /// Whether the batch has message format 2.
+    pub const fn has_supported_magic(self) -> bool {
+        self.magic == MAGIC
+    }
+
+    pub const fn is_transactional(self) -> bool {
+        self.attributes & TRANSACTIONAL_BIT != 0
     }
 }
 

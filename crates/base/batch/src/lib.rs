@@ -24,6 +24,7 @@ mod codecs;
 mod compaction;
 mod compression;
 mod cursor;
+mod empty_batch;
 mod error;
 mod header;
 pub mod limits;
@@ -35,8 +36,9 @@ mod varint;
 pub use builder::BatchBuilder;
 pub use compaction::StoredRecord;
 pub use compression::Compression;
+pub use empty_batch::empty_batch;
 pub use error::{BatchError, RecordError};
-pub use header::{BatchProducer, TimestampType};
+pub use header::{BatchFormat, BatchProducer, TimestampType};
 pub use record::{Header, Record};
 pub use record_batch::{BatchContents, RecordBatch};
 

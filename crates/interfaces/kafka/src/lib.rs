@@ -14,7 +14,6 @@
 mod acl;
 mod apis;
 mod connection;
-mod empty_batch;
 mod errors;
 mod frame;
 mod group_names;

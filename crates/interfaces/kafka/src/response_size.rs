@@ -52,13 +52,12 @@ fn truncate(pieces: &mut Vec<Bytes>, mut left: usize) {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_batch::{BatchBuilder, Compression};
+    use flotilla_batch::{BatchBuilder, Compression, empty_batch};
     use flotilla_types::{Offset, Timestamp};
     use proptest::collection::vec;
     use proptest::prelude::*;
 
     use super::*;
-    use crate::empty_batch::empty_batch;
 
     /// With a value of this length. Without one, it is only a header.
     fn batch(length: usize) -> Vec<u8> {

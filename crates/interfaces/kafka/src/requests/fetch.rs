@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use flotilla_batch::empty_batch;
 use flotilla_client::{
     BatchQuery, BatchReader, Client, ClientError, Offset, PartitionIndex, StoredBatches,
 };
@@ -12,7 +13,6 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::topic_key::TopicKey;
 use super::{Call, Exchange, Handled};
-use crate::empty_batch::empty_batch;
 use crate::errors::KafkaError;
 use crate::reader::{Read, Reader};
 use crate::response_size::limit_size;

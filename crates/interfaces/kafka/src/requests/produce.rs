@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use flotilla_batch::BatchFormat;
 use flotilla_client::{
     ClientError, ErrorCode, PartitionIndex, SentBatch, StoredBatch, Timestamp, TopicName,
 };
@@ -14,11 +15,6 @@ use super::{Call, Outcome};
 use crate::errors::KafkaError;
 use crate::reader::{Malformed, Reader};
 
-/// The part of a batch that is looked at (KIP-98).
-const MAGIC_AT: usize = 16;
-const MAGIC: u8 = 2;
-const ATTRIBUTES_AT: usize = 22;
-const IS_TRANSACTIONAL: u8 = 0x10;
 /// Instead of an offset or a time.
 const ABSENT: i64 = -1;
 
@@ -97,10 +93,10 @@ async fn send_batch(
     batch: Option<Bytes>,
     limit: Duration,
 ) -> Result<SentBatch, Fault> {
-    let batch = batch.filter(|batch| batch.len() > ATTRIBUTES_AT);
-    let batch = batch
+    let batch = batch.unwrap_or_default();
+    let format = BatchFormat::peek(&batch)
         .ok_or_else(|| unsupported(KafkaError::INVALID_RECORD, "the record batch is incomplete"))?;
-    if batch[MAGIC_AT] != MAGIC {
+    if !format.has_supported_magic() {
         let message =
             "record batches of Kafka 0.11 and later are supported, which is message format 2";
         return Err(unsupported(
@@ -108,7 +104,7 @@ async fn send_batch(
             message,
         ));
     }
-    if batch[ATTRIBUTES_AT] & IS_TRANSACTIONAL != 0 {
+    if format.is_transactional() {
         let message = "transactions are not supported";
         return Err(unsupported(KafkaError::INVALID_REQUEST, message));
     }

@@ -4,14 +4,15 @@
 //! tombstones that have expired, no stored batch takes them there.
 
 use bytes::{BufMut, Bytes};
-use flotilla_client::Offset;
+use flotilla_types::Offset;
 
-const MAGIC: u8 = 2;
+use crate::header::MAGIC;
+
 /// The leader epoch, the magic byte and the checksum.
 const UNCHECKED_BYTES: usize = 9;
 
 /// Covers `count` offsets from `start` on, at least one and at most as many as a batch can.
-pub(crate) fn empty_batch(start: Offset, count: u64) -> Bytes {
+pub fn empty_batch(start: Offset, count: u64) -> Bytes {
     let mut checked = Vec::new();
     checked.put_i16(0); // attributes
     checked.put_i32(i32::try_from(count).unwrap_or(i32::MAX) - 1);
@@ -29,12 +30,11 @@ pub(crate) fn empty_batch(start: Offset, count: u64) -> Bytes {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_batch::RecordBatch;
-
     use super::*;
+    use crate::RecordBatch;
 
     #[test]
-    fn it_is_a_header_that_ends_with_the_gap() {
+    fn empty_batch_is_a_header_that_covers_the_gap() {
         let batch = empty_batch(Offset::new(7), 3);
         assert_eq!(batch.len(), RecordBatch::HEADER_BYTES);
         assert_eq!(batch[..12], [0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 49]);
