@@ -14,7 +14,7 @@ use crate::{
 const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 
 #[test]
-fn a_built_batch_is_what_a_reader_sees() {
+fn built_batch_parses_to_the_same_records() {
     for compression in Compression::ALL {
         let built = batch(compression);
         assert_eq!(built.base_offset(), Offset::ZERO);
@@ -26,7 +26,7 @@ fn a_built_batch_is_what_a_reader_sees() {
 }
 
 #[test]
-fn time_may_run_backwards_inside_a_batch() {
+fn timestamps_may_decrease_within_a_batch() {
     let batch = batch(Compression::Snappy);
     let millis: Vec<_> = batch
         .records()
@@ -64,7 +64,7 @@ fn the_estimate_is_the_size_without_compression() {
 }
 
 #[test]
-fn records_that_compression_would_not_shrink_stay_as_they_are() {
+fn incompressible_records_stay_uncompressed() {
     for compression in Compression::ALL {
         let mut builder = BatchBuilder::new(compression);
         builder.push(NOW, None, Some(b"x"), &[]).unwrap();
@@ -109,7 +109,7 @@ fn the_largest_record_that_is_allowed_fits_a_batch() {
 }
 
 #[test]
-fn a_record_over_the_limit_leaves_the_builder_as_it_was() {
+fn oversized_record_leaves_the_builder_unchanged() {
     let mut builder = BatchBuilder::new(Compression::None);
     builder.push(NOW, None, Some(b"before"), &[]).unwrap();
     let estimated_bytes = builder.estimated_bytes();
@@ -184,7 +184,7 @@ fn a_batch_stops_growing_at_its_limits() {
 }
 
 #[test]
-fn a_producer_that_the_fields_cannot_hold_is_refused() {
+fn out_of_range_producer_is_refused() {
     for producer in [
         BatchProducer {
             id: ProducerId::new(u64::MAX),

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stream_without_end_is_read_no_further_than_the_limit() {
+    fn endless_stream_is_read_only_up_to_the_limit() {
         assert_eq!(read_bounded(io::repeat(0), 0).unwrap(), None);
         let largest = io::repeat(0).take(BATCH_DECOMPRESSED_BYTES_MAX as u64);
         let records = read_bounded(largest, usize::MAX).unwrap().unwrap();

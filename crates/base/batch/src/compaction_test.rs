@@ -28,7 +28,7 @@ fn compressions() -> impl Strategy<Value = Compression> {
 
 proptest! {
     #[test]
-    fn what_is_kept_stays_as_it_was(
+    fn retained_records_are_unchanged(
         records in prop::collection::vec((any::<bool>(), any::<Option<Vec<u8>>>()), 1..40),
         compression in compressions(),
     ) {

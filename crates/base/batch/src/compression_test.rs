@@ -36,7 +36,7 @@ fn codecs_have_the_names_and_numbers_of_the_format() {
 }
 
 #[test]
-fn what_was_compressed_comes_back() {
+fn compression_round_trips() {
     let text = "the quick brown fox ".repeat(20_000);
     for compression in Compression::ALL {
         for length in [0, 1, 100, 32 << 10, (32 << 10) + 1, text.len()] {
@@ -52,7 +52,7 @@ fn what_was_compressed_comes_back() {
 }
 
 #[test]
-fn a_compressed_stream_cut_short_anywhere_is_refused() {
+fn truncated_compressed_stream_is_refused() {
     for compression in COMPRESSING {
         let whole = batch(compression).as_bytes().slice(61..);
         for length in 0..whole.len() {
@@ -69,7 +69,7 @@ fn a_compressed_stream_cut_short_anywhere_is_refused() {
 }
 
 #[test]
-fn bytes_behind_the_compressed_stream_are_refused() {
+fn bytes_after_the_compressed_stream_are_refused() {
     for compression in COMPRESSING {
         let longer = [&batch(compression).as_bytes()[61..], &[0; 5]].concat();
         let error = replace_records(&batch(compression), &longer)
@@ -83,7 +83,7 @@ fn bytes_behind_the_compressed_stream_are_refused() {
 }
 
 #[test]
-fn a_damaged_stream_is_an_error_or_other_records_but_never_a_panic() {
+fn damaged_stream_causes_no_panic() {
     for compression in COMPRESSING {
         let whole = batch(compression).as_bytes().slice(61..);
         let mut refused = 0;
@@ -120,7 +120,7 @@ fn a_decompression_bomb_is_refused() {
 
 /// Frames that make 64 GiB together, none of which says how much it holds.
 #[test]
-fn a_bomb_that_hides_its_size_is_read_no_further_than_the_limit() {
+fn bomb_without_a_declared_size_is_read_only_up_to_the_limit() {
     let mut encoder = zstd::Encoder::new(Vec::new(), 1).unwrap();
     encoder.write_all(&vec![0; 4 << 20]).unwrap();
     let frame = encoder.finish().unwrap();
@@ -145,7 +145,7 @@ fn raw_snappy_is_read_as_well_as_framed() {
 }
 
 #[test]
-fn a_snappy_block_cannot_claim_what_it_does_not_hold() {
+fn snappy_block_with_an_excessive_declared_length_is_refused() {
     let claims_four_gib = [0xff, 0xff, 0xff, 0xff, 0x0f, 0x00];
     let framed = [
         b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01".as_slice(),
@@ -160,7 +160,7 @@ fn a_snappy_block_cannot_claim_what_it_does_not_hold() {
 }
 
 #[test]
-fn the_best_compressed_snappy_block_is_within_what_one_is_believed_to_hold() {
+fn snappy_block_with_the_highest_ratio_is_accepted() {
     let zeros = vec![0; 1 << 20];
     let raw = snap::raw::Encoder::new().compress_vec(&zeros).unwrap();
     assert_eq!(Compression::Snappy.decompress(&raw).unwrap(), zeros);

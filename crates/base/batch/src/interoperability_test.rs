@@ -115,7 +115,7 @@ fn encode_by_theirs(
 }
 
 #[test]
-fn our_batches_are_read_by_others() {
+fn reference_library_reads_our_batches() {
     for compression in Compression::ALL {
         for producer in [None, Some(producer())] {
             let mut builder = BatchBuilder::new(compression);
@@ -152,7 +152,7 @@ fn our_batches_are_read_by_others() {
 }
 
 #[test]
-fn batches_of_others_are_read_by_us() {
+fn batches_of_the_reference_library_are_parsed() {
     for compression in Compression::ALL {
         for producer in [None, Some(producer())] {
             let to_encode: Vec<_> = records()
@@ -182,7 +182,7 @@ fn batches_of_others_are_read_by_us() {
 }
 
 #[test]
-fn both_sides_write_the_same_bytes_where_nothing_is_compressed() {
+fn uncompressed_batches_equal_those_of_the_reference_library() {
     let mut builder = BatchBuilder::new(Compression::None);
     for Record {
         timestamp,

@@ -1,6 +1,6 @@
 //! Record batches: the unit in which records are produced, replicated, stored and fetched.
 //!
-//! The format is Kafka's RecordBatch, version 2. A producer builds a batch once, and its bytes are passed on
+//! The format is Kafka's RecordBatch, version 2. A producer builds a batch once, and its bytes are forwarded
 //! unchanged. The leader writes only the base offset and the leader epoch, which the checksum does not cover.
 //!
 //! ```text

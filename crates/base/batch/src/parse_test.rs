@@ -21,7 +21,7 @@ fn golden() -> Bytes {
 }
 
 #[test]
-fn fields_are_read_from_where_the_format_puts_them() {
+fn header_fields_are_read_at_their_positions() {
     let batch = RecordBatch::parse(golden()).unwrap();
     assert_eq!(batch.base_offset(), Offset::new(7));
     assert_eq!(batch.end_offset(), Offset::new(9));
@@ -52,7 +52,7 @@ fn fields_are_read_from_where_the_format_puts_them() {
 }
 
 #[test]
-fn a_batch_cut_short_anywhere_is_refused() {
+fn truncated_batch_is_refused() {
     for compression in Compression::ALL {
         let whole = batch(compression).into_bytes();
         for length in 0..whole.len() {
@@ -74,7 +74,7 @@ fn a_batch_cut_short_anywhere_is_refused() {
 }
 
 #[test]
-fn every_flipped_bit_is_noticed_unless_the_leader_may_change_it() {
+fn flipped_bits_are_detected_outside_the_leader_fields() {
     let original = batch(Compression::None);
     let values = |batch: &RecordBatch| -> Vec<_> {
         batch
@@ -123,7 +123,7 @@ fn a_wrong_checksum_is_noticed_unless_the_bytes_are_trusted() {
 }
 
 #[test]
-fn bytes_behind_the_batch_are_refused() {
+fn bytes_after_the_batch_are_refused() {
     let mut bytes = BytesMut::from(batch(Compression::Zstd).as_bytes().as_ref());
     bytes.extend_from_slice(&[0]);
     let error = RecordBatch::parse(bytes.freeze()).unwrap_err();
@@ -134,7 +134,7 @@ fn bytes_behind_the_batch_are_refused() {
 }
 
 #[test]
-fn a_row_of_batches_is_cut_into_batches() {
+fn concatenated_batches_are_split() {
     let batches = Compression::ALL.map(batch);
     let mut row = BytesMut::new();
     for (batch, offset) in batches.iter().zip(0..) {
@@ -152,7 +152,7 @@ fn a_row_of_batches_is_cut_into_batches() {
 }
 
 #[test]
-fn a_stamped_batch_keeps_its_checksum_and_moves_its_records() {
+fn stamping_keeps_the_checksum_and_shifts_the_offsets() {
     let unstamped = batch(Compression::Lz4);
     assert_eq!(unstamped.leader_epoch(), LeaderEpoch::new(0));
     let mut out = BytesMut::from(b"before".as_slice());
@@ -173,7 +173,7 @@ fn a_stamped_batch_keeps_its_checksum_and_moves_its_records() {
 }
 
 #[test]
-fn an_epoch_that_the_field_cannot_hold_is_stamped_as_the_last_one() {
+fn out_of_range_epoch_is_stamped_as_the_maximum() {
     let mut out = BytesMut::new();
     batch(Compression::None).stamp_into(Offset::ZERO, LeaderEpoch::new(u64::MAX), &mut out);
     let stamped = RecordBatch::parse(out.freeze()).unwrap();
@@ -181,7 +181,7 @@ fn an_epoch_that_the_field_cannot_hold_is_stamped_as_the_last_one() {
 }
 
 #[test]
-fn the_log_may_set_one_time_for_all_records() {
+fn log_append_time_applies_to_all_records() {
     let attributes_of_log_append_time = 1_u16 << 3;
     let bytes = overwrite(
         batch(Compression::None).as_bytes(),
@@ -205,7 +205,7 @@ fn refuse(start: usize, field: &[u8]) -> BatchError {
 }
 
 #[test]
-fn lengths_that_no_batch_has_are_refused() {
+fn invalid_batch_lengths_are_refused() {
     for length in [i32::MIN, -1, 0, 48] {
         let error = refuse(8, &length.to_be_bytes());
         assert!(matches!(error, BatchError::Length { .. }), "{error}");
@@ -247,7 +247,7 @@ fn transactional_control_and_unknown_attributes_are_refused() {
 }
 
 #[test]
-fn counts_out_of_range_or_at_odds_with_the_offsets_are_refused() {
+fn invalid_record_counts_are_refused() {
     for count in [i32::MIN, -1, 0, BATCH_RECORDS_MAX as i32 + 1, i32::MAX] {
         let error = refuse(57, &count.to_be_bytes());
         assert!(matches!(error, BatchError::RecordCount { .. }), "{error}");
@@ -263,7 +263,7 @@ fn counts_out_of_range_or_at_odds_with_the_offsets_are_refused() {
 }
 
 #[test]
-fn offsets_and_epochs_that_no_log_has_are_refused() {
+fn invalid_offsets_and_epochs_are_refused() {
     for base_offset in [-1, i64::MIN, i64::MAX, i64::MAX - 2] {
         let error = refuse(0, &base_offset.to_be_bytes());
         assert!(matches!(error, BatchError::BaseOffset { .. }), "{error}");

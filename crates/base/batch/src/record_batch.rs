@@ -1,4 +1,4 @@
-//! An encoded record batch, which is validated once and then passed on as bytes.
+//! An encoded record batch, which is validated once and then forwarded as bytes.
 
 use std::fmt;
 

@@ -74,7 +74,7 @@ fn records_of_an_uncompressed_batch_share_its_bytes() {
 }
 
 #[test]
-fn the_largest_record_is_found_whatever_it_is_made_of() {
+fn largest_record_counts_key_value_and_headers() {
     for compression in Compression::ALL {
         let contents = batch(compression).verify_records().unwrap();
         let (key, value, headers) = ("ship-1".len(), 12 * 19, "tracea1trace".len());
@@ -112,7 +112,7 @@ fn a_count_that_does_not_fit_the_records_is_refused() {
 }
 
 #[test]
-fn a_count_that_the_bytes_cannot_hold_is_refused_before_room_is_made() {
+fn excessive_count_is_refused_before_allocation() {
     let error = miscounted(100_000).records().unwrap_err();
     assert!(
         matches!(
@@ -133,7 +133,7 @@ fn a_count_that_the_bytes_cannot_hold_is_refused_before_room_is_made() {
 }
 
 #[test]
-fn a_record_cut_short_anywhere_is_refused() {
+fn truncated_record_is_refused() {
     let whole = batch(Compression::None)
         .as_bytes()
         .slice(RecordBatch::HEADER_BYTES..);
@@ -145,7 +145,7 @@ fn a_record_cut_short_anywhere_is_refused() {
 }
 
 #[test]
-fn lengths_below_null_and_beyond_the_record_are_refused() {
+fn invalid_field_lengths_are_refused() {
     for length in [-2, i64::from(i32::MIN)] {
         let key = [&[0, 0, 0], varints(&[length, -1, 0]).as_slice()].concat();
         assert_eq!(fault(&record(&key)), RecordError::NegativeLength);
@@ -164,7 +164,7 @@ fn lengths_below_null_and_beyond_the_record_are_refused() {
 }
 
 #[test]
-fn integers_beyond_their_type_are_refused() {
+fn overflowing_integers_are_refused() {
     let wide_length = [&[0, 0, 0], varints(&[1 << 31]).as_slice(), &[1, 0]].concat();
     assert_eq!(fault(&record(&wide_length)), RecordError::VarintOverflow);
     let endless = [[0].as_slice(), &[0xff; 11]].concat();
@@ -172,7 +172,7 @@ fn integers_beyond_their_type_are_refused() {
 }
 
 #[test]
-fn fields_that_must_follow_from_the_batch_are_checked() {
+fn redundant_record_fields_are_checked() {
     assert_eq!(fault(&record(&[1, 0, 0, 1, 1, 0])), RecordError::Attributes);
     assert_eq!(
         fault(&record(&[0, 0, 2, 1, 1, 0])),
@@ -211,7 +211,7 @@ fn the_latest_timestamp_is_taken_from_the_records() {
 }
 
 #[test]
-fn what_stands_beside_an_absent_producer_id_is_dropped() {
+fn epoch_and_sequence_without_a_producer_id_are_dropped() {
     let sound = single();
     for (epoch, sequence) in [(0_i16, -1_i32), (0, 0), (-1, 7), (3, -5)] {
         let fields = [&epoch.to_be_bytes()[..], &sequence.to_be_bytes()].concat();
@@ -223,7 +223,7 @@ fn what_stands_beside_an_absent_producer_id_is_dropped() {
 }
 
 #[test]
-fn a_sound_batch_is_stored_as_it_came() {
+fn valid_batch_is_stored_unchanged() {
     let sent = batch(Compression::Zstd);
     let contents = sent.verify_records().unwrap();
     let stored = sent.clone().normalized(&contents);
@@ -241,7 +241,7 @@ fn header_counts_out_of_range_are_refused() {
 }
 
 #[test]
-fn header_keys_that_are_no_text_are_refused() {
+fn non_utf_8_header_keys_are_refused() {
     let null = [&[0, 0, 0, 1, 1], varints(&[1, -1, -1]).as_slice()].concat();
     assert_eq!(fault(&record(&null)), RecordError::NegativeLength);
     let binary = [&[0, 0, 0, 1, 1], varints(&[1, 1]).as_slice(), &[0xff, 1]].concat();
@@ -268,7 +268,7 @@ fn a_record_over_the_limit_is_refused_even_where_it_compresses_well() {
 }
 
 #[test]
-fn headers_that_would_swell_in_memory_are_refused() {
+fn headers_that_need_too_much_memory_are_refused() {
     let records_per_batch = (BATCH_HEADERS_MAX / RECORD_HEADERS_MAX) as u32 + 1;
     let mut records = Vec::new();
     for position in 0..records_per_batch {

@@ -45,7 +45,7 @@ prop_compose! {
 
 proptest! {
     #[test]
-    fn records_come_out_as_they_went_in(
+    fn records_round_trip(
         compression in select(Compression::ALL.as_slice()),
         mut records in vec(any_record(), 1..20),
         producer in option::of(any_producer()),
@@ -75,7 +75,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_are_no_batch(bytes: Vec<u8>) {
+    fn arbitrary_bytes_are_refused(bytes: Vec<u8>) {
         let bytes = Bytes::from(bytes);
         prop_assert!(RecordBatch::parse(bytes.clone()).is_err());
         prop_assert!(RecordBatch::parse_trusted(bytes.clone()).is_err());
@@ -83,7 +83,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_records_under_a_sound_header_never_panic(
+    fn arbitrary_records_with_a_valid_header_cause_no_panic(
         compression in select(Compression::ALL.as_slice()),
         records: Vec<u8>,
     ) {

@@ -108,21 +108,21 @@ fn blocks(file: &[u8]) -> Result<Vec<PemBlock>, PemError> {
     let mut blocks = Vec::new();
     let mut rest: &str = &text;
     let line_of = |rest: &str| text[..text.len() - rest.len()].matches('\n').count() + 1;
-    let fault = |rest: &str, reason| PemError::Line {
+    let error = |rest: &str, reason| PemError::Line {
         line: line_of(rest),
         reason,
     };
     while let Some(at) = rest.find(BEGIN) {
-        check_between(&rest[..at]).map_err(|(at, reason)| fault(&rest[at..], reason))?;
+        check_between(&rest[..at]).map_err(|(at, reason)| error(&rest[at..], reason))?;
         rest = &rest[at..];
-        let unended = || fault(rest, "the block that begins here has no matching END line");
+        let unended = || error(rest, "the block that begins here has no matching END line");
         let (label, behind) = rest[BEGIN.len()..].split_once(DASHES).ok_or_else(unended)?;
         let (body, behind) = behind.split_once(END).ok_or_else(unended)?;
         let behind = behind.strip_prefix(label).ok_or_else(unended)?;
         let behind = behind.strip_prefix(DASHES).ok_or_else(unended)?;
         if body.contains("\\n") {
             let reason = "the file contains \\n as text: replace it with line breaks";
-            return Err(fault(rest, reason));
+            return Err(error(rest, reason));
         }
         if label.contains('\n') || body.contains(BEGIN) {
             return Err(unended());
@@ -139,7 +139,7 @@ fn blocks(file: &[u8]) -> Result<Vec<PemBlock>, PemError> {
         });
         rest = behind;
     }
-    check_between(rest).map_err(|(at, reason)| fault(&rest[at..], reason))?;
+    check_between(rest).map_err(|(at, reason)| error(&rest[at..], reason))?;
     Ok(blocks)
 }
 
@@ -166,13 +166,13 @@ mod tests {
     const ONE: &str = "-----BEGIN CERTIFICATE-----\nAAAA\nBBBB\n-----END CERTIFICATE-----\n";
 
     fn lines(file: &str) -> Result<Vec<usize>, String> {
-        let found = pem_certificates(file.as_bytes()).map_err(|fault| fault.to_string())?;
+        let found = pem_certificates(file.as_bytes()).map_err(|error| error.to_string())?;
         assert!(found.iter().all(|block| block.text == ONE), "{found:?}");
         Ok(found.iter().map(|block| block.line).collect())
     }
 
     #[test]
-    fn every_certificate_counts_however_the_file_was_put_together() {
+    fn all_certificates_of_a_concatenated_file_are_read() {
         let joined = ONE.trim_end().repeat(2);
         let indented = ONE.replace('\n', "\n  ");
         let old = ONE.replace("CERT", "X509 CERT");
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_vanish_is_a_fault_at_its_line() {
+    fn malformed_blocks_are_reported_with_their_line() {
         for (file, expected) in [
             (
                 format!("{ONE}----BEGIN CERTIFICATE-----\nAAAA\n"),
@@ -234,18 +234,18 @@ mod tests {
             ("plain".to_owned(), "it contains no certificate"),
             ("0\u{82}".to_owned(), "it contains no certificate"),
         ] {
-            let fault = lines(&file).unwrap_err();
-            assert!(fault.starts_with(expected), "{file:?}: {fault}");
-            assert!(!fault.contains("AAAA"), "{fault}");
+            let error = lines(&file).unwrap_err();
+            assert!(error.starts_with(expected), "{file:?}: {error}");
+            assert!(!error.contains("AAAA"), "{error}");
         }
         assert_eq!(pem_certificates(b"\x30\x82\x01\x00"), Err(PemError::Binary));
     }
 
     #[test]
-    fn an_encrypted_key_is_told_from_none() {
+    fn encrypted_and_missing_keys_have_different_errors() {
         let key = |label: &str, body: &str| {
             let file = format!("-----BEGIN {label}-----\n{body}\n-----END {label}-----");
-            pem_private_key(file.as_bytes()).map_err(|fault| fault.to_string())
+            pem_private_key(file.as_bytes()).map_err(|error| error.to_string())
         };
         assert_eq!(
             key("EC PRIVATE KEY", "AAAA").unwrap().label,
@@ -262,8 +262,8 @@ mod tests {
             ("OPENSSH PRIVATE KEY", "AAAA", "SSH"),
             ("CERTIFICATE", "AAAA", "no private key"),
         ] {
-            let fault = key(label, body).unwrap_err();
-            assert!(fault.contains(expected), "{label}: {fault}");
+            let error = key(label, body).unwrap_err();
+            assert!(error.contains(expected), "{label}: {error}");
         }
     }
 }

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_say_how_text_is_encoded_and_are_no_part_of_it() {
+    fn byte_order_marks_select_the_encoding_and_are_removed() {
         let utf_16 = |units: &[u16], bytes: fn(u16) -> [u8; 2]| {
             let units = units.iter().flat_map(|unit| bytes(*unit));
             units.collect::<Vec<u8>>()
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_says_why() {
+    fn undecodable_bytes_are_refused_with_the_reason() {
         assert_eq!(read_text(b"a\nb\n\xe4"), Err(NotText::Utf8 { line: 3 }));
         assert_eq!(read_text(b"a\0b\0"), Err(NotText::Unmarked));
         assert_eq!(read_text(b"\0a\0b"), Err(NotText::Unmarked));

@@ -235,7 +235,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_makes_the_parser_fail_in_another_way(text in "[a-z0-9 .'\"()\\[\\]{}<>=!&|?:,+*/%\\\\\n-]{0,40}|.{0,30}") {
+        fn arbitrary_expressions_cause_no_panic(text in "[a-z0-9 .'\"()\\[\\]{}<>=!&|?:,+*/%\\\\\n-]{0,40}|.{0,30}") {
             if Filter::parse(&text).is_ok() {
                 accepts(&text, "");
             }

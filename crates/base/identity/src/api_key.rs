@@ -35,7 +35,7 @@ pub struct ApiKeyId(String);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct ApiKeyHash([u8; 32]);
 
-/// Why a text is not a valid API key. This does not reveal whether the key exists.
+/// Why a string is not a valid API key. This does not reveal whether the key exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApiKeyError {
     #[error("not an API key: API keys begin with {PREFIX} and have {TEXT_BYTES} characters")]
@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_known_by_its_hash_alone() {
+    fn key_is_identified_by_its_hash() {
         let (key, hash) = ApiKey::generate();
         let (other, _) = ApiKey::generate();
         let kept = ApiKeyHash::from_bytes(*hash.as_bytes());
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn the_form_is_fixed() {
+    fn key_format_is_stable() {
         let (key, _) = ApiKey::generate();
         let text = key.reveal();
         assert_eq!(text.len(), 64);
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_never_the_same_and_use_all_characters() {
+    fn generated_keys_are_unique_and_use_all_characters() {
         let keys: Vec<_> = (0..500).map(|_| ApiKey::generate().0).collect();
         let ids: HashSet<_> = keys.iter().map(ApiKey::id).collect();
         assert_eq!(ids.len(), keys.len());
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn every_mistyped_character_is_told_from_an_unknown_key() {
+    fn mistyped_characters_are_detected() {
         let (key, _) = ApiKey::generate();
         for at in 0..TEXT_BYTES {
             let mut text = key.reveal().to_owned().into_bytes();
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_not_a_key() {
+    fn malformed_keys_are_refused() {
         let (key, _) = ApiKey::generate();
         let long = "flk_".repeat(10_000);
         let spaced = format!(" {}", key.reveal());
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn debug_texts_have_no_secret_in_them() {
+    fn debug_output_omits_secrets() {
         let (key, hash) = ApiKey::generate();
         let shown = format!("{key:?} {hash:?}");
         assert!(shown.contains(key.id().as_str()));

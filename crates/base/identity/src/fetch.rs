@@ -13,8 +13,8 @@ use crate::key_set::{KeySet, KeySetError};
 use crate::sanitized::SanitizedText;
 use crate::strict_json::parse_object;
 
-/// Time limit for fetching keys, including discovery.
-const FETCH_LIMIT: Duration = Duration::from_secs(5);
+/// Timeout for fetching keys, including discovery.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a document, in bytes.
 const DOCUMENT_BYTES_MAX: usize = 256 << 10;
 
@@ -83,13 +83,13 @@ impl Fetcher {
     }
 
     pub(crate) async fn fetch(&self) -> Result<KeySet, FetchFailure> {
-        let fetched = tokio::time::timeout(FETCH_LIMIT, self.fetch_unlimited()).await;
+        let fetched = tokio::time::timeout(FETCH_TIMEOUT, self.fetch_without_timeout()).await;
         fetched.unwrap_or(Err(FetchFailure::TookTooLong {
-            seconds: FETCH_LIMIT.as_secs(),
+            seconds: FETCH_TIMEOUT.as_secs(),
         }))
     }
 
-    async fn fetch_unlimited(&self) -> Result<KeySet, FetchFailure> {
+    async fn fetch_without_timeout(&self) -> Result<KeySet, FetchFailure> {
         let url = match &self.config.jwks_url {
             Some(configured) => self.configured(configured)?,
             None => self.discover().await?,

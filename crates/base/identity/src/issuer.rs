@@ -22,12 +22,12 @@ use crate::metrics::IssuerMetrics;
 use crate::refused::{TokenRefused, seconds_between};
 use crate::sanitized::SanitizedText;
 
-/// Maximum time that a caller waits for keys that are being fetched. It is shorter than the time limit of a
+/// Maximum time that a caller waits for keys that are being fetched. It is shorter than the timeout of a
 /// fetch, so that a slow issuer does not block connections.
-const WAIT_LIMIT: Duration = Duration::from_secs(2);
-/// Pause after the first failed fetch. It doubles with each further failure, up to [`PAUSE_MAX`].
-const PAUSE_MIN: Duration = Duration::from_millis(250);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Delay after the first failed fetch. It doubles with each further failure, up to [`RETRY_DELAY_MAX`].
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(250);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 /// Interval at which the metric for the age of the keys is updated.
 const AGE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -172,7 +172,7 @@ impl Issuer {
                 Err(_) => failures_in_a_row + 1,
             };
             self.on_fetched(outcome);
-            self.pause(self.pause_after(failures_in_a_row)).await;
+            self.wait(self.delay_after(failures_in_a_row)).await;
         }
     }
 
@@ -222,19 +222,19 @@ impl Issuer {
         }
     }
 
-    fn pause_after(&self, failures_in_a_row: u32) -> Duration {
+    fn delay_after(&self, failures_in_a_row: u32) -> Duration {
         match failures_in_a_row.checked_sub(1) {
             None => self.config.refresh_interval,
-            Some(doublings) => PAUSE_MIN
+            Some(doublings) => RETRY_DELAY_MIN
                 .saturating_mul(2_u32.saturating_pow(doublings))
-                .min(PAUSE_MAX)
+                .min(RETRY_DELAY_MAX)
                 .min(self.config.refresh_interval),
         }
     }
 
     /// Waits until the next fetch is due or requested.
-    async fn pause(&self, pause: Duration) {
-        let end = Instant::now() + pause;
+    async fn wait(&self, delay: Duration) {
+        let end = Instant::now() + delay;
         loop {
             self.tell_age();
             let tick = end.min(Instant::now() + AGE_INTERVAL);
@@ -263,7 +263,7 @@ impl Issuer {
             self.known.subscribe()
         };
         // If the issuer is slow or unreachable, the known keys are used.
-        let _ = timeout(WAIT_LIMIT, news.changed()).await;
+        let _ = timeout(WAIT_TIMEOUT, news.changed()).await;
     }
 
     /// Requests a fetch, unless the last request was too recent.

@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn every_wrong_field_is_told() {
+    fn all_invalid_fields_are_reported() {
         let wrong = IssuerConfig {
             issuer: String::new(),
             jwks_url: Some("ftp://a".to_owned()),
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_come_with_tls_or_from_this_machine() {
+    fn key_urls_need_tls_or_loopback() {
         let with = |issuer: &str, insecure_http| IssuerConfig {
             insecure_http,
             ..IssuerConfig::new(issuer, &["a"])
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn an_issuer_with_tls_cannot_lead_back_to_a_network_without() {
+    fn tls_issuer_cannot_name_a_plaintext_key_url() {
         let inside = Url::parse("http://127.0.0.1/keys").unwrap();
         assert!(!config().may_follow(&inside));
         assert!(IssuerConfig::new("http://127.0.0.1", &["a"]).may_follow(&inside));
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn types_are_the_same_in_any_case_and_with_their_prefix() {
+    fn token_types_ignore_case_and_prefix() {
         for accepted in ["JWT", "jwt", "at+jwt", "AT+JWT", "application/at+jwt"] {
             assert!(config().accepts_type(Some(accepted)), "{accepted}");
         }

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::algorithm::Algorithm;
 use crate::refused::TokenRefused;
 use crate::sanitized::{OrMissing, SanitizedText};
-use crate::strict_json::{JsonFault, Members, parse_object};
+use crate::strict_json::{Members, ObjectError, parse_object};
 use crate::unverified_token::UnverifiedToken;
 
 /// Maximum number of keys in one document. Issuers normally have two or three.
@@ -64,8 +64,8 @@ impl KeySet {
     /// The document is invalid, or contains no usable key.
     pub fn from_json(json: &[u8]) -> Result<Self, KeySetError> {
         let members = parse_object(json).map_err(|fault| match fault {
-            JsonFault::NotAnObject => KeySetError::NotAKeySet,
-            JsonFault::Duplicate(name) => KeySetError::Duplicate { name },
+            ObjectError::NotAnObject => KeySetError::NotAKeySet,
+            ObjectError::Duplicate(name) => KeySetError::Duplicate { name },
         })?;
         let Some(Value::Array(entries)) = members.get("keys") else {
             return Err(KeySetError::NotAKeySet);

@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_move_the_cursor_is_replaced() {
+    fn control_characters_are_replaced() {
         let shown = SanitizedText::new("a\u{1b}[2J\n\u{0}\u{202e}b");
         assert_eq!(shown.as_str(), "a\u{fffd}[2J\u{fffd}\u{fffd}\u{fffd}b");
     }

@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_is_worthless_in_another_exchange() {
+    fn proof_of_another_exchange_is_refused() {
         let ScramChallenge { request, key, .. } = example("pencil");
         let other = request.challenge(ScramMechanism::Sha256, key);
         let recorded = format!("c=biws,r={NONCE},p={PROOF}");
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_acts_only_as_itself_and_without_channel_binding() {
+    fn impersonation_and_channel_binding_are_refused() {
         let parse = |text: &str| ScramRequest::parse(text.as_bytes()).map(|request| request.user);
         assert_eq!(parse("n,a=shop,n=shop,r=1,more=2").unwrap(), "shop");
         assert_eq!(parse("n,a=admin,n=shop,r=1"), Err(ScramError::Malformed));
@@ -317,7 +317,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_first_message_makes_it_panic(message in "[nyparé=,]{0,24}") {
+        fn arbitrary_first_messages_cause_no_panic(message in "[nyparé=,]{0,24}") {
             let _ = ScramRequest::parse(message.as_bytes());
         }
     }

@@ -12,22 +12,22 @@ use crate::sanitized::SanitizedText;
 /// Members of an object, by name.
 pub(crate) type Members = Map<String, Value>;
 
-/// Why a text is not a valid object.
+/// Why a string is not a valid object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum JsonFault {
+pub(crate) enum ObjectError {
     NotAnObject,
     Duplicate(SanitizedText),
 }
 
 /// The parser limits the nesting depth to 128.
-pub(crate) fn parse_object(text: &[u8]) -> Result<Members, JsonFault> {
-    let text = std::str::from_utf8(text).map_err(|_| JsonFault::NotAnObject)?;
+pub(crate) fn parse_object(text: &[u8]) -> Result<Members, ObjectError> {
+    let text = std::str::from_utf8(text).map_err(|_| ObjectError::NotAnObject)?;
     match parse_strict(text) {
         Ok(Value::Object(members)) => Ok(members),
         Err(StrictError::Duplicate(found)) => {
-            Err(JsonFault::Duplicate(SanitizedText::new(&found.key)))
+            Err(ObjectError::Duplicate(SanitizedText::new(&found.key)))
         }
-        Ok(_) | Err(StrictError::Invalid(_)) => Err(JsonFault::NotAnObject),
+        Ok(_) | Err(StrictError::Invalid(_)) => Err(ObjectError::NotAnObject),
     }
 }
 
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_object_is_read_as_it_is() {
+    fn valid_object_is_parsed() {
         let text = r#"{"a":[1,-2,1.5,true,null,"x"],"b":{"c":{}}}"#;
         let members = parse_object(text.as_bytes()).unwrap();
         assert_eq!(Value::Object(members).to_string(), text);
@@ -52,14 +52,14 @@ mod tests {
             let found = parse_object(text.as_bytes());
             assert_eq!(
                 found,
-                Err(JsonFault::Duplicate(SanitizedText::new("exp"))),
+                Err(ObjectError::Duplicate(SanitizedText::new("exp"))),
                 "{text}"
             );
         }
     }
 
     #[test]
-    fn everything_else_is_not_an_object() {
+    fn other_values_than_objects_are_refused() {
         let bomb = "[".repeat(100_000);
         for text in [
             "",
@@ -73,11 +73,11 @@ mod tests {
             "\u{feff}{}",
             &bomb,
         ] {
-            assert_eq!(parse_object(text.as_bytes()), Err(JsonFault::NotAnObject));
+            assert_eq!(parse_object(text.as_bytes()), Err(ObjectError::NotAnObject));
         }
         assert_eq!(
             parse_object(b"{\"a\":\"\xff\"}"),
-            Err(JsonFault::NotAnObject)
+            Err(ObjectError::NotAnObject)
         );
     }
 }

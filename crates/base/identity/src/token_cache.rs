@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_used_stays_and_the_rest_goes() {
+    fn cache_evicts_unused_tokens() {
         let mut cache = TokenCache::default();
         let used = TokenHash::of("used");
         cache.insert(used, good_token(1));
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn large_tokens_are_fewer() {
+    fn cache_holds_fewer_large_tokens() {
         let mut cache = TokenCache::default();
         for i in 0..10_000 {
             cache.insert(TokenHash::of(&i.to_string()), good_token(8 << 10));
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_removed_is_gone_and_counts_no_more() {
+    fn removing_a_token_frees_its_space() {
         let mut cache = TokenCache::default();
         let hash = TokenHash::of("a");
         cache.insert(hash, good_token(7));

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::refused::{ClaimFault, TOKEN_BYTES_MAX, TokenRefused};
 use crate::sanitized::SanitizedText;
-use crate::strict_json::{JsonFault, Members, parse_object};
+use crate::strict_json::{Members, ObjectError, parse_object};
 
 /// The last second of the year 9999. Greater values are invalid.
 const SECONDS_MAX: i64 = 253_402_300_799;
@@ -125,9 +125,9 @@ fn parse_part(part: &'static str, text: &str) -> Result<Members, TokenRefused> {
         return Err(TokenRefused::NotAJwt { problem });
     };
     parse_object(&json).map_err(|fault| match fault {
-        JsonFault::NotAnObject => TokenRefused::NotAJwt {
+        ObjectError::NotAnObject => TokenRefused::NotAJwt {
             problem: "its header or its claims are not a JSON object",
         },
-        JsonFault::Duplicate(name) => TokenRefused::Duplicate { part, name },
+        ObjectError::Duplicate(name) => TokenRefused::Duplicate { part, name },
     })
 }

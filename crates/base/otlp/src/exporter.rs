@@ -14,9 +14,9 @@ use crate::tracer::{DROPPED_SPANS, Tracer};
 
 const EXPORTED: &str = "flotilla_tracing_exported_spans_total";
 const INTERVAL: Duration = Duration::from_secs(1);
-const REQUEST_LIMIT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// A node that stops does not wait long for its collector.
-const LAST_REQUEST_LIMIT: Duration = Duration::from_millis(500);
+const LAST_REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TracingConfig {
@@ -56,20 +56,20 @@ impl Exporter {
         let exporting = async {
             loop {
                 sleep(INTERVAL).await;
-                self.export(REQUEST_LIMIT).await;
+                self.export(REQUEST_TIMEOUT).await;
             }
         };
         stop.run_until_cancelled(exporting).await;
-        self.export(LAST_REQUEST_LIMIT).await;
+        self.export(LAST_REQUEST_TIMEOUT).await;
     }
 
-    async fn export(&mut self, time_limit: Duration) {
+    async fn export(&mut self, timeout: Duration) {
         let (tracer, node) = (self.tracer.clone(), self.node);
         let encoded = spawn_blocking(move || {
             let spans = tracer.take_spans();
             // Applications take the times of their spans from the clocks of their machines too.
-            let now = (Instant::now(), UNIX_EPOCH.elapsed().unwrap_or_default());
-            (spans.len() as u64, encode(&spans, node, now))
+            let (now, since_1970) = (Instant::now(), UNIX_EPOCH.elapsed().unwrap_or_default());
+            (spans.len() as u64, encode(&spans, node, now, since_1970))
         });
         let Ok((count @ 1.., body)) = encoded.await else {
             return;
@@ -78,11 +78,11 @@ impl Exporter {
             url: self.url.clone(),
             headers: vec![("content-type".into(), "application/x-protobuf".into())],
             body: body.into(),
-            time_limit,
+            time_limit: timeout,
         };
         let failure = match self.client.post(request).await {
-            Ok(answer) if (200..300).contains(&answer.status) => None,
-            Ok(answer) => Some(format!("it answered {}", answer.status)),
+            Ok(response) if (200..300).contains(&response.status) => None,
+            Ok(response) => Some(format!("it answered {}", response.status)),
             Err(error) => Some(error.to_string()),
         };
         match &failure {

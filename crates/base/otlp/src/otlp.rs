@@ -17,8 +17,8 @@ use crate::span::{Operation, Span};
 
 const SYSTEM: &str = "flotilla";
 
-/// The body of a request. `now` is the same moment on both clocks, the second one since 1970.
-pub(crate) fn encode(spans: &[Span], node: NodeId, now: (Instant, Duration)) -> Vec<u8> {
+/// The body of a request. `now` and `since_1970` are the same moment on both clocks.
+pub(crate) fn encode(spans: &[Span], node: NodeId, now: Instant, since_1970: Duration) -> Vec<u8> {
     let resource = Resource {
         attributes: vec![
             text("service.name", SYSTEM),
@@ -28,7 +28,10 @@ pub(crate) fn encode(spans: &[Span], node: NodeId, now: (Instant, Duration)) -> 
         ..Resource::default()
     };
     let scope = otlp::ScopeSpans {
-        spans: spans.iter().map(|span| message(span, now)).collect(),
+        spans: spans
+            .iter()
+            .map(|span| message(span, now, since_1970))
+            .collect(),
         ..otlp::ScopeSpans::default()
     };
     let resource_spans = vec![otlp::ResourceSpans {
@@ -39,7 +42,7 @@ pub(crate) fn encode(spans: &[Span], node: NodeId, now: (Instant, Duration)) -> 
     ExportTraceServiceRequest { resource_spans }.encode_to_vec()
 }
 
-fn message(span: &Span, (now, since_1970): (Instant, Duration)) -> otlp::Span {
+fn message(span: &Span, now: Instant, since_1970: Duration) -> otlp::Span {
     let (topic, partition, offset) = &span.record;
     let (name, kind) = match span.operation {
         Operation::Produce => ("produce", SpanKind::Server),

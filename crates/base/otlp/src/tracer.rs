@@ -76,7 +76,7 @@ impl Tracer {
         batch: RecordBatch,
         produced: Produced,
     ) {
-        self.observe(source, batch, BatchEvent::Produced(produced));
+        self.observe(source.0, source.1, batch, BatchEvent::Produced(produced));
     }
 
     /// The stored batches were just read for a reader of these offsets.
@@ -89,13 +89,19 @@ impl Tracer {
     ) {
         for batch in batches.iter().cloned().flat_map(RecordBatch::parse_trusted) {
             let offsets = offsets.clone();
-            self.observe(source, batch, BatchEvent::Consumed { offsets, began });
+            self.observe(
+                source.0,
+                source.1,
+                batch,
+                BatchEvent::Consumed { offsets, began },
+            );
         }
     }
 
     fn observe(
         &self,
-        (topic, partition): (&TopicName, PartitionIndex),
+        topic: &TopicName,
+        partition: PartitionIndex,
         batch: RecordBatch,
         event: BatchEvent,
     ) {

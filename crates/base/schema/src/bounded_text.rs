@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Write};
 
-/// Maximum length of such a text, in bytes before the ellipsis.
+/// Maximum length of such a string, in bytes before the ellipsis.
 const BYTES_MAX: usize = 200;
 
 /// Formats `value` on one line, truncated to the maximum length.

@@ -38,7 +38,7 @@ fn around_one_another(depth: usize) -> Value {
 }
 
 #[test]
-fn deep_payloads_are_refused_and_do_not_end_the_stack() {
+fn deep_payloads_are_refused_without_stack_overflow() {
     let anything = parse(&json!(true));
     for bracket in ["[", "{\"a\":"] {
         let found = anything
@@ -49,7 +49,7 @@ fn deep_payloads_are_refused_and_do_not_end_the_stack() {
 }
 
 #[test]
-fn items_whose_leaves_are_alike_are_told_apart_in_time() {
+fn similar_items_are_distinguished_in_time() {
     let payload = format!("[{}]", trees(20_000).join(","));
     assert!(
         parse(&json!({"uniqueItems": true}))
@@ -59,7 +59,7 @@ fn items_whose_leaves_are_alike_are_told_apart_in_time() {
 }
 
 #[test]
-fn schemas_that_look_at_what_others_left_are_not_nested_deeply() {
+fn nesting_of_unevaluated_keywords_is_limited() {
     parse(&around_one_another(SCHEMA_UNEVALUATED_DEPTH_MAX));
     let refused = Schema::parse(&around_one_another(SCHEMA_UNEVALUATED_DEPTH_MAX + 1).to_string());
     assert!(matches!(
@@ -69,7 +69,7 @@ fn schemas_that_look_at_what_others_left_are_not_nested_deeply() {
 }
 
 #[test]
-fn choices_of_choices_are_given_up_as_too_complex() {
+fn nested_choices_are_reported_as_too_complex() {
     let choices = |keyword: &str, offset: usize| {
         let choice = |i: usize| {
             let branches =

@@ -20,7 +20,7 @@ pub(crate) fn check(schema: &Value, draft: Draft, at: &str) -> Result<(), Schema
     let Err(error) = checked else {
         return Ok(());
     };
-    let (pointer, message) = fault(schema, draft, at).unwrap_or_else(|| {
+    let (pointer, message) = first_error(schema, draft, at).unwrap_or_else(|| {
         let pointer = format!("{at}{}", error.instance_path());
         (pointer, bounded(&error))
     });
@@ -28,7 +28,7 @@ pub(crate) fn check(schema: &Value, draft: Draft, at: &str) -> Result<(), Schema
 }
 
 /// The first keyword with an invalid value, and the expected value.
-fn fault(schema: &Value, draft: Draft, at: &str) -> Option<(String, String)> {
+fn first_error(schema: &Value, draft: Draft, at: &str) -> Option<(String, String)> {
     let Value::Object(keywords) = schema else {
         let message = match schema {
             Value::Bool(_) if draft >= Draft::Draft6 => return None,
@@ -45,7 +45,7 @@ fn fault(schema: &Value, draft: Draft, at: &str) -> Option<(String, String)> {
     found.next().or_else(|| {
         let inner = subschemas(schema, at, draft);
         let mut inner = inner.iter().filter(|inner| !is_list_of_names(inner.schema));
-        inner.find_map(|inner| fault(inner.schema, draft, &inner.at))
+        inner.find_map(|inner| first_error(inner.schema, draft, &inner.at))
     })
 }
 

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn integers_beside_doubles_are_not_rounded() {
+    fn integers_are_compared_with_doubles_exactly() {
         let exact = number("9007199254740993");
         assert_eq!(
             order(&exact, &number("9007199254740992.0")),
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn multiples_are_those_of_the_decimals_as_written() {
+    fn multiples_use_decimal_arithmetic() {
         assert!(is_multiple(&number("0.1"), &number("0.01")));
         assert!(is_multiple(&number("10"), &number("2.5")));
         assert!(!is_multiple(&number("0.25"), &number("0.1")));

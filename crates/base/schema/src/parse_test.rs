@@ -62,7 +62,7 @@ fn each_draft_has_its_own_keywords() {
 }
 
 #[test]
-fn a_draft_is_known_however_its_address_is_written() {
+fn draft_is_recognised_in_all_spellings_of_its_uri() {
     for address in [
         "http://json-schema.org/draft-07/schema#",
         "http://json-schema.org/draft-07/schema",
@@ -95,7 +95,7 @@ fn drafts_4_and_6_have_their_own_meaning() {
 }
 
 #[test]
-fn it_is_known_what_the_first_release_reads() {
+fn schemas_that_the_first_release_reads_are_identified() {
     for schema in [
         json!(true),
         json!({"$schema": DRAFT_7, "properties": {"$ref": {"type": "string"}}, "format": "email"}),
@@ -116,7 +116,7 @@ fn it_is_known_what_the_first_release_reads() {
 }
 
 #[test]
-fn a_schema_that_is_new_has_no_key_twice() {
+fn new_schema_with_duplicate_keys_is_refused() {
     let text = "{\n \"properties\": {\"a\": {\"type\": \"string\",\n \"type\": \"number\"}}}";
     let taken = Schema::parse(text).unwrap();
     let refused = taken.check_new().unwrap_err();
@@ -130,7 +130,7 @@ fn a_schema_that_is_new_has_no_key_twice() {
 }
 
 #[test]
-fn a_keyword_with_the_wrong_value_is_refused_with_what_it_takes() {
+fn invalid_keyword_value_is_refused_with_the_expected_one() {
     for (schema, expected) in [
         (
             json!({"properties": {"total": {"type": "float"}}}),
@@ -167,7 +167,7 @@ fn a_keyword_with_the_wrong_value_is_refused_with_what_it_takes() {
 }
 
 #[test]
-fn an_unknown_draft_is_refused_with_those_there_are() {
+fn unknown_draft_is_refused_with_the_supported_ones() {
     for found in [
         "http://json-schema.org/draft-03/schema#",
         "http://json-schema.org/draft-07/hyper-schema#",
@@ -187,7 +187,7 @@ fn an_unknown_draft_is_refused_with_those_there_are() {
 }
 
 #[test]
-fn a_draft_inside_must_be_the_draft_around_it() {
+fn nested_draft_must_equal_the_outer_one() {
     let other = json!({"properties": {"a": {"$schema": DRAFT_7}}});
     assert!(matches!(
         error(&other),
@@ -206,7 +206,7 @@ fn a_schema_with_a_vocabulary_of_its_own_is_refused() {
 }
 
 #[test]
-fn what_looks_like_a_reference_and_is_data_is_allowed() {
+fn reference_keywords_in_data_are_allowed() {
     let data = json!({"$ref": "http://127.0.0.1:1/never-fetched"});
     let schema = parse(&json!({
         "properties": {"$ref": {"type": "string"}, "$id": {"type": "string"}},
@@ -229,7 +229,7 @@ fn keywords_of_other_drafts_hold_data() {
 }
 
 #[test]
-fn identifiers_and_anchors_mean_nothing() {
+fn identifiers_and_anchors_do_not_affect_validation() {
     let schema = parse(&json!({
         "$id": "http://127.0.0.1:1/a", "$anchor": "a", "$dynamicAnchor": "b", "$comment": "c",
         "properties": {"a": {"$id": "http://127.0.0.1:1/a", "type": "string"}},
@@ -238,7 +238,7 @@ fn identifiers_and_anchors_mean_nothing() {
 }
 
 #[test]
-fn what_its_meta_schema_refuses_is_refused_with_the_pointer_of_the_first_failure() {
+fn meta_schema_violation_is_reported_with_the_first_pointer() {
     for (schema, expected) in [
         (json!({"type": "text"}), "/type"),
         (
@@ -411,7 +411,7 @@ fn a_pattern_that_is_used_often_counts_once() {
 }
 
 #[test]
-fn errors_say_what_where_and_what_to_do() {
+fn errors_name_cause_position_and_remedy() {
     assert_eq!(
         error(&json!({"properties": {"a": {"$ref": "address.json"}}})).to_string(),
         "address.json at /properties/a/$ref is outside of this schema, and nothing is fetched: copy \

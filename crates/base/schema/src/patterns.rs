@@ -38,7 +38,7 @@ impl Patterns {
         match program_bytes(pattern) {
             Some(bytes) => self.programs_bytes += bytes,
             None => {
-                let message = fault(pattern);
+                let message = error_message(pattern);
                 return Err(SchemaError::PatternRefused { pointer, message });
             }
         }
@@ -60,7 +60,7 @@ fn program_bytes(pattern: &str) -> Option<usize> {
 }
 
 /// Describes why `pattern` does not compile.
-fn fault(pattern: &str) -> String {
+fn error_message(pattern: &str) -> String {
     let compiled = RegexBuilder::new(pattern)
         .size_limit(SCHEMA_PATTERN_PROGRAM_BYTES_MAX)
         .build();

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_counts_from_the_schema_around_it() {
+    fn relative_reference_is_resolved_against_the_enclosing_id() {
         let schema = json!({
             "$id": "https://example.com/orders/order.json",
             "$defs": {

@@ -102,14 +102,14 @@ fn a_type_may_refer_to_itself_in_what_it_contains() {
 }
 
 #[test]
-fn what_is_beside_a_reference_counts_from_2019_on() {
+fn siblings_of_a_reference_apply_since_draft_2019() {
     let beside = |draft: &str| json!({"$schema": draft, "definitions": {"a": {}}, "$ref": "#/definitions/a", "maxLength": 1});
     assert!(accepts(&parse(&beside(DRAFT_7)), &json!("ab")));
     assert!(!accepts(&parse(&beside(DRAFT_2019)), &json!("ab")));
 }
 
 #[test]
-fn a_reference_declares_properties_for_those_that_look_at_the_rest() {
+fn referenced_properties_count_as_evaluated() {
     let closed = parse(&json!({
         "$defs": {"base": {"properties": {"id": {"$ref": "#/$defs/id"}}}, "id": {"type": "integer"}},
         "allOf": [{"$ref": "#/$defs/base"}], "properties": {"note": {}}, "unevaluatedProperties": false,
@@ -168,7 +168,7 @@ fn references_to_nothing_or_to_data_are_refused() {
 }
 
 #[test]
-fn references_that_never_get_to_a_smaller_value_are_refused() {
+fn reference_cycles_without_progress_are_refused() {
     for schema in [
         json!({"$ref": "#"}),
         json!({"$defs": {"a": {"not": to("b")}, "b": {"anyOf": [to("a")]}}, "items": to("a")}),
@@ -182,7 +182,7 @@ fn references_that_never_get_to_a_smaller_value_are_refused() {
 }
 
 #[test]
-fn a_few_definitions_cannot_stand_for_a_huge_schema() {
+fn expanded_size_of_references_is_limited() {
     let twice = |next: usize| json!({"allOf": [to(next), to(next)]});
     let mut doubling = chain(30, twice, json!({"type": "string"}));
     assert!(matches!(
@@ -212,7 +212,7 @@ fn a_few_definitions_cannot_stand_for_a_huge_schema() {
 }
 
 #[test]
-fn a_value_is_judged_once_however_many_references_lead_to_its_schema() {
+fn value_is_validated_once_per_reference_target() {
     let both =
         |next: Value| json!({"allOf": [{"items": next}, {"items": next}], "not": {"const": 1}});
     let recursive = json!({"$defs": {"a": both(to("a"))}, "$ref": "#/$defs/a"});
@@ -232,7 +232,7 @@ fn a_value_is_judged_once_however_many_references_lead_to_its_schema() {
 }
 
 #[test]
-fn deep_payloads_and_long_chains_do_not_end_the_stack() {
+fn deep_payloads_and_long_chains_cause_no_stack_overflow() {
     let last = json!({"items": to(0)});
     let deepest = chain(
         SCHEMA_REFERENCES_DEPTH_MAX - 1,

@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_keyword_is_told_with_the_one_that_was_meant() {
+    fn misspelt_keyword_gets_a_suggestion() {
         for (written, meant) in [
             ("requierd", "required"),
             ("Required", "required"),
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_keyword_of_another_draft_is_told() {
+    fn keyword_of_another_draft_gets_a_warning() {
         let found = warnings(&json!({
             "$schema": "http://json-schema.org/draft-07/schema#",
             "type": "array", "prefixItems": [{"type": "string"}],
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn notes_and_names_of_properties_are_no_mistakes() {
+    fn annotations_and_property_names_get_no_warning() {
         let schema = json!({
             "title": "a", "x-required": true, "example": 1, "nullable": true, "note": "n",
             "type": "object", "properties": {"requierd": {"type": "string"}, "item": {}},
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_that_checks_nothing_is_told_with_what_to_do() {
+    fn document_without_assertions_gets_a_warning() {
         let order = json!({"type": "object"});
         for (document, end) in [
             (

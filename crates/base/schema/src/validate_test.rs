@@ -32,14 +32,14 @@ fn violations_name_the_place_the_rule_and_the_value() {
 }
 
 #[test]
-fn at_most_so_many_violations_are_listed() {
+fn number_of_listed_violations_is_limited() {
     let strings = json!({"items": {"type": "string"}});
     let payload = json!(vec![1; VIOLATIONS_MAX + 1]).to_string();
     assert_eq!(violations(&strings, &payload).len(), VIOLATIONS_MAX);
 }
 
 #[test]
-fn of_a_large_payload_one_violation_is_listed() {
+fn large_payload_lists_one_violation() {
     let strings = json!({"items": {"type": "string"}});
     let payload = json!(vec![1; 100_000]).to_string();
     let found = violations(&strings, &payload);
@@ -104,7 +104,7 @@ fn numbers_beyond_64_bits_are_doubles() {
 }
 
 #[test]
-fn a_multiple_of_a_tiny_number_is_judged_at_once() {
+fn multiple_of_a_tiny_number_is_validated_quickly() {
     for divisor in [1e-300, 1e-9, 0.01, 5e-324] {
         let multiples = schema(&json!({ "multipleOf": divisor }));
         for payload in ["1e300", "0", "1", "0.1", "18446744073709551615", "-5e-324"] {

@@ -95,7 +95,7 @@ impl SecretKeys {
         Ok(Self(keys))
     }
 
-    /// Encrypts a secret. It can be decrypted only for the same place, so nobody can move it to another one.
+    /// Encrypts a secret. It can be decrypted only for the same place, so it cannot be moved to another one.
     pub fn seal(&self, place: &str, secret: &str) -> String {
         let key = &self.0[0];
         let mut text = secret.as_bytes().to_vec();

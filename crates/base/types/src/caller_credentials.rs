@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bearer_shows_one_token() {
+    fn bearer_header_yields_one_token() {
         assert_eq!(bearer("Bearer abc"), Some("abc"));
         assert_eq!(bearer("bearer  abc "), Some("abc"));
         for other in ["", "abc", "Bearer", "Bearer ", "Basic abc", "Bearerabc"] {

@@ -37,7 +37,7 @@ defects! {
     VoteBeforeSync = "vote-before-sync",
     /// The leader acknowledges a batch when it proposes it, before any follower has it.
     AcknowledgeAtPropose = "acknowledge-at-propose",
-    /// A leader answers reads without checking that it is still the leader.
+    /// A leader serves reads without checking that it is still the leader.
     StaleRead = "stale-read",
     /// A restart loses the last sequence numbers of producers.
     ForgetProducers = "forget-producers",

@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn every_reason_is_named_once() {
+    fn error_chain_names_each_cause_once() {
         let bottom = Layer("no space left", None);
         let wrapper = Layer("no space left", Some(Box::new(bottom)));
         let top = Layer("cannot write", Some(Box::new(wrapper)));

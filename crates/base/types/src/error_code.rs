@@ -158,8 +158,8 @@ impl ErrorCode {
         matches!(self, Self::PermissionDenied | Self::Unauthenticated)
     }
 
-    /// Whether such an error lasts until somebody does something about its cause: a client that gives up
-    /// reports it rather than the time limit.
+    /// Whether such an error lasts until its cause is removed: a client that gives up
+    /// reports it rather than the timeout.
     pub const fn needs_action(self) -> bool {
         matches!(self, Self::DiskFull | Self::IdentityUnavailable)
     }
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn codes_read_what_they_write() {
+    fn codes_round_trip() {
         for code in ErrorCode::ALL {
             assert_eq!(ErrorCode::parse(code.as_str()), Some(*code));
         }

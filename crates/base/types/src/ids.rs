@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn cluster_id_reads_what_it_writes() {
+    fn cluster_id_round_trips() {
         let id = ClusterId::new([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 254, 255]);
         assert_eq!(ClusterId::parse(&id.to_string()), Some(id));
         assert_eq!(ClusterId::parse("zz"), None);

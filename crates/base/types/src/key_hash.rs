@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sign_bit_plays_no_part() {
+    fn sign_bit_is_ignored() {
         let index = (-973_932_308_i32).cast_unsigned() & 0x7fff_ffff;
         assert_eq!(partition_of_key(b"21", 12).get(), index % 12);
     }

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn every_start_since_the_last_registered_one_may_be_it() {
+    fn any_start_since_the_last_registered_one_is_accepted() {
         let registered = Lineage::first(0xa).started_again(0xb).registered();
         let unsure = registered.clone().started_again(0xc).started_again(0xd);
         for start in unsure.starts() {
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn somebody_with_old_news_lets_a_node_pass_that_forgot_that_start() {
+    fn outdated_observer_accepts_a_node_that_forgot_its_known_start() {
         let old = Lineage::first(0xa);
         let later = old.clone().started_again(0xb).registered();
         assert!(later.may_follow(old.current()));
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_never_gets_through_remembers_the_registered_start() {
+    fn node_that_never_registers_keeps_the_registered_start() {
         let mut lineage = Lineage::first(0xa);
         let registered = lineage.current();
         for mark in 0..2_000 {
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn starts_that_do_not_ascend_are_no_lineage() {
+    fn non_ascending_starts_are_refused() {
         let start = Incarnation::numbered;
         assert_eq!(Lineage::from_starts(vec![]), None);
         assert_eq!(Lineage::from_starts(vec![start(2, 1), start(2, 2)]), None);

@@ -9,7 +9,7 @@ use crate::limits::MESSAGE_ID_BYTES_MAX;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MessageId([u8; 16]);
 
-/// Why a text is not a valid message id.
+/// Why a string is not a valid message id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a message id must have 1 to {MESSAGE_ID_BYTES_MAX} bytes, but has {bytes}")]
 pub struct MessageIdError {
@@ -23,7 +23,7 @@ impl MessageId {
         Ok(Self::of_parts(&[text]))
     }
 
-    /// The id of texts of any length, such as the name of a sender and its own id. Only the last may contain a line break.
+    /// The id of strings of any length, such as the name of a sender and its own id. Only the last may contain a line break.
     pub fn of_parts(parts: &[&str]) -> Self {
         let mut hasher = Sha256::new();
         for (nth, part) in parts.iter().enumerate() {
@@ -38,7 +38,7 @@ impl MessageId {
         Self(id)
     }
 
-    /// Checks whether a text is a valid message id, without hashing it.
+    /// Checks whether a string is a valid message id, without hashing it.
     pub fn check(text: &str) -> Result<(), MessageIdError> {
         if (1..=MESSAGE_ID_BYTES_MAX).contains(&text.len()) {
             Ok(())
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_is_a_text_of_some_length() {
+    fn message_id_length_is_validated() {
         assert!(MessageId::of("order-1").is_ok());
         assert!(MessageId::of(&"a".repeat(256)).is_ok());
         assert_eq!(MessageId::of(""), Err(MessageIdError { bytes: 0 }));
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_texts_have_equal_ids() {
+    fn equal_strings_have_equal_ids() {
         assert_eq!(MessageId::of("a"), MessageId::of("a"));
         assert_ne!(MessageId::of("a"), MessageId::of("b"));
         let id = MessageId::of("a").unwrap();

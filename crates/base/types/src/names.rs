@@ -85,7 +85,7 @@ pub enum NameKind {
     Instance,
 }
 
-/// Why a text is not a valid name.
+/// Why a string is not a valid name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{kind} {fault}")]
 pub struct NameError {
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn names_have_a_length() {
+    fn name_length_is_validated() {
         assert_eq!(fault(""), Some(NameFault::Empty));
         assert_eq!(fault(&"a".repeat(249)), None);
         assert_eq!(
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_says_what_the_name_was_for() {
+    fn name_error_includes_the_kind_of_name() {
         let error = GroupId::parse("a b").unwrap_err();
         assert_eq!(error.code(), ErrorCode::InvalidGroupId);
         assert_eq!(

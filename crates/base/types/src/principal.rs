@@ -184,21 +184,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read() {
+    fn principal_round_trips() {
         for text in ["anonymous", "token:weather", "key:ci", "certificate:CN=a:b"] {
             assert_eq!(Principal::parse(text).unwrap().to_string(), text);
         }
     }
 
     #[test]
-    fn nobody_calls_itself_a_node() {
+    fn parsed_principal_is_never_a_node() {
         for text in ["node", "node:1", "", "token", "token:", "key:a b", "root:x"] {
             assert!(Principal::parse(text).is_err(), "{text}");
         }
     }
 
     #[test]
-    fn what_is_too_much_is_left_out() {
+    fn oversized_claims_are_dropped() {
         let many = (0..100).map(|n| (format!("claim{n:03}"), "x".to_owned()));
         let long = ("x".repeat(PRINCIPAL_CLAIM_BYTES_MAX + 1), "x".to_owned());
         let principal = Principal::parse("token:a").unwrap();

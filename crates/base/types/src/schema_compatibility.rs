@@ -16,7 +16,7 @@ pub enum SchemaCompatibility {
     Full,
 }
 
-/// Why a text is not a compatibility mode.
+/// Why a string is not a compatibility mode.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{found:?} is not a compatibility mode: use none, backward, forward or full")]
 pub struct SchemaCompatibilityError {
@@ -54,14 +54,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_compatibility_mode_reads_what_it_writes() {
+    fn compatibility_mode_round_trips() {
         for mode in SchemaCompatibility::ALL {
             assert_eq!(SchemaCompatibility::parse(&mode.to_string()), Ok(mode));
         }
     }
 
     #[test]
-    fn an_unknown_compatibility_mode_is_refused_with_those_there_are() {
+    fn unknown_compatibility_mode_is_refused_with_the_valid_ones() {
         let error = SchemaCompatibility::parse("Backward").unwrap_err();
         assert_eq!(
             error.to_string(),

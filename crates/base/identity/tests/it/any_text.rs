@@ -1,4 +1,4 @@
-//! Whatever comes as a token or as a document with keys: nothing panics, and nothing but the token
+//! Arbitrary input as a token or as a document with keys: nothing panics, and nothing but the token
 //! that the issuer signed is accepted.
 
 use std::sync::LazyLock;
@@ -97,7 +97,7 @@ proptest! {
     }
 
     #[test]
-    fn a_token_that_is_cut_or_goes_on_is_refused(
+    fn truncated_or_extended_token_is_refused(
         key in any_key(),
         at in any::<prop::sample::Index>(),
         more in ".{1,20}",
@@ -111,14 +111,14 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_refused(text in ".*", parts in "[A-Za-z0-9_-]{0,40}(\\.[A-Za-z0-9_-]{0,40}){0,4}") {
+    fn arbitrary_strings_are_refused(text in ".*", parts in "[A-Za-z0-9_-]{0,40}(\\.[A-Za-z0-9_-]{0,40}){0,4}") {
         prop_assert!(check(&text).is_none());
         prop_assert!(check(&parts).is_none());
         prop_assert!(ApiKey::parse(&text).is_err());
     }
 
     #[test]
-    fn any_signed_claims_are_judged_and_what_is_accepted_is_sound(
+    fn arbitrary_signed_claims_are_accepted_only_if_valid(
         claim in prop::sample::select(&CLAIMS[..]),
         header in prop::sample::select(&HEADERS[..]),
         value in any_json(),
@@ -138,18 +138,18 @@ proptest! {
     }
 
     #[test]
-    fn any_signed_text_is_judged(header in ".*", claims in ".*") {
+    fn arbitrary_signed_payloads_cause_no_panic(header in ".*", claims in ".*") {
         prop_assert!(check(&sign_texts(&header, &claims, &ED25519)).is_none());
     }
 
     #[test]
-    fn any_document_is_read_or_refused(document in any_json(), keys in prop::collection::vec(any_json(), 0..5)) {
+    fn arbitrary_key_documents_cause_no_panic(document in any_json(), keys in prop::collection::vec(any_json(), 0..5)) {
         let _ = KeySet::from_json(document.to_string().as_bytes());
         let _ = KeySet::from_json(json!({ "keys": keys }).to_string().as_bytes());
     }
 
     #[test]
-    fn any_member_of_a_key_may_be_anything(
+    fn arbitrary_key_members_cause_no_panic(
         key in any_key(),
         name in prop::sample::select(&["kty", "crv", "kid", "use", "alg", "key_ops", "x", "y", "n", "e"][..]),
         value in any_json(),
@@ -166,7 +166,7 @@ proptest! {
 /// The library judges tokens by rules of its own. Where it refuses one, so do we; the other way
 /// round we are stricter.
 #[test]
-fn what_is_accepted_here_is_accepted_by_another_reader() {
+fn accepted_tokens_are_also_accepted_by_the_library() {
     let mut validation = jwt::Validation::new(jwt::Algorithm::ES384);
     validation.set_audience(&[AUDIENCE]);
     validation.set_issuer(&[ISSUER]);

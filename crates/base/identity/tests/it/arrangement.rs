@@ -91,7 +91,7 @@ pub(crate) async fn eventually(what: &str, condition: impl Fn() -> bool) {
     let deadline = Instant::now() + DEADLINE;
     while !condition() {
         assert!(Instant::now() < deadline, "{what}: not in time");
-        // The pause between two looks at the condition that is waited for.
+        // The poll interval.
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

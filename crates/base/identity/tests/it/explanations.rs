@@ -49,7 +49,7 @@ async fn a_good_token_passes_every_check_and_shows_what_was_seen() {
 }
 
 #[tokio::test]
-async fn everything_that_is_wrong_is_told_at_once() {
+async fn explanation_lists_all_failed_checks() {
     let server = IssuerServer::start(&[&P384]).await;
     let arrangement = Arrangement::start(vec![config_of(&server)]);
     let token = Draft::new(&server.issuer(), &P384)
@@ -68,7 +68,7 @@ async fn everything_that_is_wrong_is_told_at_once() {
 }
 
 #[tokio::test]
-async fn nothing_is_said_of_a_token_that_cannot_be_read() {
+async fn unparsable_token_has_no_further_findings() {
     let server = IssuerServer::start(&[&P384]).await;
     let arrangement = Arrangement::start(vec![config_of(&server)]);
     let findings = arrangement

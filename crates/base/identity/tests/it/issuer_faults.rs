@@ -7,7 +7,7 @@ use flotilla_identity::{IssuerConfig, Issuers, IssuersError, TokenRefused};
 use tokio_util::sync::CancellationToken;
 
 use crate::arrangement::{Arrangement, TestClock, config_of, eventually};
-use crate::issuer_server::{ENDLESS_BYTES, IssuerServer, Manner};
+use crate::issuer_server::{Behaviour, ENDLESS_BYTES, IssuerServer};
 use crate::test_key::{P256, P384};
 use crate::token_draft::{AUDIENCE, Draft};
 
@@ -23,9 +23,9 @@ fn assert_unavailable(refused: &TokenRefused, words: &str) {
     assert!(message.contains(words), "{message}");
 }
 
-/// Keys are served from memory for an hour while the issuer is in `manner`, then refused, and
+/// Keys are served from memory for an hour while the issuer is in `behaviour`, then refused, and
 /// accepted again when it is back.
-async fn outlive(manner: Manner, failure: &str) {
+async fn check_cached_keys_survive(behaviour: Behaviour, failure: &str) {
     let server = IssuerServer::start(&[&P384]).await;
     let config = IssuerConfig {
         refresh_interval: Duration::from_secs(1),
@@ -39,7 +39,7 @@ async fn outlive(manner: Manner, failure: &str) {
     arrangement.verify(&remembered).await.unwrap();
 
     println!("the issuer breaks: {failure}");
-    server.set_manner(manner);
+    server.set_behaviour(behaviour);
     let told = arrangement.wait_for_failure().await;
     assert!(told.contains(failure), "{told}");
     arrangement.clock.advance(HOUR - Duration::from_secs(10));
@@ -56,7 +56,7 @@ async fn outlive(manner: Manner, failure: &str) {
     assert!(!arrangement.issuers.status()[0].is_available);
 
     println!("it is back");
-    server.set_manner(Manner::Answer);
+    server.set_behaviour(Behaviour::Normal);
     arrangement.wait_for_keys().await;
     arrangement.verify(&remembered).await.unwrap();
     arrangement.verify(&unseen).await.unwrap();
@@ -64,52 +64,52 @@ async fn outlive(manner: Manner, failure: &str) {
 }
 
 #[tokio::test]
-async fn an_issuer_that_fails_is_outlived() {
-    outlive(Manner::Status(500), "status 500").await;
+async fn cached_keys_survive_issuer_errors() {
+    check_cached_keys_survive(Behaviour::Status(500), "status 500").await;
 }
 
 #[tokio::test]
-async fn an_issuer_that_is_down_is_outlived() {
-    outlive(Manner::HangUp, "is unreachable").await;
+async fn cached_keys_survive_issuer_downtime() {
+    check_cached_keys_survive(Behaviour::HangUp, "is unreachable").await;
 }
 
 #[tokio::test]
-async fn an_issuer_that_says_nothing_is_outlived() {
-    outlive(Manner::Silent, "did not answer within 5 seconds").await;
+async fn cached_keys_survive_issuer_timeouts() {
+    check_cached_keys_survive(Behaviour::Silent, "did not answer within 5 seconds").await;
 }
 
 #[tokio::test]
-async fn an_issuer_that_sends_garbage_is_outlived() {
-    outlive(Manner::Text("<html>".to_owned()), "not a JSON object").await;
+async fn cached_keys_survive_invalid_documents() {
+    check_cached_keys_survive(Behaviour::Text("<html>".to_owned()), "not a JSON object").await;
 }
 
 #[tokio::test]
-async fn an_issuer_that_has_no_keys_is_outlived() {
-    outlive(
-        Manner::Text("{\"keys\":[]}".to_owned()),
+async fn cached_keys_survive_empty_key_sets() {
+    check_cached_keys_survive(
+        Behaviour::Text("{\"keys\":[]}".to_owned()),
         "none of the 0 keys",
     )
     .await;
 }
 
 #[tokio::test]
-async fn an_issuer_that_sends_no_end_is_outlived_and_hardly_read() {
+async fn cached_keys_survive_endless_responses() {
     let server = IssuerServer::start(&[&P384]).await;
-    server.set_manner(Manner::Endless);
+    server.set_behaviour(Behaviour::Endless);
     let arrangement = Arrangement::start(vec![config_of(&server)]);
     let told = arrangement.wait_for_failure().await;
     assert!(told.contains("larger than 262144 bytes"), "{told}");
     // What is on the way fills the buffers of both ends, and no more is sent.
     let taken = server.endless_bytes();
     assert!(taken < ENDLESS_BYTES / 4, "{taken} bytes were taken");
-    outlive(Manner::Endless, "larger than 262144 bytes").await;
+    check_cached_keys_survive(Behaviour::Endless, "larger than 262144 bytes").await;
 }
 
 #[tokio::test]
 async fn redirects_are_not_followed() {
     let elsewhere = IssuerServer::start(&[&P384]).await;
     let server = IssuerServer::start(&[&P384]).await;
-    server.set_manner(Manner::Redirect(elsewhere.keys_url()));
+    server.set_behaviour(Behaviour::Redirect(elsewhere.keys_url()));
     let arrangement = Arrangement::start(vec![config_of(&server)]);
     let told = arrangement.wait_for_failure().await;
     assert!(told.contains("status 302"), "{told}");
@@ -117,9 +117,9 @@ async fn redirects_are_not_followed() {
 }
 
 #[tokio::test]
-async fn an_issuer_that_was_never_reached_is_waited_for() {
+async fn tokens_are_accepted_once_the_issuer_is_reachable() {
     let server = IssuerServer::start(&[&P384]).await;
-    server.set_manner(Manner::HangUp);
+    server.set_behaviour(Behaviour::HangUp);
     let arrangement = Arrangement::start(vec![config_of(&server)]);
     let token = Draft::new(&server.issuer(), &P384).sign(&P384);
     arrangement.wait_for_failure().await;
@@ -128,19 +128,19 @@ async fn an_issuer_that_was_never_reached_is_waited_for() {
         "no fetch has succeeded yet",
     );
 
-    server.set_manner(Manner::Answer);
+    server.set_behaviour(Behaviour::Normal);
     arrangement.wait_for_keys().await;
     arrangement.verify(&token).await.unwrap();
 }
 
 #[tokio::test]
-async fn an_issuer_that_fails_is_asked_less_and_less_often() {
+async fn failed_fetches_back_off() {
     let server = IssuerServer::start(&[&P384]).await;
-    server.set_manner(Manner::Status(503));
+    server.set_behaviour(Behaviour::Status(503));
     let start = tokio::time::Instant::now();
     let _arrangement = Arrangement::start(vec![config_of(&server)]);
     eventually("four fetches", || server.key_fetches() >= 4).await;
-    // Pauses of 250, 500 and 1,000 milliseconds lie between them.
+    // Delays of 250, 500 and 1,000 milliseconds lie between them.
     assert!(start.elapsed() >= Duration::from_millis(1_750));
 }
 
@@ -153,9 +153,9 @@ async fn the_first_token_waits_for_the_first_keys() {
 }
 
 #[tokio::test]
-async fn one_issuer_that_is_gone_is_no_matter_to_the_others() {
+async fn unavailable_issuer_does_not_affect_others() {
     let gone = IssuerServer::start(&[&P256]).await;
-    gone.set_manner(Manner::Silent);
+    gone.set_behaviour(Behaviour::Silent);
     let server = IssuerServer::start(&[&P384]).await;
     let arrangement = Arrangement::start(vec![config_of(&gone), config_of(&server)]);
     let token = Draft::new(&server.issuer(), &P384).sign(&P384);
@@ -178,7 +178,7 @@ async fn the_discovery_document_of_another_issuer_is_refused() {
 }
 
 #[tokio::test]
-async fn the_discovery_document_cannot_lead_off_this_machine_without_tls() {
+async fn discovery_document_cannot_name_a_remote_plaintext_url() {
     for address in [
         "http://10.0.0.1/keys",
         "http://169.254.169.254/latest/meta-data",
@@ -200,7 +200,7 @@ async fn the_discovery_document_cannot_lead_off_this_machine_without_tls() {
 }
 
 #[tokio::test]
-async fn keys_go_on_counting_after_the_stop_and_are_fetched_no_more() {
+async fn keys_stay_valid_and_fetching_ends_after_the_stop() {
     let server = IssuerServer::start(&[&P384]).await;
     let config = IssuerConfig {
         refresh_interval: Duration::from_secs(1),
@@ -225,7 +225,7 @@ async fn tasks_end_with_the_last_clone() {
         ..config_of(&server)
     };
     let clock = TestClock::new();
-    // Whoever holds the clock is seen by its count of owners.
+    // The reference count of the clock shows whether the tasks still hold it.
     let shared = clock.clock();
     let issuers = Issuers::start(vec![config], shared.clone(), &CancellationToken::new()).unwrap();
     let clone = issuers.clone();
@@ -237,7 +237,7 @@ async fn tasks_end_with_the_last_clone() {
 }
 
 #[tokio::test]
-async fn wrong_configurations_are_refused_in_words() {
+async fn invalid_configurations_are_refused_with_a_message() {
     let start = |configs| {
         let clock = TestClock::new().clock();
         Issuers::start(configs, clock, &CancellationToken::new())

@@ -24,14 +24,14 @@ use crate::test_key::TestKey;
 
 pub(crate) const KEYS_PATH: &str = "/oidc/jwks";
 pub(crate) const DISCOVERY_PATH: &str = "/oidc/.well-known/openid-configuration";
-/// How much an endless answer is said to have, in bytes.
+/// The declared length of an endless response, in bytes.
 pub(crate) const ENDLESS_BYTES: u64 = 100 << 20;
 const PIECE_BYTES: usize = 64 << 10;
 
 /// What the issuer does when it is asked for keys.
 #[derive(Clone)]
-pub(crate) enum Manner {
-    Answer,
+pub(crate) enum Behaviour {
+    Normal,
     /// Closes every connection at once.
     HangUp,
     /// Takes the request and says nothing.
@@ -43,7 +43,7 @@ pub(crate) enum Manner {
 }
 
 struct Facts {
-    manner: Manner,
+    behaviour: Behaviour,
     keys: Value,
     /// What the discovery document says of the issuer and of the address of the keys, if it is not
     /// the truth.
@@ -80,7 +80,7 @@ impl IssuerServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let origin = origin_of(listener.local_addr().unwrap(), tls.is_some());
         let facts = Facts {
-            manner: Manner::Answer,
+            behaviour: Behaviour::Normal,
             keys: document_of(keys),
             told_issuer: None,
             told_address: None,
@@ -88,12 +88,12 @@ impl IssuerServer {
         let facts = Arc::new(Mutex::new(facts));
         let counts = Arc::new(Counts::default());
         let mut tasks = JoinSet::new();
-        let desk = Desk {
+        let handler = Handler {
             origin: origin.clone(),
             facts: Arc::clone(&facts),
             counts: Arc::clone(&counts),
         };
-        tasks.spawn(accept(listener, tls, desk));
+        tasks.spawn(accept(listener, tls, handler));
         Self {
             origin,
             facts,
@@ -111,8 +111,8 @@ impl IssuerServer {
         format!("{}{KEYS_PATH}", self.origin)
     }
 
-    pub(crate) fn set_manner(&self, manner: Manner) {
-        self.facts.lock().unwrap().manner = manner;
+    pub(crate) fn set_behaviour(&self, behaviour: Behaviour) {
+        self.facts.lock().unwrap().behaviour = behaviour;
     }
 
     pub(crate) fn set_keys(&self, keys: &[&TestKey]) {
@@ -139,7 +139,7 @@ impl IssuerServer {
         self.counts.key_fetches.load(Ordering::Relaxed)
     }
 
-    /// Bytes of endless answers that somebody took.
+    /// Bytes of endless responses that clients have read.
     pub(crate) fn endless_bytes(&self) -> u64 {
         self.counts.endless_bytes.load(Ordering::Relaxed)
     }
@@ -158,38 +158,38 @@ fn origin_of(address: SocketAddr, has_tls: bool) -> String {
     }
 }
 
-/// Where requests are answered.
+/// Handles the requests.
 #[derive(Clone)]
-struct Desk {
+struct Handler {
     origin: String,
     facts: Arc<Mutex<Facts>>,
     counts: Arc<Counts>,
 }
 
-async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, desk: Desk) {
+async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, handler: Handler) {
     let mut connections = JoinSet::new();
     loop {
         let (stream, _) = listener.accept().await.unwrap();
-        desk.counts.connections.fetch_add(1, Ordering::Relaxed);
-        if matches!(desk.manner(), Manner::HangUp) {
+        handler.counts.connections.fetch_add(1, Ordering::Relaxed);
+        if matches!(handler.behaviour(), Behaviour::HangUp) {
             continue;
         }
-        let desk = desk.clone();
+        let handler = handler.clone();
         match tls.clone() {
-            None => connections.spawn(async move { serve(stream, desk).await }),
+            None => connections.spawn(async move { serve(stream, handler).await }),
             Some(tls) => connections.spawn(async move {
                 if let Ok(stream) = tls.accept(stream).await {
-                    serve(stream, desk).await;
+                    serve(stream, handler).await;
                 }
             }),
         };
     }
 }
 
-async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, desk: Desk) {
+async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, handler: Handler) {
     let service = service_fn(move |request: Request<Incoming>| {
-        let desk = desk.clone();
-        async move { desk.answer(request.uri().path()).await }
+        let handler = handler.clone();
+        async move { handler.respond(request.uri().path()).await }
     });
     // Clients that go away in the middle are what some tests are about.
     let _ = http1::Builder::new()
@@ -197,32 +197,32 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, desk: Desk) {
         .await;
 }
 
-impl Desk {
-    fn manner(&self) -> Manner {
-        self.facts.lock().unwrap().manner.clone()
+impl Handler {
+    fn behaviour(&self) -> Behaviour {
+        self.facts.lock().unwrap().behaviour.clone()
     }
 
-    async fn answer(&self, path: &str) -> Result<Response<Answer>, Infallible> {
+    async fn respond(&self, path: &str) -> Result<Response<ResponseBody>, Infallible> {
         if path == DISCOVERY_PATH {
             self.counts.discoveries.fetch_add(1, Ordering::Relaxed);
-            return Ok(Response::new(Answer::text(&self.discovery())));
+            return Ok(Response::new(ResponseBody::text(&self.discovery())));
         }
         self.counts.key_fetches.fetch_add(1, Ordering::Relaxed);
-        let mut response = Response::new(Answer::default());
-        *response.body_mut() = match self.manner() {
-            Manner::Answer => Answer::text(&self.facts.lock().unwrap().keys.to_string()),
-            Manner::Text(text) => Answer::text(&text),
-            Manner::Endless => Answer::endless(Arc::clone(&self.counts)),
-            Manner::Silent | Manner::HangUp => std::future::pending().await,
-            Manner::Status(status) => {
+        let mut response = Response::new(ResponseBody::default());
+        *response.body_mut() = match self.behaviour() {
+            Behaviour::Normal => ResponseBody::text(&self.facts.lock().unwrap().keys.to_string()),
+            Behaviour::Text(text) => ResponseBody::text(&text),
+            Behaviour::Endless => ResponseBody::endless(Arc::clone(&self.counts)),
+            Behaviour::Silent | Behaviour::HangUp => std::future::pending().await,
+            Behaviour::Status(status) => {
                 *response.status_mut() = status.try_into().unwrap();
-                Answer::text(&self.facts.lock().unwrap().keys.to_string())
+                ResponseBody::text(&self.facts.lock().unwrap().keys.to_string())
             }
-            Manner::Redirect(address) => {
+            Behaviour::Redirect(address) => {
                 *response.status_mut() = hyper::StatusCode::FOUND;
                 let address = address.parse().unwrap();
                 response.headers_mut().insert("location", address);
-                Answer::default()
+                ResponseBody::default()
             }
         };
         Ok(response)
@@ -243,13 +243,13 @@ impl Desk {
 
 /// A body of one piece, or one that goes on and on.
 #[derive(Default)]
-struct Answer {
+struct ResponseBody {
     piece: Option<Bytes>,
     bytes_to_come: u64,
     counts: Arc<Counts>,
 }
 
-impl Answer {
+impl ResponseBody {
     fn text(text: &str) -> Self {
         Self {
             piece: Some(Bytes::copy_from_slice(text.as_bytes())),
@@ -266,7 +266,7 @@ impl Answer {
     }
 }
 
-impl Body for Answer {
+impl Body for ResponseBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -274,17 +274,16 @@ impl Body for Answer {
         self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let answer = self.get_mut();
-        if answer.bytes_to_come > 0 {
+        let body = self.get_mut();
+        if body.bytes_to_come > 0 {
             let bytes = PIECE_BYTES as u64;
-            answer.bytes_to_come = answer.bytes_to_come.saturating_sub(bytes);
-            answer
-                .counts
+            body.bytes_to_come = body.bytes_to_come.saturating_sub(bytes);
+            body.counts
                 .endless_bytes
                 .fetch_add(bytes, Ordering::Relaxed);
             let piece = Bytes::from_static(&[b' '; PIECE_BYTES]);
             return Poll::Ready(Some(Ok(Frame::data(piece))));
         }
-        Poll::Ready(answer.piece.take().map(|piece| Ok(Frame::data(piece))))
+        Poll::Ready(body.piece.take().map(|piece| Ok(Frame::data(piece))))
     }
 }

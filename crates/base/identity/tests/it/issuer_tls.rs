@@ -45,7 +45,7 @@ async fn a_configured_root_is_trusted() {
 }
 
 #[tokio::test]
-async fn a_certificate_of_nobody_is_not_trusted() {
+async fn certificate_of_an_unknown_authority_is_not_trusted() {
     let (server, _) = start("localhost").await;
     let arrangement = Arrangement::start(vec![config_of(&server)]);
     let told = arrangement.wait_for_failure().await;
@@ -67,7 +67,7 @@ async fn a_certificate_for_another_name_is_not_trusted() {
 }
 
 #[tokio::test]
-async fn an_issuer_with_tls_cannot_lead_to_an_address_without() {
+async fn discovery_over_tls_refuses_a_plaintext_key_url() {
     let (server, root) = start("localhost").await;
     let plain = IssuerServer::start(&[&P384]).await;
     server.tell_address(&plain.keys_url());

@@ -56,7 +56,7 @@ async fn a_user_of_entra_id_has_scopes_and_no_roles() {
 }
 
 #[tokio::test]
-async fn roles_of_another_form_are_no_reason_to_refuse() {
+async fn malformed_roles_do_not_invalidate_a_token() {
     let server = IssuerServer::start(&[&P384]).await;
     let arrangement = Arrangement::start(vec![config_of(&server)]);
     let token = Draft::new(&server.issuer(), &P384)

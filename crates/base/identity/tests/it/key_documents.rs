@@ -32,7 +32,7 @@ fn verifies(keys: &KeySet, draft: &Draft, key: &TestKey) -> Result<(), TokenRefu
 }
 
 #[test]
-fn keys_that_are_for_something_else_or_unsound_are_left_out() {
+fn unsuitable_and_invalid_keys_are_skipped() {
     let one = encoded(&[1]);
     let left_out = [
         ("for encryption", changed(&P384, "use", json!("enc"))),
@@ -133,7 +133,7 @@ fn keys_that_are_for_something_else_or_unsound_are_left_out() {
 }
 
 #[test]
-fn what_is_optional_may_be_missing() {
+fn optional_key_members_may_be_missing() {
     for name in ["use", "alg", "kid"] {
         for key in [&*RSA, &P256, &P384, &ED25519] {
             assert_eq!(read(&[without(key, name)]).unwrap().count(), 1, "{name}");
@@ -172,7 +172,7 @@ fn the_first_of_two_keys_with_one_id_and_algorithm_counts() {
 }
 
 #[test]
-fn an_rsa_modulus_may_have_zeros_before_it() {
+fn rsa_modulus_may_have_leading_zeros() {
     use base64::Engine as _;
     let jwk = RSA.jwk();
     let modulus = jwk["n"].as_str().unwrap();
@@ -218,7 +218,7 @@ fn documents_that_are_no_key_sets_are_refused() {
 }
 
 #[test]
-fn no_more_keys_are_read_than_an_issuer_could_need() {
+fn number_of_keys_is_limited() {
     let keys = |count: usize| {
         let ids = (0..count).map(|i| changed(&P384, "kid", json!(format!("k{i}"))));
         read(&ids.collect::<Vec<_>>())

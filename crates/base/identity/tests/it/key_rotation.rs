@@ -6,7 +6,7 @@ use flotilla_identity::{IssuerConfig, TokenRefused};
 use tokio::task::JoinSet;
 
 use crate::arrangement::{Arrangement, config_of, eventually};
-use crate::issuer_server::{IssuerServer, Manner};
+use crate::issuer_server::{Behaviour, IssuerServer};
 use crate::test_key::{P256, P384, TestKey};
 use crate::token_draft::Draft;
 
@@ -159,11 +159,11 @@ async fn a_clock_that_was_set_back_does_not_keep_keys_from_being_fetched() {
 }
 
 #[tokio::test]
-async fn callers_share_the_one_fetch_that_is_under_way_and_do_not_wait_long_for_it() {
+async fn callers_share_one_fetch_and_wait_with_a_timeout() {
     let server = IssuerServer::start(&[&P384]).await;
     let arrangement = Arrangement::start(vec![config_of(&server)]);
     arrangement.wait_for_keys().await;
-    server.set_manner(Manner::Silent);
+    server.set_behaviour(Behaviour::Silent);
     let draft = Draft::new(&server.issuer(), &P384);
     let start = tokio::time::Instant::now();
     let mut calls = JoinSet::new();

@@ -11,7 +11,7 @@ use crate::test_key::P384;
 use crate::token_draft::Draft;
 
 #[tokio::test]
-async fn a_token_that_comes_again_is_remembered_until_it_expires() {
+async fn valid_token_is_cached_until_it_expires() {
     let server = IssuerServer::start(&[&P384]).await;
     let arrangement = Arrangement::start(vec![config_of(&server)]);
     let token = Draft::new(&server.issuer(), &P384).sign(&P384);
@@ -30,7 +30,7 @@ async fn a_token_that_comes_again_is_remembered_until_it_expires() {
 }
 
 #[tokio::test]
-async fn a_refused_token_is_not_remembered() {
+async fn refused_token_is_not_cached() {
     let server = IssuerServer::start(&[&P384]).await;
     let arrangement = Arrangement::start(vec![config_of(&server)]);
     let draft = Draft::new(&server.issuer(), &P384);

@@ -58,7 +58,7 @@ impl Draft {
         sign_texts(&self.header.to_string(), &self.claims.to_string(), key)
     }
 
-    /// The token with a signature that is only a text.
+    /// The token with a signature that is an arbitrary string.
     pub(crate) fn with_signature(&self, signature: &str) -> String {
         let [header, claims] = [&self.header, &self.claims].map(Value::to_string);
         let message = message_of(&header, &claims);
@@ -66,7 +66,7 @@ impl Draft {
     }
 }
 
-/// Signs whatever is in the parts, JSON or not.
+/// Signs the parts, even if they are not JSON.
 pub(crate) fn sign_texts(header: &str, claims: &str, key: &TestKey) -> String {
     let message = message_of(header, claims);
     let signature = encoded(&key.sign(message.as_bytes()));

@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn types_are_told_apart_by_what_is_in_them_and_not_by_their_names() {
+    fn types_are_distinguished_by_content_not_by_name() {
         let list = |name: &str, of: &str| {
             schema(&json!({
                 "$ref": format!("#/$defs/{name}"),

@@ -416,7 +416,7 @@ pub(super) fn runner(cases: u32) -> TestRunner {
 }
 
 #[test]
-fn a_reader_accepts_whatever_follows_a_schema_that_it_reads() {
+fn compatible_reader_accepts_all_valid_payloads() {
     let pair = schema().prop_flat_map(|older| (Just(older.clone()), changed(&older)));
     let pair = pair.prop_flat_map(|(older, newer)| {
         let documents = prop::collection::vec(document(&older), 24);

@@ -52,7 +52,7 @@ fn without_inner(schema: &Value, definitions: &mut Map<String, Value>) -> Value 
 }
 
 #[test]
-fn it_does_not_matter_where_a_type_is_defined() {
+fn location_of_a_definition_does_not_affect_compatibility() {
     let pair = schema().prop_flat_map(|older| (Just(older.clone()), changed(&older)));
     let mut runner = runner(500);
     let outcome = runner.run(&pair, |(older, newer)| {
@@ -124,7 +124,7 @@ fn expressions(operators: &[&str], literal: &str) -> Value {
 }
 
 #[test]
-fn a_variant_may_join_a_type_that_is_made_of_itself() {
+fn variant_may_be_added_to_a_recursive_type() {
     let two = expressions(&["and", "or"], "string");
     let three = expressions(&["and", "or", "xor"], "string");
     assert_eq!(found(Backward, &two, &three), [""; 0]);
@@ -133,7 +133,7 @@ fn a_variant_may_join_a_type_that_is_made_of_itself() {
 }
 
 #[test]
-fn many_types_that_are_made_of_one_another_are_compared_in_time() {
+fn mutually_recursive_types_are_compared_in_time() {
     let types = |count: usize, last: &str| {
         let definitions = (0..count).map(|i| {
             let properties =

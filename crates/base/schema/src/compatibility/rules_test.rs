@@ -67,7 +67,7 @@ fn closed(properties: &Value) -> Value {
 }
 
 #[test]
-fn an_optional_property_of_an_open_object_comes_and_goes() {
+fn open_object_may_add_or_remove_optional_properties() {
     let one = object(&json!({"a": {"type": "string"}}));
     let two = object(&json!({"a": {"type": "string"}, "b": {"type": "integer"}}));
     assert_alike(&one, &two);
@@ -89,7 +89,7 @@ fn a_property_that_a_closed_object_does_not_have_is_not_read() {
 }
 
 #[test]
-fn an_open_object_may_close_over_what_it_declares() {
+fn open_object_may_be_closed_over_its_declared_properties() {
     assert_alike(&object(&json!({"a": {}})), &closed(&json!({"a": {}})));
     assert_modes(
         &object(&json!({"a": {}, "b": {}})),
@@ -100,7 +100,7 @@ fn an_open_object_may_close_over_what_it_declares() {
 }
 
 #[test]
-fn an_object_that_declares_nothing_is_free() {
+fn object_without_declared_properties_allows_any() {
     let free = json!({"type": "object"});
     assert_modes(&free, &closed(&json!({})), false, true);
     assert_modes(
@@ -113,7 +113,7 @@ fn an_object_that_declares_nothing_is_free() {
 }
 
 #[test]
-fn what_the_reader_requires_the_writer_must_require() {
+fn writer_must_require_the_required_properties_of_the_reader() {
     let optional = object(&json!({"a": {"type": "string"}}));
     let mut required = optional.clone();
     required["required"] = json!(["a"]);
@@ -216,7 +216,7 @@ fn bounds_of_numbers_may_only_widen_for_readers() {
 }
 
 #[test]
-fn a_multiple_of_a_multiple_is_one() {
+fn multiple_of_is_compared_by_divisibility() {
     assert_narrows(&json!({"multipleOf": 2}), &json!({"multipleOf": 6}));
     assert_narrows(&json!({"multipleOf": 0.01}), &json!({"multipleOf": 0.1}));
     assert_strangers(&json!({"multipleOf": 4}), &json!({"multipleOf": 6}));
@@ -227,7 +227,7 @@ fn a_multiple_of_a_multiple_is_one() {
 }
 
 #[test]
-fn lengths_and_patterns_of_strings() {
+fn lengths_and_patterns_of_strings_are_compared() {
     assert_narrows(&json!({"minLength": 1}), &json!({"minLength": 2}));
     assert_narrows(&json!({"maxLength": 2}), &json!({"maxLength": 1}));
     assert_narrows(&json!({}), &json!({"pattern": "^a"}));
@@ -235,7 +235,7 @@ fn lengths_and_patterns_of_strings() {
 }
 
 #[test]
-fn items_are_compared_place_by_place() {
+fn items_are_compared_by_position() {
     assert_narrows(
         &json!({"items": {"type": "number"}}),
         &json!({"items": {"type": "integer"}}),
@@ -310,7 +310,7 @@ fn patterns_of_properties_are_equal_or_absent() {
 }
 
 #[test]
-fn counts_and_names_of_properties() {
+fn counts_and_names_of_properties_are_compared() {
     assert_narrows(&json!({"maxProperties": 2}), &json!({"maxProperties": 1}));
     assert_narrows(&json!({}), &json!({"propertyNames": {"maxLength": 3}}));
     let required = json!({"properties": {"a": {}}, "required": ["a"]});
@@ -320,7 +320,7 @@ fn counts_and_names_of_properties() {
 }
 
 #[test]
-fn a_dependency_of_a_property_that_nobody_sent_is_compatible() {
+fn dependency_of_an_unsent_property_is_compatible() {
     let without = object(&json!({"a": {}}));
     let mut with = object(&json!({"a": {}, "b": {}}));
     with["dependentRequired"] = json!({"b": ["a"]});

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_rested_on_a_failure_is_compared_again() {
+    fn results_that_assumed_a_failed_comparison_are_discarded() {
         let comparison = |number: usize| (Relation::Reads, vec![number]);
         let mut seen = Seen::default();
         let earlier = seen.begin(comparison(0));

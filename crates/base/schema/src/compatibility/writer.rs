@@ -139,14 +139,14 @@ impl<'a> Writer<'a> {
     }
 
     /// Replaces a link by its target. Returns whether the target was added; it is not added twice.
-    fn follow(&self, (value, at): Placed<'a>) -> (Placed<'a>, bool) {
+    fn follow(&self, value: &'a Value, at: Rc<str>) -> (Placed<'a>, bool) {
         let is_linked = linked(value).is_some();
         let (value, place) = self.document.follow(value);
         ((value, place.map_or(at, Rc::from)), is_linked)
     }
 
     fn add(&mut self, placed: Placed<'a>) {
-        let ((value, at), is_linked) = self.follow(placed);
+        let ((value, at), is_linked) = self.follow(placed.0, placed.1);
         let mut members = self.members.iter();
         if is_linked && members.any(|member| std::ptr::eq(member.value, value)) {
             return;
@@ -172,7 +172,7 @@ impl<'a> Writer<'a> {
     }
 
     fn hint(&mut self, placed: Placed<'a>, holds: bool) {
-        let ((value, at), is_linked) = self.follow(placed);
+        let ((value, at), is_linked) = self.follow(placed.0, placed.1);
         let Value::Object(schema) = value else {
             return;
         };

@@ -24,7 +24,7 @@ use crate::test_key::{ED25519, P256, P384, RSA, TestKey};
 use crate::token_draft::{Draft, NOW, SCOPE};
 
 const AUDIENCE_URI: &str = "https://flotilla.example/api";
-/// Nobody trusts these; they have the ids of keys that are trusted.
+/// These keys are not trusted, but they have the ids of keys that are trusted.
 static FOREIGN_P384: LazyLock<TestKey> = LazyLock::new(|| TestKey::p384("p384-1"));
 static FOREIGN_RSA: LazyLock<TestKey> =
     LazyLock::new(|| TestKey::rsa("rsa-1", RsaKeyPair::generate(KeySize::Rsa2048).unwrap()));
@@ -189,7 +189,7 @@ fn assert_no_token(name: &str, message: &str, token: &str) {
 }
 
 #[tokio::test]
-async fn every_token_is_judged_as_the_story_says() {
+async fn corpus_tokens_have_the_expected_results() {
     let world = World::start().await;
     world.arrangement.wait_for_keys().await;
     let chapters = [
@@ -211,7 +211,7 @@ async fn every_token_is_judged_as_the_story_says() {
 }
 
 #[tokio::test]
-async fn a_good_token_tells_who_calls_and_what_they_may() {
+async fn valid_token_yields_principal_and_scopes() {
     let world = World::start().await;
     let draft = world
         .draft()
@@ -238,7 +238,7 @@ async fn a_good_token_tells_who_calls_and_what_they_may() {
 }
 
 #[tokio::test]
-async fn no_more_claims_are_kept_than_fit() {
+async fn retained_claims_are_limited() {
     let world = World::start().await;
     let draft = (0..100).fold(world.draft(), |draft, i| {
         draft.claim(&format!("c{i}"), "value")
