@@ -8,8 +8,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::frame::{FrameError, Frames, REQUEST_BYTES_MAX};
-use crate::requests::{self, Begun, Outcome};
+use crate::codec::frame::{FrameError, Frames, REQUEST_BYTES_MAX};
+use crate::handlers::{self, Begun, Outcome};
 use crate::session::Session;
 
 /// Maximum number of requests without a response. Further ones are read later. Kafka's producers have 5.
@@ -59,7 +59,7 @@ async fn read(
         else {
             return;
         };
-        match requests::begin(session, request).await {
+        match handlers::begin(session, request).await {
             Ok(begun) => {
                 if queue.send((begun, share)).await.is_err() {
                     return;

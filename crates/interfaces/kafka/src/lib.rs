@@ -11,22 +11,12 @@
 //! This crate reads and writes the protocol itself, because it has to bear any input: the library `kafka-protocol` reserves
 //! memory for lengths that it has not checked. The integration tests use that library as a client, with all versions.
 
-mod acl;
-mod apis;
+mod codec;
 mod connection;
-mod errors;
-mod frame;
-mod group_names;
-mod member_ids;
+mod handlers;
+mod mapping;
 mod meters;
-mod reader;
-mod requests;
-mod response_size;
-mod sasl;
 mod server;
 mod session;
-mod topic_ids;
-mod topic_settings;
-mod writer;
 
 pub use server::{KafkaConfig, KafkaListener, KafkaServer};

@@ -16,9 +16,9 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::connection;
-use crate::member_ids::MemberIds;
 use crate::meters::Meters;
 use crate::session::Session;
+use crate::session::member_ids::MemberIds;
 
 /// Configuration of the port for Kafka's clients.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,18 +7,18 @@ use flotilla_types::partition_of_key;
 
 use super::describe::group_type;
 use super::{group_fault, parse_group};
-use crate::errors::KafkaError;
-use crate::group_names::unescape;
-use crate::reader::Reader;
-use crate::requests::cluster::{Broker, Brokers, NOBODY, number, write_broker};
-use crate::requests::fault::{Fault, code_of, write_fault};
-use crate::requests::{Call, Exchange, Handled, transactions};
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::Reader;
+use crate::handlers::cluster::{Broker, Brokers, NOBODY, number, write_broker};
+use crate::handlers::response_error::{Fault, code_of, write_fault};
+use crate::handlers::{Call, Exchange, Handled, transactions};
+use crate::mapping::group_names::unescape;
 
 /// The kinds of keys.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
-pub(in crate::requests) async fn find(
+pub(in crate::handlers) async fn find(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
@@ -66,7 +66,7 @@ pub(in crate::requests) async fn find(
     Ok(())
 }
 
-pub(in crate::requests) async fn list(
+pub(in crate::handlers) async fn list(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,

@@ -11,12 +11,12 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use super::response_size::limit_size;
 use super::topic_key::TopicKey;
 use super::{Call, Exchange, Handled};
-use crate::errors::KafkaError;
-use crate::reader::{Read, Reader};
-use crate::response_size::limit_size;
-use crate::writer::Writer;
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::{Read, Reader};
+use crate::codec::writer::Writer;
 
 /// Maximum size of all batches in a response, unless the first one is larger. Clients ask for the rest in their next request.
 const RESPONSE_BYTES_MAX: usize = 8 << 20;

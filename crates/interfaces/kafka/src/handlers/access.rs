@@ -2,12 +2,12 @@
 
 use flotilla_client::{Client, ClientError, ErrorCode};
 
-use super::fault::{Fault, write_fault};
+use super::response_error::{Fault, write_fault};
 use super::{Exchange, Handled};
-use crate::acl::Acl;
-use crate::errors::KafkaError;
-use crate::reader::{Read, Reader};
-use crate::writer::Writer;
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::{Read, Reader};
+use crate::codec::writer::Writer;
+use crate::mapping::acl::Acl;
 
 pub(super) async fn describe(client: &Client, (request, answer): Exchange<'_>) -> Handled {
     let found = find(client, &read_acl(request)?).await;

@@ -1,6 +1,6 @@
 //! Access rules in the form of Kafka's ACLs. An ACL that no rule expresses exactly is refused.
 
-use crate::group_names::{escape, unescape};
+use crate::mapping::group_names::{escape, unescape};
 
 /// In a filter: any value.
 const ANY: i8 = 1;

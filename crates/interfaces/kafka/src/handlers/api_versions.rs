@@ -1,9 +1,9 @@
 //! ApiVersions: what this node knows.
 
 use super::{Call, Handled, Outcome};
-use crate::apis::APIS;
-use crate::errors::KafkaError;
-use crate::writer::Writer;
+use crate::codec::apis::APIS;
+use crate::codec::errors::KafkaError;
+use crate::codec::writer::Writer;
 
 pub(super) fn answer(call: &Call, answer: &mut Writer) -> Handled {
     write(answer, KafkaError::NONE);

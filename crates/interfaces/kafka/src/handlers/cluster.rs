@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep};
 
 use super::{Call, Exchange, Handled};
 use crate::KafkaListener;
-use crate::errors::KafkaError;
-use crate::writer::Writer;
+use crate::codec::errors::KafkaError;
+use crate::codec::writer::Writer;
 
 /// No node, for example as the leader of a partition.
 pub(super) const NOBODY: i32 = -1;

@@ -12,10 +12,10 @@ use flotilla_client::{ClientError, GroupId};
 use flotilla_types::limits::NAME_BYTES_MAX;
 
 use super::Call;
-use super::fault::Fault;
-use crate::errors::KafkaError;
-use crate::group_names::escape;
-use crate::reader::{Read, Reader};
+use super::response_error::Fault;
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::{Read, Reader};
+use crate::mapping::group_names::escape;
 
 /// The protocol type of groups that read partitions.
 const CONSUMERS: &str = "consumer";

@@ -5,12 +5,12 @@ use flotilla_client::{Client, ErrorCode, NewTopic, TopicName};
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 
 use super::configs::{read_settings, validate, write_setting};
-use super::fault::{Fault, parse_name, write_fault};
+use super::response_error::{Fault, parse_name, write_fault};
 use super::{Call, Exchange, Handled};
-use crate::errors::KafkaError;
-use crate::reader::{Read, Reader};
-use crate::topic_ids::to_uuid;
-use crate::topic_settings::{self, Changes};
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::{Read, Reader};
+use crate::mapping::topic_settings::{self, Changes};
+use crate::session::topic_ids::to_uuid;
 
 /// The default of the cluster.
 const DEFAULT: i32 = -1;

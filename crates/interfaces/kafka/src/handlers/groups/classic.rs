@@ -9,12 +9,12 @@ use flotilla_types::limits::{SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
 
 use super::consumer_format::{read_assignment, read_subscription};
 use super::{CONSUMERS, accepted, error_of, group_fault, member_settings, read_claim};
-use crate::errors::KafkaError;
-use crate::group_names::escape;
-use crate::requests::{Call, Exchange, Handled};
-use crate::writer::Writer;
+use crate::codec::errors::KafkaError;
+use crate::codec::writer::Writer;
+use crate::handlers::{Call, Exchange, Handled};
+use crate::mapping::group_names::escape;
 
-pub(in crate::requests) async fn join(
+pub(in crate::handlers) async fn join(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
@@ -129,7 +129,7 @@ fn write_joined(
     answer.end();
 }
 
-pub(in crate::requests) async fn sync(
+pub(in crate::handlers) async fn sync(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
@@ -185,7 +185,7 @@ async fn wait_for_assignment(
     }
 }
 
-pub(in crate::requests) async fn heartbeat(
+pub(in crate::handlers) async fn heartbeat(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
@@ -203,7 +203,7 @@ pub(in crate::requests) async fn heartbeat(
     Ok(())
 }
 
-pub(in crate::requests) async fn leave(
+pub(in crate::handlers) async fn leave(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,

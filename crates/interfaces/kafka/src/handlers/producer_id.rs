@@ -3,7 +3,7 @@
 use flotilla_client::Client;
 
 use super::{Call, Exchange, Handled, transactions};
-use crate::errors::KafkaError;
+use crate::codec::errors::KafkaError;
 
 const NONE: i64 = -1;
 

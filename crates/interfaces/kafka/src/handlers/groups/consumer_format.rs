@@ -4,8 +4,8 @@
 use bytes::Bytes;
 use flotilla_client::kafka_groups::TopicPartitions;
 
-use crate::reader::{Read, Reader};
-use crate::writer::Writer;
+use crate::codec::reader::{Read, Reader};
+use crate::codec::writer::Writer;
 
 pub(super) fn read_subscription(metadata: &Bytes) -> Vec<String> {
     read(metadata, Reader::string)

@@ -9,11 +9,11 @@ use flotilla_client::{
 };
 use flotilla_ingress::told_errors;
 
-use super::fault::Fault;
+use super::response_error::Fault;
 use super::topic_key::{Partitions, TopicKey};
 use super::{Call, Outcome};
-use crate::errors::KafkaError;
-use crate::reader::{Malformed, Reader};
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::{Malformed, Reader};
 
 /// Instead of an offset or a time.
 const ABSENT: i64 = -1;

@@ -5,7 +5,6 @@ mod access;
 mod api_versions;
 mod cluster;
 mod configs;
-mod fault;
 mod fetch;
 mod groups;
 mod log_dirs;
@@ -15,6 +14,8 @@ mod partitions;
 mod produce;
 mod producer_id;
 mod records;
+mod response_error;
+mod response_size;
 mod sasl;
 mod topic_key;
 mod topics;
@@ -27,11 +28,11 @@ use flotilla_client::{Client, ClientError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use crate::apis::{Api, ApiFacts};
+use crate::codec::apis::{Api, ApiFacts};
+use crate::codec::reader::{Malformed, Reader};
+use crate::codec::writer::{Frame, Writer};
 use crate::meters;
-use crate::reader::{Malformed, Reader};
 use crate::session::Session;
-use crate::writer::{Frame, Writer};
 
 /// What follows from a request.
 #[derive(Debug)]

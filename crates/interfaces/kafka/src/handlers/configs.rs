@@ -3,12 +3,12 @@
 use flotilla_client::Client;
 use flotilla_config::TopicConfig;
 
-use super::fault::{Fault, parse_name, write_fault};
+use super::response_error::{Fault, parse_name, write_fault};
 use super::{Call, Exchange, Handled};
-use crate::errors::KafkaError;
-use crate::reader::{Read, Reader};
-use crate::topic_settings::{self, Changes, Setting};
-use crate::writer::Writer;
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::{Read, Reader};
+use crate::codec::writer::Writer;
+use crate::mapping::topic_settings::{self, Changes, Setting};
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;

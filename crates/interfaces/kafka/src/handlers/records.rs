@@ -4,7 +4,7 @@ use flotilla_client::{Client, Offset};
 
 use super::offsets::place;
 use super::{Exchange, Handled};
-use crate::errors::KafkaError;
+use crate::codec::errors::KafkaError;
 
 const NONE: i64 = -1;
 

@@ -2,8 +2,8 @@
 
 use flotilla_client::{ClientError, TopicName};
 
-use crate::errors::KafkaError;
-use crate::writer::Writer;
+use crate::codec::errors::KafkaError;
+use crate::codec::writer::Writer;
 
 /// Kafka's error, and what a person should know.
 #[derive(Clone, Debug)]

@@ -5,8 +5,8 @@ use flotilla_client::{
 };
 
 use super::{Call, Exchange, Handled};
-use crate::errors::KafkaError;
-use crate::reader::{Read, Reader};
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::{Read, Reader};
 
 /// Special timestamps.
 const LATEST: i64 = -1;

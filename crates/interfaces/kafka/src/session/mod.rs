@@ -1,5 +1,9 @@
 //! The state of one connection: who the client is, and its access to the node.
 
+pub(crate) mod member_ids;
+pub(crate) mod sasl;
+pub(crate) mod topic_ids;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,9 +16,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::KafkaConfig;
-use crate::member_ids::MemberIds;
-use crate::sasl::Expected;
-use crate::topic_ids::TopicNames;
+use crate::session::member_ids::MemberIds;
+use crate::session::sasl::Expected;
+use crate::session::topic_ids::TopicNames;
 
 /// After this time, the credentials are checked again: a token may have expired.
 const CHECKED_FOR: Duration = Duration::from_secs(1);

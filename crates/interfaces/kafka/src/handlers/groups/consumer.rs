@@ -8,13 +8,13 @@ use flotilla_client::kafka_groups::{
 use flotilla_client::{Client, TopicId};
 
 use super::{accepted, group_fault, member_settings};
-use crate::errors::KafkaError;
-use crate::group_names::escape;
-use crate::reader::{Read, Reader};
-use crate::requests::fault::{Fault, write_fault};
-use crate::requests::{Call, Exchange, Handled};
-use crate::topic_ids::{from_uuid, to_uuid};
-use crate::writer::Writer;
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::{Read, Reader};
+use crate::codec::writer::Writer;
+use crate::handlers::response_error::{Fault, write_fault};
+use crate::handlers::{Call, Exchange, Handled};
+use crate::mapping::group_names::escape;
+use crate::session::topic_ids::{from_uuid, to_uuid};
 
 /// Epochs with a special meaning.
 const JOINS: i32 = 0;
@@ -26,7 +26,7 @@ const HEARTBEAT_INTERVAL_MS: i32 = 1_000;
 /// The interval while partitions move to or from the member.
 const RECONCILING_INTERVAL_MS: i32 = 100;
 
-pub(in crate::requests) async fn heartbeat(
+pub(in crate::handlers) async fn heartbeat(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,

@@ -6,14 +6,14 @@ use flotilla_client::kafka_groups::{
 use flotilla_client::{Client, TopicId};
 
 use super::{consumer_format, group_fault, parse_group};
-use crate::errors::KafkaError;
-use crate::group_names::{escape, unescape};
-use crate::reader::Reader;
-use crate::requests::cluster::NOT_ASKED;
-use crate::requests::fault::{Fault, code_of, write_fault};
-use crate::requests::{Call, Exchange, Handled};
-use crate::topic_ids::to_uuid;
-use crate::writer::Writer;
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::Reader;
+use crate::codec::writer::Writer;
+use crate::handlers::cluster::NOT_ASKED;
+use crate::handlers::response_error::{Fault, code_of, write_fault};
+use crate::handlers::{Call, Exchange, Handled};
+use crate::mapping::group_names::{escape, unescape};
+use crate::session::topic_ids::to_uuid;
 
 const CLASSIC: &str = "classic";
 const CONSUMER: &str = "consumer";
@@ -27,7 +27,7 @@ pub(super) fn group_type(protocol: &str) -> &'static str {
     }
 }
 
-pub(in crate::requests) async fn as_classic(
+pub(in crate::handlers) async fn as_classic(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
@@ -79,7 +79,7 @@ pub(in crate::requests) async fn as_classic(
     Ok(())
 }
 
-pub(in crate::requests) async fn as_consumer(
+pub(in crate::handlers) async fn as_consumer(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
@@ -113,7 +113,7 @@ pub(in crate::requests) async fn as_consumer(
     Ok(())
 }
 
-pub(in crate::requests) async fn delete(
+pub(in crate::handlers) async fn delete(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,

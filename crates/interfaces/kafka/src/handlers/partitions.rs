@@ -2,10 +2,10 @@
 
 use flotilla_client::Client;
 
-use super::fault::{Fault, parse_name, write_fault};
+use super::response_error::{Fault, parse_name, write_fault};
 use super::{Exchange, Handled};
-use crate::errors::KafkaError;
-use crate::reader::Reader;
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::Reader;
 
 pub(super) async fn create(client: &Client, (request, answer): Exchange<'_>) -> Handled {
     let wanted = request.array(|request| {

@@ -2,11 +2,11 @@
 
 use flotilla_client::ErrorCode;
 
-use super::fault::{Fault, write_fault};
+use super::response_error::{Fault, write_fault};
 use super::{Call, Exchange, Handled};
-use crate::errors::KafkaError;
-use crate::sasl::{self, Expected, Mechanism};
-use crate::writer::Writer;
+use crate::codec::errors::KafkaError;
+use crate::codec::writer::Writer;
+use crate::session::sasl::{self, Expected, Mechanism};
 
 pub(super) fn handshake(call: &Call, (request, answer): Exchange<'_>) -> Handled {
     let name = request.string()?;

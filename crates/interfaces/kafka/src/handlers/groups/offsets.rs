@@ -10,22 +10,22 @@ use flotilla_client::{Client, CommittedOffset, ErrorCode};
 use flotilla_types::limits::OFFSET_METADATA_BYTES_MAX;
 
 use super::{error_of, group_fault, parse_group, read_claim};
-use crate::apis::NEVER;
-use crate::errors::KafkaError;
-use crate::group_names::escape;
-use crate::reader::Reader;
-use crate::requests::fault::{Fault, code_of};
-use crate::requests::topic_key::{Partitions, TopicKey};
-use crate::requests::{Call, Exchange, Handled};
-use crate::topic_ids::to_uuid;
-use crate::writer::Writer;
+use crate::codec::apis::NEVER;
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::Reader;
+use crate::codec::writer::Writer;
+use crate::handlers::response_error::{Fault, code_of};
+use crate::handlers::topic_key::{Partitions, TopicKey};
+use crate::handlers::{Call, Exchange, Handled};
+use crate::mapping::group_names::escape;
+use crate::session::topic_ids::to_uuid;
 
 /// The first version of OffsetCommit and OffsetFetch with topic ids.
 const IDS_FROM: i16 = 10;
 
 type Committed = Result<Vec<CommittedOffset>, Fault>;
 
-pub(in crate::requests) async fn commit(
+pub(in crate::handlers) async fn commit(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
@@ -81,7 +81,7 @@ pub(in crate::requests) async fn commit(
     Ok(())
 }
 
-pub(in crate::requests) async fn delete(
+pub(in crate::handlers) async fn delete(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,
@@ -116,7 +116,7 @@ pub(in crate::requests) async fn delete(
     Ok(())
 }
 
-pub(in crate::requests) async fn fetch(
+pub(in crate::handlers) async fn fetch(
     call: &Call,
     client: &Client,
     (request, answer): Exchange<'_>,

@@ -1,9 +1,9 @@
 //! Transactions are not supported.
 
-use super::fault::Fault;
+use super::response_error::Fault;
 use super::{Call, Handled};
-use crate::errors::KafkaError;
-use crate::writer::Writer;
+use crate::codec::errors::KafkaError;
+use crate::codec::writer::Writer;
 
 /// This is the only error at which all clients give up at once.
 pub(super) fn refusal(call: &Call) -> Fault {

@@ -3,9 +3,9 @@
 use flotilla_client::{Client, ClientError, TopicName};
 
 use super::Call;
-use crate::errors::KafkaError;
-use crate::reader::{Read, Reader};
-use crate::writer::Writer;
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::{Read, Reader};
+use crate::codec::writer::Writer;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum TopicKey {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use flotilla_client::Client;
 
 use super::{Call, Exchange, Handled};
-use crate::errors::KafkaError;
-use crate::reader::Reader;
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::Reader;
 
 /// The size is known for the partitions that this node leads.
 type Sizes = BTreeMap<String, Vec<(i32, i64)>>;

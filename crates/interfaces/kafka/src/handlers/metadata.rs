@@ -5,10 +5,10 @@ use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, TopicName};
 
 use super::cluster::{Brokers, NO_RACK, NOBODY, NOT_ASKED, number, write_broker};
 use super::{Call, Exchange, Handled};
-use crate::errors::KafkaError;
-use crate::reader::{Read, Reader};
-use crate::topic_ids::to_uuid;
-use crate::writer::Writer;
+use crate::codec::errors::KafkaError;
+use crate::codec::reader::{Read, Reader};
+use crate::codec::writer::Writer;
+use crate::session::topic_ids::to_uuid;
 
 /// The first version of Metadata with leader epochs.
 const EPOCHS_FROM: i16 = 7;
