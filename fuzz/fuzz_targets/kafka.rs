@@ -45,11 +45,11 @@ fuzz_target!(|request: &[u8]| {
     let length = request.len() as u32;
     let sent = [&length.to_be_bytes(), request, request].concat();
     let mut answers = Vec::new();
-    let remote = (([127, 0, 0, 1], 1).into(), RemoteCertificate::default());
+    let (address, certificate) = (([127, 0, 0, 1], 1).into(), RemoteCertificate::default());
     let connection = tokio::io::join(&sent[..], &mut answers);
     MEMORY.reset_peak_usage();
     let before = MEMORY.current_usage();
-    runtime.block_on(server.serve_connection(connection, remote, CancellationToken::new()));
+    runtime.block_on(server.serve_connection(connection, address, certificate, CancellationToken::new()));
     let used = MEMORY.peak_usage() - before;
     assert!(
         used <= BYTES_ALWAYS + BYTES_PER_BYTE * sent.len(),

@@ -1,4 +1,4 @@
-//! One connection. Requests are carried out one after the other, so that an offset commit never overtakes an earlier one.
+//! One connection. Requests are handled one after the other, so that an offset commit never overtakes an earlier one.
 //! Only a record batch does not wait until the one before it is stored.
 
 use std::sync::Arc;
@@ -9,14 +9,14 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::codec::frame::{FrameError, Frames, REQUEST_BYTES_MAX};
-use crate::handlers::{self, Begun, Outcome};
+use crate::handlers::{self, Outcome, PendingResponse};
 use crate::session::Session;
 
 /// Maximum number of requests without a response. Further ones are read later. Kafka's producers have 5.
 const IN_FLIGHT_MAX: usize = 32;
 
 /// A request without a response, and its share of the memory of the connection.
-type Queued = (Begun, OwnedSemaphorePermit);
+type Queued = (PendingResponse, OwnedSemaphorePermit);
 
 /// Serves until the client closes the connection or breaks the protocol, or until `stop` is cancelled.
 pub(crate) async fn serve<S>(stream: S, session: Arc<Session>, stop: &CancellationToken)
@@ -24,9 +24,9 @@ where
     S: AsyncRead + AsyncWrite,
 {
     let (input, output) = tokio::io::split(Box::pin(stream));
-    let (queue, begun) = mpsc::channel(IN_FLIGHT_MAX);
+    let (queue, pending) = mpsc::channel(IN_FLIGHT_MAX);
     let reading = read(input, &session, queue, stop);
-    let writing = write(output, &session, begun);
+    let writing = write(output, &session, pending);
     tokio::pin!(reading, writing);
     tokio::select! {
         // The requests before the end still get their responses.
@@ -41,7 +41,7 @@ async fn read(
     queue: mpsc::Sender<Queued>,
     stop: &CancellationToken,
 ) {
-    let mut frames = Frames::new(input, session.config.unfinished_limit);
+    let mut frames = Frames::new(input, session.config.unfinished_timeout);
     let memory = Arc::new(Semaphore::new(REQUEST_BYTES_MAX));
     loop {
         let next = timeout(session.config.idle_limit, frames.next());
@@ -60,8 +60,8 @@ async fn read(
             return;
         };
         match handlers::begin(session, request).await {
-            Ok(begun) => {
-                if queue.send((begun, share)).await.is_err() {
+            Ok(pending) => {
+                if queue.send((pending, share)).await.is_err() {
                     return;
                 }
             }
@@ -78,9 +78,9 @@ async fn write(
     session: &Session,
     mut queue: mpsc::Receiver<Queued>,
 ) {
-    while let Some((begun, _share)) = queue.recv().await {
-        let mut frame = match begun.await {
-            Outcome::Answer(frame) => frame,
+    while let Some((pending, _share)) = queue.recv().await {
+        let mut frame = match pending.await {
+            Outcome::Response(frame) => frame,
             Outcome::Nothing => continue,
             Outcome::Close => return,
         };
@@ -88,7 +88,7 @@ async fn write(
             output.write_all_buf(&mut frame).await?;
             output.flush().await
         };
-        match timeout(session.config.write_stall_limit, written).await {
+        match timeout(session.config.write_stall_timeout, written).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return,
             Err(_) => {

@@ -1,17 +1,20 @@
 //! Kafka's protocol, for its own clients and tools.
 //!
 //! ```text
-//!   Kafka client ──► connection ──► requests ──► the public client, on behalf of the caller ──► the node
-//!                     frames, order   one file for each kind
+//!   Kafka client ──► connection ──► handlers ──► the public client, on behalf of the caller ──► the node
+//!                     order           one file for each request
 //! ```
+//!
+//! `codec` is the wire format, `session` is the state of a connection, and `mapping` translates ACLs, names and settings.
 //!
 //! Record batches pass through as they are: Flotilla stores them in Kafka's format. Clients learn the addresses of the
 //! leaders from the metadata, and send their requests there. A node refuses batches for partitions that another one leads.
 //!
-//! This crate reads and writes the protocol itself, because it has to bear any input: the library `kafka-protocol` reserves
+//! This crate reads and writes the protocol itself, because it must handle untrusted input: the library `kafka-protocol` reserves
 //! memory for lengths that it has not checked. The integration tests use that library as a client, with all versions.
 
 mod codec;
+mod config;
 mod connection;
 mod handlers;
 mod mapping;
@@ -19,4 +22,5 @@ mod meters;
 mod server;
 mod session;
 
-pub use server::{KafkaConfig, KafkaListener, KafkaServer};
+pub use config::{KafkaConfig, KafkaListener};
+pub use server::KafkaServer;

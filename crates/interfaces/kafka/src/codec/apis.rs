@@ -1,14 +1,30 @@
 //! The requests that this node knows, with their versions.
 
-/// What clients are told about a kind of request.
+/// A kind of request, as ApiVersions announces it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ApiFacts {
     pub(crate) api: Api,
     pub(crate) name: &'static str,
     pub(crate) key: i16,
-    pub(crate) versions: (i16, i16),
+    pub(crate) versions: VersionRange,
     /// The first version with compact lengths and tagged fields.
     flexible_from: i16,
+}
+
+/// The versions from `min` to `max`, inclusive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct VersionRange {
+    pub(crate) min: i16,
+    pub(crate) max: i16,
+}
+
+/// A field that only later versions of a request have.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct VersionedField {
+    /// The version of the request.
+    pub(crate) version: i16,
+    /// The first version with the field.
+    pub(crate) since: i16,
 }
 
 /// As a first version: no version.
@@ -29,7 +45,7 @@ macro_rules! apis {
             api: Api::$api,
             name: stringify!($api),
             key: $key,
-            versions: ($first, $last),
+            versions: VersionRange { min: $first, max: $last },
             flexible_from: $flexible,
         },)*];
     };
@@ -75,15 +91,24 @@ apis! {
     75 DescribeTopicPartitions 0 to 0, flexible from 0;
 }
 
+impl VersionedField {
+    pub(crate) const fn is_present(self) -> bool {
+        self.version >= self.since
+    }
+}
+
 impl ApiFacts {
     pub(crate) fn find(key: i16) -> Option<&'static Self> {
         APIS.iter().find(|known| known.key == key)
     }
 
-    /// The first and the last version that is answered.
-    pub(crate) const fn served(&self) -> (i16, i16) {
+    /// The versions that are served.
+    pub(crate) const fn served(&self) -> VersionRange {
         match self.api {
-            Api::Produce => (PRODUCE_SERVED_FROM, self.versions.1),
+            Api::Produce => VersionRange {
+                min: PRODUCE_SERVED_FROM,
+                max: self.versions.max,
+            },
             _ => self.versions,
         }
     }

@@ -33,16 +33,16 @@ pub(crate) enum FrameError {
 pub(crate) struct Frames<S> {
     stream: S,
     received: BytesMut,
-    /// Time limit for the rest of a request.
-    unfinished_limit: Duration,
+    /// Timeout for the rest of a request.
+    unfinished_timeout: Duration,
 }
 
 impl<S: AsyncRead + Unpin> Frames<S> {
-    pub(crate) fn new(stream: S, unfinished_limit: Duration) -> Self {
+    pub(crate) fn new(stream: S, unfinished_timeout: Duration) -> Self {
         Self {
             stream,
             received: BytesMut::new(),
-            unfinished_limit,
+            unfinished_timeout,
         }
     }
 
@@ -51,8 +51,7 @@ impl<S: AsyncRead + Unpin> Frames<S> {
         if self.received.is_empty() && !self.receive().await? {
             return Ok(None);
         }
-        let limit = self.unfinished_limit;
-        timeout(limit, self.rest()).await?
+        timeout(self.unfinished_timeout, self.rest()).await?
     }
 
     async fn rest(&mut self) -> Result<Option<Bytes>, FrameError> {
@@ -98,10 +97,10 @@ fn read_length(mut prefix: &[u8]) -> Result<usize, FrameError> {
 mod tests {
     use super::*;
 
-    const LIMIT: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     #[tokio::test]
-    async fn requests_arrive_however_they_are_cut() {
+    async fn requests_are_reassembled_from_any_split() {
         let sent = [
             &[0, 0, 0, 3][..],
             b"one",
@@ -112,7 +111,7 @@ mod tests {
         .concat();
         for cut in 1..sent.len() {
             let stream = AsyncReadExt::chain(&sent[..cut], &sent[cut..]);
-            let mut frames = Frames::new(stream, LIMIT);
+            let mut frames = Frames::new(stream, TIMEOUT);
             for expected in [&b"one"[..], b"", b"no"] {
                 assert_eq!(frames.next().await.unwrap().unwrap(), expected);
             }
@@ -121,13 +120,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn other_protocols_are_named() {
+    async fn other_protocols_are_named_in_the_error() {
         for (sent, expected) in [
             (&b"GET / HTTP/1.1\r\n"[..], "HTTP"),
             (&[0x16, 3, 1, 2, 0, 1], "TLS"),
             (&[0x7f, 0xff, 0xff, 0xff], "2147483647 bytes"),
         ] {
-            let error = Frames::new(sent, LIMIT)
+            let error = Frames::new(sent, TIMEOUT)
                 .next()
                 .await
                 .unwrap_err()
@@ -137,12 +136,12 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_request_that_never_ends_is_given_up() {
+    async fn incomplete_request_times_out() {
         let (mut client, server) = tokio::io::duplex(64);
         tokio::io::AsyncWriteExt::write_all(&mut client, &[0, 0, 0, 9, 1])
             .await
             .unwrap();
-        let error = Frames::new(server, LIMIT).next().await.unwrap_err();
+        let error = Frames::new(server, TIMEOUT).next().await.unwrap_err();
         assert!(matches!(error, FrameError::Unfinished(_)), "{error}");
     }
 }

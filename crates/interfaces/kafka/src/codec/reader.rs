@@ -183,7 +183,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_it_panic(bytes in prop::collection::vec(any::<u8>(), 0..60), is_flexible: bool) {
+        fn arbitrary_bytes_cause_no_panic(bytes in prop::collection::vec(any::<u8>(), 0..60), is_flexible: bool) {
             let mut reader = Reader::new(bytes.into());
             reader.set_flexible(is_flexible);
             let _ = reader.clone().array(|reader| {

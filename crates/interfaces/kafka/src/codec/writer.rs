@@ -49,6 +49,11 @@ impl Writer {
         self.last.put_i64(value);
     }
 
+    /// The field `throttle_time_ms`. Clients are never throttled.
+    pub(crate) fn throttle_time(&mut self) {
+        self.i32(0);
+    }
+
     pub(crate) fn uuid(&mut self, value: u128) {
         self.last.put_u128(value);
     }
@@ -193,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_strings_are_sent_as_they_are() {
+    fn large_byte_strings_are_not_copied() {
         let large = Bytes::from(vec![7; COPIED_MAX + 1]);
         let small = Bytes::from_static(b"small");
         let mut writer = Writer::default();

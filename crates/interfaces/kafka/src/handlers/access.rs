@@ -2,69 +2,81 @@
 
 use flotilla_client::{Client, ClientError, ErrorCode};
 
-use super::response_error::{Fault, write_fault};
-use super::{Exchange, Handled};
+use super::Handled;
+use super::response_error::{ResponseError, write_error};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
 use crate::mapping::acl::Acl;
 
-pub(super) async fn describe(client: &Client, (request, answer): Exchange<'_>) -> Handled {
+pub(super) async fn describe(
+    client: &Client,
+    request: &mut Reader,
+    response: &mut Writer,
+) -> Handled {
     let found = find(client, &read_acl(request)?).await;
-    answer.i32(0);
-    write_fault(answer, found.as_ref().err());
-    answer.array(found.unwrap_or_default().1, |answer, acl| {
-        write_resource(answer, &acl);
-        answer.array([&acl], write_entry);
-        answer.end();
+    response.throttle_time();
+    write_error(response, found.as_ref().err());
+    response.array(found.unwrap_or_default().1, |response, acl| {
+        write_resource(response, &acl);
+        response.array([&acl], write_entry);
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
-pub(super) async fn create(client: &Client, (request, answer): Exchange<'_>) -> Handled {
-    let mut faults = Vec::new();
+pub(super) async fn create(
+    client: &Client,
+    request: &mut Reader,
+    response: &mut Writer,
+) -> Handled {
+    let mut errors = Vec::new();
     for acl in request.structures(read_acl)? {
-        faults.push(match acl.to_rule() {
+        errors.push(match acl.to_rule() {
             Ok(rule) => client
                 .admin()
                 .change_access_rules(vec![rule], Vec::new())
                 .await
                 .err()
                 .map(refused),
-            Err(message) => Some(Fault::new(KafkaError::INVALID_REQUEST, message)),
+            Err(message) => Some(ResponseError::new(KafkaError::INVALID_REQUEST, message)),
         });
     }
-    answer.i32(0);
-    answer.array(faults, |answer, fault| {
-        write_fault(answer, fault.as_ref());
-        answer.end();
+    response.throttle_time();
+    response.array(errors, |response, error| {
+        write_error(response, error.as_ref());
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
-pub(super) async fn delete(client: &Client, (request, answer): Exchange<'_>) -> Handled {
+pub(super) async fn delete(
+    client: &Client,
+    request: &mut Reader,
+    response: &mut Writer,
+) -> Handled {
     let mut outcomes = Vec::new();
     for filter in request.structures(read_acl)? {
         outcomes.push(revoke(client, &filter).await);
     }
-    answer.i32(0);
-    answer.array(outcomes, |answer, deleted| {
-        write_fault(answer, deleted.as_ref().err());
-        answer.array(deleted.unwrap_or_default(), |answer, acl| {
-            write_fault(answer, None);
-            write_resource(answer, &acl);
-            write_entry(answer, &acl);
+    response.throttle_time();
+    response.array(outcomes, |response, deleted| {
+        write_error(response, deleted.as_ref().err());
+        response.array(deleted.unwrap_or_default(), |response, acl| {
+            write_error(response, None);
+            write_resource(response, &acl);
+            write_entry(response, &acl);
         });
-        answer.end();
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
 /// The rules that a filter finds, and the same as ACLs.
-async fn find(client: &Client, filter: &Acl) -> Result<(Vec<String>, Vec<Acl>), Fault> {
+async fn find(client: &Client, filter: &Acl) -> Result<(Vec<String>, Vec<Acl>), ResponseError> {
     let rules = client.admin().list_access_rules().await.map_err(refused)?;
     let found = rules.into_iter().filter_map(|rule| {
         let acl = Acl::from_rule(&rule).filter(|acl| filter.finds(acl))?;
@@ -73,7 +85,7 @@ async fn find(client: &Client, filter: &Acl) -> Result<(Vec<String>, Vec<Acl>), 
     Ok(found.unzip())
 }
 
-async fn revoke(client: &Client, filter: &Acl) -> Result<Vec<Acl>, Fault> {
+async fn revoke(client: &Client, filter: &Acl) -> Result<Vec<Acl>, ResponseError> {
     let (rules, acls) = find(client, filter).await?;
     client
         .admin()
@@ -83,10 +95,10 @@ async fn revoke(client: &Client, filter: &Acl) -> Result<Vec<Acl>, Fault> {
     Ok(acls)
 }
 
-fn refused(error: ClientError) -> Fault {
+fn refused(error: ClientError) -> ResponseError {
     match error.code() {
         ErrorCode::PermissionDenied => {
-            Fault::new(KafkaError::CLUSTER_AUTHORIZATION_FAILED, error.to_string())
+            ResponseError::new(KafkaError::CLUSTER_AUTHORIZATION_FAILED, error.to_string())
         }
         _ => error.into(),
     }
@@ -104,16 +116,16 @@ fn read_acl(request: &mut Reader) -> Read<Acl> {
     })
 }
 
-fn write_resource(answer: &mut Writer, acl: &Acl) {
-    answer.i8(acl.resource_type);
-    answer.nullable_string(acl.name.as_deref());
-    answer.i8(acl.pattern_type);
+fn write_resource(response: &mut Writer, acl: &Acl) {
+    response.i8(acl.resource_type);
+    response.nullable_string(acl.name.as_deref());
+    response.i8(acl.pattern_type);
 }
 
-fn write_entry(answer: &mut Writer, acl: &Acl) {
-    answer.nullable_string(acl.principal.as_deref());
-    answer.nullable_string(acl.host.as_deref());
-    answer.i8(acl.operation);
-    answer.i8(acl.permission);
-    answer.end();
+fn write_entry(response: &mut Writer, acl: &Acl) {
+    response.nullable_string(acl.principal.as_deref());
+    response.nullable_string(acl.host.as_deref());
+    response.i8(acl.operation);
+    response.i8(acl.permission);
+    response.end();
 }

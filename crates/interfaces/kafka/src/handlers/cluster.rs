@@ -6,21 +6,22 @@ use flotilla_client::admin::KafkaNode;
 use flotilla_client::{ApiError, Client, ClientError, ErrorCode, NodeId};
 use tokio::time::{Instant, sleep};
 
-use super::{Call, Exchange, Handled};
+use super::{Call, Handled};
 use crate::KafkaListener;
 use crate::codec::errors::KafkaError;
+use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
 
 /// No node, for example as the leader of a partition.
-pub(super) const NOBODY: i32 = -1;
+pub(super) const NO_NODE: i32 = -1;
 /// The client did not ask for the operations that it may do.
 pub(super) const NOT_ASKED: i32 = i32::MIN;
 
 pub(super) const NO_RACK: Option<&str> = None;
 
 /// The nodes of a new cluster register their addresses a moment after they are ready.
-const REGISTRATION_LIMIT: Duration = Duration::from_secs(3);
-const PAUSE: Duration = Duration::from_millis(20);
+const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The nodes that serve Kafka's clients.
 pub(super) struct Brokers {
@@ -35,12 +36,12 @@ pub(super) struct Broker {
 }
 
 pub(super) fn number(node: NodeId) -> i32 {
-    i32::try_from(node.get()).unwrap_or(NOBODY)
+    i32::try_from(node.get()).unwrap_or(NO_NODE)
 }
 
 impl Brokers {
     pub(super) async fn read(call: &Call, client: &Client) -> Result<Self, ClientError> {
-        let deadline = Instant::now() + REGISTRATION_LIMIT;
+        let deadline = Instant::now() + REGISTRATION_TIMEOUT;
         loop {
             let (cluster_id, nodes) = client.admin().list_kafka_nodes().await?;
             let listener = call.session.config.listener;
@@ -59,7 +60,7 @@ impl Brokers {
                                and all of them must be upgraded";
                 return Err(ApiError::new(ErrorCode::LeaderNotAvailable, message).into());
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -85,52 +86,53 @@ fn read_broker(node: KafkaNode, listener: KafkaListener) -> Option<Broker> {
 pub(super) async fn describe(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let _include_operations = request.bool()?;
     let found = Brokers::read(call, client).await;
     let error = found.as_ref().err().map(KafkaError::of);
     let message = found.as_ref().err().map(ToString::to_string);
-    answer.i32(0);
-    answer.i16(error.unwrap_or(KafkaError::NONE).0);
-    answer.nullable_string(message.as_deref());
+    response.throttle_time();
+    response.i16(error.unwrap_or(KafkaError::NONE).0);
+    response.nullable_string(message.as_deref());
     if call.version >= 1 {
         const BROKERS: i8 = 1;
-        answer.i8(BROKERS);
+        response.i8(BROKERS);
     }
     let (cluster_id, brokers) = match &found {
         Ok(found) => (found.cluster_id.as_str(), &found.brokers[..]),
         Err(_) => ("", &[][..]),
     };
-    answer.string(cluster_id);
-    answer.i32(number(call.session.config.node));
-    answer.array(brokers, |answer, broker| {
-        write_broker(answer, broker);
-        answer.nullable_string(NO_RACK);
+    response.string(cluster_id);
+    response.i32(number(call.session.config.node));
+    response.array(brokers, |response, broker| {
+        write_broker(response, broker);
+        response.nullable_string(NO_RACK);
         if call.version >= 2 {
             let is_fenced = false;
-            answer.bool(is_fenced);
+            response.bool(is_fenced);
         }
-        answer.end();
+        response.end();
     });
-    answer.i32(NOT_ASKED);
-    answer.end();
+    response.i32(NOT_ASKED);
+    response.end();
     Ok(())
 }
 
 /// Tools ask for replicas that an administrator moves. Here, the nodes move them by themselves.
-pub(super) fn list_reassignments((request, answer): Exchange<'_>) -> Handled {
-    let _limit = request.i32()?;
-    answer.i32(0);
-    answer.i16(KafkaError::NONE.0);
-    answer.nullable_string(None);
-    answer.empty_array(); // moves
-    answer.end();
+pub(super) fn list_reassignments(request: &mut Reader, response: &mut Writer) -> Handled {
+    let _timeout = request.i32()?;
+    response.throttle_time();
+    response.i16(KafkaError::NONE.0);
+    response.nullable_string(None);
+    response.empty_array(); // moves
+    response.end();
     Ok(())
 }
 
-pub(super) fn write_broker(answer: &mut Writer, broker: &Broker) {
-    answer.i32(broker.id);
-    answer.string(&broker.host);
-    answer.i32(broker.port);
+pub(super) fn write_broker(response: &mut Writer, broker: &Broker) {
+    response.i32(broker.id);
+    response.string(&broker.host);
+    response.i32(broker.port);
 }

@@ -3,8 +3,8 @@
 use flotilla_client::Client;
 use flotilla_config::TopicConfig;
 
-use super::response_error::{Fault, parse_name, write_fault};
-use super::{Call, Exchange, Handled};
+use super::response_error::{ResponseError, parse_name, write_error};
+use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
@@ -23,7 +23,8 @@ const DELETE: i8 = 1;
 pub(super) async fn describe(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let resources = request.structures(|request| {
         let (kind, name) = (request.i8()?, request.string()?);
@@ -32,52 +33,53 @@ pub(super) async fn describe(
     let creates_topics = call.session.config.creates_topics;
     let mut described = Vec::with_capacity(resources.len());
     for (kind, name, keys) in resources {
-        let mut settings = describe_one(client, (kind, &name), creates_topics).await;
+        let mut settings = describe_one(client, kind, &name, creates_topics).await;
         if let (Ok(settings), Some(keys)) = (&mut settings, keys.filter(|keys| !keys.is_empty())) {
             settings.retain(|setting| keys.iter().any(|key| key == setting.name));
         }
         described.push((kind, name, settings));
     }
-    answer.i32(0);
-    answer.array(described, |answer, (kind, name, settings)| {
-        write_fault(answer, settings.as_ref().err());
-        answer.i8(kind);
-        answer.string(&name);
-        answer.array(settings.unwrap_or_default(), |answer, setting| {
-            write_setting(answer, &setting);
-            answer.empty_array(); // synonyms
+    response.throttle_time();
+    response.array(described, |response, (kind, name, settings)| {
+        write_error(response, settings.as_ref().err());
+        response.i8(kind);
+        response.string(&name);
+        response.array(settings.unwrap_or_default(), |response, setting| {
+            write_setting(response, &setting);
+            response.empty_array(); // synonyms
             if call.version >= 3 {
-                answer.i8(UNKNOWN_TYPE);
-                answer.nullable_string(None);
+                response.i8(UNKNOWN_TYPE);
+                response.nullable_string(None);
             }
-            answer.end();
+            response.end();
         });
-        answer.end();
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
 /// Name, value and source, as in the responses of several requests.
-pub(super) fn write_setting(answer: &mut Writer, setting: &Setting) {
-    answer.string(setting.name);
-    answer.nullable_string(Some(&setting.value));
+pub(super) fn write_setting(response: &mut Writer, setting: &Setting) {
+    response.string(setting.name);
+    response.nullable_string(Some(&setting.value));
     let is_read_only = false;
-    answer.bool(is_read_only);
-    answer.i8(if setting.is_default {
+    response.bool(is_read_only);
+    response.i8(if setting.is_default {
         DEFAULT_CONFIG
     } else {
         TOPIC_CONFIG
     });
     let is_sensitive = false;
-    answer.bool(is_sensitive);
+    response.bool(is_sensitive);
 }
 
 async fn describe_one(
     client: &Client,
-    (kind, name): (i8, &str),
+    kind: i8,
+    name: &str,
     creates_topics: bool,
-) -> Result<Vec<Setting>, Fault> {
+) -> Result<Vec<Setting>, ResponseError> {
     match kind {
         TOPIC => {
             let name = parse_name(name)?;
@@ -89,7 +91,7 @@ async fn describe_one(
     }
 }
 
-/// What tools look at. The other settings of a node have no counterpart in Kafka.
+/// The settings that tools read. The other settings of a node have no counterpart in Kafka.
 fn broker_settings(creates_topics: bool) -> Vec<Setting> {
     let setting = |name, value: &str| Setting {
         name,
@@ -105,14 +107,14 @@ fn broker_settings(creates_topics: bool) -> Vec<Setting> {
     ]
 }
 
-fn unknown_kind() -> Fault {
+fn unknown_kind() -> ResponseError {
     let message = "only topics have settings that can be read and changed here";
-    Fault::new(KafkaError::INVALID_REQUEST, message)
+    ResponseError::new(KafkaError::INVALID_REQUEST, message)
 }
 
 /// Changes the named settings.
-pub(super) async fn alter(client: &Client, parts: Exchange<'_>) -> Handled {
-    change(client, parts, |request| {
+pub(super) async fn alter(client: &Client, request: &mut Reader, response: &mut Writer) -> Handled {
+    change(client, request, response, |request| {
         let settings = request.structures(|request| {
             Ok((request.string()?, request.i8()?, request.nullable_string()?))
         })?;
@@ -130,8 +132,12 @@ pub(super) async fn alter(client: &Client, parts: Exchange<'_>) -> Handled {
 }
 
 /// Sets the named settings, and resets all others.
-pub(super) async fn replace(client: &Client, parts: Exchange<'_>) -> Handled {
-    change(client, parts, |request| {
+pub(super) async fn replace(
+    client: &Client,
+    request: &mut Reader,
+    response: &mut Writer,
+) -> Handled {
+    change(client, request, response, |request| {
         let mut changes = read_settings(request)?;
         changes.iter_mut().for_each(Changes::reset_others);
         Ok(changes)
@@ -140,7 +146,7 @@ pub(super) async fn replace(client: &Client, parts: Exchange<'_>) -> Handled {
 }
 
 /// Reads a list of names and values.
-pub(super) fn read_settings(request: &mut Reader) -> Read<Result<Changes, Fault>> {
+pub(super) fn read_settings(request: &mut Reader) -> Read<Result<Changes, ResponseError>> {
     let settings =
         request.structures(|request| Ok((request.string()?, request.nullable_string()?)))?;
     let mut changes = Changes::default();
@@ -151,21 +157,22 @@ pub(super) fn read_settings(request: &mut Reader) -> Read<Result<Changes, Fault>
 }
 
 /// Checks the values without a topic.
-pub(super) fn validate(changes: &Changes) -> Result<(), Fault> {
+pub(super) fn validate(changes: &Changes) -> Result<(), ResponseError> {
     let mut config = TopicConfig::default();
     let mut set = changes.set.iter();
     let checked = set.try_for_each(|(key, value)| config.set(key, value));
     checked.map_err(|error| invalid(error.to_string()))
 }
 
-fn invalid(message: String) -> Fault {
-    Fault::new(KafkaError::INVALID_CONFIG, message)
+fn invalid(message: String) -> ResponseError {
+    ResponseError::new(KafkaError::INVALID_CONFIG, message)
 }
 
 async fn change(
     client: &Client,
-    (request, answer): Exchange<'_>,
-    read_changes: fn(&mut Reader) -> Read<Result<Changes, Fault>>,
+    request: &mut Reader,
+    response: &mut Writer,
+    read_changes: fn(&mut Reader) -> Read<Result<Changes, ResponseError>>,
 ) -> Handled {
     let resources = request
         .structures(|request| Ok((request.i8()?, request.string()?, read_changes(request)?)))?;
@@ -174,19 +181,19 @@ async fn change(
     for (kind, name, changes) in resources {
         let outcome = match (kind, changes) {
             (TOPIC, Ok(changes)) => change_topic(client, &name, changes, only_validates).await,
-            (TOPIC, Err(fault)) => Err(fault),
+            (TOPIC, Err(error)) => Err(error),
             _ => Err(unknown_kind()),
         };
         altered.push((kind, name, outcome));
     }
-    answer.i32(0);
-    answer.array(altered, |answer, (kind, name, outcome)| {
-        write_fault(answer, outcome.as_ref().err());
-        answer.i8(kind);
-        answer.string(&name);
-        answer.end();
+    response.throttle_time();
+    response.array(altered, |response, (kind, name, outcome)| {
+        write_error(response, outcome.as_ref().err());
+        response.i8(kind);
+        response.string(&name);
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
@@ -195,7 +202,7 @@ async fn change_topic(
     name: &str,
     changes: Changes,
     only_validates: bool,
-) -> Result<(), Fault> {
+) -> Result<(), ResponseError> {
     let name = parse_name(name)?;
     validate(&changes)?;
     changes.log_without_effect(name.as_str());

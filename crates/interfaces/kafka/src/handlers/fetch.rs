@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::response_size::limit_size;
 use super::topic_key::TopicKey;
-use super::{Call, Exchange, Handled};
+use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
@@ -23,8 +23,17 @@ const RESPONSE_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of the batches of one partition, approximately.
 const PARTITION_BYTES_MAX: usize = 2 << 20;
 const WAIT_MAX: Duration = Duration::from_secs(30);
+/// The first version with topic ids.
+const TOPIC_ID_SINCE: i16 = 13;
 
 type Topic = (TopicKey, Vec<Partition>);
+
+/// A partition as the request names it.
+struct PartitionRequest {
+    index: i32,
+    start: i64,
+    bytes_max: usize,
+}
 
 struct Partition {
     index: i32,
@@ -38,10 +47,11 @@ struct Limits {
     bytes_max: usize,
 }
 
-pub(super) async fn answer(
+pub(super) async fn handle(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let version = call.version;
     if version <= 14 {
@@ -56,31 +66,37 @@ pub(super) async fn answer(
     if version >= 7 {
         let (_session, _epoch) = (request.i32()?, request.i32()?);
     }
-    let wanted = TopicKey::read_all(request, (version, 13), |request| {
+    let wanted = TopicKey::read_all(request, call.field_since(TOPIC_ID_SINCE), |request| {
         read_partition(request, version)
     })?;
     let mut topics: Vec<Topic> = Vec::new();
     let mut named = HashSet::new();
     for (key, wanted) in wanted.unwrap_or_default() {
         let name = key.name(call, client, KafkaError::of_read).await;
-        let partitions = wanted.into_iter().map(|(index, start, bytes_max)| {
-            let query = name.clone().and_then(|topic| {
-                if !named.insert((topic.clone(), index)) {
-                    return Err(KafkaError::INVALID_REQUEST);
-                }
-                Ok(BatchQuery {
-                    topic,
-                    partition: PartitionIndex::new(index as u32),
-                    start: Offset::new(
-                        u64::try_from(start).map_err(|_| KafkaError::OFFSET_OUT_OF_RANGE)?,
-                    ),
-                    bytes_max,
-                })
-            });
-            // This remains if the node stops before the partition is read.
-            let read = Err(KafkaError::NOT_LEADER_OR_FOLLOWER);
-            Partition { index, query, read }
-        });
+        let partitions = wanted.into_iter().map(
+            |PartitionRequest {
+                 index,
+                 start,
+                 bytes_max,
+             }| {
+                let query = name.clone().and_then(|topic| {
+                    if !named.insert((topic.clone(), index)) {
+                        return Err(KafkaError::INVALID_REQUEST);
+                    }
+                    Ok(BatchQuery {
+                        topic,
+                        partition: PartitionIndex::new(index as u32),
+                        start: Offset::new(
+                            u64::try_from(start).map_err(|_| KafkaError::OFFSET_OUT_OF_RANGE)?,
+                        ),
+                        bytes_max,
+                    })
+                });
+                // This remains if the node stops before the partition is read.
+                let read = Err(KafkaError::NOT_LEADER_OR_FOLLOWER);
+                Partition { index, query, read }
+            },
+        );
         topics.push((key, partitions.collect()));
     }
     let partitions = topics.iter_mut().flat_map(|(_, partitions)| partitions);
@@ -89,12 +105,11 @@ pub(super) async fn answer(
     let partitions = topics.iter_mut().flat_map(|(_, partitions)| partitions);
     let read = partitions.filter_map(|partition| partition.read.as_mut().ok());
     limit_size(read.map(|read| &mut read.pieces), limits.bytes_max);
-    write(answer, topics, version);
+    write(response, topics, version);
     Ok(())
 }
 
-/// The index, the first offset, and the maximum size of the batches.
-fn read_partition(request: &mut Reader, version: i16) -> Read<(i32, i64, usize)> {
+fn read_partition(request: &mut Reader, version: i16) -> Read<PartitionRequest> {
     let index = request.i32()?;
     if version >= 9 {
         let _leader_epoch = request.i32()?;
@@ -108,7 +123,11 @@ fn read_partition(request: &mut Reader, version: i16) -> Read<(i32, i64, usize)>
     }
     let bytes_max = request.i32()?.max(1) as usize;
     request.end()?;
-    Ok((index, start, bytes_max.min(PARTITION_BYTES_MAX)))
+    Ok(PartitionRequest {
+        index,
+        start,
+        bytes_max: bytes_max.min(PARTITION_BYTES_MAX),
+    })
 }
 
 async fn read_all(client: &Client, partitions: Vec<&mut Partition>, limits: &Limits) {
@@ -169,7 +188,7 @@ async fn next_of(
 }
 
 impl Partition {
-    /// Reads what there is. The first batch may exceed `room`, unless that is 0.
+    /// Reads the available batches. The first batch may exceed `room`, unless that is 0.
     async fn open(
         &self,
         client: &Client,
@@ -222,39 +241,39 @@ fn refusal(query: &BatchQuery, error: &ClientError) -> KafkaError {
     code
 }
 
-fn write(answer: &mut Writer, topics: Vec<Topic>, version: i16) {
-    answer.i32(0);
+fn write(response: &mut Writer, topics: Vec<Topic>, version: i16) {
+    response.throttle_time();
     if version >= 7 {
-        answer.i16(KafkaError::NONE.0);
+        response.i16(KafkaError::NONE.0);
         let no_session = 0;
-        answer.i32(no_session);
+        response.i32(no_session);
     }
-    TopicKey::write_all(answer, topics, |answer, partition| {
-        write_partition(answer, partition, version)
+    TopicKey::write_all(response, topics, |response, partition| {
+        write_partition(response, partition, version)
     });
-    answer.end();
+    response.end();
 }
 
-fn write_partition(answer: &mut Writer, partition: Partition, version: i16) {
+fn write_partition(response: &mut Writer, partition: Partition, version: i16) {
     let error = partition.read.as_ref().err().copied();
     let read = partition.read.unwrap_or(StoredBatches::NONE);
     let end = match error {
         Some(_) => -1,
         None => read.high_watermark.get() as i64,
     };
-    answer.i32(partition.index);
-    answer.i16(error.unwrap_or(KafkaError::NONE).0);
-    answer.i64(end);
+    response.i32(partition.index);
+    response.i16(error.unwrap_or(KafkaError::NONE).0);
+    response.i64(end);
     let last_stable_offset = end;
-    answer.i64(last_stable_offset);
+    response.i64(last_stable_offset);
     if version >= 5 {
-        answer.i64(read.log_start.get() as i64);
+        response.i64(read.log_start.get() as i64);
     }
-    answer.empty_array(); // aborted transactions
+    response.empty_array(); // aborted transactions
     if version >= 11 {
         let preferred_replica = -1;
-        answer.i32(preferred_replica);
+        response.i32(preferred_replica);
     }
-    answer.bytes(read.pieces);
-    answer.end();
+    response.bytes(read.pieces);
+    response.end();
 }

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use flotilla_client::Client;
 
-use super::{Call, Exchange, Handled};
+use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
+use crate::codec::writer::Writer;
 
 /// The size is known for the partitions that this node leads.
 type Sizes = BTreeMap<String, Vec<(i32, i64)>>;
@@ -14,7 +15,8 @@ type Sizes = BTreeMap<String, Vec<(i32, i64)>>;
 pub(super) async fn describe(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let wanted = request.nullable_array(|request| {
         let wanted = (request.string()?, request.array(Reader::i32)?);
@@ -34,37 +36,37 @@ pub(super) async fn describe(
         sizes
     });
     let error = sizes.as_ref().err().copied().unwrap_or(KafkaError::NONE);
-    answer.i32(0);
+    response.throttle_time();
     if call.version >= 3 {
-        answer.i16(error.0);
+        response.i16(error.0);
     }
-    answer.array([sizes.unwrap_or_default()], |answer, sizes| {
-        answer.i16(error.0);
-        answer.string("data");
-        answer.array(sizes, |answer, (name, partitions)| {
-            answer.string(&name);
-            answer.array(partitions, |answer, (index, bytes)| {
-                answer.i32(index);
-                answer.i64(bytes);
+    response.array([sizes.unwrap_or_default()], |response, sizes| {
+        response.i16(error.0);
+        response.string("data");
+        response.array(sizes, |response, (name, partitions)| {
+            response.string(&name);
+            response.array(partitions, |response, (index, bytes)| {
+                response.i32(index);
+                response.i64(bytes);
                 let (lag, is_future) = (0, false);
-                answer.i64(lag);
-                answer.bool(is_future);
-                answer.end();
+                response.i64(lag);
+                response.bool(is_future);
+                response.end();
             });
-            answer.end();
+            response.end();
         });
         if call.version >= 4 {
             const UNKNOWN: i64 = -1;
-            answer.i64(UNKNOWN);
-            answer.i64(UNKNOWN);
+            response.i64(UNKNOWN);
+            response.i64(UNKNOWN);
         }
         if call.version >= 5 {
             let is_cordoned = false;
-            answer.bool(is_cordoned);
+            response.bool(is_cordoned);
         }
-        answer.end();
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 

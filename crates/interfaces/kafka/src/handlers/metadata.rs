@@ -3,15 +3,15 @@
 use flotilla_client::admin::{TopicDescription, TopicPartition};
 use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, TopicName};
 
-use super::cluster::{Brokers, NO_RACK, NOBODY, NOT_ASKED, number, write_broker};
-use super::{Call, Exchange, Handled};
+use super::cluster::{Brokers, NO_NODE, NO_RACK, NOT_ASKED, number, write_broker};
+use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
 use crate::session::topic_ids::to_uuid;
 
 /// The first version of Metadata with leader epochs.
-const EPOCHS_FROM: i16 = 7;
+const LEADER_EPOCH_SINCE: i16 = 7;
 
 /// A topic that the client asks for.
 struct Wanted {
@@ -24,10 +24,11 @@ struct Found {
     topic: Result<TopicDescription, KafkaError>,
 }
 
-pub(super) async fn answer(
+pub(super) async fn handle(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let version = call.version;
     let wanted = request.nullable_array(|request| read_wanted(request, version))?;
@@ -36,32 +37,32 @@ pub(super) async fn answer(
     let may_create = version < 4 || request.bool()?;
     let (brokers, topics) = find(call, client, wanted, may_create).await?;
     if version >= 3 {
-        answer.i32(0);
+        response.throttle_time();
     }
-    answer.array(&brokers.brokers, |answer, broker| {
-        write_broker(answer, broker);
+    response.array(&brokers.brokers, |response, broker| {
+        write_broker(response, broker);
         if version >= 1 {
-            answer.nullable_string(NO_RACK);
+            response.nullable_string(NO_RACK);
         }
-        answer.end();
+        response.end();
     });
     if version >= 2 {
-        answer.nullable_string(Some(&brokers.cluster_id));
+        response.nullable_string(Some(&brokers.cluster_id));
     }
     if version >= 1 {
-        // Every node carries out administrative requests.
-        answer.i32(number(call.session.config.node));
+        // Every node handles administrative requests.
+        response.i32(number(call.session.config.node));
     }
-    answer.array(&topics, |answer, found| {
-        write_topic(answer, found, &brokers, version);
+    response.array(&topics, |response, found| {
+        write_topic(response, found, &brokers, version);
     });
     if (8..=10).contains(&version) {
-        answer.i32(NOT_ASKED);
+        response.i32(NOT_ASKED);
     }
     if version >= 13 {
-        answer.i16(KafkaError::NONE.0);
+        response.i16(KafkaError::NONE.0);
     }
-    answer.end();
+    response.end();
     Ok(())
 }
 
@@ -69,7 +70,8 @@ pub(super) async fn answer(
 pub(super) async fn describe_partitions(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let names = request.structures(Reader::string)?;
     let partitions_max = request.u32()? as usize;
@@ -95,35 +97,36 @@ pub(super) async fn describe_partitions(
         is_first || count <= partitions_max
     });
     let (page, rest) = topics.split_at(fitting.count());
-    answer.i32(0);
-    answer.array(page, |answer, found| {
+    response.throttle_time();
+    response.array(page, |response, found| {
         let topic = found.topic.as_ref();
-        answer.i16(topic.err().unwrap_or(&KafkaError::NONE).0);
-        answer.nullable_string(found.wanted.name.as_deref());
-        answer.uuid(topic.map_or(0, |topic| to_uuid(topic.id)));
+        response.i16(topic.err().unwrap_or(&KafkaError::NONE).0);
+        response.nullable_string(found.wanted.name.as_deref());
+        response.uuid(topic.map_or(0, |topic| to_uuid(topic.id)));
         let is_internal = false;
-        answer.bool(is_internal);
+        response.bool(is_internal);
         let skipped = if found.wanted.name.as_ref() == Some(&first_topic) {
             first_index
         } else {
             0
         };
         let partitions = topic.map_or(&[][..], |topic| &topic.partitions);
-        answer.array(partitions.iter().skip(skipped), |answer, partition| {
-            let offline = write_partition(answer, partition, &brokers, EPOCHS_FROM);
-            answer.empty_array(); // eligible leader replicas
-            answer.empty_array(); // the last known ones
-            answer.array(offline, Writer::i32);
-            answer.end();
+        response.array(partitions.iter().skip(skipped), |response, partition| {
+            let offline = write_partition(response, partition, &brokers, LEADER_EPOCH_SINCE);
+            response.empty_array(); // eligible leader replicas
+            response.empty_array(); // the last known ones
+            response.array(offline, Writer::i32);
+            response.end();
         });
-        answer.i32(NOT_ASKED);
-        answer.end();
+        response.i32(NOT_ASKED);
+        response.end();
     });
-    answer.nullable_structure(rest.first(), |answer, next| {
-        answer.nullable_string(next.wanted.name.as_deref());
-        answer.i32(0);
+    response.nullable_structure(rest.first(), |response, next| {
+        response.nullable_string(next.wanted.name.as_deref());
+        let first_partition = 0;
+        response.i32(first_partition);
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
@@ -212,43 +215,43 @@ async fn create(client: &Client, name: TopicName) -> Result<TopicDescription, Cl
     }
 }
 
-fn write_topic(answer: &mut Writer, found: &Found, brokers: &Brokers, version: i16) {
+fn write_topic(response: &mut Writer, found: &Found, brokers: &Brokers, version: i16) {
     let topic = found.topic.as_ref();
     let error = topic.err().copied();
-    answer.i16(error.unwrap_or(KafkaError::NONE).0);
+    response.i16(error.unwrap_or(KafkaError::NONE).0);
     let name = match topic {
         Ok(topic) => Some(topic.name.as_str()),
         Err(_) => found.wanted.name.as_deref(),
     };
     if version >= 12 {
-        answer.nullable_string(name);
+        response.nullable_string(name);
     } else {
-        answer.string(name.unwrap_or_default());
+        response.string(name.unwrap_or_default());
     }
     if version >= 10 {
-        answer.uuid(topic.map_or(found.wanted.id, |topic| to_uuid(topic.id)));
+        response.uuid(topic.map_or(found.wanted.id, |topic| to_uuid(topic.id)));
     }
     if version >= 1 {
         let is_internal = false;
-        answer.bool(is_internal);
+        response.bool(is_internal);
     }
     let partitions = topic.map_or(&[][..], |topic| &topic.partitions);
-    answer.array(partitions, |answer, partition| {
-        let offline = write_partition(answer, partition, brokers, version);
+    response.array(partitions, |response, partition| {
+        let offline = write_partition(response, partition, brokers, version);
         if version >= 5 {
-            answer.array(offline, Writer::i32);
+            response.array(offline, Writer::i32);
         }
-        answer.end();
+        response.end();
     });
     if version >= 8 {
-        answer.i32(NOT_ASKED);
+        response.i32(NOT_ASKED);
     }
-    answer.end();
+    response.end();
 }
 
 /// Writes the fields that both responses begin with, and returns the replicas that are offline.
 fn write_partition(
-    answer: &mut Writer,
+    response: &mut Writer,
     partition: &TopicPartition,
     brokers: &Brokers,
     version: i16,
@@ -260,16 +263,16 @@ fn write_partition(
         Some(_) => KafkaError::NONE,
         None => KafkaError::LEADER_NOT_AVAILABLE,
     };
-    answer.i16(error.0);
-    answer.i32(partition.index.get() as i32);
-    answer.i32(leader.map_or(NOBODY, |leader| number(leader.node)));
-    if version >= EPOCHS_FROM {
-        answer.i32(leader.map_or(-1, |leader| leader.epoch.get() as i32));
+    response.i16(error.0);
+    response.i32(partition.index.get() as i32);
+    response.i32(leader.map_or(NO_NODE, |leader| number(leader.node)));
+    if version >= LEADER_EPOCH_SINCE {
+        response.i32(leader.map_or(-1, |leader| leader.epoch.get() as i32));
     }
     let replicas: Vec<_> = partition.replicas.iter().copied().map(number).collect();
     let (alive, offline): (Vec<_>, Vec<_>) =
         replicas.iter().partition(|replica| brokers.has(**replica));
-    answer.array(replicas, Writer::i32);
-    answer.array(alive, Writer::i32);
+    response.array(replicas, Writer::i32);
+    response.array(alive, Writer::i32);
     offline
 }

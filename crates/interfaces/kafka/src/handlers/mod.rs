@@ -1,4 +1,4 @@
-//! Reads the header of a request, and carries it out. Each kind of request has a file, whose functions read the request and
+//! Reads the header of a request, and calls its handler. Each kind of request has a file, whose functions read the request and
 //! write the response field by field, in the order of Kafka's message definitions.
 
 mod access;
@@ -28,36 +28,36 @@ use flotilla_client::{Client, ClientError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use crate::codec::apis::{Api, ApiFacts};
+use crate::codec::apis::{Api, ApiFacts, VersionRange, VersionedField};
 use crate::codec::reader::{Malformed, Reader};
 use crate::codec::writer::{Frame, Writer};
 use crate::meters;
 use crate::session::Session;
 
-/// What follows from a request.
+/// The result of a request.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    Answer(Frame),
+    Response(Frame),
     /// The client does not want a response.
     Nothing,
     /// As Kafka does with clients that it cannot serve.
     Close,
 }
 
-pub(crate) type Begun = BoxFuture<'static, Outcome>;
+pub(crate) type PendingResponse = BoxFuture<'static, Outcome>;
 
-/// A request that cannot be answered.
+/// An error that cannot be sent in a response. The connection is closed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Unanswerable {
+pub(crate) enum FatalRequestError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
     #[error("it sends requests of kind {0}, which this node does not know")]
     UnknownApi(i16),
-    #[error("it sends version {version} of {api}, and this node knows {} to {}", versions.0, versions.1)]
+    #[error("it sends version {version} of {api}, and this node knows {} to {}", versions.min, versions.max)]
     UnknownVersion {
         api: &'static str,
         version: i16,
-        versions: (i16, i16),
+        versions: VersionRange,
     },
     /// The response has no place for this error. After the connection is closed, clients ask another node.
     #[error(transparent)]
@@ -65,10 +65,7 @@ pub(crate) enum Unanswerable {
 }
 
 /// The result of a function that reads a request and writes its response.
-type Handled = Result<(), Unanswerable>;
-
-/// The rest of a request, and its response.
-type Exchange<'a> = (&'a mut Reader, &'a mut Writer);
+type Handled = Result<(), FatalRequestError>;
 
 /// Header of a request, and the state for its response.
 struct Call {
@@ -79,13 +76,16 @@ struct Call {
     client_id: String,
 }
 
-/// Starts to carry out a request. Batches are sent in the order of these calls.
-pub(crate) async fn begin(session: &Arc<Session>, request: Bytes) -> Result<Begun, Unanswerable> {
+/// Starts to handle a request. Batches are sent in the order of these calls.
+pub(crate) async fn begin(
+    session: &Arc<Session>,
+    request: Bytes,
+) -> Result<PendingResponse, FatalRequestError> {
     let mut request = Reader::new(request);
     let (key, version, correlation_id) = (request.i16()?, request.i16()?, request.i32()?);
     // The name of the client is never in the flexible form.
     let client_id = request.nullable_string()?.unwrap_or_default();
-    let facts = ApiFacts::find(key).ok_or(Unanswerable::UnknownApi(key))?;
+    let facts = ApiFacts::find(key).ok_or(FatalRequestError::UnknownApi(key))?;
     meters::count(facts.name);
     let call = Call {
         session: Arc::clone(session),
@@ -95,11 +95,11 @@ pub(crate) async fn begin(session: &Arc<Session>, request: Bytes) -> Result<Begu
         client_id,
     };
     let versions = facts.served();
-    if !(versions.0..=versions.1).contains(&version) {
+    if !(versions.min..=versions.max).contains(&version) {
         if facts.api == Api::ApiVersions {
             return Ok(futures::future::ready(api_versions::refuse(correlation_id)).boxed());
         }
-        return Err(Unanswerable::UnknownVersion {
+        return Err(FatalRequestError::UnknownVersion {
             api: facts.name,
             version,
             versions,
@@ -111,20 +111,28 @@ pub(crate) async fn begin(session: &Arc<Session>, request: Bytes) -> Result<Begu
         let sent = produce::send(&call, &mut request).boxed().await?;
         return Ok(async move { sent.outcome(&call).await }.boxed());
     }
-    Ok(async move { call.carry_out(request).await }.boxed())
+    Ok(async move { call.handle(request).await }.boxed())
 }
 
 impl Call {
     /// A response with its header.
-    fn answer(&self) -> Writer {
-        let mut answer = Writer::default();
-        answer.i32(self.correlation_id);
-        answer.set_flexible(self.facts.is_flexible(self.version));
+    fn start_response(&self) -> Writer {
+        let mut response = Writer::default();
+        response.i32(self.correlation_id);
+        response.set_flexible(self.facts.is_flexible(self.version));
         // A client reads this response before it knows the versions of the node.
         if self.facts.api != Api::ApiVersions {
-            answer.end();
+            response.end();
         }
-        answer
+        response
+    }
+
+    /// A field that this kind of request has from the version `since` on.
+    const fn field_since(&self, since: i16) -> VersionedField {
+        VersionedField {
+            version: self.version,
+            since,
+        }
     }
 
     async fn client(&self) -> Result<Client, ClientError> {
@@ -136,17 +144,17 @@ impl Call {
         self.session.closing().run_until_cancelled(wait).await
     }
 
-    async fn carry_out(self, mut request: Reader) -> Outcome {
-        let mut answer = self.answer();
-        let parts = (&mut request, &mut answer);
+    async fn handle(self, mut request: Reader) -> Outcome {
+        let mut writer = self.start_response();
+        let (request, response) = (&mut request, &mut writer);
         let handled = match self.facts.api {
-            Api::ApiVersions => api_versions::answer(&self, parts.1),
-            Api::SaslHandshake => sasl::handshake(&self, parts),
-            Api::SaslAuthenticate => sasl::authenticate(&self, parts).await,
-            _ => self.carry_out_for_caller(parts).await,
+            Api::ApiVersions => api_versions::handle(&self, response),
+            Api::SaslHandshake => sasl::handshake(&self, request, response),
+            Api::SaslAuthenticate => sasl::authenticate(&self, request, response).await,
+            _ => self.handle_for_caller(request, response).await,
         };
         match handled {
-            Ok(()) => Outcome::Answer(answer.finish()),
+            Ok(()) => Outcome::Response(writer.finish()),
             Err(error) => {
                 let (client, request) = (self.session.address, self.facts.name);
                 tracing::warn!(%client, request, version = self.version, %error, "closed the connection of a Kafka client");
@@ -155,44 +163,52 @@ impl Call {
         }
     }
 
-    async fn carry_out_for_caller(&self, parts: Exchange<'_>) -> Handled {
+    async fn handle_for_caller(&self, request: &mut Reader, response: &mut Writer) -> Handled {
         let client = &self.client().await?;
         match self.facts.api {
-            Api::Metadata => metadata::answer(self, client, parts).await,
-            Api::FindCoordinator => groups::coordinator::find(self, client, parts).await,
-            Api::ListGroups => groups::coordinator::list(self, client, parts).await,
-            Api::JoinGroup => groups::classic::join(self, client, parts).await,
-            Api::SyncGroup => groups::classic::sync(self, client, parts).await,
-            Api::Heartbeat => groups::classic::heartbeat(self, client, parts).await,
-            Api::LeaveGroup => groups::classic::leave(self, client, parts).await,
-            Api::ConsumerGroupHeartbeat => groups::consumer::heartbeat(self, client, parts).await,
-            Api::DescribeGroups => groups::describe::as_classic(self, client, parts).await,
-            Api::ConsumerGroupDescribe => groups::describe::as_consumer(self, client, parts).await,
-            Api::DeleteGroups => groups::describe::delete(self, client, parts).await,
-            Api::OffsetCommit => groups::offsets::commit(self, client, parts).await,
-            Api::OffsetFetch => groups::offsets::fetch(self, client, parts).await,
-            Api::OffsetDelete => groups::offsets::delete(self, client, parts).await,
-            Api::DescribeTopicPartitions => {
-                metadata::describe_partitions(self, client, parts).await
+            Api::Metadata => metadata::handle(self, client, request, response).await,
+            Api::FindCoordinator => {
+                groups::coordinator::find(self, client, request, response).await
             }
-            Api::ListTransactions => transactions::list(parts.1),
-            Api::DescribeAcls => access::describe(client, parts).await,
-            Api::CreateAcls => access::create(client, parts).await,
-            Api::DeleteAcls => access::delete(client, parts).await,
-            Api::Fetch => fetch::answer(self, client, parts).await,
-            Api::ListOffsets => offsets::list(self, client, parts).await,
-            Api::OffsetForLeaderEpoch => offsets::of_epochs(self, client, parts).await,
-            Api::InitProducerId => producer_id::answer(self, client, parts).await,
-            Api::CreateTopics => topics::create(self, client, parts).await,
-            Api::DeleteTopics => topics::delete(self, client, parts).await,
-            Api::CreatePartitions => partitions::create(client, parts).await,
-            Api::DeleteRecords => records::delete(client, parts).await,
-            Api::DescribeConfigs => configs::describe(self, client, parts).await,
-            Api::AlterConfigs => configs::replace(client, parts).await,
-            Api::IncrementalAlterConfigs => configs::alter(client, parts).await,
-            Api::DescribeLogDirs => log_dirs::describe(self, client, parts).await,
-            Api::ListPartitionReassignments => cluster::list_reassignments(parts),
-            Api::DescribeCluster => cluster::describe(self, client, parts).await,
+            Api::ListGroups => groups::coordinator::list(self, client, request, response).await,
+            Api::JoinGroup => groups::classic::join(self, client, request, response).await,
+            Api::SyncGroup => groups::classic::sync(self, client, request, response).await,
+            Api::Heartbeat => groups::classic::heartbeat(self, client, request, response).await,
+            Api::LeaveGroup => groups::classic::leave(self, client, request, response).await,
+            Api::ConsumerGroupHeartbeat => {
+                groups::consumer::heartbeat(self, client, request, response).await
+            }
+            Api::DescribeGroups => {
+                groups::describe::as_classic(self, client, request, response).await
+            }
+            Api::ConsumerGroupDescribe => {
+                groups::describe::as_consumer(self, client, request, response).await
+            }
+            Api::DeleteGroups => groups::describe::delete(self, client, request, response).await,
+            Api::OffsetCommit => groups::offsets::commit(self, client, request, response).await,
+            Api::OffsetFetch => groups::offsets::fetch(self, client, request, response).await,
+            Api::OffsetDelete => groups::offsets::delete(self, client, request, response).await,
+            Api::DescribeTopicPartitions => {
+                metadata::describe_partitions(self, client, request, response).await
+            }
+            Api::ListTransactions => transactions::list(response),
+            Api::DescribeAcls => access::describe(client, request, response).await,
+            Api::CreateAcls => access::create(client, request, response).await,
+            Api::DeleteAcls => access::delete(client, request, response).await,
+            Api::Fetch => fetch::handle(self, client, request, response).await,
+            Api::ListOffsets => offsets::list(self, client, request, response).await,
+            Api::OffsetForLeaderEpoch => offsets::of_epochs(self, client, request, response).await,
+            Api::InitProducerId => producer_id::handle(self, client, request, response).await,
+            Api::CreateTopics => topics::create(self, client, request, response).await,
+            Api::DeleteTopics => topics::delete(self, client, request, response).await,
+            Api::CreatePartitions => partitions::create(client, request, response).await,
+            Api::DeleteRecords => records::delete(client, request, response).await,
+            Api::DescribeConfigs => configs::describe(self, client, request, response).await,
+            Api::AlterConfigs => configs::replace(client, request, response).await,
+            Api::IncrementalAlterConfigs => configs::alter(client, request, response).await,
+            Api::DescribeLogDirs => log_dirs::describe(self, client, request, response).await,
+            Api::ListPartitionReassignments => cluster::list_reassignments(request, response),
+            Api::DescribeCluster => cluster::describe(self, client, request, response).await,
             Api::Produce | Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => {
                 Err(Malformed.into())
             }

@@ -4,9 +4,10 @@ use flotilla_client::{
     Client, ClientError, FetchOptions, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicName,
 };
 
-use super::{Call, Exchange, Handled};
+use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
+use crate::codec::writer::Writer;
 
 /// Special timestamps.
 const LATEST: i64 = -1;
@@ -18,7 +19,12 @@ const NONE: i64 = -1;
 /// An offset, and the timestamp of its record if it was looked up by time.
 type Found = Result<(i64, i64), KafkaError>;
 
-pub(super) async fn list(call: &Call, client: &Client, (request, answer): Exchange<'_>) -> Handled {
+pub(super) async fn list(
+    call: &Call,
+    client: &Client,
+    request: &mut Reader,
+    response: &mut Writer,
+) -> Handled {
     let version = call.version;
     let _replica = request.i32()?;
     if version >= 2 {
@@ -39,7 +45,7 @@ pub(super) async fn list(call: &Call, client: &Client, (request, answer): Exchan
         Ok((name, partitions))
     })?;
     if version >= 2 {
-        answer.i32(0);
+        response.throttle_time();
     }
     let mut found = Vec::with_capacity(topics.len());
     for (name, partitions) in topics {
@@ -49,23 +55,23 @@ pub(super) async fn list(call: &Call, client: &Client, (request, answer): Exchan
         }
         found.push((name, offsets));
     }
-    answer.array(found, |answer, (name, offsets)| {
-        answer.string(&name);
-        answer.array(offsets, |answer, (index, found)| {
+    response.array(found, |response, (name, offsets)| {
+        response.string(&name);
+        response.array(offsets, |response, (index, found)| {
             let (offset, timestamp) = found.unwrap_or((NONE, NONE));
-            answer.i32(index);
-            answer.i16(found.err().unwrap_or(KafkaError::NONE).0);
-            answer.i64(timestamp);
-            answer.i64(offset);
+            response.i32(index);
+            response.i16(found.err().unwrap_or(KafkaError::NONE).0);
+            response.i64(timestamp);
+            response.i64(offset);
             if version >= 4 {
                 let unknown_epoch = -1;
-                answer.i32(unknown_epoch);
+                response.i32(unknown_epoch);
             }
-            answer.end();
+            response.end();
         });
-        answer.end();
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
@@ -85,7 +91,7 @@ async fn look_up(client: &Client, name: &str, index: i32, timestamp: i64) -> Fou
         _ => return Err(KafkaError::UNSUPPORTED_VERSION),
     };
     let of = |error: ClientError| KafkaError::of_read(&error);
-    let offset = offset_of(client, (&topic, partition), spec)
+    let offset = offset_of(client, &topic, partition, spec)
         .await
         .map_err(of)?;
     let offset = match timestamp {
@@ -107,7 +113,8 @@ async fn look_up(client: &Client, name: &str, index: i32, timestamp: i64) -> Fou
 
 async fn offset_of(
     client: &Client,
-    (topic, partition): (&TopicName, PartitionIndex),
+    topic: &TopicName,
+    partition: PartitionIndex,
     spec: OffsetSpec,
 ) -> Result<Offset, ClientError> {
     let listed = client
@@ -119,11 +126,12 @@ async fn offset_of(
 }
 
 /// Clients ask where the records of an earlier leader end, to find out whether some of those that they have read were
-/// removed. That never happens here, so the answer is the end of the log.
+/// removed. That never happens here, so the response is the end of the log.
 pub(super) async fn of_epochs(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     if call.version >= 3 {
         let _replica = request.i32()?;
@@ -142,19 +150,19 @@ pub(super) async fn of_epochs(
         }
         found.push((name, ends));
     }
-    answer.i32(0);
-    answer.array(found, |answer, (name, ends)| {
-        answer.string(&name);
-        answer.array(ends, |answer, (index, epoch, found)| {
-            answer.i16(found.err().unwrap_or(KafkaError::NONE).0);
-            answer.i32(index);
-            answer.i32(epoch);
-            answer.i64(found.map_or(NONE, |(end, _)| end));
-            answer.end();
+    response.throttle_time();
+    response.array(found, |response, (name, ends)| {
+        response.string(&name);
+        response.array(ends, |response, (index, epoch, found)| {
+            response.i16(found.err().unwrap_or(KafkaError::NONE).0);
+            response.i32(index);
+            response.i32(epoch);
+            response.i64(found.map_or(NONE, |(end, _)| end));
+            response.end();
         });
-        answer.end();
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 

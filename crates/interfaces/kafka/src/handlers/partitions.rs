@@ -2,12 +2,17 @@
 
 use flotilla_client::Client;
 
-use super::response_error::{Fault, parse_name, write_fault};
-use super::{Exchange, Handled};
+use super::Handled;
+use super::response_error::{ResponseError, parse_name, write_error};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
+use crate::codec::writer::Writer;
 
-pub(super) async fn create(client: &Client, (request, answer): Exchange<'_>) -> Handled {
+pub(super) async fn create(
+    client: &Client,
+    request: &mut Reader,
+    response: &mut Writer,
+) -> Handled {
     let wanted = request.array(|request| {
         let (name, count) = (request.string()?, request.i32()?);
         let assignments = request.nullable_array(|request| {
@@ -17,24 +22,24 @@ pub(super) async fn create(client: &Client, (request, answer): Exchange<'_>) -> 
         request.end()?;
         Ok((name, count, assignments.is_some()))
     })?;
-    let _limit = request.i32()?;
+    let _timeout = request.i32()?;
     let only_validates = request.bool()?;
     let mut created = Vec::with_capacity(wanted.len());
     for (name, count, has_assignments) in wanted {
         let outcome = if has_assignments {
-            Err(Fault::chosen_replicas())
+            Err(ResponseError::chosen_replicas())
         } else {
             create_for(client, &name, count, only_validates).await
         };
         created.push((name, outcome));
     }
-    answer.i32(0);
-    answer.array(created, |answer, (name, outcome)| {
-        answer.string(&name);
-        write_fault(answer, outcome.as_ref().err());
-        answer.end();
+    response.throttle_time();
+    response.array(created, |response, (name, outcome)| {
+        response.string(&name);
+        write_error(response, outcome.as_ref().err());
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
@@ -43,8 +48,8 @@ async fn create_for(
     name: &str,
     count: i32,
     only_validates: bool,
-) -> Result<(), Fault> {
-    let invalid = |message: &str| Fault::new(KafkaError::INVALID_PARTITIONS, message);
+) -> Result<(), ResponseError> {
+    let invalid = |message: &str| ResponseError::new(KafkaError::INVALID_PARTITIONS, message);
     let name = parse_name(name)?;
     let count = u32::try_from(count).map_err(|_| invalid("invalid number of partitions"))?;
     let admin = client.admin();

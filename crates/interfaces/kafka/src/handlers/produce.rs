@@ -9,52 +9,54 @@ use flotilla_client::{
 };
 use flotilla_ingress::told_errors;
 
-use super::response_error::Fault;
+use super::response_error::ResponseError;
 use super::topic_key::{Partitions, TopicKey};
 use super::{Call, Outcome};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Malformed, Reader};
 
+/// The first version with topic ids.
+const TOPIC_ID_SINCE: i16 = 13;
 /// Instead of an offset or a time.
 const ABSENT: i64 = -1;
 
-/// A request whose batches are on their way.
+/// A request whose batches are in flight.
 pub(super) struct Sent {
     acks: i16,
-    topics: Partitions<(i32, Result<SentBatch, Fault>)>,
+    topics: Partitions<(i32, Result<SentBatch, ResponseError>)>,
 }
 
 /// A batch that is refused before it reaches the broker.
-fn unsupported(error: KafkaError, message: &str) -> Fault {
+fn unsupported(error: KafkaError, message: &str) -> ResponseError {
     tracing::warn!(error = message, "refused a record batch of a Kafka client");
-    Fault::new(error, message)
+    ResponseError::new(error, message)
 }
 
-fn refused(error: ClientError) -> Fault {
+fn refused(error: ClientError) -> ResponseError {
     told_errors::count(error.code());
     if !error.code().is_retryable() || error.code() == ErrorCode::ChecksumMismatch {
         tracing::warn!(%error, "refused a record batch of a Kafka client");
     }
-    let mut fault = Fault::from(error);
-    if fault.error == KafkaError::LEADER_NOT_AVAILABLE {
+    let mut error = ResponseError::from(error);
+    if error.code == KafkaError::LEADER_NOT_AVAILABLE {
         // Kafka's producers try again after this error.
-        fault.error = KafkaError::NOT_LEADER_OR_FOLLOWER;
+        error.code = KafkaError::NOT_LEADER_OR_FOLLOWER;
     }
-    fault
+    error
 }
 
 pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, Malformed> {
     let transactional_id = request.nullable_string()?;
     let acks = request.i16()?;
-    let limit_ms = request.i32()?;
-    let topics = TopicKey::read_all(request, (call.version, 13), |request| {
+    let timeout_ms = request.i32()?;
+    let topics = TopicKey::read_all(request, call.field_since(TOPIC_ID_SINCE), |request| {
         let partition = (request.i32()?, request.nullable_bytes()?);
         request.end()?;
         Ok(partition)
     })?
     .unwrap_or_default();
-    let limit = Duration::from_millis(limit_ms.max(1) as u64);
-    let whole = match acks {
+    let timeout = Duration::from_millis(timeout_ms.max(1) as u64);
+    let request_error = match acks {
         _ if transactional_id.is_some() => Some((
             KafkaError::INVALID_REQUEST,
             "transactions are not supported",
@@ -70,10 +72,10 @@ pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, Malf
         let name = topic_name(call, &topic).await;
         let mut partitions = Vec::with_capacity(batches.len());
         for (index, batch) in batches {
-            let outcome = match (&whole, &name) {
-                (Some((error, message)), _) => Err(Fault::new(*error, *message)),
-                (None, Err(error)) => Err(Fault::new(*error, "there is no such topic")),
-                (None, Ok(name)) => send_batch(call, (name, index), batch, limit).await,
+            let outcome = match (&request_error, &name) {
+                (Some((error, message)), _) => Err(ResponseError::new(*error, *message)),
+                (None, Err(error)) => Err(ResponseError::new(*error, "there is no such topic")),
+                (None, Ok(name)) => send_batch(call, name, index, batch, timeout).await,
             };
             partitions.push((index, outcome));
         }
@@ -83,16 +85,17 @@ pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, Malf
 }
 
 async fn topic_name(call: &Call, topic: &TopicKey) -> Result<TopicName, KafkaError> {
-    let client = call.client().await.map_err(|error| refused(error).error)?;
+    let client = call.client().await.map_err(|error| refused(error).code)?;
     topic.name(call, &client, KafkaError::of).await
 }
 
 async fn send_batch(
     call: &Call,
-    (name, index): (&TopicName, i32),
+    name: &TopicName,
+    index: i32,
     batch: Option<Bytes>,
-    limit: Duration,
-) -> Result<SentBatch, Fault> {
+    timeout: Duration,
+) -> Result<SentBatch, ResponseError> {
     let batch = batch.unwrap_or_default();
     let format = BatchFormat::peek(&batch)
         .ok_or_else(|| unsupported(KafkaError::INVALID_RECORD, "the record batch is incomplete"))?;
@@ -108,22 +111,23 @@ async fn send_batch(
         let message = "transactions are not supported";
         return Err(unsupported(KafkaError::INVALID_REQUEST, message));
     }
-    let index = u32::try_from(index)
-        .map_err(|_| Fault::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION, "unknown partition"))?;
+    let index = u32::try_from(index).map_err(|_| {
+        ResponseError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION, "unknown partition")
+    })?;
     let writer = call.session.writer().await.map_err(refused)?;
     let place = (name, PartitionIndex::new(index));
-    writer.send(place, batch, limit).await.map_err(refused)
+    writer.send(place, batch, timeout).await.map_err(refused)
 }
 
 impl Sent {
     /// Waits until everything is stored or refused.
     pub(super) async fn outcome(self, call: &Call) -> Outcome {
-        let mut answer = call.answer();
+        let mut response = call.start_response();
         let mut topics = Vec::with_capacity(self.topics.len());
         for (topic, batches) in self.topics {
             let mut partitions = Vec::with_capacity(batches.len());
             for (index, sent) in batches {
-                let stored: Result<StoredBatch, Fault> = match sent {
+                let stored: Result<StoredBatch, ResponseError> = match sent {
                     Ok(sent) => sent.stored().await.map_err(refused),
                     Err(refused) => Err(refused),
                 };
@@ -140,26 +144,26 @@ impl Sent {
                 Outcome::Close
             };
         }
-        TopicKey::write_all(&mut answer, topics, |answer, (index, stored)| {
-            answer.i32(index);
+        TopicKey::write_all(&mut response, topics, |response, (index, stored)| {
+            response.i32(index);
             let refused = stored.as_ref().err();
-            answer.i16(refused.map_or(KafkaError::NONE, |refused| refused.error).0);
+            response.i16(refused.map_or(KafkaError::NONE, |refused| refused.code).0);
             let stored = stored.as_ref().ok();
-            answer.i64(stored.map_or(ABSENT, |stored| stored.base_offset.get() as i64));
+            response.i64(stored.map_or(ABSENT, |stored| stored.base_offset.get() as i64));
             let append_time = stored.and_then(|stored| stored.append_time);
-            answer.i64(append_time.map_or(ABSENT, Timestamp::as_millis));
+            response.i64(append_time.map_or(ABSENT, Timestamp::as_millis));
             if call.version >= 5 {
                 let log_start = ABSENT;
-                answer.i64(log_start);
+                response.i64(log_start);
             }
             if call.version >= 8 {
-                answer.empty_array(); // refused records
-                answer.nullable_string(refused.map(|refused| refused.message.as_str()));
+                response.empty_array(); // refused records
+                response.nullable_string(refused.map(|refused| refused.message.as_str()));
             }
-            answer.end();
+            response.end();
         });
-        answer.i32(0);
-        answer.end();
-        Outcome::Answer(answer.finish())
+        response.throttle_time();
+        response.end();
+        Outcome::Response(response.finish())
     }
 }

@@ -2,15 +2,18 @@
 
 use flotilla_client::Client;
 
-use super::{Call, Exchange, Handled, transactions};
+use super::{Call, Handled, transactions};
 use crate::codec::errors::KafkaError;
+use crate::codec::reader::Reader;
+use crate::codec::writer::Writer;
 
 const NONE: i64 = -1;
 
-pub(super) async fn answer(
+pub(super) async fn handle(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let transactional_id = request.nullable_string()?;
     let _timeout = request.i32()?;
@@ -19,7 +22,7 @@ pub(super) async fn answer(
         let (_id, _epoch) = (request.i64()?, request.i16()?);
     }
     let allocated = match transactional_id {
-        Some(_) => Err(transactions::refusal(call).error),
+        Some(_) => Err(transactions::refusal(call).code),
         None => {
             let allocated = client.allocate_producer_id().await;
             allocated.map_err(|error| match KafkaError::of(&error) {
@@ -29,11 +32,11 @@ pub(super) async fn answer(
             })
         }
     };
-    answer.i32(0);
-    answer.i16(allocated.err().unwrap_or(KafkaError::NONE).0);
+    response.throttle_time();
+    response.i16(allocated.err().unwrap_or(KafkaError::NONE).0);
     let (id, epoch) = allocated.map_or((NONE, -1), |(id, epoch)| (id as i64, epoch as i16));
-    answer.i64(id);
-    answer.i16(epoch);
-    answer.end();
+    response.i64(id);
+    response.i16(epoch);
+    response.end();
     Ok(())
 }

@@ -2,13 +2,19 @@
 
 use flotilla_client::{Client, Offset};
 
+use super::Handled;
 use super::offsets::place;
-use super::{Exchange, Handled};
 use crate::codec::errors::KafkaError;
+use crate::codec::reader::Reader;
+use crate::codec::writer::Writer;
 
 const NONE: i64 = -1;
 
-pub(super) async fn delete(client: &Client, (request, answer): Exchange<'_>) -> Handled {
+pub(super) async fn delete(
+    client: &Client,
+    request: &mut Reader,
+    response: &mut Writer,
+) -> Handled {
     let topics = request.array(|request| {
         let name = request.string()?;
         let partitions = request.array(|request| {
@@ -27,18 +33,18 @@ pub(super) async fn delete(client: &Client, (request, answer): Exchange<'_>) -> 
         }
         deleted.push((name, outcomes));
     }
-    answer.i32(0);
-    answer.array(deleted, |answer, (name, outcomes)| {
-        answer.string(&name);
-        answer.array(outcomes, |answer, (index, outcome)| {
-            answer.i32(index);
-            answer.i64(outcome.map_or(NONE, |start| start.get() as i64));
-            answer.i16(outcome.err().unwrap_or(KafkaError::NONE).0);
-            answer.end();
+    response.throttle_time();
+    response.array(deleted, |response, (name, outcomes)| {
+        response.string(&name);
+        response.array(outcomes, |response, (index, outcome)| {
+            response.i32(index);
+            response.i64(outcome.map_or(NONE, |start| start.get() as i64));
+            response.i16(outcome.err().unwrap_or(KafkaError::NONE).0);
+            response.end();
         });
-        answer.end();
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 

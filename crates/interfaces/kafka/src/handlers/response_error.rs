@@ -1,21 +1,21 @@
-//! What a client is told about a part of its request that is refused.
+//! The error in a response for one part of a request.
 
 use flotilla_client::{ClientError, TopicName};
 
 use crate::codec::errors::KafkaError;
 use crate::codec::writer::Writer;
 
-/// Kafka's error, and what a person should know.
+/// Kafka's error code, and a message for people.
 #[derive(Clone, Debug)]
-pub(super) struct Fault {
-    pub(super) error: KafkaError,
+pub(super) struct ResponseError {
+    pub(super) code: KafkaError,
     pub(super) message: String,
 }
 
-impl Fault {
-    pub(super) fn new(error: KafkaError, message: impl Into<String>) -> Self {
+impl ResponseError {
+    pub(super) fn new(code: KafkaError, message: impl Into<String>) -> Self {
         Self {
-            error,
+            code,
             message: message.into(),
         }
     }
@@ -27,28 +27,28 @@ impl Fault {
     }
 }
 
-impl From<ClientError> for Fault {
+impl From<ClientError> for ResponseError {
     fn from(error: ClientError) -> Self {
         Self::new(KafkaError::of(&error), error.to_string())
     }
 }
 
 /// Writes the error and its message, or that there is none.
-pub(super) fn write_fault(answer: &mut Writer, fault: Option<&Fault>) {
-    answer.i16(fault.map_or(KafkaError::NONE, |fault| fault.error).0);
-    answer.nullable_string(fault.map(|fault| fault.message.as_str()));
+pub(super) fn write_error(response: &mut Writer, error: Option<&ResponseError>) {
+    response.i16(error.map_or(KafkaError::NONE, |error| error.code).0);
+    response.nullable_string(error.map(|error| error.message.as_str()));
 }
 
-pub(super) fn parse_name(name: &str) -> Result<TopicName, Fault> {
+pub(super) fn parse_name(name: &str) -> Result<TopicName, ResponseError> {
     let name = TopicName::parse(name);
-    name.map_err(|error| Fault::new(KafkaError::INVALID_TOPIC, error.to_string()))
+    name.map_err(|error| ResponseError::new(KafkaError::INVALID_TOPIC, error.to_string()))
 }
 
 /// The error code of an outcome, for responses without a message.
-pub(super) fn code_of<T>(outcome: &Result<T, Fault>) -> i16 {
+pub(super) fn code_of<T>(outcome: &Result<T, ResponseError>) -> i16 {
     outcome
         .as_ref()
         .err()
-        .map_or(KafkaError::NONE, |fault| fault.error)
+        .map_or(KafkaError::NONE, |error| error.code)
         .0
 }

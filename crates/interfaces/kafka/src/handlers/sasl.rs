@@ -2,13 +2,14 @@
 
 use flotilla_client::ErrorCode;
 
-use super::response_error::{Fault, write_fault};
-use super::{Call, Exchange, Handled};
+use super::response_error::{ResponseError, write_error};
+use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
+use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
 use crate::session::sasl::{self, Expected, Mechanism};
 
-pub(super) fn handshake(call: &Call, (request, answer): Exchange<'_>) -> Handled {
+pub(super) fn handshake(call: &Call, request: &mut Reader, response: &mut Writer) -> Handled {
     let name = request.string()?;
     let mechanism = Mechanism::ALL
         .into_iter()
@@ -22,30 +23,34 @@ pub(super) fn handshake(call: &Call, (request, answer): Exchange<'_>) -> Handled
         }
         None => KafkaError::UNSUPPORTED_SASL_MECHANISM,
     };
-    answer.i16(error.0);
-    answer.array(Mechanism::ALL.map(Mechanism::name), Writer::string);
+    response.i16(error.0);
+    response.array(Mechanism::ALL.map(Mechanism::name), Writer::string);
     Ok(())
 }
 
-pub(super) async fn authenticate(call: &Call, (request, answer): Exchange<'_>) -> Handled {
+pub(super) async fn authenticate(
+    call: &Call,
+    request: &mut Reader,
+    response: &mut Writer,
+) -> Handled {
     let reply = match sasl::step(&call.session, &request.bytes()?).await {
         Ok(reply) => Ok(reply),
         // Clients give up after a refusal, but connect again if the connection is closed.
         Err(error) if error.code() != ErrorCode::Unauthenticated => return Err(error.into()),
         Err(error) => {
             tracing::warn!(client = %call.session.address, %error, "refused the credentials of a Kafka client");
-            Err(Fault::new(
+            Err(ResponseError::new(
                 KafkaError::SASL_AUTHENTICATION_FAILED,
                 error.to_string(),
             ))
         }
     };
-    write_fault(answer, reply.as_ref().err());
-    answer.bytes(vec![reply.unwrap_or_default().into()]);
+    write_error(response, reply.as_ref().err());
+    response.bytes(vec![reply.unwrap_or_default().into()]);
     if call.version >= 1 {
         // The credentials are checked with each request anyway.
-        answer.i64(0);
+        response.i64(0);
     }
-    answer.end();
+    response.end();
     Ok(())
 }

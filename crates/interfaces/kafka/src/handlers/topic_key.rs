@@ -3,6 +3,7 @@
 use flotilla_client::{Client, ClientError, TopicName};
 
 use super::Call;
+use crate::codec::apis::VersionedField;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
@@ -14,14 +15,14 @@ pub(super) enum TopicKey {
 }
 
 impl TopicKey {
-    /// Reads a list of topics, each with a list of partitions. The topics have ids from the version `ids_from` on.
+    /// Reads a list of topics, each with a list of partitions. Topics have a name unless they have `topic_id`.
     pub(super) fn read_all<T>(
         request: &mut Reader,
-        (version, ids_from): (i16, i16),
+        topic_id: VersionedField,
         mut partition: impl FnMut(&mut Reader) -> Read<T>,
     ) -> Read<Option<Partitions<T>>> {
         request.nullable_array(|request| {
-            let key = if version >= ids_from {
+            let key = if topic_id.is_present() {
                 Self::Id(request.uuid()?)
             } else {
                 Self::Name(request.string()?)
@@ -33,17 +34,17 @@ impl TopicKey {
     }
 
     pub(super) fn write_all<T>(
-        answer: &mut Writer,
+        response: &mut Writer,
         topics: Partitions<T>,
         mut partition: impl FnMut(&mut Writer, T),
     ) {
-        answer.array(topics, |answer, (key, partitions)| {
+        response.array(topics, |response, (key, partitions)| {
             match key {
-                Self::Name(name) => answer.string(&name),
-                Self::Id(id) => answer.uuid(id),
+                Self::Name(name) => response.string(&name),
+                Self::Id(id) => response.uuid(id),
             }
-            answer.array(partitions, &mut partition);
-            answer.end();
+            response.array(partitions, &mut partition);
+            response.end();
         });
     }
 

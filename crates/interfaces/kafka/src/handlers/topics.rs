@@ -5,10 +5,11 @@ use flotilla_client::{Client, ErrorCode, NewTopic, TopicName};
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 
 use super::configs::{read_settings, validate, write_setting};
-use super::response_error::{Fault, parse_name, write_fault};
-use super::{Call, Exchange, Handled};
+use super::response_error::{ResponseError, parse_name, write_error};
+use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
+use crate::codec::writer::Writer;
 use crate::mapping::topic_settings::{self, Changes};
 use crate::session::topic_ids::to_uuid;
 
@@ -20,47 +21,48 @@ struct Wanted {
     partitions: i32,
     replication_factor: i16,
     has_assignments: bool,
-    settings: Result<Changes, Fault>,
+    settings: Result<Changes, ResponseError>,
 }
 
 pub(super) async fn create(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let wanted = request.structures(read_wanted)?;
-    let _limit = request.i32()?;
+    let _timeout = request.i32()?;
     let only_validates = request.bool()?;
     let mut created = Vec::with_capacity(wanted.len());
     for wanted in wanted {
         let outcome = create_one(client, &wanted, only_validates).await;
         created.push((wanted, outcome));
     }
-    answer.i32(0);
-    answer.array(created, |answer, (wanted, outcome)| {
-        answer.string(&wanted.name);
+    response.throttle_time();
+    response.array(created, |response, (wanted, outcome)| {
+        response.string(&wanted.name);
         let topic = outcome.as_ref().ok().and_then(Option::as_ref);
         if call.version >= 7 {
-            answer.uuid(topic.map_or(0, |topic| to_uuid(topic.id)));
+            response.uuid(topic.map_or(0, |topic| to_uuid(topic.id)));
         }
-        write_fault(answer, outcome.as_ref().err());
+        write_error(response, outcome.as_ref().err());
         if call.version >= 5 {
-            answer.i32(topic.map_or(DEFAULT, |topic| topic.partitions.len() as i32));
-            answer.i16(topic.map_or(-1, |topic| topic.replication_factor as i16));
+            response.i32(topic.map_or(DEFAULT, |topic| topic.partitions.len() as i32));
+            response.i16(topic.map_or(-1, |topic| topic.replication_factor as i16));
             let settings = topic.zip(wanted.settings.ok()).map(|(topic, settings)| {
                 topic_settings::describe(&TopicSettings {
                     values: topic.config.clone(),
                     explicit_keys: settings.set.into_keys().collect(),
                 })
             });
-            answer.array(settings.unwrap_or_default(), |answer, setting| {
-                write_setting(answer, &setting);
-                answer.end();
+            response.array(settings.unwrap_or_default(), |response, setting| {
+                write_setting(response, &setting);
+                response.end();
             });
         }
-        answer.end();
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
@@ -92,16 +94,16 @@ async fn create_one(
     client: &Client,
     wanted: &Wanted,
     only_validates: bool,
-) -> Result<Option<TopicDescription>, Fault> {
+) -> Result<Option<TopicDescription>, ResponseError> {
     let name = parse_name(&wanted.name)?;
     if wanted.has_assignments {
-        return Err(Fault::chosen_replicas());
+        return Err(ResponseError::chosen_replicas());
     }
     let mut topic = NewTopic::new(name.clone());
     if wanted.partitions != DEFAULT {
         let count = within(wanted.partitions, TOPIC_PARTITIONS_MAX).ok_or_else(|| {
             let message = format!("a topic has 1 to {TOPIC_PARTITIONS_MAX} partitions");
-            Fault::new(KafkaError::INVALID_PARTITIONS, message)
+            ResponseError::new(KafkaError::INVALID_PARTITIONS, message)
         })?;
         topic = topic.partitions(count);
     }
@@ -109,11 +111,11 @@ async fn create_one(
     if factor != DEFAULT {
         let factor = within(factor, REPLICATION_FACTOR_MAX).ok_or_else(|| {
             let message = format!("a partition has 1 to {REPLICATION_FACTOR_MAX} replicas");
-            Fault::new(KafkaError::INVALID_REPLICATION_FACTOR, message)
+            ResponseError::new(KafkaError::INVALID_REPLICATION_FACTOR, message)
         })?;
         topic = topic.replication_factor(factor);
     }
-    let settings = wanted.settings.as_ref().map_err(Fault::clone)?;
+    let settings = wanted.settings.as_ref().map_err(ResponseError::clone)?;
     validate(settings)?;
     settings.log_without_effect(name.as_str());
     topic.config.clone_from(&settings.set);
@@ -124,7 +126,10 @@ async fn create_one(
     match admin.describe_topic(&name).await {
         Ok(_) => {
             let message = format!("topic {name} exists");
-            Err(Fault::new(KafkaError::TOPIC_ALREADY_EXISTS, message))
+            Err(ResponseError::new(
+                KafkaError::TOPIC_ALREADY_EXISTS,
+                message,
+            ))
         }
         Err(error) if error.code() == ErrorCode::UnknownTopic => Ok(None),
         Err(error) => Err(error.into()),
@@ -134,7 +139,8 @@ async fn create_one(
 pub(super) async fn delete(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let wanted = if call.version >= 6 {
         request.structures(|request| Ok((request.nullable_string()?, request.uuid()?)))?
@@ -143,33 +149,34 @@ pub(super) async fn delete(
     };
     let mut deleted = Vec::with_capacity(wanted.len());
     for (name, id) in wanted {
-        let outcome = delete_one(call, client, (name.as_deref(), id)).await;
+        let outcome = delete_one(call, client, name.as_deref(), id).await;
         deleted.push((name, id, outcome));
     }
-    answer.i32(0);
-    answer.array(deleted, |answer, (name, id, outcome)| {
+    response.throttle_time();
+    response.array(deleted, |response, (name, id, outcome)| {
         if call.version >= 6 {
-            answer.nullable_string(name.as_deref());
-            answer.uuid(id);
+            response.nullable_string(name.as_deref());
+            response.uuid(id);
         } else {
-            answer.string(name.as_deref().unwrap_or_default());
+            response.string(name.as_deref().unwrap_or_default());
         }
-        let fault = outcome.as_ref().err();
-        answer.i16(fault.map_or(KafkaError::NONE, |fault| fault.error).0);
+        let error = outcome.as_ref().err();
+        response.i16(error.map_or(KafkaError::NONE, |error| error.code).0);
         if call.version >= 5 {
-            answer.nullable_string(fault.map(|fault| fault.message.as_str()));
+            response.nullable_string(error.map(|error| error.message.as_str()));
         }
-        answer.end();
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
 async fn delete_one(
     call: &Call,
     client: &Client,
-    (name, id): (Option<&str>, u128),
-) -> Result<(), Fault> {
+    name: Option<&str>,
+    id: u128,
+) -> Result<(), ResponseError> {
     let name = match name {
         Some(name) => TopicName::parse(name).ok(),
         None => call.session.topic_names.name_of(client, id).await?,
@@ -180,7 +187,7 @@ async fn delete_one(
         } else {
             KafkaError::UNKNOWN_TOPIC_ID
         };
-        Fault::new(error, "there is no such topic")
+        ResponseError::new(error, "there is no such topic")
     };
     let name = name.ok_or_else(unknown)?;
     Ok(client.admin().delete_topic(&name).await?)

@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_come_back_unchanged() {
+    fn rules_round_trip() {
         for rule in [
             "key:billing consume topic:orders",
             "key:* publish topic:orders.*",

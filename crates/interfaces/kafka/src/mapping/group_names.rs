@@ -1,4 +1,4 @@
-//! Kafka allows any text as the id of a group or a member, and Flotilla only the characters of topic names. Other ids are
+//! Kafka allows any string as the id of a group or a member, and Flotilla only the characters of topic names. Other ids are
 //! stored in an escaped form: `shop:billing` becomes `shop_3Abilling.escaped`.
 
 use flotilla_client::GroupId;
@@ -42,7 +42,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_id_has_a_valid_form_and_comes_back(id in ".{1,19}|[a-z_.]{1,9}(\\.escaped)?") {
+        fn escaped_ids_are_valid_and_round_trip(id in ".{1,19}|[a-z_.]{1,9}(\\.escaped)?") {
             let stored = escape(&id);
             prop_assert!(GroupId::parse(&stored).is_ok());
             prop_assert_eq!(unescape(&stored), id);

@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_that_cannot_be_honoured_are_named() {
+    fn unsupported_settings_are_refused_by_name() {
         let mut changes = Changes::default();
         changes.add("retention.ms", Some("5")).unwrap();
         changes.add("segment.bytes", Some("5")).unwrap();

@@ -1,7 +1,7 @@
 //! Member ids that this node has issued and that have not joined their groups yet.
 //!
 //! A new member asks for an id and then joins with it, so that a repeated request adds no second member. Any other unknown
-//! id belongs to a member that was removed. It must be told so, because it has lost its partitions.
+//! id belongs to a member that was removed. It must get an error, because it has lost its partitions.
 
 use std::num::NonZeroUsize;
 

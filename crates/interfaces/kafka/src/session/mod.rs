@@ -21,7 +21,7 @@ use crate::session::sasl::Expected;
 use crate::session::topic_ids::TopicNames;
 
 /// After this time, the credentials are checked again: a token may have expired.
-const CHECKED_FOR: Duration = Duration::from_secs(1);
+const REAUTHENTICATION_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct Session {
     pub(crate) config: Arc<KafkaConfig>,
@@ -30,18 +30,18 @@ pub(crate) struct Session {
     /// The address of the client.
     pub(crate) address: SocketAddr,
     callers: Callers,
-    known: Mutex<Known>,
+    state: Mutex<State>,
 }
 
-/// Why the client is who it claims to be.
+/// The credentials of the client.
 #[derive(Clone)]
 pub(crate) enum Credentials {
-    Shown(OwnedCredentials),
+    Presented(OwnedCredentials),
     /// The name of an API key, and the key that the client has proved to have with SCRAM.
     Proven(Arc<str>, ScramKey),
 }
 
-struct Known {
+struct State {
     credentials: Credentials,
     expected: Expected,
     caller: Option<(Instant, Arc<CallerClient>)>,
@@ -50,7 +50,7 @@ struct Known {
 
 impl Credentials {
     pub(crate) fn token(token: &str) -> Self {
-        Self::Shown(OwnedCredentials {
+        Self::Presented(OwnedCredentials {
             token: Some(token.into()),
             certificate: RemoteCertificate::default(),
         })
@@ -62,9 +62,10 @@ impl Session {
         config: Arc<KafkaConfig>,
         callers: Callers,
         member_ids: Arc<MemberIds>,
-        (address, certificate): (SocketAddr, RemoteCertificate),
+        address: SocketAddr,
+        certificate: RemoteCertificate,
     ) -> Self {
-        let credentials = Credentials::Shown(OwnedCredentials {
+        let credentials = Credentials::Presented(OwnedCredentials {
             token: None,
             certificate,
         });
@@ -74,7 +75,7 @@ impl Session {
             member_ids,
             address,
             callers,
-            known: Mutex::new(Known {
+            state: Mutex::new(State {
                 credentials,
                 expected: Expected::default(),
                 caller: None,
@@ -91,59 +92,59 @@ impl Session {
     /// The client that acts on behalf of the caller.
     pub(crate) async fn client(&self) -> Result<Client, ClientError> {
         let credentials = {
-            let known = self.known.lock();
-            if let Some((checked_at, caller)) = &known.caller
-                && checked_at.elapsed() < CHECKED_FOR
+            let state = self.state.lock();
+            if let Some((checked_at, caller)) = &state.caller
+                && checked_at.elapsed() < REAUTHENTICATION_INTERVAL
             {
                 return Ok(caller.client.clone());
             }
-            known.credentials.clone()
+            state.credentials.clone()
         };
         self.enter(credentials).await
     }
 
     /// Sets the next step of SASL, and returns the one before.
     pub(crate) fn wait_for(&self, next: Expected) -> Expected {
-        std::mem::replace(&mut self.known.lock().expected, next)
+        std::mem::replace(&mut self.state.lock().expected, next)
     }
 
     pub(crate) fn scram_key(&self, name: &str) -> Result<ScramKey, ClientError> {
-        self.callers.scram_key(name).map_err(explain)
+        self.callers.scram_key(name).map_err(to_client_error)
     }
 
     /// Uses these credentials from now on, if they are valid.
     pub(crate) async fn enter(&self, credentials: Credentials) -> Result<Client, ClientError> {
         let entered = match &credentials {
-            Credentials::Shown(shown) => self.callers.enter(shown.borrowed()).await,
+            Credentials::Presented(presented) => self.callers.enter(presented.borrowed()).await,
             Credentials::Proven(name, key) => self.callers.enter_proven(name, key),
         };
-        let caller = entered.map_err(explain)?;
+        let caller = entered.map_err(to_client_error)?;
         let client = caller.client.clone();
-        let mut known = self.known.lock();
-        let is_same = known
+        let mut state = self.state.lock();
+        let is_same = state
             .caller
             .as_ref()
-            .is_some_and(|(_, known)| Arc::ptr_eq(known, &caller));
+            .is_some_and(|(_, current)| Arc::ptr_eq(current, &caller));
         if !is_same {
-            known.writer = None;
+            state.writer = None;
         }
-        known.credentials = credentials;
-        known.caller = Some((Instant::now(), caller));
+        state.credentials = credentials;
+        state.caller = Some((Instant::now(), caller));
         Ok(client)
     }
 
     pub(crate) async fn writer(&self) -> Result<Arc<BatchWriter>, ClientError> {
         let client = self.client().await?;
-        let mut known = self.known.lock();
-        let writer = known
+        let mut state = self.state.lock();
+        let writer = state
             .writer
             .get_or_insert_with(|| Arc::new(client.batch_writer()));
         Ok(Arc::clone(writer))
     }
 }
 
-fn explain(refusal: AuthenticationError) -> ClientError {
-    match refusal {
+fn to_client_error(error: AuthenticationError) -> ClientError {
+    match error {
         AuthenticationError::Starting => {
             let message = "the node is starting: try again in a moment";
             ApiError::new(ErrorCode::LeaderNotAvailable, message).into()

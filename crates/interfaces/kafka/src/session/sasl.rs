@@ -1,4 +1,4 @@
-//! The steps of SASL, in which a client shows a key or a token, or proves that it has a key.
+//! The steps of SASL, in which a client presents a key or a token, or proves that it has a key.
 
 use flotilla_client::{ApiError, ClientError, ErrorCode};
 use flotilla_identity::{ScramChallenge, ScramError, ScramMechanism, ScramRequest};

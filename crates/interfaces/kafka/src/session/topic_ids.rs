@@ -13,8 +13,8 @@ const PREFIX: u128 = 0x464c_4f54_494c_4c41 << 64;
 /// After this time, the names are read again: the topic may have been deleted.
 const AGE_MAX: Duration = Duration::from_secs(5);
 /// Another node may have created the topic, and this one has not heard of it yet.
-const NEWS_LIMIT: Duration = Duration::from_millis(500);
-const PAUSE: Duration = Duration::from_millis(20);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) const fn to_uuid(id: TopicId) -> u128 {
     PREFIX | id.get() as u128
@@ -63,10 +63,10 @@ impl TopicNames {
             let name = names.get(&id).cloned();
             let is_newer = names.keys().all(|known| *known < id);
             *self.known.lock() = Some((Instant::now(), names));
-            if name.is_some() || !is_newer || asked_at.elapsed() > NEWS_LIMIT {
+            if name.is_some() || !is_newer || asked_at.elapsed() > PROPAGATION_TIMEOUT {
                 return Ok(name);
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -63,7 +63,7 @@ impl KafkaPort {
         Ok(Self {
             config: KafkaConfig {
                 creates_topics: checked.get(&settings::KAFKA_CREATE_TOPICS),
-                write_stall_limit: duration(checked, &settings::GATEWAY_WRITE_STALL_MS),
+                write_stall_timeout: duration(checked, &settings::GATEWAY_WRITE_STALL_MS),
                 drain_limit: duration(checked, &settings::NODE_DRAIN_LIMIT_MS),
                 ..KafkaConfig::new(node)
             },

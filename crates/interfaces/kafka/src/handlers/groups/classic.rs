@@ -8,16 +8,21 @@ use flotilla_client::kafka_groups::{
 use flotilla_types::limits::{SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
 
 use super::consumer_format::{read_assignment, read_subscription};
-use super::{CONSUMERS, accepted, error_of, group_fault, member_settings, read_claim};
+use super::{CONSUMERS, accepted, error_of, group_error, member_settings, read_claim};
 use crate::codec::errors::KafkaError;
+use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
-use crate::handlers::{Call, Exchange, Handled};
+use crate::handlers::{Call, Handled};
 use crate::mapping::group_names::escape;
+
+/// The first version of SyncGroup and Heartbeat with an instance id.
+const INSTANCE_ID_SINCE: i16 = 3;
 
 pub(in crate::handlers) async fn join(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let version = call.version;
     let group_id = escape(&request.string()?);
@@ -71,7 +76,7 @@ pub(in crate::handlers) async fn join(
             .await
             .unwrap_or(Err(KafkaError::NOT_COORDINATOR))
     };
-    write_joined(answer, joined, (&member_id, &protocol_type), version);
+    write_joined(response, joined, &member_id, &protocol_type, version);
     Ok(())
 }
 
@@ -82,7 +87,7 @@ async fn wait_for_generation(
 ) -> Result<JoinClassicResponse, KafkaError> {
     loop {
         let joined = client.kafka_groups().join_classic(&request).await;
-        let joined = joined.map_err(|error| group_fault(error).error)?;
+        let joined = joined.map_err(|error| group_error(error).code)?;
         accepted(joined.refusal)?;
         if !joined.is_pending {
             return Ok(joined);
@@ -92,51 +97,53 @@ async fn wait_for_generation(
 }
 
 fn write_joined(
-    answer: &mut Writer,
+    response: &mut Writer,
     joined: Result<JoinClassicResponse, KafkaError>,
-    (member_id, protocol_type): (&str, &str),
+    member_id: &str,
+    protocol_type: &str,
     version: i16,
 ) {
     if version >= 2 {
-        answer.i32(0);
+        response.throttle_time();
     }
-    answer.i16(joined.as_ref().err().unwrap_or(&KafkaError::NONE).0);
-    answer.i32(
+    response.i16(joined.as_ref().err().unwrap_or(&KafkaError::NONE).0);
+    response.i32(
         joined
             .as_ref()
             .map_or(-1, |joined| joined.generation as i32),
     );
     let joined = joined.unwrap_or_default();
     if version >= 7 {
-        answer.string(protocol_type);
+        response.string(protocol_type);
     }
-    answer.string(&joined.protocol);
-    answer.string(&joined.leader_id);
+    response.string(&joined.protocol);
+    response.string(&joined.leader_id);
     if version >= 9 {
         // Earlier clients compute an assignment, which is ignored.
         let skips_assignment = joined.is_assigned && joined.leader_id == member_id;
-        answer.bool(skips_assignment);
+        response.bool(skips_assignment);
     }
-    answer.string(member_id);
-    answer.array(joined.members, |answer, member| {
-        answer.string(&member.member_id);
+    response.string(member_id);
+    response.array(joined.members, |response, member| {
+        response.string(&member.member_id);
         if version >= 5 {
-            answer.nullable_string(member.instance_id.as_deref());
+            response.nullable_string(member.instance_id.as_deref());
         }
-        answer.bytes(vec![member.metadata]);
-        answer.end();
+        response.bytes(vec![member.metadata]);
+        response.end();
     });
-    answer.end();
+    response.end();
 }
 
 pub(in crate::handlers) async fn sync(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let version = call.version;
     let group_id = escape(&request.string()?);
-    let claim = Some(read_claim(request, (version, 3))?);
+    let claim = Some(read_claim(request, call.field_since(INSTANCE_ID_SINCE))?);
     if version >= 5 {
         let (_type, _protocol) = (request.nullable_string()?, request.nullable_string()?);
     }
@@ -158,16 +165,16 @@ pub(in crate::handlers) async fn sync(
         .await;
     let synced = synced.unwrap_or(Err(KafkaError::NOT_COORDINATOR));
     if version >= 1 {
-        answer.i32(0);
+        response.throttle_time();
     }
-    answer.i16(synced.as_ref().err().unwrap_or(&KafkaError::NONE).0);
+    response.i16(synced.as_ref().err().unwrap_or(&KafkaError::NONE).0);
     let synced = synced.ok();
     if version >= 5 {
-        answer.nullable_string(synced.as_ref().map(|it| it.protocol_type.as_str()));
-        answer.nullable_string(synced.as_ref().map(|it| it.protocol.as_str()));
+        response.nullable_string(synced.as_ref().map(|it| it.protocol_type.as_str()));
+        response.nullable_string(synced.as_ref().map(|it| it.protocol.as_str()));
     }
-    answer.bytes(vec![synced.unwrap_or_default().assignment]);
-    answer.end();
+    response.bytes(vec![synced.unwrap_or_default().assignment]);
+    response.end();
     Ok(())
 }
 
@@ -177,7 +184,7 @@ async fn wait_for_assignment(
 ) -> Result<SyncClassicResponse, KafkaError> {
     loop {
         let synced = client.kafka_groups().sync_classic(request).await;
-        let synced = synced.map_err(|error| group_fault(error).error)?;
+        let synced = synced.map_err(|error| group_error(error).code)?;
         accepted(synced.refusal)?;
         if !synced.is_pending {
             return Ok(synced);
@@ -188,25 +195,27 @@ async fn wait_for_assignment(
 pub(in crate::handlers) async fn heartbeat(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let request = ClassicHeartbeatRequest {
         group_id: escape(&request.string()?),
-        claim: Some(read_claim(request, (call.version, 3))?),
+        claim: Some(read_claim(request, call.field_since(INSTANCE_ID_SINCE))?),
     };
     let outcome = client.kafka_groups().classic_heartbeat(&request).await;
     if call.version >= 1 {
-        answer.i32(0);
+        response.throttle_time();
     }
-    answer.i16(error_of(outcome).0);
-    answer.end();
+    response.i16(error_of(outcome).0);
+    response.end();
     Ok(())
 }
 
 pub(in crate::handlers) async fn leave(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let version = call.version;
     let group_id = escape(&request.string()?);
@@ -239,17 +248,17 @@ pub(in crate::handlers) async fn leave(
         left.push((member_id, instance_id, error_of(outcome)));
     }
     if version >= 1 {
-        answer.i32(0);
+        response.throttle_time();
     }
-    answer.i16(whole.0);
+    response.i16(whole.0);
     if version >= 3 {
-        answer.array(left, |answer, (member_id, instance_id, error)| {
-            answer.string(&member_id);
-            answer.nullable_string(instance_id.as_deref());
-            answer.i16(error.0);
-            answer.end();
+        response.array(left, |response, (member_id, instance_id, error)| {
+            response.string(&member_id);
+            response.nullable_string(instance_id.as_deref());
+            response.i16(error.0);
+            response.end();
         });
     }
-    answer.end();
+    response.end();
     Ok(())
 }

@@ -7,12 +7,12 @@ use flotilla_client::kafka_groups::{
 };
 use flotilla_client::{Client, TopicId};
 
-use super::{accepted, group_fault, member_settings};
+use super::{accepted, group_error, member_settings};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
-use crate::handlers::response_error::{Fault, write_fault};
-use crate::handlers::{Call, Exchange, Handled};
+use crate::handlers::response_error::{ResponseError, write_error};
+use crate::handlers::{Call, Handled};
 use crate::mapping::group_names::escape;
 use crate::session::topic_ids::{from_uuid, to_uuid};
 
@@ -29,7 +29,8 @@ const RECONCILING_INTERVAL_MS: i32 = 100;
 pub(in crate::handlers) async fn heartbeat(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let group_id = escape(&request.string()?);
     let (mut member_id, epoch) = (request.string()?, request.i32()?);
@@ -74,21 +75,25 @@ pub(in crate::handlers) async fn heartbeat(
                 pattern,
                 owned: owned.map(|partitions| Owned { partitions }),
             };
-            stay(client, &request).await.map(Some)
+            send_heartbeat(client, &request).await.map(Some)
         }
-        Some(_) => Err(Fault::new(
+        Some(_) => Err(ResponseError::new(
             KafkaError::UNSUPPORTED_ASSIGNOR,
             "group.remote.assignor must be uniform or range",
         )),
     };
-    answer.i32(0);
-    write_fault(answer, outcome.as_ref().err());
-    answer.string(&member_id);
+    response.throttle_time();
+    write_error(response, outcome.as_ref().err());
+    response.string(&member_id);
     // After an error, a client sends all fields again, and expects its assignment.
     let known_epoch = (rebalance_timeout_ms < 0).then_some(epoch);
-    let told = outcome.ok().flatten();
-    answer.i32(told.as_ref().map_or(epoch, |told| told.epoch as i32));
-    write_told(answer, told, known_epoch);
+    let heartbeat = outcome.ok().flatten();
+    response.i32(
+        heartbeat
+            .as_ref()
+            .map_or(epoch, |heartbeat| heartbeat.epoch as i32),
+    );
+    write_heartbeat(response, heartbeat, known_epoch);
     Ok(())
 }
 
@@ -104,25 +109,25 @@ fn read_owned(request: &mut Reader) -> Read<TopicPartitions> {
     Ok(owned.unwrap_or_default())
 }
 
-async fn leave(client: &Client, request: &KafkaLeaveRequest) -> Result<(), Fault> {
+async fn leave(client: &Client, request: &KafkaLeaveRequest) -> Result<(), ResponseError> {
     let left = client.kafka_groups().leave(request).await;
-    accepted(left.map_err(group_fault)?.refusal).map_err(explained)
+    accepted(left.map_err(group_error)?.refusal).map_err(with_message)
 }
 
-async fn stay(
+async fn send_heartbeat(
     client: &Client,
     request: &ConsumerHeartbeatRequest,
-) -> Result<ConsumerHeartbeatResponse, Fault> {
-    let told = client
+) -> Result<ConsumerHeartbeatResponse, ResponseError> {
+    let heartbeat = client
         .kafka_groups()
         .consumer_heartbeat(request)
         .await
-        .map_err(group_fault)?;
-    accepted(told.refusal).map_err(explained)?;
-    Ok(told)
+        .map_err(group_error)?;
+    accepted(heartbeat.refusal).map_err(with_message)?;
+    Ok(heartbeat)
 }
 
-fn explained(error: KafkaError) -> Fault {
+fn with_message(error: KafkaError) -> ResponseError {
     let message = match error {
         KafkaError::INCONSISTENT_GROUP_PROTOCOL => {
             "the members of the group use another protocol: stop all of them before you change group.protocol"
@@ -133,27 +138,29 @@ fn explained(error: KafkaError) -> Fault {
         KafkaError::GROUP_MAX_SIZE_REACHED => "the group or its coordinator is full",
         _ => "this membership has ended",
     };
-    Fault::new(error, message)
+    ResponseError::new(error, message)
 }
 
-fn write_told(
-    answer: &mut Writer,
-    told: Option<ConsumerHeartbeatResponse>,
+fn write_heartbeat(
+    response: &mut Writer,
+    heartbeat: Option<ConsumerHeartbeatResponse>,
     known_epoch: Option<i32>,
 ) {
-    let is_reconciling = told.as_ref().is_some_and(|told| told.is_reconciling);
-    answer.i32(if is_reconciling {
+    let is_reconciling = heartbeat
+        .as_ref()
+        .is_some_and(|heartbeat| heartbeat.is_reconciling);
+    response.i32(if is_reconciling {
         RECONCILING_INTERVAL_MS
     } else {
         HEARTBEAT_INTERVAL_MS
     });
-    let news = told.filter(|told| known_epoch != Some(told.epoch as i32));
-    answer.nullable_structure(news, |answer, told| {
-        answer.array(told.assignment, |answer, topic| {
-            answer.uuid(to_uuid(TopicId::new(topic.topic_id)));
-            answer.indexes(&topic.partitions);
-            answer.end();
+    let changed = heartbeat.filter(|heartbeat| known_epoch != Some(heartbeat.epoch as i32));
+    response.nullable_structure(changed, |response, heartbeat| {
+        response.array(heartbeat.assignment, |response, topic| {
+            response.uuid(to_uuid(TopicId::new(topic.topic_id)));
+            response.indexes(&topic.partitions);
+            response.end();
         });
     });
-    answer.end();
+    response.end();
 }

@@ -6,12 +6,13 @@ use flotilla_client::kafka_groups::GroupSummary;
 use flotilla_types::partition_of_key;
 
 use super::describe::group_type;
-use super::{group_fault, parse_group};
+use super::{group_error, parse_group};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
-use crate::handlers::cluster::{Broker, Brokers, NOBODY, number, write_broker};
-use crate::handlers::response_error::{Fault, code_of, write_fault};
-use crate::handlers::{Call, Exchange, Handled, transactions};
+use crate::codec::writer::Writer;
+use crate::handlers::cluster::{Broker, Brokers, NO_NODE, number, write_broker};
+use crate::handlers::response_error::{ResponseError, code_of, write_error};
+use crate::handlers::{Call, Handled, transactions};
 use crate::mapping::group_names::unescape;
 
 /// The kinds of keys.
@@ -21,7 +22,8 @@ const TRANSACTION: i8 = 1;
 pub(in crate::handlers) async fn find(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let version = call.version;
     let only_key = (version <= 3).then(|| request.string()).transpose()?;
@@ -29,47 +31,48 @@ pub(in crate::handlers) async fn find(
     let brokers = match kind {
         GROUP => Brokers::read(call, client).await.map_err(|_| unavailable()),
         TRANSACTION => Err(transactions::refusal(call)),
-        _ => Err(Fault::new(
+        _ => Err(ResponseError::new(
             KafkaError::INVALID_REQUEST,
             "share groups are not supported",
         )),
     };
     let find = |key: &str| {
-        let brokers = brokers.as_ref().map_err(Fault::clone)?;
+        let brokers = brokers.as_ref().map_err(ResponseError::clone)?;
         node_of(brokers, parse_group(key)?.as_str()).ok_or_else(unavailable)
     };
-    let nobody = Broker {
-        id: NOBODY,
+    let no_broker = Broker {
+        id: NO_NODE,
         host: String::new(),
         port: -1,
     };
     if version >= 1 {
-        answer.i32(0);
+        response.throttle_time();
     }
     if let Some(key) = only_key {
         let found = find(&key);
         match version {
-            0 => answer.i16(code_of(&found)),
-            _ => write_fault(answer, found.as_ref().err()),
+            0 => response.i16(code_of(&found)),
+            _ => write_error(response, found.as_ref().err()),
         }
-        write_broker(answer, found.unwrap_or(&nobody));
+        write_broker(response, found.unwrap_or(&no_broker));
     } else {
-        answer.array(request.array(Reader::string)?, |answer, key| {
+        response.array(request.array(Reader::string)?, |response, key| {
             let found = find(&key);
-            answer.string(&key);
-            write_broker(answer, found.as_ref().unwrap_or(&&nobody));
-            write_fault(answer, found.as_ref().err());
-            answer.end();
+            response.string(&key);
+            write_broker(response, found.as_ref().unwrap_or(&&no_broker));
+            write_error(response, found.as_ref().err());
+            response.end();
         });
     }
-    answer.end();
+    response.end();
     Ok(())
 }
 
 pub(in crate::handlers) async fn list(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let version = call.version;
     let mut filter = |from| {
@@ -85,29 +88,29 @@ pub(in crate::handlers) async fn list(
     };
     let listed = groups_here(call, client).await;
     if version >= 1 {
-        answer.i32(0);
+        response.throttle_time();
     }
-    answer.i16(code_of(&listed));
+    response.i16(code_of(&listed));
     let mut groups = listed.unwrap_or_default();
     groups.retain(|group| {
         passes(&states, &group.state) && passes(&types, group_type(&group.protocol))
     });
-    answer.array(groups, |answer, group| {
-        answer.string(&unescape(&group.group_id));
-        answer.string(&group.protocol_type);
+    response.array(groups, |response, group| {
+        response.string(&unescape(&group.group_id));
+        response.string(&group.protocol_type);
         if version >= 4 {
-            answer.string(&group.state);
+            response.string(&group.state);
         }
         if version >= 5 {
-            answer.string(group_type(&group.protocol));
+            response.string(group_type(&group.protocol));
         }
-        answer.end();
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
-async fn groups_here(call: &Call, client: &Client) -> Result<Vec<GroupSummary>, Fault> {
+async fn groups_here(call: &Call, client: &Client) -> Result<Vec<GroupSummary>, ResponseError> {
     let brokers = Brokers::read(call, client)
         .await
         .map_err(|_| unavailable())?;
@@ -116,7 +119,7 @@ async fn groups_here(call: &Call, client: &Client) -> Result<Vec<GroupSummary>, 
         if error.code().is_retryable() {
             unavailable()
         } else {
-            group_fault(error)
+            group_error(error)
         }
     })?;
     let here = number(call.session.config.node);
@@ -131,8 +134,8 @@ fn node_of<'a>(brokers: &'a Brokers, group: &str) -> Option<&'a Broker> {
     brokers.brokers.iter().max_by_key(weight)
 }
 
-fn unavailable() -> Fault {
-    Fault::new(
+fn unavailable() -> ResponseError {
+    ResponseError::new(
         KafkaError::COORDINATOR_NOT_AVAILABLE,
         "the cluster is not ready: try again",
     )

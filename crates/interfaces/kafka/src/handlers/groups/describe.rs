@@ -5,13 +5,13 @@ use flotilla_client::kafka_groups::{
 };
 use flotilla_client::{Client, TopicId};
 
-use super::{consumer_format, group_fault, parse_group};
+use super::{consumer_format, group_error, parse_group};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
 use crate::handlers::cluster::NOT_ASKED;
-use crate::handlers::response_error::{Fault, code_of, write_fault};
-use crate::handlers::{Call, Exchange, Handled};
+use crate::handlers::response_error::{ResponseError, code_of, write_error};
+use crate::handlers::{Call, Handled};
 use crate::mapping::group_names::{escape, unescape};
 use crate::session::topic_ids::to_uuid;
 
@@ -30,93 +30,96 @@ pub(super) fn group_type(protocol: &str) -> &'static str {
 pub(in crate::handlers) async fn as_classic(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let version = call.version;
     let groups = describe_all(client, request.array(Reader::string)?).await;
     if version >= 1 {
-        answer.i32(0);
+        response.throttle_time();
     }
-    answer.array(groups, |answer, (id, group)| {
+    response.array(groups, |response, (id, group)| {
         match &group {
-            _ if version >= 6 => write_fault(answer, group.as_ref().err()),
-            Err(fault) if fault.error == KafkaError::GROUP_ID_NOT_FOUND => {
-                answer.i16(KafkaError::NONE.0)
+            _ if version >= 6 => write_error(response, group.as_ref().err()),
+            Err(error) if error.code == KafkaError::GROUP_ID_NOT_FOUND => {
+                response.i16(KafkaError::NONE.0)
             }
-            _ => answer.i16(code_of(&group)),
+            _ => response.i16(code_of(&group)),
         }
-        answer.string(&id);
-        answer.string(match &group {
+        response.string(&id);
+        response.string(match &group {
             Ok(group) if group.state == "Reconciling" => "CompletingRebalance",
             Ok(group) => &group.state,
             Err(_) => "Dead",
         });
         let group = group.unwrap_or_default();
-        answer.string(&group.protocol_type);
-        answer.string(&group.assignor);
-        answer.array(group.members, |answer, mut member| {
+        response.string(&group.protocol_type);
+        response.string(&group.assignor);
+        response.array(group.members, |response, mut member| {
             if group.protocol != CLASSIC {
                 member.metadata = consumer_format::subscription(&member.topics);
                 member.assignment = consumer_format::assignment(&member.partitions);
             }
             let claim = member.claim.unwrap_or_default();
-            answer.string(&unescape(&claim.member_id));
+            response.string(&unescape(&claim.member_id));
             if version >= 4 {
-                answer.nullable_string(claim.instance_id.as_deref());
+                response.nullable_string(claim.instance_id.as_deref());
             }
-            answer.string(&member.client_name);
-            answer.string(&member.client_host);
-            answer.bytes(vec![member.metadata]);
-            answer.bytes(vec![member.assignment]);
-            answer.end();
+            response.string(&member.client_name);
+            response.string(&member.client_host);
+            response.bytes(vec![member.metadata]);
+            response.bytes(vec![member.assignment]);
+            response.end();
         });
         if version >= 3 {
-            answer.i32(NOT_ASKED);
+            response.i32(NOT_ASKED);
         }
-        answer.end();
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
 pub(in crate::handlers) async fn as_consumer(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let groups = describe_all(client, request.array(Reader::string)?).await;
-    answer.i32(0);
-    answer.array(groups, |answer, (id, group)| {
+    response.throttle_time();
+    response.array(groups, |response, (id, group)| {
         let group = group.and_then(|group| match group_type(&group.protocol) {
             CONSUMER => Ok(group),
             // The client then sends DescribeGroups.
-            _ => Err(Fault::new(
+            _ => Err(ResponseError::new(
                 KafkaError::GROUP_ID_NOT_FOUND,
                 format!("group {id} does not use the consumer protocol"),
             )),
         });
-        write_fault(answer, group.as_ref().err());
+        write_error(response, group.as_ref().err());
         let group = group.unwrap_or_default();
-        answer.string(&id);
-        answer.string(&group.state);
-        answer.i32(group.generation as i32);
+        response.string(&id);
+        response.string(&group.state);
+        response.i32(group.generation as i32);
         let assignment_epoch = group.generation as i32;
-        answer.i32(assignment_epoch);
-        answer.string(&group.assignor);
-        answer.array(group.members, |answer, member| {
-            write_consumer(answer, member, call.version)
+        response.i32(assignment_epoch);
+        response.string(&group.assignor);
+        response.array(group.members, |response, member| {
+            write_consumer(response, member, call.version)
         });
-        answer.i32(NOT_ASKED);
-        answer.end();
+        response.i32(NOT_ASKED);
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
 pub(in crate::handlers) async fn delete(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let mut deleted = Vec::new();
     for id in request.array(Reader::string)? {
@@ -125,20 +128,20 @@ pub(in crate::handlers) async fn delete(
                 .admin()
                 .delete_group(&parse_group(&id)?)
                 .await
-                .map_err(group_fault)
+                .map_err(group_error)
         };
         deleted.push((outcome.await, id));
     }
-    answer.i32(0);
-    answer.array(deleted, |answer, (outcome, id)| {
-        answer.string(&id);
+    response.throttle_time();
+    response.array(deleted, |response, (outcome, id)| {
+        response.string(&id);
         match call.version {
-            ..3 => answer.i16(code_of(&outcome)),
-            _ => write_fault(answer, outcome.as_ref().err()),
+            ..3 => response.i16(code_of(&outcome)),
+            _ => write_error(response, outcome.as_ref().err()),
         }
-        answer.end();
+        response.end();
     });
-    answer.end();
+    response.end();
     Ok(())
 }
 
@@ -146,7 +149,7 @@ pub(in crate::handlers) async fn delete(
 async fn describe_all(
     client: &Client,
     mut ids: Vec<String>,
-) -> Vec<(String, Result<KafkaGroup, Fault>)> {
+) -> Vec<(String, Result<KafkaGroup, ResponseError>)> {
     let mut seen = std::collections::HashSet::new();
     ids.retain(|id| seen.insert(id.clone()));
     let mut groups = Vec::with_capacity(ids.len());
@@ -160,38 +163,38 @@ async fn describe_all(
                 .kafka_groups()
                 .describe(&request)
                 .await
-                .map_err(group_fault),
+                .map_err(group_error),
         ));
     }
     groups
 }
 
-fn write_consumer(answer: &mut Writer, member: KafkaGroupMember, version: i16) {
+fn write_consumer(response: &mut Writer, member: KafkaGroupMember, version: i16) {
     let claim = member.claim.unwrap_or_default();
-    answer.string(&unescape(&claim.member_id));
-    answer.nullable_string(claim.instance_id.as_deref());
+    response.string(&unescape(&claim.member_id));
+    response.nullable_string(claim.instance_id.as_deref());
     let rack = None;
-    answer.nullable_string(rack);
-    answer.i32(claim.generation as i32);
-    answer.string(&member.client_name);
-    answer.string(&member.client_host);
-    answer.array(&member.topics, |answer, topic| answer.string(topic));
-    answer.nullable_string(member.pattern.as_deref());
-    write_assignment(answer, &member.partitions);
-    write_assignment(answer, &member.target);
+    response.nullable_string(rack);
+    response.i32(claim.generation as i32);
+    response.string(&member.client_name);
+    response.string(&member.client_host);
+    response.array(&member.topics, |response, topic| response.string(topic));
+    response.nullable_string(member.pattern.as_deref());
+    write_assignment(response, &member.partitions);
+    write_assignment(response, &member.target);
     if version >= 1 {
         const USES_CONSUMER_PROTOCOL: i8 = 1;
-        answer.i8(USES_CONSUMER_PROTOCOL);
+        response.i8(USES_CONSUMER_PROTOCOL);
     }
-    answer.end();
+    response.end();
 }
 
-fn write_assignment(answer: &mut Writer, topics: &[TopicPartitions]) {
-    answer.array(topics, |answer, topic| {
-        answer.uuid(to_uuid(TopicId::new(topic.topic_id)));
-        answer.string(&topic.topic);
-        answer.indexes(&topic.partitions);
-        answer.end();
+fn write_assignment(response: &mut Writer, topics: &[TopicPartitions]) {
+    response.array(topics, |response, topic| {
+        response.uuid(to_uuid(TopicId::new(topic.topic_id)));
+        response.string(&topic.topic);
+        response.indexes(&topic.partitions);
+        response.end();
     });
-    answer.end();
+    response.end();
 }

@@ -1,4 +1,4 @@
-//! Requests about consumer groups. Every node answers them for every group, and forwards them to the coordinator.
+//! Requests about consumer groups. Every node accepts them for every group, and forwards them to the coordinator.
 
 pub(super) mod classic;
 pub(super) mod consumer;
@@ -12,7 +12,8 @@ use flotilla_client::{ClientError, GroupId};
 use flotilla_types::limits::NAME_BYTES_MAX;
 
 use super::Call;
-use super::response_error::Fault;
+use super::response_error::ResponseError;
+use crate::codec::apis::VersionedField;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::mapping::group_names::escape;
@@ -20,13 +21,13 @@ use crate::mapping::group_names::escape;
 /// The protocol type of groups that read partitions.
 const CONSUMERS: &str = "consumer";
 
-/// Reads the generation, the member id and, from the version `instance_from` on, the instance id.
-fn read_claim(request: &mut Reader, (version, instance_from): (i16, i16)) -> Read<MemberClaim> {
+/// Reads the generation, the member id and, if it is present, the instance id.
+fn read_claim(request: &mut Reader, instance_id: VersionedField) -> Read<MemberClaim> {
     Ok(MemberClaim {
         // No member has generation 0.
         generation: u64::try_from(request.i32()?).unwrap_or(0),
         member_id: escape(&request.string()?),
-        instance_id: if version >= instance_from {
+        instance_id: if instance_id.is_present() {
             request.nullable_string()?
         } else {
             None
@@ -48,20 +49,20 @@ fn member_settings(
     }
 }
 
-fn parse_group(id: &str) -> Result<GroupId, Fault> {
+fn parse_group(id: &str) -> Result<GroupId, ResponseError> {
     GroupId::parse(&escape(id))
-        .map_err(|error| Fault::new(KafkaError::INVALID_GROUP_ID, error.to_string()))
+        .map_err(|error| ResponseError::new(KafkaError::INVALID_GROUP_ID, error.to_string()))
 }
 
 /// Most responses about groups have no place for a message, so the cause of a permanent error is logged.
-fn group_fault(error: ClientError) -> Fault {
+fn group_error(error: ClientError) -> ResponseError {
     let code = KafkaError::of_group(&error);
     if code == KafkaError::GROUP_ID_NOT_FOUND {
         tracing::info!(%error, "a Kafka client asks for an unknown group");
     } else if !error.code().is_retryable() {
         tracing::warn!(%error, "refused a request of a Kafka client about a group");
     }
-    Fault::new(code, error.to_string())
+    ResponseError::new(code, error.to_string())
 }
 
 /// Fails if a response of the coordinator has a refusal.
@@ -75,6 +76,6 @@ fn accepted(refusal: i32) -> Result<(), KafkaError> {
 fn error_of(outcome: Result<KafkaOutcome, ClientError>) -> KafkaError {
     match outcome {
         Ok(outcome) => KafkaError(outcome.refusal as i16),
-        Err(error) => group_fault(error).error,
+        Err(error) => group_error(error).code,
     }
 }

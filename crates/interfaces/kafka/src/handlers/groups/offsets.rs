@@ -9,34 +9,38 @@ use flotilla_client::kafka_groups::{
 use flotilla_client::{Client, CommittedOffset, ErrorCode};
 use flotilla_types::limits::OFFSET_METADATA_BYTES_MAX;
 
-use super::{error_of, group_fault, parse_group, read_claim};
+use super::{error_of, group_error, parse_group, read_claim};
 use crate::codec::apis::NEVER;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
-use crate::handlers::response_error::{Fault, code_of};
+use crate::handlers::response_error::{ResponseError, code_of};
 use crate::handlers::topic_key::{Partitions, TopicKey};
-use crate::handlers::{Call, Exchange, Handled};
+use crate::handlers::{Call, Handled};
 use crate::mapping::group_names::escape;
 use crate::session::topic_ids::to_uuid;
 
 /// The first version of OffsetCommit and OffsetFetch with topic ids.
-const IDS_FROM: i16 = 10;
+const TOPIC_ID_SINCE: i16 = 10;
+/// The first version of OffsetCommit with an instance id.
+const INSTANCE_ID_SINCE: i16 = 7;
 
-type Committed = Result<Vec<CommittedOffset>, Fault>;
+type Committed = Result<Vec<CommittedOffset>, ResponseError>;
 
 pub(in crate::handlers) async fn commit(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let version = call.version;
     let group_id = escape(&request.string()?);
-    let claim = Some(read_claim(request, (version, 7))?).filter(|claim| claim.generation > 0);
+    let claim = Some(read_claim(request, call.field_since(INSTANCE_ID_SINCE))?)
+        .filter(|claim| claim.generation > 0);
     if version <= 4 {
         let _retention = request.i64()?;
     }
-    let topics = TopicKey::read_all(request, (version, IDS_FROM), |request| {
+    let topics = TopicKey::read_all(request, call.field_since(TOPIC_ID_SINCE), |request| {
         let (index, offset) = (request.u32()?, request.i64()?);
         if version >= 6 {
             let _leader_epoch = request.i32()?;
@@ -75,19 +79,20 @@ pub(in crate::handlers) async fn commit(
     };
     let whole = error_of(client.kafka_groups().commit(&request).await);
     if version >= 3 {
-        answer.i32(0);
+        response.throttle_time();
     }
-    write_outcomes(answer, checked, whole);
+    write_outcomes(response, checked, whole);
     Ok(())
 }
 
 pub(in crate::handlers) async fn delete(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let group_id = escape(&request.string()?);
-    let topics = TopicKey::read_all(request, (call.version, NEVER), Reader::u32)?;
+    let topics = TopicKey::read_all(request, call.field_since(NEVER), Reader::u32)?;
     let (mut whole, mut outcomes) = (KafkaError::NONE, Vec::new());
     for (key, indexes) in topics.unwrap_or_default() {
         let topic = describe(call, client, &key).await;
@@ -110,16 +115,17 @@ pub(in crate::handlers) async fn delete(
             .map(|index| (index, id_with(&topic, index).err().or(Some(error))));
         outcomes.push((key, of_topic.collect()));
     }
-    answer.i16(whole.0);
-    answer.i32(0);
-    write_outcomes(answer, outcomes, whole);
+    response.i16(whole.0);
+    response.throttle_time();
+    write_outcomes(response, outcomes, whole);
     Ok(())
 }
 
 pub(in crate::handlers) async fn fetch(
     call: &Call,
     client: &Client,
-    (request, answer): Exchange<'_>,
+    request: &mut Reader,
+    response: &mut Writer,
 ) -> Handled {
     let version = call.version;
     let read_group = |request: &mut Reader| {
@@ -129,15 +135,15 @@ pub(in crate::handlers) async fn fetch(
         }
         Ok((
             id,
-            TopicKey::read_all(request, (version, IDS_FROM), Reader::u32)?,
+            TopicKey::read_all(request, call.field_since(TOPIC_ID_SINCE), Reader::u32)?,
         ))
     };
     if version >= 3 {
-        answer.i32(0);
+        response.throttle_time();
     }
     if version < 8 {
         let (id, wanted) = read_group(request)?;
-        write_committed(answer, &committed(client, &id).await, wanted, version);
+        write_committed(response, &committed(client, &id).await, wanted, version);
     } else {
         let (mut groups, mut seen) = (Vec::new(), HashSet::new());
         for (id, wanted) in request.structures(read_group)? {
@@ -145,13 +151,13 @@ pub(in crate::handlers) async fn fetch(
                 groups.push((committed(client, &id).await, id, wanted));
             }
         }
-        answer.array(groups, |answer, (committed, id, wanted)| {
-            answer.string(&id);
-            write_committed(answer, &committed, wanted, version);
-            answer.end();
+        response.array(groups, |response, (committed, id, wanted)| {
+            response.string(&id);
+            write_committed(response, &committed, wanted, version);
+            response.end();
         });
     }
-    answer.end();
+    response.end();
     Ok(())
 }
 
@@ -182,16 +188,16 @@ fn id_with(topic: &Result<TopicDescription, KafkaError>, index: u32) -> Result<u
 
 /// A partition without an outcome of its own has that of the whole request.
 fn write_outcomes(
-    answer: &mut Writer,
+    response: &mut Writer,
     outcomes: Partitions<(u32, Option<KafkaError>)>,
     whole: KafkaError,
 ) {
-    TopicKey::write_all(answer, outcomes, |answer, (index, error)| {
-        answer.i32(index as i32);
-        answer.i16(error.unwrap_or(whole).0);
-        answer.end();
+    TopicKey::write_all(response, outcomes, |response, (index, error)| {
+        response.i32(index as i32);
+        response.i16(error.unwrap_or(whole).0);
+        response.end();
     });
-    answer.end();
+    response.end();
 }
 
 async fn committed(client: &Client, id: &str) -> Committed {
@@ -201,19 +207,19 @@ async fn committed(client: &Client, id: &str) -> Committed {
         .await
     {
         Err(error) if error.code() == ErrorCode::UnknownGroup => Ok(Vec::new()),
-        committed => committed.map_err(group_fault),
+        committed => committed.map_err(group_error),
     }
 }
 
 /// Without `wanted`, all committed offsets are written.
 fn write_committed(
-    answer: &mut Writer,
+    response: &mut Writer,
     committed: &Committed,
     wanted: Option<Partitions<u32>>,
     version: i16,
 ) {
     let key_of = |one: &CommittedOffset| match version {
-        IDS_FROM.. => TopicKey::Id(to_uuid(one.topic_id)),
+        TOPIC_ID_SINCE.. => TopicKey::Id(to_uuid(one.topic_id)),
         _ => TopicKey::Name(one.name.topic.to_string()),
     };
     let offsets = committed.as_deref().unwrap_or_default();
@@ -240,21 +246,21 @@ fn write_committed(
             (key, indexes.into_iter().map(find).collect())
         });
     TopicKey::write_all(
-        answer,
+        response,
         found.collect(),
-        |answer, (index, found): (u32, Option<&CommittedOffset>)| {
-            answer.i32(index as i32);
-            answer.i64(found.map_or(-1, |found| found.offset.get() as i64));
+        |response, (index, found): (u32, Option<&CommittedOffset>)| {
+            response.i32(index as i32);
+            response.i64(found.map_or(-1, |found| found.offset.get() as i64));
             if version >= 5 {
                 let unknown_leader_epoch = -1;
-                answer.i32(unknown_leader_epoch);
+                response.i32(unknown_leader_epoch);
             }
-            answer.string(found.map_or("", |found| &found.metadata));
-            answer.i16(code_of(committed));
-            answer.end();
+            response.string(found.map_or("", |found| &found.metadata));
+            response.i16(code_of(committed));
+            response.end();
         },
     );
     if version >= 2 {
-        answer.i16(code_of(committed));
+        response.i16(code_of(committed));
     }
 }
