@@ -8,8 +8,8 @@ use flotilla_client::{
 use flotilla_net::RemoteCertificate;
 use futures::future::BoxFuture;
 
-use crate::answer::TextRecord;
 use crate::error::TextError;
+use crate::response::TextRecord;
 
 /// Executes commands. Every future must complete within a bounded time, even if the cluster does not respond.
 pub trait TextBackend: Send + Sync + 'static {

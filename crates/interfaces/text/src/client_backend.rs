@@ -9,9 +9,9 @@ use flotilla_client::{
 use flotilla_net::RemoteCertificate;
 use futures::FutureExt;
 
-use crate::answer::TextRecord;
 use crate::backend::{Receipt, TextBackend, TextFetch, TextFetched};
 use crate::error::{TextCode, TextError};
+use crate::response::TextRecord;
 
 /// Authenticates the caller again for each command, because a token can expire.
 pub struct ClientBackend {

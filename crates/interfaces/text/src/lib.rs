@@ -102,7 +102,6 @@
 //! `command` parses a line, `framing` separates lines and payloads, `session` handles a connection, and `server`
 //! accepts connections. [`TextBackend`] executes the commands. This module does not depend on the broker.
 
-mod answer;
 mod backend;
 mod client_backend;
 mod command;
@@ -115,16 +114,17 @@ mod framing;
 #[cfg(test)]
 mod framing_test;
 mod meters;
-mod patience;
+mod read_timer;
 mod reader;
+mod response;
 mod server;
 mod session;
 mod work;
 mod writer;
 
-pub use answer::TextRecord;
 pub use backend::{Receipt, TextBackend, TextFetch, TextFetched};
 pub use client_backend::ClientBackend;
 pub use config::TextConfig;
 pub use error::{TextCode, TextError};
+pub use response::TextRecord;
 pub use server::TextServer;

@@ -6,9 +6,9 @@ use metrics::{
 };
 use tokio::time::Instant;
 
-use crate::answer::Answer;
 use crate::command::Verb;
 use crate::error::TextCode;
+use crate::response::Answer;
 
 const CONNECTIONS: &str = "flotilla_text_connections";
 const CONNECTIONS_REFUSED: &str = "flotilla_text_connections_refused_total";

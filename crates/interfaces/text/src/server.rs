@@ -12,11 +12,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::answer::Answer;
 use crate::backend::TextBackend;
 use crate::config::TextConfig;
 use crate::error::{TextCode, TextError};
 use crate::meters::Meters;
+use crate::response::Answer;
 use crate::session::Session;
 
 /// The port of the text protocol of one node.

@@ -21,15 +21,15 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::answer::Answer;
 use crate::backend::TextBackend;
 use crate::command::{Command, Publish, Verb};
 use crate::config::TextConfig;
 use crate::error::{TextCode, TextError};
 use crate::framing::Input;
 use crate::meters;
-use crate::patience::{Owed, Patience};
+use crate::read_timer::{Owed, Patience};
 use crate::reader::CommandReader;
+use crate::response::Answer;
 use crate::work::{Queued, Work};
 use crate::writer::AnswerWriter;
 

@@ -7,11 +7,11 @@ use flotilla_client::{
     ClientError, ErrorCode, OffsetSpec, PartitionIndex, ProducerRecord, Publication, TopicName,
 };
 
-use crate::answer::{Answer, TextRecord};
 use crate::backend::{Receipt, TextBackend, TextFetch, TextFetched};
 use crate::command::{Fetch, Publish, Start, Token};
 use crate::config::{FETCH_BYTES_MAX, FETCH_RECORDS_MAX, TextConfig, WAIT_MAX};
 use crate::error::{TextCode, TextError};
+use crate::response::{Answer, TextRecord};
 
 /// Executes the commands of a connection on behalf of its caller.
 pub(crate) struct Work<'a, B: TextBackend> {

@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::Instant;
 
-use crate::answer::Answer;
+use crate::response::Answer;
 
 /// A larger buffer is freed when it is empty.
 const KEPT_BYTES_MAX: usize = 64 << 10;

@@ -9,4 +9,4 @@ mod memory;
 mod peer;
 mod pipelines;
 mod sockets;
-mod time_limits;
+mod timeouts;
