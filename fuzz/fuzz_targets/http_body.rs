@@ -1,4 +1,4 @@
-//! Arbitrary bytes as whatever callers send over HTTP: the records of a request, the headers of a
+//! Arbitrary bytes as the input of HTTP callers: the records of a request, the headers of a
 //! publish, a query, a time and the id of an event. Nothing panics, what was read and is written again
 //! means the same, and reading takes memory in proportion to what was sent.
 
@@ -40,7 +40,9 @@ fuzz_target!(|sent: &[u8]| {
         }
     }
     if let Ok(read) = within_memory(sent, count, || read_lines(sent)) {
-        let lines = sent.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
+        let lines = sent
+            .split(|byte| *byte == b'\n')
+            .filter(|line| !line.trim_ascii().is_empty());
         assert_eq!(read.len(), lines.clone().count());
         for (read, line) in read.iter().zip(lines) {
             check_record(read, line);
@@ -175,7 +177,7 @@ fn read_again(record: ProducerRecord) -> ProducerRecord {
     without_id(again, again.record.headers.len() - 1)
 }
 
-/// A record with what it is where nobody says so.
+/// A record with its defaults filled in.
 fn shown(mut record: ProducerRecord) -> ProducerRecord {
     record.partition.get_or_insert(PartitionIndex::new(0));
     record.timestamp.get_or_insert(Timestamp::from_millis(0));

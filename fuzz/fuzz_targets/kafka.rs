@@ -1,7 +1,7 @@
 //! Arbitrary bytes as a request of a Kafka client, and then as the rest of its connection: nothing panics, the first response
 //! belongs to the request, all responses are whole, and the memory does not depend on the lengths that a request claims.
 //!
-//! The node behind the interface has no topics and refuses all other calls, so that every request is read and answered.
+//! The node behind the interface has no topics and refuses all other calls, so that every request is read and gets a response.
 
 #![no_main]
 
@@ -13,8 +13,8 @@ use flotilla_client::{
     ApiError, CallerCredentials, Client, ClientConfig, ClientError, ErrorCode, LocalNode,
     NodeChannel, NodeId, Principal, Routing,
 };
-use flotilla_ingress::{Authenticator, Callers, ScramKey};
 use flotilla_identity::ApiKey;
+use flotilla_ingress::{Authenticator, Callers, ScramKey};
 use flotilla_kafka::{KafkaConfig, KafkaServer};
 use flotilla_net::RemoteCertificate;
 use flotilla_protocol::v1;
@@ -44,12 +44,17 @@ fuzz_target!(|request: &[u8]| {
     let (runtime, server) = &*NODE;
     let length = request.len() as u32;
     let sent = [&length.to_be_bytes(), request, request].concat();
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     let (address, certificate) = (([127, 0, 0, 1], 1).into(), RemoteCertificate::default());
-    let connection = tokio::io::join(&sent[..], &mut answers);
+    let connection = tokio::io::join(&sent[..], &mut responses);
     MEMORY.reset_peak_usage();
     let before = MEMORY.current_usage();
-    runtime.block_on(server.serve_connection(connection, address, certificate, CancellationToken::new()));
+    runtime.block_on(server.serve_connection(
+        connection,
+        address,
+        certificate,
+        CancellationToken::new(),
+    ));
     let used = MEMORY.peak_usage() - before;
     assert!(
         used <= BYTES_ALWAYS + BYTES_PER_BYTE * sent.len(),
@@ -57,10 +62,10 @@ fuzz_target!(|request: &[u8]| {
     );
 
     // A producer can ask for no response.
-    if !answers.is_empty() && request[..2] != [0, 0] {
-        assert_eq!(answers[4..8], request[4..8], "the correlation id");
+    if !responses.is_empty() && request[..2] != [0, 0] {
+        assert_eq!(responses[4..8], request[4..8], "the correlation id");
     }
-    let mut rest = &answers[..];
+    let mut rest = &responses[..];
     while let Some((length, more)) = rest.split_first_chunk() {
         rest = &more[u32::from_be_bytes(*length) as usize..];
     }
@@ -77,7 +82,7 @@ async fn start() -> KafkaServer {
     let client = Client::over(Arc::new(move |_| Ok(node.clone())), config).await;
     let everyone = Everyone(ScramKey::of(&ApiKey::generate().0));
     let callers = Callers::new(Arc::new(everyone), Duration::from_secs(1));
-    callers.open(client.expect("the node answers"));
+    callers.open(client.expect("the node responds"));
     KafkaServer::new(KafkaConfig::new(NodeId::new(1)), callers)
 }
 

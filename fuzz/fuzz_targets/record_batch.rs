@@ -1,4 +1,4 @@
-//! Arbitrary bytes as a record batch: whatever can be read can be written again, and nothing
+//! Arbitrary bytes as a record batch: every batch that can be read can be written again, and nothing
 //! panics.
 
 #![no_main]

@@ -1,4 +1,4 @@
-//! Arbitrary bytes as a peer of the text protocol: nothing panics, whatever is answered can be read,
+//! Arbitrary bytes as a peer of the text protocol: nothing panics, all responses are well-formed,
 //! and what is stored is exactly what the peer announced.
 
 #![no_main]
@@ -9,11 +9,11 @@ use bytes::Bytes;
 use flotilla_client::{
     ClientError, ErrorCode, Offset, PartitionIndex, Publication, Published, TopicName,
 };
+use flotilla_net::RemoteCertificate;
 use flotilla_text::{
     Receipt, TextBackend, TextCode, TextConfig, TextError, TextFetch, TextFetched, TextRecord,
     TextServer,
 };
-use flotilla_net::RemoteCertificate;
 use libfuzzer_sys::fuzz_target;
 use tokio_util::sync::CancellationToken;
 
@@ -24,19 +24,19 @@ fuzz_target!(|sent: &[u8]| {
         payload_bytes_max: 512,
         ..TextConfig::default()
     };
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build()
         .expect("a runtime without I/O needs nothing");
     let server = TextServer::new(config, Arc::clone(&broker));
-    let connection = tokio::io::join(sent, &mut answers);
+    let connection = tokio::io::join(sent, &mut responses);
     runtime.block_on(server.serve_connection(
         connection,
         &RemoteCertificate::default(),
         &CancellationToken::new(),
     ));
-    read_answers(&answers);
+    read_responses(&responses);
     find_announcements(sent, &broker.values());
 });
 
@@ -53,7 +53,7 @@ impl OneLog {
 impl TextBackend for OneLog {
     type Caller = ();
 
-    fn newcomer(&self, _: &RemoteCertificate) {}
+    fn initial_caller(&self, _: &RemoteCertificate) {}
 
     async fn authenticate(&self, token: String) -> Result<(), TextError> {
         match token.len() {
@@ -103,12 +103,12 @@ impl TextBackend for OneLog {
     }
 }
 
-/// Every byte belongs to an answer.
-fn read_answers(mut answers: &[u8]) {
-    while let Some(length) = answers.windows(2).position(|two| two == b"\r\n") {
-        let (line, rest) = answers.split_at(length);
-        answers = &rest[2..];
-        let line = std::str::from_utf8(line).expect("answers are text");
+/// Every byte belongs to a response.
+fn read_responses(mut responses: &[u8]) {
+    while let Some(length) = responses.windows(2).position(|two| two == b"\r\n") {
+        let (line, rest) = responses.split_at(length);
+        responses = &rest[2..];
+        let line = std::str::from_utf8(line).expect("responses are text");
         assert!(!line.contains(char::is_control), "{line:?}");
         let words: Vec<_> = line.split(' ').collect();
         let is_number = |word: &str| word.parse::<u64>().is_ok();
@@ -119,13 +119,13 @@ fn read_answers(mut answers: &[u8]) {
             ["MSG", offset, size] => {
                 assert!(is_number(offset));
                 let size = size.parse().expect("a size is a number");
-                answers = answers.split_at(size).1;
+                responses = responses.split_at(size).1;
             }
             ["ERR", code, _, ..] => assert!(!code.is_empty()),
-            _ => panic!("{line:?} is no answer"),
+            _ => panic!("{line:?} is not a response"),
         }
     }
-    assert!(answers.is_empty(), "the last answer is whole");
+    assert!(responses.is_empty(), "the last response is whole");
 }
 
 /// Each stored value lies behind a line that announced its size, one after the other.

@@ -18,15 +18,15 @@ use crate::publisher::Publisher;
 /// progress continue.
 const CALLERS_MAX: NonZeroUsize = NonZeroUsize::new(1_024).expect("invariant: it is not zero");
 
-/// How long a record is tried if the disk of its leader is full. Its sender gets the answer within 5 s.
-const FULL_DISK_LIMIT: Duration = Duration::from_secs(4);
+/// How long a record is tried if the disk of its leader is full. Its sender gets the response within 5 s.
+const FULL_DISK_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Authenticates callers.
 pub trait Authenticator: Send + Sync + 'static {
     /// The principal of these credentials, which can be empty. The error names the failed check and the reason.
     fn identify<'a>(
         &'a self,
-        shown: CallerCredentials<'a>,
+        credentials: CallerCredentials<'a>,
     ) -> BoxFuture<'a, Result<Principal, ClientError>>;
 
     /// What SCRAM needs to check the API key with this name, and the principal of this key.
@@ -41,8 +41,8 @@ pub struct Callers {
 
 struct Shared {
     authenticator: Arc<dyn Authenticator>,
-    /// Time limit for publishing a record, including retries.
-    publish_limit: Duration,
+    /// Timeout for publishing a record, including retries.
+    publish_timeout: Duration,
     client: OnceLock<Client>,
     /// Cancelled when requests must no longer wait for new records.
     closing: CancellationToken,
@@ -82,11 +82,11 @@ pub enum AuthenticationError {
 }
 
 impl Callers {
-    /// Refuses all callers until [`Self::open`]. `publish_limit` is the time limit for publishing a record.
-    pub fn new(authenticator: Arc<dyn Authenticator>, publish_limit: Duration) -> Self {
+    /// Refuses all callers until [`Self::open`]. `publish_timeout` applies to publishing a record.
+    pub fn new(authenticator: Arc<dyn Authenticator>, publish_timeout: Duration) -> Self {
         let shared = Shared {
             authenticator,
-            publish_limit,
+            publish_timeout,
             client: OnceLock::new(),
             closing: CancellationToken::new(),
             open: Mutex::new(LruCache::new(CALLERS_MAX)),
@@ -99,7 +99,7 @@ impl Callers {
     /// Accepts callers from now on. The client must be connected to the node in this process, which trusts the caller
     /// identity that the client sends.
     pub fn open(&self, client: Client) {
-        let client = client.with_full_disk_limit(FULL_DISK_LIMIT);
+        let client = client.with_full_disk_limit(FULL_DISK_TIMEOUT);
         // A second call has the same client.
         let _ = self.shared.client.set(client);
     }
@@ -117,7 +117,7 @@ impl Callers {
     /// Authenticates a caller and returns its clients.
     pub async fn enter(
         &self,
-        shown: CallerCredentials<'_>,
+        credentials: CallerCredentials<'_>,
     ) -> Result<Arc<CallerClient>, AuthenticationError> {
         let client = self
             .shared
@@ -127,7 +127,7 @@ impl Callers {
         let principal = self
             .shared
             .authenticator
-            .identify(shown)
+            .identify(credentials)
             .await
             .map_err(AuthenticationError::Refused)?;
         self.caller(client, principal)
@@ -177,7 +177,7 @@ impl Callers {
         }
         let node = client.clone();
         let client = client.on_behalf_of(principal.clone());
-        let publisher = Publisher::new(client.clone(), self.shared.publish_limit);
+        let publisher = Publisher::new(client.clone(), self.shared.publish_timeout);
         let caller = Arc::new(CallerClient {
             principal: principal.clone(),
             publisher: publisher.map_err(AuthenticationError::Refused)?,

@@ -28,7 +28,7 @@ const LINGER: Duration = Duration::from_millis(1);
 /// Maximum number of waiting publications for each partition.
 const WAITING_MAX: usize = 10_000;
 /// Maximum number of publications in one request.
-const TOGETHER_MAX: usize = 1_000;
+const REQUEST_PUBLICATIONS_MAX: usize = 1_000;
 
 type Outcome = Result<Published, ClientError>;
 
@@ -44,10 +44,10 @@ pub struct Publisher {
 pub struct Submitted {
     /// Kept until the result is known, because dropping the last clone discards publications that are not yet sent.
     publisher: Publisher,
-    way: Way,
+    route: Route,
 }
 
-enum Way {
+enum Route {
     Batched {
         delivery: Delivery,
         /// Sent again alone if its batch is refused.
@@ -73,17 +73,17 @@ struct Batches {
 
 struct Waiting {
     publication: Publication,
-    answer: oneshot::Sender<Outcome>,
+    reply: oneshot::Sender<Outcome>,
 }
 
 impl Publisher {
-    /// `limit` is the time limit for publishing a record, including retries.
-    pub fn new(client: Client, limit: Duration) -> Result<Self, ClientError> {
+    /// `timeout` applies to publishing a record, including retries.
+    pub fn new(client: Client, timeout: Duration) -> Result<Self, ClientError> {
         let longest = Duration::from_millis(PRODUCE_TIMEOUT_MS_MAX.into());
         let producer = client.producer(ProducerConfig {
             linger: LINGER,
-            request_timeout: limit.min(longest),
-            delivery_timeout: limit,
+            request_timeout: timeout.min(longest),
+            delivery_timeout: timeout,
             ..ProducerConfig::default()
         })?;
         Ok(Self {
@@ -104,24 +104,24 @@ impl Publisher {
         // The calls below would wait until the topic exists.
         self.client.partition_count(topic).await?;
         if publication.message_id.is_some() || self.client.has_schema(topic).await? {
-            let answer = self.wait_in_lane(publication).await?;
-            return Ok(self.submitted(Way::Waiting(answer)));
+            let reply = self.enqueue(publication).await?;
+            return Ok(self.submitted(Route::Waiting(reply)));
         }
         let delivery = self.producer.send(publication.record.clone()).await?;
-        Ok(self.submitted(Way::Batched {
+        Ok(self.submitted(Route::Batched {
             delivery,
             publication: Box::new(publication),
         }))
     }
 
-    fn submitted(&self, way: Way) -> Submitted {
+    fn submitted(&self, route: Route) -> Submitted {
         Submitted {
             publisher: self.clone(),
-            way,
+            route,
         }
     }
 
-    async fn wait_in_lane(
+    async fn enqueue(
         &self,
         mut publication: Publication,
     ) -> Result<oneshot::Receiver<Outcome>, ClientError> {
@@ -131,17 +131,14 @@ impl Publisher {
             partition: PartitionName::new(publication.record.topic.clone(), partition),
             is_identified: publication.message_id.is_some(),
         };
-        let (answer, outcome) = oneshot::channel();
+        let (reply, outcome) = oneshot::channel();
         let mut waiting = self.batches.waiting.lock();
         let is_new = !waiting.contains_key(&key);
         let for_key = waiting.entry(key.clone()).or_default();
         if for_key.len() >= WAITING_MAX {
             return Err(overloaded(&key.partition));
         }
-        for_key.push(Waiting {
-            publication,
-            answer,
-        });
+        for_key.push(Waiting { publication, reply });
         drop(waiting);
         if is_new {
             let mut senders = self.batches.senders.lock();
@@ -168,7 +165,7 @@ async fn send_waiting(client: Client, batches: Weak<Batches>, key: BatchKey) {
         let Some(batches) = batches.upgrade() else {
             return;
         };
-        let together = {
+        let taken = {
             let mut waiting = batches.waiting.lock();
             let Some(for_key) = waiting.get_mut(&key) else {
                 return;
@@ -177,27 +174,27 @@ async fn send_waiting(client: Client, batches: Weak<Batches>, key: BatchKey) {
                 waiting.remove(&key);
                 return;
             }
-            let count = for_key.len().min(TOGETHER_MAX);
+            let count = for_key.len().min(REQUEST_PUBLICATIONS_MAX);
             for_key.drain(..count).collect::<Vec<_>>()
         };
         drop(batches);
-        let (publications, answers): (Vec<_>, Vec<_>) = together
+        let (publications, replies): (Vec<_>, Vec<_>) = taken
             .into_iter()
-            .map(|one| (one.publication, one.answer))
+            .map(|one| (one.publication, one.reply))
             .unzip();
         let outcomes = client.publish(publications).await;
-        for (answer, outcome) in answers.into_iter().zip(outcomes) {
+        for (reply, outcome) in replies.into_iter().zip(outcomes) {
             // This fails if the caller no longer waits.
-            let _ = answer.send(outcome);
+            let _ = reply.send(outcome);
         }
     }
 }
 
 impl Submitted {
     pub async fn outcome(self) -> Outcome {
-        match self.way {
-            Way::Waiting(outcome) => outcome.await.unwrap_or_else(|_| Err(closed())),
-            Way::Batched {
+        match self.route {
+            Route::Waiting(outcome) => outcome.await.unwrap_or_else(|_| Err(closed())),
+            Route::Batched {
                 delivery,
                 publication,
             } => match delivery.await {
@@ -211,14 +208,14 @@ impl Submitted {
                     outcomes.pop().unwrap_or(Err(error))
                 }
                 // The batch was refused, and the reason may concern a record of another request.
-                Err(error) if error.code().concerns_a_record() => Err(doubtful()),
+                Err(error) if error.code().concerns_a_record() => Err(result_unknown()),
                 Err(error) => Err(error),
             },
         }
     }
 }
 
-fn doubtful() -> ClientError {
+fn result_unknown() -> ClientError {
     let message = "the leader changed, and it is unknown whether the record was stored before";
     ApiError::new(ErrorCode::ResultUnknown, message).into()
 }

@@ -17,7 +17,7 @@ pub trait TextBackend: Send + Sync + 'static {
     type Caller: Clone + Send + Sync + 'static;
 
     /// The caller of a new connection without a token. The certificate is available after the first read.
-    fn newcomer(&self, certificate: &RemoteCertificate) -> Self::Caller;
+    fn initial_caller(&self, certificate: &RemoteCertificate) -> Self::Caller;
 
     /// The caller with this token. The error must not contain the token; it is usually
     /// [`Unauthenticated`](super::TextCode::Broker(ErrorCode::Unauthenticated)).
@@ -81,7 +81,7 @@ pub struct TextFetch {
 /// The result of a [`TextFetch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextFetched {
-    /// The records in the order of their offsets. Empty if there was none within the time limit.
+    /// The records in the order of their offsets. Empty if there was none within the timeout.
     pub records: Vec<TextRecord>,
     /// The offset for the next request.
     pub next_offset: Offset,

@@ -23,9 +23,12 @@ impl ClientBackend {
         Self { callers }
     }
 
-    async fn enter(&self, speaker: &OwnedCredentials) -> Result<Arc<CallerClient>, ClientError> {
+    async fn enter(
+        &self,
+        credentials: &OwnedCredentials,
+    ) -> Result<Arc<CallerClient>, ClientError> {
         self.callers
-            .enter(speaker.borrowed())
+            .enter(credentials.borrowed())
             .await
             .map_err(|refusal| match refusal {
                 AuthenticationError::Starting => {
@@ -40,7 +43,7 @@ impl ClientBackend {
 impl TextBackend for ClientBackend {
     type Caller = OwnedCredentials;
 
-    fn newcomer(&self, certificate: &RemoteCertificate) -> OwnedCredentials {
+    fn initial_caller(&self, certificate: &RemoteCertificate) -> OwnedCredentials {
         OwnedCredentials {
             token: None,
             certificate: certificate.clone(),
@@ -48,12 +51,12 @@ impl TextBackend for ClientBackend {
     }
 
     async fn authenticate(&self, token: String) -> Result<OwnedCredentials, TextError> {
-        let speaker = OwnedCredentials {
+        let credentials = OwnedCredentials {
             token: Some(token.into()),
             certificate: RemoteCertificate::default(),
         };
-        match self.enter(&speaker).await {
-            Ok(_) => Ok(speaker),
+        match self.enter(&credentials).await {
+            Ok(_) => Ok(credentials),
             Err(error) => {
                 let code = TextCode::Broker(error.code());
                 Err(TextError::new(code, error.to_string()))

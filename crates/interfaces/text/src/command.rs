@@ -73,7 +73,7 @@ pub(crate) struct Token(String);
 
 /// An invalid line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct ParseError {
     /// `None` for an unknown command.
     pub(crate) verb: Option<Verb>,
     pub(crate) error: TextError,
@@ -91,13 +91,13 @@ pub(crate) enum Follows {
 }
 
 /// Parses a line with at least one word.
-pub(crate) fn parse(line: &[u8]) -> Result<Line, Refusal> {
+pub(crate) fn parse(line: &[u8]) -> Result<Line, ParseError> {
     let mut words = line
         .split(|byte| *byte == b' ')
         .filter(|word| !word.is_empty());
     let first = words.next().unwrap_or_default();
     let Some(verb) = Verb::parse(first) else {
-        return Err(Refusal::unknown_verb(first));
+        return Err(ParseError::unknown_verb(first));
     };
     let words: Vec<_> = words.collect();
     let command = match verb {
@@ -108,7 +108,7 @@ pub(crate) fn parse(line: &[u8]) -> Result<Line, Refusal> {
         Verb::Ping => without_arguments(verb, &words).map(|()| Command::Ping),
         Verb::Quit => without_arguments(verb, &words).map(|()| Command::Quit),
     };
-    command.map(Line::Command).map_err(|error| Refusal {
+    command.map(Line::Command).map_err(|error| ParseError {
         verb: Some(verb),
         error,
         follows: Follows::NextLine,
@@ -185,7 +185,7 @@ impl From<Start> for OffsetSpec {
     }
 }
 
-impl Refusal {
+impl ParseError {
     fn unknown_verb(word: &[u8]) -> Self {
         let text = format!(
             "there is no command {}: send HELP for a list of commands",
@@ -199,8 +199,8 @@ impl Refusal {
     }
 }
 
-fn parse_publish(words: &[&[u8]]) -> Result<Publish, Refusal> {
-    let refusal = |error, follows| Refusal {
+fn parse_publish(words: &[&[u8]]) -> Result<Publish, ParseError> {
+    let refusal = |error, follows| ParseError {
         verb: Some(Verb::Pub),
         error,
         follows,
@@ -333,7 +333,7 @@ fn parse_options<'a, const N: usize>(
             let at = names.iter().position(|known| *known == name)?;
             Some((values.get_mut(at)?, value))
         });
-        let fault = match place {
+        let reason = match place {
             Some((slot @ None, value)) if !value.is_empty() => {
                 *slot = Some(value);
                 continue;
@@ -343,7 +343,7 @@ fn parse_options<'a, const N: usize>(
             None => "is not a valid option",
         };
         let known = names.map(|name| format!("{name}=<value>")).join(" and ");
-        let text = format!("{} {fault}: expected {known}, without spaces", echo(word));
+        let text = format!("{} {reason}: expected {known}, without spaces", echo(word));
         return Err(TextError::bad_arguments(text));
     }
     Ok(values)

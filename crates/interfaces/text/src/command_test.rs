@@ -56,7 +56,7 @@ fn a_fetch_names_an_offset_and_maybe_a_count() {
 }
 
 #[test]
-fn a_refused_publish_says_what_follows_it() {
+fn refused_publish_reports_its_payload_size() {
     let (text, follows) = refused("PUB or:ders 16");
     assert!(text.starts_with("INVALID_TOPIC_NAME a topic name must not contain ':'"));
     assert_eq!(follows, Follows::Payload(16));
@@ -67,7 +67,7 @@ fn a_refused_publish_says_what_follows_it() {
 }
 
 #[test]
-fn errors_say_what_to_write_instead() {
+fn parse_errors_show_the_expected_form() {
     for (line, expected) in [
         (
             "PUB orders 1 key=a key=b",
@@ -109,7 +109,7 @@ fn errors_say_what_to_write_instead() {
 }
 
 #[test]
-fn a_token_is_shown_to_nobody() {
+fn tokens_are_never_printed() {
     let parsed = parse(b"AUTH s3cret").unwrap();
     assert!(!format!("{parsed:?}").contains("s3cret"));
     for line in ["AUTH s3cret too", "AUTH s3cret\u{7}"] {
@@ -120,7 +120,7 @@ fn a_token_is_shown_to_nobody() {
 }
 
 #[test]
-fn what_is_said_back_is_short() {
+fn echoed_input_is_truncated() {
     let (text, _) = refused(&"x".repeat(4_000));
     assert!(text.len() < 200);
 }
@@ -217,17 +217,17 @@ fn any_line() -> impl Strategy<Value = Line> {
 
 proptest! {
     #[test]
-    fn what_is_written_is_understood(line in any_line()) {
+    fn commands_round_trip(line in any_line()) {
         prop_assert_eq!(parse(written(&line).as_bytes()), Ok(line));
     }
 
     #[test]
-    fn whatever_comes_is_understood_or_refused(line in vec(any::<u8>(), 0..200)) {
+    fn arbitrary_lines_cause_no_panic(line in vec(any::<u8>(), 0..200)) {
         let _ = parse(&line);
     }
 
     #[test]
-    fn whatever_follows_a_verb_is_understood_or_refused(
+    fn arbitrary_arguments_cause_no_panic(
         verb in "(PUB|FETCH|AUTH|PING|HELP|QUIT|pub)",
         rest in "[ -~]{0,60}",
     ) {

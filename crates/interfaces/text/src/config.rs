@@ -7,7 +7,7 @@ use flotilla_types::limits::{RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX};
 /// Maximum length of a line with a token, in bytes.
 pub(crate) const TOKEN_LINE_BYTES_MAX: usize = 16 << 10;
 /// A refused payload up to this size is read and discarded. For a larger one, the connection is closed.
-pub(crate) const THROWN_AWAY_BYTES_MAX: u64 = RECORD_BYTES_MAX as u64;
+pub(crate) const DISCARDED_BYTES_MAX: u64 = RECORD_BYTES_MAX as u64;
 /// Maximum number of records in one response.
 pub(crate) const FETCH_RECORDS_MAX: usize = 1_000;
 /// Maximum size of the records in one response. The first record is returned even if it is larger.
@@ -32,11 +32,11 @@ pub struct TextConfig {
     pub bytes_in_flight_max: usize,
     /// Time after which a connection without a command is closed.
     pub idle_limit: Duration,
-    /// Time limit for receiving a line or a payload, from its first byte to its last.
-    pub unfinished_limit: Duration,
-    /// Time limit for a client that does not read its responses. After that, the connection is closed.
-    pub write_stall_limit: Duration,
-    /// Time limit for commands in flight when the server stops.
+    /// Timeout for receiving a line or a payload, from its first byte to its last.
+    pub unfinished_timeout: Duration,
+    /// Timeout for a client that does not read its responses. After that, the connection is closed.
+    pub write_stall_timeout: Duration,
+    /// Timeout for commands in flight when the server stops.
     pub drain_limit: Duration,
     /// Address of the HTTP port, for errors to clients that use the wrong port.
     pub http_address: Option<String>,
@@ -54,8 +54,8 @@ impl Default for TextConfig {
             commands_in_flight_max: 128,
             bytes_in_flight_max: 2 << 20,
             idle_limit: Duration::from_secs(5 * 60),
-            unfinished_limit: Duration::from_secs(30),
-            write_stall_limit: Duration::from_secs(30),
+            unfinished_timeout: Duration::from_secs(30),
+            write_stall_timeout: Duration::from_secs(30),
             drain_limit: Duration::from_secs(10),
             http_address: None,
             grpc_address: None,
@@ -63,4 +63,4 @@ impl Default for TextConfig {
     }
 }
 
-const _: () = assert!(RECORD_BYTES_DEFAULT as u64 <= THROWN_AWAY_BYTES_MAX);
+const _: () = assert!(RECORD_BYTES_DEFAULT as u64 <= DISCARDED_BYTES_MAX);

@@ -5,7 +5,7 @@ use std::fmt;
 use flotilla_client::{ClientError, ErrorCode, ErrorFacts};
 use flotilla_types::{ErrorChain, NameError};
 
-/// A code whose meaning never changes, and a text for people with the cause and an action.
+/// A code whose meaning never changes, and a message for people with the cause and an action.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{code} {text}")]
 pub struct TextError {
@@ -23,7 +23,7 @@ pub enum TextCode {
     ForeignProtocol,
     /// A line or a payload is incomplete.
     HalfSent,
-    /// The client sent no command within the time limit.
+    /// The client sent no command within the timeout.
     Idle,
     LineTooLong,
     /// The offset has no record, or not yet.
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broken_publish_says_whether_it_can_be_sent_again() {
+    fn publish_error_says_whether_to_retry() {
         let text = |error: ApiError| TextError::of_publish(&error.into()).to_string();
         assert_eq!(
             text(ApiError::new(ErrorCode::Overloaded, "too much to do")),
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_that_is_not_there_says_which_are() {
+    fn missing_offset_error_names_the_available_range() {
         assert!(
             TextError::no_such_offset(3, 9)
                 .text

@@ -19,7 +19,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 
 use crate::command::{self, Command, Follows, Line, Publish, Verb};
-use crate::config::{THROWN_AWAY_BYTES_MAX, TOKEN_LINE_BYTES_MAX, TextConfig};
+use crate::config::{DISCARDED_BYTES_MAX, TOKEN_LINE_BYTES_MAX, TextConfig};
 use crate::error::{TextCode, TextError};
 use crate::foreign::Foreign;
 
@@ -60,7 +60,7 @@ enum State {
     Line,
     Payload(Publish, usize),
     /// The payload of a refused command, with the number of remaining bytes.
-    ThrownAway {
+    Discarding {
         refusal: (Verb, TextError),
         size: u64,
         left: u64,
@@ -127,7 +127,7 @@ impl<'a> Framing<'a> {
             let step = match &self.state {
                 State::Line => self.take_line(ended),
                 State::Payload(..) => self.take_payload(ended),
-                State::ThrownAway { .. } => self.throw_away(ended),
+                State::Discarding { .. } => self.discard(ended),
                 State::AfterPayload(accepted) => self.look_behind_payload(*accepted, ended),
                 State::AfterSurplus => self.look_behind_surplus(ended),
                 State::RestOfLine => self.skip_line(ended),
@@ -194,9 +194,9 @@ impl<'a> Framing<'a> {
     /// Whether the client has sent an incomplete line or payload.
     pub(crate) fn is_unfinished(&self) -> bool {
         match &self.state {
-            State::Payload(..) | State::ThrownAway { .. } => true,
+            State::Payload(..) | State::Discarding { .. } => true,
             State::Line | State::AfterPayload(_) => !self.buffer.is_empty(),
-            // The extra bytes are already an error, so their end has no time limit.
+            // The extra bytes are already an error, so their end has no timeout.
             State::AfterSurplus | State::RestOfLine | State::Closed => false,
         }
     }
@@ -240,7 +240,7 @@ impl<'a> Framing<'a> {
             Ok(Line::Publish(publish)) => self.begin_payload(publish),
             Err(refusal) => match (refusal.follows, refusal.verb) {
                 (Follows::Payload(size), Some(verb)) => {
-                    self.begin_throwing_away(verb, refusal.error, size)
+                    self.begin_discarding(verb, refusal.error, size)
                 }
                 (Follows::Unknown, _) => Step::Done(Input::Broken(refusal.error)),
                 (_, verb) => Step::Done(Input::Refused(verb, refusal.error)),
@@ -260,17 +260,17 @@ impl<'a> Framing<'a> {
                 let text =
                     format!("the payload exceeds the limit of {max} bytes; nothing is stored");
                 let error = TextError::new(TextCode::TooLarge, text);
-                self.begin_throwing_away(Verb::Pub, error, publish.size)
+                self.begin_discarding(Verb::Pub, error, publish.size)
             }
         }
     }
 
-    fn begin_throwing_away(&mut self, verb: Verb, mut error: TextError, size: u64) -> Step {
-        if size > THROWN_AWAY_BYTES_MAX {
+    fn begin_discarding(&mut self, verb: Verb, mut error: TextError, size: u64) -> Step {
+        if size > DISCARDED_BYTES_MAX {
             error.text.push_str("; the connection is closed");
             return Step::Done(Input::Broken(error));
         }
-        self.state = State::ThrownAway {
+        self.state = State::Discarding {
             refusal: (verb, error),
             size,
             left: size,
@@ -314,18 +314,18 @@ impl<'a> Framing<'a> {
         }
     }
 
-    fn throw_away(&mut self, ended: bool) -> Step {
-        let State::ThrownAway { left, size, .. } = &mut self.state else {
+    fn discard(&mut self, ended: bool) -> Step {
+        let State::Discarding { left, size, .. } = &mut self.state else {
             return Step::GoOn;
         };
         let size = *size;
-        let thrown = self.buffer.len().min(*left as usize);
-        *left -= thrown as u64;
+        let discarded = self.buffer.len().min(*left as usize);
+        *left -= discarded as u64;
         let left = *left;
-        self.take(thrown);
+        self.take(discarded);
         match left {
             0 => match std::mem::replace(&mut self.state, State::AfterPayload(None)) {
-                State::ThrownAway { refusal, .. } => {
+                State::Discarding { refusal, .. } => {
                     Step::Done(Input::Refused(Some(refusal.0), refusal.1))
                 }
                 _ => Step::GoOn,
@@ -336,7 +336,7 @@ impl<'a> Framing<'a> {
     }
 
     /// The client has received all responses. The next data can be a command, even after extra bytes behind a payload.
-    pub(crate) fn on_answered(&mut self) {
+    pub(crate) fn on_all_responded(&mut self) {
         if matches!(self.state, State::RestOfLine)
             && self.buffer.is_empty()
             && self.refusal.is_none()

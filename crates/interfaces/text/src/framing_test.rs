@@ -35,7 +35,7 @@ fn outline(text: &str) -> Vec<String> {
     whole
 }
 
-/// The outlines of a text that arrives at once, and of one that arrives in two parts.
+/// The outlines of a string that arrives at once, and of one that arrives in two parts.
 fn outlines(first: &str, second: &str) -> [Vec<String>; 2] {
     let whole = format!("{first}{second}");
     [
@@ -96,7 +96,7 @@ fn a_payload_that_is_longer_than_its_size_is_refused() {
 }
 
 #[test]
-fn a_payload_that_goes_on_after_its_response_costs_the_next_command() {
+fn late_extra_bytes_fail_the_next_command() {
     let accepted = "PUB orders 15\r\n{\"order_id\":101";
     let stored = r#"{"order_id":101"#;
     for (late, expected) in [
@@ -114,7 +114,7 @@ fn a_payload_that_goes_on_after_its_response_costs_the_next_command() {
 }
 
 #[test]
-fn a_payload_that_goes_on_is_reported_even_without_a_next_command() {
+fn late_extra_bytes_are_reported_without_a_next_command() {
     let config = config();
     let mut framing = Framing::new(&config);
     framing.room().extend_from_slice(b"PUB a 1\nx");
@@ -128,14 +128,14 @@ fn a_payload_that_goes_on_is_reported_even_without_a_next_command() {
 }
 
 #[test]
-fn what_a_peer_sends_after_the_answers_can_be_its_next_command() {
+fn input_after_all_responses_can_start_a_command() {
     let config = config();
     let mut framing = Framing::new(&config);
     let mut hear = |piece: &[u8]| {
         framing.room().extend_from_slice(piece);
         let heard = std::iter::from_fn(|| framing.next(false)).last();
         let heard = heard.or_else(|| framing.take_refusal());
-        framing.on_answered();
+        framing.on_all_responded();
         heard
     };
     let mismatch = hear("PUB a 4\r\ngrüße".as_bytes());
@@ -145,7 +145,7 @@ fn what_a_peer_sends_after_the_answers_can_be_its_next_command() {
 }
 
 #[test]
-fn what_only_looks_like_a_command_behind_a_payload_is_a_mismatch() {
+fn near_command_after_a_payload_is_a_size_mismatch() {
     for stray in ["P", "PU", "PINGS", "PUBX a 1", "  PING", "}", "é"] {
         let sent = format!("PUB a 1\nx{stray}\nPING");
         let expected = ["size-mismatch", "PING", "end"];
@@ -155,13 +155,13 @@ fn what_only_looks_like_a_command_behind_a_payload_is_a_mismatch() {
 }
 
 #[test]
-fn a_payload_that_is_shorter_than_its_size_takes_what_follows() {
+fn short_payload_consumes_the_following_bytes() {
     let sent = "PUB a 3\nx\nPING\nPING\n";
     assert_eq!(outlines(sent, "")[0], ["size-mismatch", "PING", "end"]);
 }
 
 #[test]
-fn a_payload_that_ends_early_is_no_payload() {
+fn truncated_payload_is_refused() {
     assert_eq!(outline("PUB a 3\nxy"), ["half-sent!"]);
     assert_eq!(outline("PUB a 3"), ["half-sent!"]);
     assert_eq!(outline("PUB a:b 3\nxy"), ["half-sent!"]);
@@ -169,7 +169,7 @@ fn a_payload_that_ends_early_is_no_payload() {
 }
 
 #[test]
-fn a_refused_payload_is_thrown_away() {
+fn refused_payload_is_discarded() {
     let sent = "PUB a:b 9\nPING\nPINGPING";
     assert_eq!(outline(sent), ["INVALID_TOPIC_NAME", "PING", "end"]);
     let large = "x".repeat(65);
@@ -181,7 +181,7 @@ fn a_refused_payload_is_thrown_away() {
 }
 
 #[test]
-fn a_line_has_a_length() {
+fn line_length_is_limited() {
     let line = |length: usize| format!("PING{}", " ".repeat(length - 4));
     for end in ["\n", "\r\n", ""] {
         let longest = format!("{}{end}", line(100));
@@ -217,7 +217,7 @@ fn other_protocols_are_recognised() {
 }
 
 #[test]
-fn nothing_comes_after_the_end() {
+fn no_input_follows_the_end() {
     let config = config();
     let mut framing = Framing::new(&config);
     framing.room().extend_from_slice(b"PUB a x\nPING\n");
@@ -228,7 +228,7 @@ fn nothing_comes_after_the_end() {
 }
 
 #[test]
-fn a_verb_is_written_large_or_small() {
+fn commands_are_case_insensitive() {
     assert_eq!(Verb::parse(b"pInG"), Some(Verb::Ping));
     let inputs = understood([b"quit".as_slice()]);
     assert_eq!(inputs.first(), Some(&Input::Command(Command::Quit)));
@@ -264,7 +264,7 @@ fn has_mismatch(inputs: &[Input]) -> bool {
 
 proptest! {
     #[test]
-    fn it_makes_no_difference_how_bytes_were_cut(
+    fn framing_is_independent_of_chunk_boundaries(
         sent in any_sending(),
         cuts in vec(1_usize..30, 1..100),
     ) {

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::command::Verb;
 use crate::error::TextCode;
-use crate::response::Answer;
+use crate::response::Response;
 
 const CONNECTIONS: &str = "flotilla_text_connections";
 const CONNECTIONS_REFUSED: &str = "flotilla_text_connections_refused_total";
@@ -43,10 +43,10 @@ impl Meters {
 }
 
 /// Counts a response. `verb` is `None` if the client did not send a valid command.
-pub(crate) fn count(verb: Option<Verb>, answer: &Answer) {
+pub(crate) fn count(verb: Option<Verb>, response: &Response) {
     let verb = verb.map_or("none", Verb::as_str);
-    counter!(COMMANDS, "verb" => verb, "outcome" => answer.outcome()).increment(1);
-    if let Answer::Error(error) = answer
+    counter!(COMMANDS, "verb" => verb, "outcome" => response.outcome()).increment(1);
+    if let Response::Error(error) = response
         && let TextCode::Broker(code) = error.code
     {
         told_errors::count(code);

@@ -1,4 +1,4 @@
-//! Time limits for clients that do not send commands.
+//! Timeouts for clients that do not send commands.
 
 use std::time::Duration;
 
@@ -10,25 +10,25 @@ use crate::error::{TextCode, TextError};
 
 /// The next expected action of the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Owed {
+pub(crate) enum Awaited {
     /// To send a command.
     Command,
     /// To complete a line or a payload.
     Rest,
 }
 
-pub(crate) struct Patience {
+pub(crate) struct ReadTimer {
     idle_limit: Duration,
-    unfinished_limit: Duration,
+    unfinished_timeout: Duration,
     /// The expected action, and the time since which it is expected. `None` while nothing is read from the client.
-    waiting: Option<(Owed, Instant)>,
+    waiting: Option<(Awaited, Instant)>,
 }
 
-impl Patience {
+impl ReadTimer {
     pub(crate) fn new(config: &TextConfig) -> Self {
         Self {
             idle_limit: config.idle_limit,
-            unfinished_limit: config.unfinished_limit,
+            unfinished_timeout: config.unfinished_timeout,
             waiting: None,
         }
     }
@@ -38,22 +38,25 @@ impl Patience {
         self.waiting = None;
     }
 
-    /// Ready when the client exceeds the time limit for this action.
-    pub(crate) fn over_at(&mut self, owed: Option<Owed>) -> impl Future<Output = Owed> + use<> {
-        self.waiting = match (owed, self.waiting) {
-            (Some(owed), Some((waiting, since))) if owed == waiting => Some((owed, since)),
-            (Some(owed), _) => Some((owed, Instant::now())),
+    /// Ready when the client exceeds the timeout for this action.
+    pub(crate) fn expiry(
+        &mut self,
+        awaited: Option<Awaited>,
+    ) -> impl Future<Output = Awaited> + use<> {
+        self.waiting = match (awaited, self.waiting) {
+            (Some(awaited), Some((waiting, since))) if awaited == waiting => Some((awaited, since)),
+            (Some(awaited), _) => Some((awaited, Instant::now())),
             (None, _) => None,
         };
-        let over = self.waiting.map(|(owed, since)| match owed {
-            Owed::Command => (owed, since + self.idle_limit),
-            Owed::Rest => (owed, since + self.unfinished_limit),
+        let over = self.waiting.map(|(awaited, since)| match awaited {
+            Awaited::Command => (awaited, since + self.idle_limit),
+            Awaited::Rest => (awaited, since + self.unfinished_timeout),
         });
         async move {
             match over {
-                Some((owed, at)) => {
+                Some((awaited, at)) => {
                     sleep_until(at).await;
-                    owed
+                    awaited
                 }
                 None => future::pending().await,
             }
@@ -61,7 +64,7 @@ impl Patience {
     }
 }
 
-impl Owed {
+impl Awaited {
     pub(crate) fn error(self, config: &TextConfig) -> TextError {
         match self {
             Self::Command => {
@@ -72,7 +75,7 @@ impl Owed {
                 TextError::new(TextCode::Idle, text)
             }
             Self::Rest => {
-                let seconds = config.unfinished_limit.as_secs();
+                let seconds = config.unfinished_timeout.as_secs();
                 let text = format!(
                     "the command was not complete within {seconds} s; it was not executed, and the connection \
                      is closed"

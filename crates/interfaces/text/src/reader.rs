@@ -11,7 +11,7 @@ use crate::error::TextError;
 use crate::framing::{Framing, Input};
 
 /// The client has sent all extra bytes behind a payload when none arrives for this time.
-const SURPLUS_PAUSE: Duration = Duration::from_millis(50);
+const SURPLUS_TIMEOUT: Duration = Duration::from_millis(50);
 
 pub(crate) struct CommandReader<'a, R> {
     source: R,
@@ -28,22 +28,22 @@ impl<'a, R: AsyncRead + Unpin> CommandReader<'a, R> {
         }
     }
 
-    /// The next input. `None` if data was received, but the input is not yet complete. `all_answered` means that the
+    /// The next input. `None` if data was received, but the input is not yet complete. `all_responded` means that the
     /// client has received the responses to all commands. Cancel safe.
-    pub(crate) async fn next(&mut self, all_answered: bool) -> io::Result<Option<Input>> {
+    pub(crate) async fn next(&mut self, all_responded: bool) -> io::Result<Option<Input>> {
         if let Some(input) = self.framing.next(self.ended) {
             return Ok(Some(input));
         }
         if self.ended {
             return Ok(Some(Input::Ended));
         }
-        if all_answered {
-            self.framing.on_answered();
+        if all_responded {
+            self.framing.on_all_responded();
         }
         let has_refusal = self.framing.has_refusal();
         let reading = self.source.read_buf(self.framing.room());
         let read = if has_refusal {
-            match timeout(SURPLUS_PAUSE, reading).await {
+            match timeout(SURPLUS_TIMEOUT, reading).await {
                 Ok(read) => read?,
                 Err(_) => return Ok(self.framing.take_refusal()),
             }
@@ -65,13 +65,13 @@ impl<'a, R: AsyncRead + Unpin> CommandReader<'a, R> {
 
     /// Reads and discards up to `bytes_max` bytes. If a connection is closed with unread data, the client can lose the
     /// last response.
-    pub(crate) async fn forget_the_rest(&mut self, bytes_max: usize) -> io::Result<()> {
-        let mut forgotten = 0;
+    pub(crate) async fn discard_remaining(&mut self, bytes_max: usize) -> io::Result<()> {
+        let mut discarded = 0;
         let mut bytes = Vec::with_capacity(4 << 10);
-        while !self.ended && forgotten < bytes_max {
+        while !self.ended && discarded < bytes_max {
             bytes.clear();
             let read = self.source.read_buf(&mut bytes).await?;
-            forgotten += read;
+            discarded += read;
             self.ended = read == 0;
         }
         Ok(())

@@ -7,7 +7,7 @@ use flotilla_client::{Offset, PartitionIndex};
 
 use crate::error::TextError;
 
-/// Maximum length of an error text. Longer texts are truncated, because they can come from other systems.
+/// Maximum length of an error message. Longer ones are truncated, because they can come from other systems.
 const ERROR_CHARS_MAX: usize = 1_000;
 
 /// The response to `HELP`. Each line is sent with the prefix `#`, which no other response has.
@@ -28,7 +28,7 @@ const HELP: [&str; 12] = [
 
 /// The response to one command, or an error before the connection is closed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum Response {
     Bye,
     Done,
     Error(TextError),
@@ -50,7 +50,7 @@ pub struct TextRecord {
     pub value: Option<Bytes>,
 }
 
-impl Answer {
+impl Response {
     /// The outcome of the command, for metrics.
     pub(crate) const fn outcome(&self) -> &'static str {
         match self {
@@ -118,29 +118,29 @@ mod tests {
     use super::super::error::TextCode;
     use super::*;
 
-    fn written(answer: &Answer) -> String {
+    fn written(response: &Response) -> String {
         let mut out = BytesMut::new();
-        answer.write(&mut out);
+        response.write(&mut out);
         String::from_utf8(out.to_vec()).unwrap()
     }
 
     #[test]
-    fn an_answer_is_what_the_reference_says() {
+    fn responses_have_the_documented_format() {
         let offset = Offset::new(50);
-        assert_eq!(written(&Answer::Stored(offset, None)), "OK 50\r\n");
+        assert_eq!(written(&Response::Stored(offset, None)), "OK 50\r\n");
         let partition = Some(PartitionIndex::new(2));
-        assert_eq!(written(&Answer::Stored(offset, partition)), "OK 50 2\r\n");
+        assert_eq!(written(&Response::Stored(offset, partition)), "OK 50 2\r\n");
         let value = Some(Bytes::from_static(br#"{"order_id":101}"#));
         let record = TextRecord { offset, value };
         assert_eq!(
-            written(&Answer::Record(record.clone())),
+            written(&Response::Record(record.clone())),
             "MSG 50 16\r\n{\"order_id\":101}"
         );
         let tombstone = TextRecord {
             offset: Offset::new(51),
             value: None,
         };
-        let both = Answer::Records(vec![record, tombstone], Offset::new(52));
+        let both = Response::Records(vec![record, tombstone], Offset::new(52));
         assert_eq!(
             written(&both),
             "MSG 50 16\r\n{\"order_id\":101}MSG 51 0\r\nEND 52\r\n"
@@ -148,20 +148,20 @@ mod tests {
     }
 
     #[test]
-    fn an_error_stays_on_its_line() {
+    fn error_response_is_one_line() {
         let code = TextCode::Broker(ErrorCode::Internal);
         let error = TextError::new(code, "a\r\nOK 1\r\n\u{7}é\u{85}");
         assert_eq!(
-            written(&Answer::Error(error)),
+            written(&Response::Error(error)),
             "ERR INTERNAL a\\r\\nOK 1\\r\\n\\u{7}é\\u{85}\r\n"
         );
         let long = TextError::new(code, "x".repeat(5_000));
-        assert_eq!(written(&Answer::Error(long)).len(), 1_000 + 15);
+        assert_eq!(written(&Response::Error(long)).len(), 1_000 + 15);
     }
 
     #[test]
-    fn help_says_where_it_ends() {
-        let help = written(&Answer::Help);
+    fn help_ends_with_ok() {
+        let help = written(&Response::Help);
         let (lines, last) = help.split_at(help.len() - 4);
         assert_eq!(last, "OK\r\n");
         assert!(lines.lines().all(|line| line.starts_with("# ")));

@@ -16,7 +16,7 @@ use crate::backend::TextBackend;
 use crate::config::TextConfig;
 use crate::error::{TextCode, TextError};
 use crate::meters::Meters;
-use crate::response::Answer;
+use crate::response::Response;
 use crate::session::Session;
 
 /// The port of the text protocol of one node.
@@ -59,7 +59,7 @@ impl<B: TextBackend> TextServer<B> {
                 open: self.meters.connections.clone(),
                 refused: self.meters.connections_refused.clone(),
                 refusals: refusals(self.config.connections_max),
-                handshake_limit: self.config.unfinished_limit,
+                handshake_limit: self.config.unfinished_timeout,
             };
             let listener = Listener::new(listener, security, limits);
             let (stopping, drain_timeout) = (stop.clone(), self.config.drain_limit);
@@ -72,7 +72,7 @@ impl<B: TextBackend> TextServer<B> {
                         .await;
                 }
             };
-            // A client without TLS is told so on its connection.
+            // A client without TLS gets an error on its connection.
             if !serve_connections(listener, stopping, drain_timeout, |_, _| {}, serve).await {
                 tracing::warn!(
                     "closed text protocol connections with commands in progress after node.drain_limit_ms"
@@ -91,9 +91,16 @@ impl<B: TextBackend> TextServer<B> {
         S: AsyncRead + AsyncWrite,
     {
         let stream = Box::pin(stream);
-        let ends = tokio::io::split(stream);
-        let parts = (self.config.as_ref(), self.backend.as_ref());
-        Session::new(parts, certificate, ends).run(stop).await;
+        let (reader, writer) = tokio::io::split(stream);
+        Session::new(
+            &self.config,
+            self.backend.as_ref(),
+            certificate,
+            reader,
+            writer,
+        )
+        .run(stop)
+        .await;
     }
 }
 
@@ -102,13 +109,13 @@ fn refusals(connections_max: usize) -> RefusalMessages {
         "this node has {connections_max} connections, which is the limit: try another node, or try again later"
     );
     RefusalMessages {
-        too_many: last_words(TextCode::TooManyConnections, too_many),
-        plaintext: last_words(TextCode::TlsRequired, "this port speaks TLS".to_owned()),
+        too_many: error_line(TextCode::TooManyConnections, too_many),
+        plaintext: error_line(TextCode::TlsRequired, "this port speaks TLS".to_owned()),
     }
 }
 
-fn last_words(code: TextCode, text: String) -> Arc<[u8]> {
+fn error_line(code: TextCode, text: String) -> Arc<[u8]> {
     let mut out = BytesMut::new();
-    Answer::Error(TextError::new(code, text)).write(&mut out);
+    Response::Error(TextError::new(code, text)).write(&mut out);
     out.as_ref().into()
 }

@@ -1,7 +1,7 @@
 //! Handles one connection of the text protocol.
 //!
 //! ```text
-//!   reader ──► next ──► beginning ──► in flight ──► writer
+//!   reader ──► next ──► starting  ──► in flight ──► writer
 //!              one      one           many          in the order of the commands
 //! ```
 //!
@@ -27,65 +27,65 @@ use crate::config::TextConfig;
 use crate::error::{TextCode, TextError};
 use crate::framing::Input;
 use crate::meters;
-use crate::read_timer::{Owed, Patience};
+use crate::read_timer::{Awaited, ReadTimer};
 use crate::reader::CommandReader;
-use crate::response::Answer;
+use crate::response::Response;
 use crate::work::{Queued, Work};
-use crate::writer::AnswerWriter;
+use crate::writer::ResponseWriter;
 
 /// No input is read while the unwritten responses exceed this size.
 const UNWRITTEN_BYTES_MAX: usize = 64 << 10;
 /// Limits for reading and discarding input after the last response, before the connection is closed.
-const LINGER_LIMIT: Duration = Duration::from_secs(1);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 const LINGER_BYTES_MAX: usize = 1 << 20;
 
 pub(crate) struct Session<'a, B: TextBackend, R, W> {
     config: &'a TextConfig,
     work: Work<'a, B>,
     reader: CommandReader<'a, R>,
-    writer: AnswerWriter<W>,
+    writer: ResponseWriter<W>,
     /// Whether further commands are read.
     is_open: bool,
     /// The next command, if it cannot start yet.
-    next: Option<Wanted>,
-    beginning: Option<Beginning<'a, B::Caller>>,
-    in_flight: FuturesOrdered<BoxFuture<'a, Answered>>,
+    next: Option<Request>,
+    starting: Option<Starting<'a, B::Caller>>,
+    in_flight: FuturesOrdered<BoxFuture<'a, Completed>>,
     bytes_in_flight: usize,
-    last_words: Option<TextError>,
-    patience: Patience,
+    final_error: Option<TextError>,
+    read_timer: ReadTimer,
 }
 
-enum Wanted {
+enum Request {
     Publish(Publish, Bytes),
     Command(Command),
 }
 
-struct Beginning<'a, C> {
+struct Starting<'a, C> {
     verb: Verb,
     bytes: usize,
     at: tokio::time::Instant,
-    future: BoxFuture<'a, Begun<C>>,
+    future: BoxFuture<'a, Started<C>>,
 }
 
 /// The result of starting a command.
-enum Begun<C> {
-    Answered(Answer),
-    Known(C),
+enum Started<C> {
+    Completed(Response),
+    Authenticated(C),
     Queued(Queued),
     /// The token is not valid. The connection is then not authenticated.
-    Unknown(TextError),
+    Unauthenticated(TextError),
 }
 
-struct Answered {
+struct Completed {
     verb: Option<Verb>,
-    answer: Answer,
+    response: Response,
     bytes: usize,
 }
 
 enum Event<C> {
-    Answered(Answered),
-    Begun(Begun<C>),
-    Impatient(Owed),
+    Completed(Completed),
+    Started(Started<C>),
+    TimedOut(Awaited),
     /// Data was received. `None` if the input is not yet complete.
     Read(io::Result<Option<Input>>),
     Stalled,
@@ -94,7 +94,7 @@ enum Event<C> {
 }
 
 /// The client has closed the connection.
-struct Gone;
+struct Disconnected;
 
 impl<'a, B, R, W> Session<'a, B, R, W>
 where
@@ -103,26 +103,28 @@ where
     W: AsyncWrite + Unpin,
 {
     pub(crate) fn new(
-        (config, backend): (&'a TextConfig, &'a B),
+        config: &'a TextConfig,
+        backend: &'a B,
         certificate: &RemoteCertificate,
-        (reader, writer): (R, W),
+        reader: R,
+        writer: W,
     ) -> Self {
         Self {
             config,
             work: Work {
                 config,
                 backend,
-                caller: backend.newcomer(certificate),
+                caller: backend.initial_caller(certificate),
             },
             reader: CommandReader::new(reader, config),
-            writer: AnswerWriter::new(writer),
+            writer: ResponseWriter::new(writer),
             is_open: true,
             next: None,
-            beginning: None,
+            starting: None,
             in_flight: FuturesOrdered::new(),
             bytes_in_flight: 0,
-            last_words: None,
-            patience: Patience::new(config),
+            final_error: None,
+            read_timer: ReadTimer::new(config),
         }
     }
 
@@ -136,7 +138,7 @@ where
             }
             let event = self.next_event(stop, stopped).await;
             stopped |= matches!(event, Event::Stopped);
-            if let Err(Gone) = self.on_event(event) {
+            if let Err(Disconnected) = self.on_event(event) {
                 return;
             }
         }
@@ -146,70 +148,67 @@ where
     fn is_done(&self) -> bool {
         !self.is_open
             && self.next.is_none()
-            && self.beginning.is_none()
+            && self.starting.is_none()
             && self.in_flight.is_empty()
             && self.writer.is_empty()
     }
 
     async fn next_event(&mut self, stop: &CancellationToken, stopped: bool) -> Event<B::Caller> {
         let may_read = self.may_read();
-        let impatient = self.patience.over_at(self.owed(may_read));
-        let all_answered = self.in_flight.is_empty() && self.writer.is_empty();
-        let stalls_at = self.writer.stalls_at(self.config.write_stall_limit);
-        let beginning = self
-            .beginning
-            .as_mut()
-            .map(|beginning| &mut beginning.future);
+        let timed_out = self.read_timer.expiry(self.awaited(may_read));
+        let all_responded = self.in_flight.is_empty() && self.writer.is_empty();
+        let stalls_at = self.writer.stalls_at(self.config.write_stall_timeout);
+        let starting = self.starting.as_mut().map(|starting| &mut starting.future);
         tokio::select! {
             biased;
             () = stop.cancelled(), if !stopped => Event::Stopped,
-            Some(answered) = self.in_flight.next() => Event::Answered(answered),
-            begun = ready_or_never(beginning) => Event::Begun(begun),
+            Some(completed) = self.in_flight.next() => Event::Completed(completed),
+            started = ready_or_never(starting) => Event::Started(started),
             written = self.writer.write_some(), if !self.writer.is_empty() => Event::Written(written),
-            input = self.reader.next(all_answered), if may_read => Event::Read(input),
+            input = self.reader.next(all_responded), if may_read => Event::Read(input),
             () = sleep_until(stalls_at), if !self.writer.is_empty() => Event::Stalled,
-            owed = impatient => Event::Impatient(owed),
+            awaited = timed_out => Event::TimedOut(awaited),
         }
     }
 
     fn may_read(&self) -> bool {
         self.is_open
             && self.next.is_none()
-            && self.beginning.is_none()
+            && self.starting.is_none()
             && self.in_flight.len() < self.config.commands_in_flight_max
             && self.bytes_in_flight < self.config.bytes_in_flight_max
             && self.writer.bytes() < UNWRITTEN_BYTES_MAX
     }
 
     /// The next expected action of the client. `None` while the client waits for a response.
-    fn owed(&self, may_read: bool) -> Option<Owed> {
+    fn awaited(&self, may_read: bool) -> Option<Awaited> {
         if !may_read {
             return None;
         }
         if self.reader.is_unfinished() {
-            return Some(Owed::Rest);
+            return Some(Awaited::Rest);
         }
         let waits = !self.in_flight.is_empty() || !self.writer.is_empty();
-        (!waits).then_some(Owed::Command)
+        (!waits).then_some(Awaited::Command)
     }
 
-    fn on_event(&mut self, event: Event<B::Caller>) -> Result<(), Gone> {
+    fn on_event(&mut self, event: Event<B::Caller>) -> Result<(), Disconnected> {
         match event {
-            Event::Answered(answered) => {
-                meters::count(answered.verb, &answered.answer);
-                self.bytes_in_flight -= answered.bytes;
-                self.writer.push(&answered.answer);
+            Event::Completed(completed) => {
+                meters::count(completed.verb, &completed.response);
+                self.bytes_in_flight -= completed.bytes;
+                self.writer.push(&completed.response);
             }
-            Event::Begun(begun) => self.on_begun(begun),
-            Event::Impatient(owed) => self.part_with(owed.error(self.config)),
+            Event::Started(started) => self.on_started(started),
+            Event::TimedOut(awaited) => self.close_with(awaited.error(self.config)),
             Event::Read(Ok(Some(input))) => self.on_input(input),
             // The connection is broken, so the responses cannot be sent.
-            Event::Read(Err(_)) | Event::Written(Err(_)) => return Err(Gone),
+            Event::Read(Err(_)) | Event::Written(Err(_)) => return Err(Disconnected),
             Event::Stalled => {
                 tracing::debug!(
                     "closing a text protocol connection: the client does not read its responses"
                 );
-                return Err(Gone);
+                return Err(Disconnected);
             }
             Event::Stopped => self.on_stop(),
             Event::Read(Ok(None)) | Event::Written(Ok(())) => {}
@@ -218,38 +217,38 @@ where
     }
 
     fn on_input(&mut self, input: Input) {
-        self.patience.restart();
+        self.read_timer.restart();
         match input {
             Input::Publish(publish, payload) => {
-                self.next = Some(Wanted::Publish(publish, payload));
+                self.next = Some(Request::Publish(publish, payload));
             }
-            Input::Command(command) => self.next = Some(Wanted::Command(command)),
+            Input::Command(command) => self.next = Some(Request::Command(command)),
             Input::Refused(verb, error) => {
                 if verb == Some(Verb::Auth) {
                     self.forget_caller();
                 }
-                self.answer(verb, Answer::Error(error));
+                self.respond(verb, Response::Error(error));
             }
-            Input::Broken(error) => self.part_with(error),
+            Input::Broken(error) => self.close_with(error),
             Input::Ended => {
                 self.is_open = false;
-                self.last_words = self.reader.take_unreported();
+                self.final_error = self.reader.take_unreported();
             }
         }
     }
 
     /// Starts the next command, unless it has to wait.
     fn begin_next(&mut self) {
-        if self.beginning.is_some() {
+        if self.starting.is_some() {
             return;
         }
-        if let Some(error) = self.last_words.take() {
-            self.answer(None, Answer::Error(error));
+        if let Some(error) = self.final_error.take() {
+            self.respond(None, Response::Error(error));
         }
         match self.next.take() {
             None => {}
-            Some(Wanted::Publish(publish, payload)) => self.begin_publish(publish, payload),
-            Some(Wanted::Command(command)) => self.begin_command(command),
+            Some(Request::Publish(publish, payload)) => self.begin_publish(publish, payload),
+            Some(Request::Command(command)) => self.begin_command(command),
         }
     }
 
@@ -259,8 +258,8 @@ where
         self.bytes_in_flight += bytes;
         let future = async move {
             match work.queue(publish, payload).await {
-                Ok(queued) => Begun::Queued(queued),
-                Err(error) => Begun::Answered(Answer::Error(error)),
+                Ok(queued) => Started::Queued(queued),
+                Err(error) => Started::Completed(Response::Error(error)),
             }
         };
         self.begin(Verb::Pub, bytes, future.boxed());
@@ -270,34 +269,34 @@ where
         let verb = command.verb();
         match command {
             Command::Authenticate(_) | Command::Fetch(_) if !self.in_flight.is_empty() => {
-                self.next = Some(Wanted::Command(command));
+                self.next = Some(Request::Command(command));
             }
             Command::Authenticate(token) => {
                 let work = self.work.clone();
                 let future = async move {
                     match work.authenticate(&token).await {
-                        Ok(caller) => Begun::Known(caller),
-                        Err(error) => Begun::Unknown(error),
+                        Ok(caller) => Started::Authenticated(caller),
+                        Err(error) => Started::Unauthenticated(error),
                     }
                 };
                 self.begin(verb, 0, future.boxed());
             }
             Command::Fetch(fetch) => {
                 let work = self.work.clone();
-                let future = async move { Begun::Answered(work.fetch(fetch).await) };
+                let future = async move { Started::Completed(work.fetch(fetch).await) };
                 self.begin(verb, 0, future.boxed());
             }
-            Command::Help => self.answer(Some(verb), Answer::Help),
-            Command::Ping => self.answer(Some(verb), Answer::Pong),
+            Command::Help => self.respond(Some(verb), Response::Help),
+            Command::Ping => self.respond(Some(verb), Response::Pong),
             Command::Quit => {
                 self.is_open = false;
-                self.answer(Some(verb), Answer::Bye);
+                self.respond(Some(verb), Response::Bye);
             }
         }
     }
 
-    fn begin(&mut self, verb: Verb, bytes: usize, future: BoxFuture<'a, Begun<B::Caller>>) {
-        self.beginning = Some(Beginning {
+    fn begin(&mut self, verb: Verb, bytes: usize, future: BoxFuture<'a, Started<B::Caller>>) {
+        self.starting = Some(Starting {
             verb,
             bytes,
             at: tokio::time::Instant::now(),
@@ -305,66 +304,66 @@ where
         });
     }
 
-    fn on_begun(&mut self, begun: Begun<B::Caller>) {
-        let Some(Beginning {
+    fn on_started(&mut self, started: Started<B::Caller>) {
+        let Some(Starting {
             verb, bytes, at, ..
-        }) = self.beginning.take()
+        }) = self.starting.take()
         else {
             return;
         };
-        let answer = match begun {
-            Begun::Queued(queued) => {
-                let answered = async move {
-                    let answer = queued.stored().await;
+        let response = match started {
+            Started::Queued(queued) => {
+                let completed = async move {
+                    let response = queued.stored().await;
                     meters::time(verb, at);
-                    Answered {
+                    Completed {
                         verb: Some(verb),
-                        answer,
+                        response,
                         bytes,
                     }
                 };
-                self.in_flight.push_back(answered.boxed());
+                self.in_flight.push_back(completed.boxed());
                 return;
             }
-            Begun::Answered(answer) => answer,
-            Begun::Known(caller) => {
+            Started::Completed(response) => response,
+            Started::Authenticated(caller) => {
                 self.work.caller = caller;
-                Answer::Done
+                Response::Done
             }
-            Begun::Unknown(error) => {
+            Started::Unauthenticated(error) => {
                 self.forget_caller();
-                Answer::Error(error)
+                Response::Error(error)
             }
         };
         meters::time(verb, at);
-        let answered = Answered {
+        let completed = Completed {
             verb: Some(verb),
-            answer,
+            response,
             bytes,
         };
-        self.in_flight.push_back(ready(answered).boxed());
+        self.in_flight.push_back(ready(completed).boxed());
     }
 
     fn forget_caller(&mut self) {
-        let nobody = RemoteCertificate::default();
-        self.work.caller = self.work.backend.newcomer(&nobody);
+        let no_certificate = RemoteCertificate::default();
+        self.work.caller = self.work.backend.initial_caller(&no_certificate);
     }
 
     /// Adds a response, which is sent after the responses to all earlier commands.
-    fn answer(&mut self, verb: Option<Verb>, answer: Answer) {
-        let answered = Answered {
+    fn respond(&mut self, verb: Option<Verb>, response: Response) {
+        let completed = Completed {
             verb,
-            answer,
+            response,
             bytes: 0,
         };
-        self.in_flight.push_back(ready(answered).boxed());
+        self.in_flight.push_back(ready(completed).boxed());
     }
 
     /// Stops reading commands, and sends the reason after the responses to all earlier commands.
-    fn part_with(&mut self, error: TextError) {
+    fn close_with(&mut self, error: TextError) {
         self.is_open = false;
         let unreported = self.reader.take_unreported();
-        self.last_words = Some(match unreported {
+        self.final_error = Some(match unreported {
             Some(mut earlier) => {
                 earlier.text.push_str(&format!("; {error}"));
                 earlier
@@ -380,24 +379,24 @@ where
         self.next = None;
         // A fetch can be cancelled, because it changes nothing and can wait for long. Other commands are completed.
         if self
-            .beginning
+            .starting
             .as_ref()
-            .is_some_and(|begun| begun.verb == Verb::Fetch)
+            .is_some_and(|started| started.verb == Verb::Fetch)
         {
-            self.beginning = None;
+            self.starting = None;
         }
         let code = TextCode::Broker(flotilla_client::ErrorCode::ShuttingDown);
         let text = "this node is stopping; commands without a response were not executed: connect to another node";
-        self.part_with(TextError::new(code, text));
+        self.close_with(TextError::new(code, text));
     }
 
     async fn close(mut self) {
         let linger = async {
             self.writer.shut_down().await?;
-            self.reader.forget_the_rest(LINGER_BYTES_MAX).await
+            self.reader.discard_remaining(LINGER_BYTES_MAX).await
         };
         // All responses are sent, so errors can be ignored.
-        let _ = timeout(LINGER_LIMIT, linger).await;
+        let _ = timeout(LINGER_TIMEOUT, linger).await;
     }
 }
 

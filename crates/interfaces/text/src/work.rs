@@ -11,7 +11,7 @@ use crate::backend::{Receipt, TextBackend, TextFetch, TextFetched};
 use crate::command::{Fetch, Publish, Start, Token};
 use crate::config::{FETCH_BYTES_MAX, FETCH_RECORDS_MAX, TextConfig, WAIT_MAX};
 use crate::error::{TextCode, TextError};
-use crate::response::{Answer, TextRecord};
+use crate::response::{Response, TextRecord};
 
 /// Executes the commands of a connection on behalf of its caller.
 pub(crate) struct Work<'a, B: TextBackend> {
@@ -72,10 +72,10 @@ impl<B: TextBackend> Work<'_, B> {
         }
     }
 
-    pub(crate) async fn fetch(&self, fetch: Fetch) -> Answer {
+    pub(crate) async fn fetch(&self, fetch: Fetch) -> Response {
         match self.try_to_fetch(fetch).await {
-            Ok(answer) => answer,
-            Err(error) => Answer::Error(error),
+            Ok(response) => response,
+            Err(error) => Response::Error(error),
         }
     }
 
@@ -103,7 +103,7 @@ impl<B: TextBackend> Work<'_, B> {
         }
     }
 
-    async fn try_to_fetch(&self, fetch: Fetch) -> Result<Answer, TextError> {
+    async fn try_to_fetch(&self, fetch: Fetch) -> Result<Response, TextError> {
         let partition = self.partition_to_fetch(&fetch).await?;
         let count = fetch.count.map(|count| {
             let count = usize::try_from(count).unwrap_or(FETCH_RECORDS_MAX);
@@ -141,14 +141,14 @@ impl<B: TextBackend> Work<'_, B> {
 }
 
 impl Queued {
-    pub(crate) async fn stored(self) -> Answer {
+    pub(crate) async fn stored(self) -> Response {
         match self.receipt.await {
             Ok(published) => {
                 let partition = Some(published.partition);
-                let news = partition.filter(|_| partition != self.expected);
-                Answer::Stored(published.offset, news)
+                let unexpected = partition.filter(|_| partition != self.expected);
+                Response::Stored(published.offset, unexpected)
             }
-            Err(error) => Answer::Error(TextError::of_publish(&error)),
+            Err(error) => Response::Error(TextError::of_publish(&error)),
         }
     }
 }
@@ -162,21 +162,21 @@ fn partition_required(topic: &TopicName, partitions: u32) -> TextError {
     TextError::new(TextCode::PartitionRequired, text)
 }
 
-fn one(fetched: TextFetched, start: Start) -> Result<Answer, TextError> {
+fn one(fetched: TextFetched, start: Start) -> Result<Response, TextError> {
     let is_wanted = |record: &TextRecord| match start {
-        // A compacted topic may have removed the record. The answer has the offset of the next one.
+        // A compacted topic may have removed the record. The response has the offset of the next one.
         Start::Offset(offset) => record.offset >= offset,
         Start::Earliest | Start::Latest => true,
     };
     let first = fetched.records.into_iter().next().filter(is_wanted);
-    first.map(Answer::Record).ok_or_else(|| {
+    first.map(Response::Record).ok_or_else(|| {
         let (start, end) = (fetched.log_start.get(), fetched.high_watermark.get());
         TextError::no_such_offset(start, end)
     })
 }
 
 /// Enforces the limits even if the backend does not.
-fn several(fetched: TextFetched, count: usize) -> Answer {
+fn several(fetched: TextFetched, count: usize) -> Response {
     let TextFetched {
         mut records,
         mut next_offset,
@@ -192,5 +192,5 @@ fn several(fetched: TextFetched, count: usize) -> Answer {
         next_offset = cut.offset;
         records.truncate(kept);
     }
-    Answer::Records(records, next_offset)
+    Response::Records(records, next_offset)
 }

@@ -7,12 +7,12 @@ use bytes::BytesMut;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::Instant;
 
-use crate::response::Answer;
+use crate::response::Response;
 
 /// A larger buffer is freed when it is empty.
 const KEPT_BYTES_MAX: usize = 64 << 10;
 
-pub(crate) struct AnswerWriter<W> {
+pub(crate) struct ResponseWriter<W> {
     sink: W,
     buffer: BytesMut,
     needs_flush: bool,
@@ -22,7 +22,7 @@ pub(crate) struct AnswerWriter<W> {
     stalled_since: Instant,
 }
 
-impl<W: AsyncWrite + Unpin> AnswerWriter<W> {
+impl<W: AsyncWrite + Unpin> ResponseWriter<W> {
     pub(crate) fn new(sink: W) -> Self {
         Self {
             sink,
@@ -33,11 +33,11 @@ impl<W: AsyncWrite + Unpin> AnswerWriter<W> {
         }
     }
 
-    pub(crate) fn push(&mut self, answer: &Answer) {
+    pub(crate) fn push(&mut self, response: &Response) {
         if self.is_empty() {
             self.stalled_since = Instant::now();
         }
-        answer.write(&mut self.buffer);
+        response.write(&mut self.buffer);
         self.needs_flush = true;
         self.is_large |= self.buffer.len() > KEPT_BYTES_MAX;
     }
@@ -51,9 +51,9 @@ impl<W: AsyncWrite + Unpin> AnswerWriter<W> {
         self.buffer.len()
     }
 
-    /// The time at which the client exceeds `limit` if it receives no data until then.
-    pub(crate) fn stalls_at(&self, limit: Duration) -> Instant {
-        self.stalled_since + limit
+    /// The time at which the client exceeds `timeout` if it receives no data until then.
+    pub(crate) fn stalls_at(&self, timeout: Duration) -> Instant {
+        self.stalled_since + timeout
     }
 
     /// Writes as much as the client can receive now. Cancel safe.

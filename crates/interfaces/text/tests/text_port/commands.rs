@@ -15,7 +15,7 @@ fn fifty_orders() -> MemoryBroker {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_order_is_published_and_fetched_as_the_story_has_it() {
+async fn published_record_can_be_fetched() {
     let mut scene = Scene::of(fifty_orders());
     scene.peer.send(format!("PUB orders 16\r\n{ORDER}")).await;
     assert_eq!(scene.peer.line().await, "OK 50");
@@ -25,7 +25,7 @@ async fn an_order_is_published_and_fetched_as_the_story_has_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_size_of_the_story_is_one_too_small_and_each_command_has_one_response() {
+async fn size_one_too_small_gets_one_response_per_command() {
     let mut scene = Scene::of(fifty_orders());
     let sent = format!("PUB orders 15\r\n{ORDER}");
     for _ in 0..2 {
@@ -44,7 +44,7 @@ async fn the_size_of_the_story_is_one_too_small_and_each_command_has_one_respons
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_size_in_characters_leaves_the_next_command_alone() {
+async fn size_in_characters_does_not_affect_the_next_command() {
     let mut scene = Scene::of(fifty_orders());
     let refused = scene.peer.ask_exactly("PUB orders 5\r\ngrüße").await;
     assert!(
@@ -81,7 +81,7 @@ async fn a_payload_that_goes_on_after_its_response_is_reported_with_the_next_com
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_a_refused_token_nobody_speaks() {
+async fn refused_token_leaves_the_connection_unauthenticated() {
     let mut scene = Scene::of(fifty_orders());
     for refused in ["AUTH one two", "AUTH nobody"] {
         assert_eq!(scene.peer.ask(&format!("AUTH {TOKEN}")).await, "OK");
@@ -98,7 +98,7 @@ async fn after_a_refused_token_nobody_speaks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn bytes_may_come_one_by_one() {
+async fn commands_may_arrive_byte_by_byte() {
     let mut scene = Scene::of(MemoryBroker::new());
     let sent = "pub orders 5\nhello\r\nPUB orders 6 id=x\r\nw\u{f6}rldFETCH orders 0 9\nQUIT\n";
     for byte in sent.as_bytes() {
@@ -110,7 +110,7 @@ async fn bytes_may_come_one_by_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_topic_is_created_when_somebody_publishes_to_it() {
+async fn publishing_creates_a_missing_topic() {
     let mut scene = Scene::of(MemoryBroker::new());
     assert_eq!(
         scene.peer.ask("FETCH orders 0").await,
@@ -139,7 +139,7 @@ async fn a_topic_is_not_created_where_that_is_switched_off() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_topic_with_several_partitions_wants_to_know_which() {
+async fn topic_with_several_partitions_requires_a_partition() {
     let mut scene = Scene::of(MemoryBroker::new().with_topic("orders", 3));
     let peer = &mut scene.peer;
     assert_eq!(peer.ask("PUB orders 1\r\na").await, "OK 0 2");
@@ -166,7 +166,7 @@ async fn a_message_id_keeps_a_record_from_being_stored_twice() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_offset_without_a_record_says_which_have_one() {
+async fn fetch_of_a_missing_offset_names_the_available_range() {
     let broker = fifty_orders();
     broker.delete_before("orders", 7);
     let mut scene = Scene::of(broker.with_topic("events", 1));
@@ -200,7 +200,7 @@ async fn several_records_are_fetched_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_has_its_limits() {
+async fn fetch_response_size_is_limited() {
     let broker = MemoryBroker::new()
         .with_topic("small", 1)
         .with_topic("large", 1);
@@ -222,7 +222,7 @@ async fn a_batch_has_its_limits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn somebody_says_who_it_is() {
+async fn auth_authenticates_the_connection() {
     let mut scene = Scene::of(fifty_orders());
     let peer = &mut scene.peer;
     peer.ask("PUB orders 1\r\na").await;
@@ -238,7 +238,7 @@ async fn somebody_says_who_it_is() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn small_talk_is_answered() {
+async fn simple_commands_get_responses() {
     let mut scene = Scene::of(MemoryBroker::new());
     assert_eq!(scene.peer.ask("ping").await, "PONG");
     scene.peer.send("HELP\n").await;
@@ -280,7 +280,7 @@ async fn a_refused_payload_is_not_taken_for_commands() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_the_broker_says_is_passed_on() {
+async fn broker_errors_are_forwarded() {
     let mut scene = Scene::of(fifty_orders());
     scene
         .broker
@@ -298,7 +298,7 @@ async fn what_the_broker_says_is_passed_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_protocol_gets_one_clear_answer() {
+async fn foreign_protocol_gets_one_error() {
     let config = TextConfig {
         http_address: Some("node1:7402".to_owned()),
         ..TextConfig::default()

@@ -63,7 +63,7 @@ impl Recorder for Remembered {
 }
 
 #[tokio::test(start_paused = true)]
-async fn commands_are_counted_by_what_came_of_them() {
+async fn commands_are_counted_by_outcome() {
     let remembered = Remembered::default();
     let _guard = metrics::set_default_local_recorder(&remembered);
     let mut scene = Scene::of(MemoryBroker::new());
@@ -72,8 +72,8 @@ async fn commands_are_counted_by_what_came_of_them() {
         .send("PUB a 1\nxPUB a 1\nyPUB a:b 1\nzAUTH nobody\nWHAT\n")
         .await;
     scene.peer.send("PUB a 1\n}}\nQUIT\n").await;
-    let answers = scene.peer.rest().await;
-    assert_eq!(answers.lines().count(), 7, "{answers}");
+    let responses = scene.peer.rest().await;
+    assert_eq!(responses.lines().count(), 7, "{responses}");
     scene.serving.await.unwrap();
 
     let count = |labels| remembered.counted(&format!("flotilla_text_commands_total {labels}"));

@@ -1,4 +1,4 @@
-//! Whatever a peer sends, what it gets can be read. `fuzz/fuzz_targets/text.rs` looks harder.
+//! Responses are well-formed for any input. `fuzz/fuzz_targets/text.rs` tests more inputs.
 
 use std::sync::Arc;
 
@@ -23,12 +23,12 @@ fn any_sending() -> impl Strategy<Value = Vec<u8>> {
     vec(part, 0..30).prop_map(|parts| parts.concat())
 }
 
-/// What a connection answers to this, and then nothing more.
-fn answers(sent: &[u8]) -> Vec<u8> {
+/// All responses of a connection to this input.
+fn responses(sent: &[u8]) -> Vec<u8> {
     let broker = Arc::new(MemoryBroker::new().with_topic("aa", 2));
     let server = TextServer::new(TextConfig::default(), broker);
-    let mut answers = Vec::new();
-    let connection = tokio::io::join(sent, &mut answers);
+    let mut responses = Vec::new();
+    let connection = tokio::io::join(sent, &mut responses);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
@@ -39,24 +39,24 @@ fn answers(sent: &[u8]) -> Vec<u8> {
         &RemoteCertificate::default(),
         &CancellationToken::new(),
     ));
-    answers
+    responses
 }
 
-/// The lines of what was answered, without payloads.
-fn lines(mut answers: &[u8]) -> Vec<String> {
+/// The lines of the responses, without payloads.
+fn lines(mut responses: &[u8]) -> Vec<String> {
     let mut lines = Vec::new();
-    while let Some(length) = answers.windows(2).position(|two| two == b"\r\n") {
-        let line = String::from_utf8(answers[..length].to_vec()).unwrap();
-        answers = &answers[length + 2..];
+    while let Some(length) = responses.windows(2).position(|two| two == b"\r\n") {
+        let line = String::from_utf8(responses[..length].to_vec()).unwrap();
+        responses = &responses[length + 2..];
         if let Some((_, size)) = line
             .strip_prefix("MSG ")
             .and_then(|rest| rest.split_once(' '))
         {
-            answers = &answers[size.parse().unwrap()..];
+            responses = &responses[size.parse().unwrap()..];
         }
         lines.push(line);
     }
-    assert!(answers.is_empty(), "the last answer is whole");
+    assert!(responses.is_empty(), "the last response is whole");
     lines
 }
 
@@ -75,8 +75,8 @@ fn is_well_formed(line: &str) -> bool {
 
 proptest! {
     #[test]
-    fn every_byte_that_is_sent_back_belongs_to_an_answer(sent in any_sending()) {
-        for line in lines(&answers(&sent)) {
+    fn all_output_belongs_to_a_response(sent in any_sending()) {
+        for line in lines(&responses(&sent)) {
             prop_assert!(is_well_formed(&line), "{line:?}");
         }
     }

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 pub(crate) const TOKEN: &str = "s3cret-of-alice";
 
-/// Whoever speaks, by name.
+/// The name of the caller.
 pub(crate) type Caller = Option<&'static str>;
 
 pub(crate) struct MemoryBroker {
@@ -216,7 +216,7 @@ impl MemoryBroker {
 impl TextBackend for MemoryBroker {
     type Caller = Caller;
 
-    fn newcomer(&self, _: &RemoteCertificate) -> Caller {
+    fn initial_caller(&self, _: &RemoteCertificate) -> Caller {
         None
     }
 

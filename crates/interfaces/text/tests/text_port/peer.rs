@@ -1,4 +1,4 @@
-//! Somebody at the other end of a connection.
+//! The client side of a connection.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(crate) struct Scene {
     pub(crate) serving: JoinHandle<()>,
 }
 
-/// Until everybody has done what can be done without more input.
+/// Runs until all tasks are idle.
 pub(crate) async fn settle() {
     for _ in 0..1_000 {
         yield_now().await;
@@ -94,7 +94,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
         self.ask_exactly(&format!("{line}\r\n")).await
     }
 
-    /// Sends a text without a line end and takes a line.
+    /// Sends a string without a line end and takes a line.
     pub(crate) async fn ask_exactly(&mut self, text: &str) -> String {
         self.send(text).await;
         self.line().await
@@ -102,12 +102,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
 
     /// Sends a line and takes a line and a payload.
     pub(crate) async fn fetch(&mut self, line: &str) -> (String, String) {
-        let answer = self.ask(line).await;
-        let size = answer.rsplit(' ').next().unwrap().parse();
+        let response = self.ask(line).await;
+        let size = response.rsplit(' ').next().unwrap().parse();
         let payload = self
-            .exactly(size.unwrap_or_else(|_| panic!("{answer}")))
+            .exactly(size.unwrap_or_else(|_| panic!("{response}")))
             .await;
-        (answer, payload)
+        (response, payload)
     }
 
     pub(crate) async fn exactly(&mut self, size: usize) -> String {

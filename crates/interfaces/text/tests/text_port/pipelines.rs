@@ -21,17 +21,17 @@ async fn a_thousand_records_keep_their_order() {
         expected.push(payload);
     }
     scene.peer.send_all(sent).await;
-    let answers = scene.peer.rest().await;
+    let responses = scene.peer.rest().await;
     let offsets: String = (0..1_000)
         .map(|offset| format!("OK {offset}\r\n"))
         .collect();
-    assert_eq!(answers, offsets);
+    assert_eq!(responses, offsets);
     assert_eq!(scene.broker.values("orders", 0), expected);
     assert_eq!(*scene.broker.creations.borrow(), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn answers_wait_for_earlier_ones() {
+async fn responses_keep_the_order_of_commands() {
     let mut scene = Scene::of(MemoryBroker::new().with_topic("orders", 1));
     scene.broker.acknowledge(0);
     scene
@@ -50,7 +50,7 @@ async fn answers_wait_for_earlier_ones() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_speaks_changes_between_two_commands() {
+async fn caller_changes_only_between_commands() {
     let mut scene = Scene::of(MemoryBroker::new().with_topic("orders", 1));
     scene.broker.acknowledge(0);
     let sent = format!("PUB orders 1\naAUTH {TOKEN}\nPUB orders 1\nb");
@@ -59,7 +59,7 @@ async fn who_speaks_changes_between_two_commands() {
     assert_eq!(
         scene.broker.callers(),
         [None],
-        "the rest waits for the answer"
+        "the rest waits for the response"
     );
     scene.broker.acknowledge(9);
     for expected in ["OK 0", "OK", "OK 1"] {
@@ -69,7 +69,7 @@ async fn who_speaks_changes_between_two_commands() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_so_many_commands_are_in_flight() {
+async fn commands_in_flight_are_limited() {
     let mut scene = Scene::of(MemoryBroker::new().with_topic("orders", 1));
     scene.broker.acknowledge(0);
     scene.peer.send("PUB orders 1\nx".repeat(200)).await;
@@ -83,7 +83,7 @@ async fn only_so_many_commands_are_in_flight() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_so_many_bytes_are_in_flight() {
+async fn bytes_in_flight_are_limited() {
     let config = TextConfig {
         bytes_in_flight_max: 1_000,
         ..TextConfig::default()
@@ -110,8 +110,8 @@ async fn a_wrong_size_in_the_middle_leaves_the_rest_alone() {
     let mut scene = Scene::of(MemoryBroker::new().with_topic("orders", 1));
     let sent = "PUB orders 3\nonePUB orders 3\nthree\nPUB orders 3\nsix";
     scene.peer.send_all(sent).await;
-    let answers = scene.peer.rest().await;
-    let codes: Vec<_> = answers
+    let responses = scene.peer.rest().await;
+    let codes: Vec<_> = responses
         .lines()
         .map(|line| line.split(" expected").next().unwrap())
         .collect();
@@ -134,9 +134,9 @@ async fn two_connections_may_create_the_same_topic() {
     let mut other = Peer::new(ours);
     scene.peer.send("PUB orders 1\na").await;
     other.send("PUB orders 1\nb").await;
-    let mut answers = [scene.peer.line().await, other.line().await];
-    answers.sort();
-    assert_eq!(answers, ["OK 0", "OK 1"]);
+    let mut responses = [scene.peer.line().await, other.line().await];
+    responses.sort();
+    assert_eq!(responses, ["OK 0", "OK 1"]);
     assert_eq!(*scene.broker.creations.borrow(), 2);
     other.send_all("").await;
     serving.await.unwrap();

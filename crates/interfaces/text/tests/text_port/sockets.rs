@@ -15,7 +15,7 @@ use super::memory::MemoryBroker;
 use super::peer::Peer;
 
 /// Longer than anything here takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Port {
     address: SocketAddr,
@@ -50,13 +50,15 @@ impl Port {
     }
 }
 
-async fn within_patience(story: impl Future<Output = ()>) {
-    timeout(PATIENCE, story).await.expect("the story ends");
+async fn with_timeout(test: impl Future<Output = ()>) {
+    timeout(TEST_TIMEOUT, test)
+        .await
+        .expect("the test ends in time");
 }
 
 #[tokio::test]
-async fn an_order_goes_over_a_real_socket() {
-    within_patience(async {
+async fn records_round_trip_over_tcp() {
+    with_timeout(async {
         let port = Port::open(MemoryBroker::new(), TextConfig::default()).await;
         let mut producer = port.connect().await;
         producer
@@ -73,8 +75,8 @@ async fn an_order_goes_over_a_real_socket() {
 }
 
 #[tokio::test]
-async fn one_connection_too_many_is_told_so() {
-    within_patience(async {
+async fn connection_over_the_limit_gets_an_error() {
+    with_timeout(async {
         let config = TextConfig {
             connections_max: 1,
             ..TextConfig::default()
@@ -105,8 +107,8 @@ async fn one_connection_too_many_is_told_so() {
 }
 
 #[tokio::test]
-async fn the_last_words_arrive_although_the_peer_goes_on_sending() {
-    within_patience(async {
+async fn final_error_arrives_while_the_client_keeps_sending() {
+    with_timeout(async {
         let port = Port::open(MemoryBroker::new(), TextConfig::default()).await;
         let mut peer = port.connect().await;
         let line = "x".repeat(5_000);
@@ -120,10 +122,10 @@ async fn the_last_words_arrive_although_the_peer_goes_on_sending() {
 }
 
 #[tokio::test]
-async fn somebody_who_does_not_read_holds_up_nobody_else() {
-    within_patience(async {
+async fn stalled_client_does_not_block_others() {
+    with_timeout(async {
         let config = TextConfig {
-            write_stall_limit: Duration::from_millis(100),
+            write_stall_timeout: Duration::from_millis(100),
             ..TextConfig::default()
         };
         let broker = MemoryBroker::new().with_topic("orders", 1);
@@ -145,8 +147,8 @@ async fn somebody_who_does_not_read_holds_up_nobody_else() {
 }
 
 #[tokio::test]
-async fn a_port_that_closes_waits_for_what_is_in_flight_but_not_forever() {
-    within_patience(async {
+async fn closing_port_drains_commands_with_a_timeout() {
+    with_timeout(async {
         let config = TextConfig {
             drain_limit: Duration::from_millis(100),
             ..TextConfig::default()

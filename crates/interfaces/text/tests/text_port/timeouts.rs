@@ -1,4 +1,4 @@
-//! How long somebody is waited for. Time is paused: it only moves when everybody waits.
+//! Timeouts. The clock is paused, and advances only when all tasks are idle.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ fn orders() -> MemoryBroker {
     MemoryBroker::new().with_topic("orders", 1)
 }
 
-/// Lets time pass after everybody has done what they can do now.
+/// Advances the clock once all tasks are idle.
 async fn advance(time: Duration) {
     settle().await;
     time::advance(time).await;
@@ -25,7 +25,7 @@ fn assert_took(started: Instant, expected: Duration) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_peer_is_told_and_left() {
+async fn idle_client_gets_an_error_and_is_disconnected() {
     let mut scene = Scene::of(orders());
     assert_eq!(scene.peer.ask("PING").await, "PONG");
     let started = Instant::now();
@@ -35,7 +35,7 @@ async fn a_silent_peer_is_told_and_left() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_pings_is_not_silent() {
+async fn ping_resets_the_idle_timeout() {
     let mut scene = Scene::of(orders());
     for _ in 0..10 {
         assert_eq!(scene.peer.ask("PING").await, "PONG");
@@ -49,7 +49,7 @@ async fn a_peer_that_pings_is_not_silent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_line_or_a_payload_has_to_end() {
+async fn incomplete_line_or_payload_times_out() {
     for beginning in ["PIN", "PUB orders 9\r\nx", "PUB or:ders 9\r\nx"] {
         let mut scene = Scene::of(orders());
         let started = Instant::now();
@@ -65,7 +65,7 @@ async fn a_line_or_a_payload_has_to_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn somebody_who_waits_for_an_answer_is_not_idle() {
+async fn client_waiting_for_a_response_is_not_idle() {
     let mut scene = Scene::of(orders());
     scene.broker.acknowledge(0);
     scene.peer.send("PUB orders 1\nx").await;
@@ -102,7 +102,7 @@ async fn a_fetch_waits_for_a_record() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_does_not_read_is_cut_off() {
+async fn client_that_does_not_read_is_disconnected() {
     let broker = orders();
     let large: &'static str = "x".repeat(20_000).leak();
     broker.store("orders", 0, &[Some(large)]);
@@ -130,7 +130,7 @@ async fn a_peer_that_reads_slowly_is_served() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_finishes_what_is_in_flight_and_says_so() {
+async fn stop_completes_commands_in_flight_and_sends_an_error() {
     let mut scene = Scene::of(orders());
     scene.broker.acknowledge(0);
     scene.peer.send("PUB orders 1\naFETCH orders 0\n").await;
@@ -149,7 +149,7 @@ async fn a_stop_finishes_what_is_in_flight_and_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_does_not_wait_for_records_that_may_come() {
+async fn stop_cancels_waiting_fetches() {
     let mut scene = Scene::of(orders());
     let started = Instant::now();
     scene.peer.send("FETCH orders latest wait=30000\n").await;

@@ -434,7 +434,7 @@ fn text(checked: &Checked, listen: &ListenConfig) -> TextConfig {
         create_topics: checked.get(&settings::TEXT_CREATE_TOPICS),
         connections_max: to_usize(checked.get(&settings::TEXT_CONNECTIONS_MAX)),
         idle_limit: duration(checked, &settings::TEXT_IDLE_LIMIT_MS),
-        write_stall_limit: duration(checked, &settings::GATEWAY_WRITE_STALL_MS),
+        write_stall_timeout: duration(checked, &settings::GATEWAY_WRITE_STALL_MS),
         drain_limit: duration(checked, &settings::NODE_DRAIN_LIMIT_MS),
         http_address: Some(listen.http.to_string()),
         grpc_address: Some(listen.client.to_string()),
