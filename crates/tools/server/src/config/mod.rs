@@ -41,7 +41,7 @@ pub(crate) use address::HostPort;
 pub(crate) use error::ConfigError;
 pub(crate) use listen::ListenConfig;
 pub(crate) use print::{to_json, to_texts, to_toml};
-pub(crate) use resolved::{ConnectionLimits, LogConfig, LogFormat, ServerConfig, StopConfig};
+pub(crate) use resolved::{ConnectionLimits, ServerConfig, StopConfig};
 pub(crate) use written::{Origin, Value, Written};
 
 use std::path::PathBuf;

@@ -1,11 +1,11 @@
 //! Prints the settings in effect as a file that can be read again.
 
-use super::LogFormat;
 use super::address::HostPort;
 use super::auth::switch;
 use super::resolved::{ClusterNode, ServerConfig};
 use super::setting::AnySetting;
 use super::settings;
+use crate::telemetry::LogFormat;
 
 const WIDTH: usize = 96;
 const HEADER: &str = "\

@@ -26,6 +26,7 @@ use super::listen::{CLIENT_PORT, ListenConfig, PEER_PORT};
 use super::setting::Setting;
 use super::settings;
 use super::tls::TlsConfig;
+use crate::telemetry::{LogConfig, LogFormat};
 
 /// The default of `http.header_timeout_ms`.
 const HTTP_HEADER_TIMEOUT: Duration = Duration::from_secs(15);
@@ -108,19 +109,6 @@ pub(crate) struct ConnectionLimits {
     pub(crate) handshake_limit: Duration,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LogConfig {
-    pub(crate) format: LogFormat,
-    /// Directives of the log filter.
-    pub(crate) level: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LogFormat {
-    Text,
-    Json,
-}
-
 impl ServerConfig {
     /// Computes defaults that depend on other settings, and refuses contradictory settings.
     pub(crate) fn resolve(checked: &Checked) -> Result<Self, ConfigError> {
@@ -192,7 +180,7 @@ impl ServerConfig {
             monitor: super::monitor::resolve(checked),
             has_audit_log: checked.get(&settings::AUDIT_ENABLED),
             tracing: super::monitor::tracing(checked),
-            log: LogConfig::resolve(checked),
+            log: log(checked),
         })
     }
 }
@@ -442,16 +430,14 @@ fn text(checked: &Checked, listen: &ListenConfig) -> TextConfig {
     }
 }
 
-impl LogConfig {
-    fn resolve(checked: &Checked) -> Self {
-        let format = match checked.get(&settings::LOG_FORMAT) {
-            "json" => LogFormat::Json,
-            _ => LogFormat::Text,
-        };
-        Self {
-            format,
-            level: checked.get(&settings::LOG_LEVEL),
-        }
+fn log(checked: &Checked) -> LogConfig {
+    let format = match checked.get(&settings::LOG_FORMAT) {
+        "json" => LogFormat::Json,
+        _ => LogFormat::Text,
+    };
+    LogConfig {
+        format,
+        level: checked.get(&settings::LOG_LEVEL),
     }
 }
 

@@ -7,11 +7,32 @@ use tracing_subscriber::Layer;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 
-use crate::config::{LogConfig, LogFormat};
-
-/// The default filter for libraries. openraft logs a warning for each unanswered heartbeat in each group, and an error
+/// The default filter for libraries. openraft logs a warning for each failed heartbeat in each group, and an error
 /// when a group stops. The crates of this workspace log the relevant events once.
 const QUIET: &str = "openraft=off";
+
+/// Log targets of earlier releases that filters may still name, with their current names.
+const RENAMED_TARGETS: [(&str, &str); 6] = [
+    ("flotilla_connector", "flotilla_cdc_config"),
+    ("flotilla_frontend", "flotilla_ingress"),
+    ("flotilla_gateway::http", "flotilla_http"),
+    ("flotilla_gateway::text", "flotilla_text"),
+    ("flotilla_schedule", "flotilla_scheduler"),
+    ("flotilla_spans", "flotilla_otlp"),
+];
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LogConfig {
+    pub(crate) format: LogFormat,
+    /// Directives of the log filter.
+    pub(crate) level: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LogFormat {
+    Text,
+    Json,
+}
 
 /// Starts logging to stderr. Only the first call in a process has an effect.
 pub(crate) fn start_logs(config: &LogConfig) {
@@ -49,9 +70,30 @@ pub(crate) fn is_log_filter(text: &str) -> bool {
 
 fn filter(level: &str) -> Targets {
     let directives = format!("{QUIET},{level}");
-    directives
+    let written: Targets = directives
         .parse()
-        .expect("invariant: the level was checked with the settings")
+        .expect("invariant: the level was checked with the settings");
+    // For the same target, the last directive applies: more specific names and current names must come later.
+    let mut former: Vec<_> = written.iter().collect();
+    former.sort_by_key(|(target, _)| target.len());
+    let mut filter = written.clone();
+    for (target, level) in former {
+        filter = filter.with_targets(current_targets(target).map(|current| (current, level)));
+    }
+    filter.with_targets(&written)
+}
+
+/// The current names of the renamed modules that `target` matched in earlier releases. A target matches by prefix.
+fn current_targets(target: &str) -> impl Iterator<Item = String> {
+    RENAMED_TARGETS
+        .iter()
+        .filter_map(move |(former, current)| match target.strip_prefix(former) {
+            Some(module) if module.starts_with("::") => Some(format!("{current}{module}")),
+            _ if former.starts_with(target) && !current.starts_with(target) => {
+                Some((*current).to_owned())
+            }
+            _ => None,
+        })
 }
 
 /// Writes panics to the log, because each panic is a defect.
@@ -93,6 +135,36 @@ mod tests {
         ] {
             assert!(!is_log_filter(text), "{text:?}");
         }
+    }
+
+    #[test]
+    fn filters_accept_the_crate_names_of_earlier_releases() {
+        let logs = |level: &str, target| filter(level).would_enable(target, &tracing::Level::DEBUG);
+        for (former, target) in [
+            ("flotilla_gateway", "flotilla_http::publish"),
+            ("flotilla_gateway", "flotilla_text::session"),
+            ("flotilla_gateway::text::session", "flotilla_text::session"),
+            ("flotilla_frontend", "flotilla_ingress::callers"),
+            ("flotilla_spans", "flotilla_otlp::exporter"),
+            ("flotilla_schedule", "flotilla_scheduler"),
+            (
+                "flotilla_schedule::progress",
+                "flotilla_scheduler::progress",
+            ),
+            ("flotilla_connector", "flotilla_cdc_config::file"),
+        ] {
+            let level = format!("info,{former}=debug");
+            assert!(logs(&level, target), "{former}");
+            assert!(!logs(&level, "flotilla_raft"), "{former}");
+            assert!(!logs(&format!("debug,{former}=off"), target), "{former}");
+        }
+        let specific = "flotilla_gateway::text=info,flotilla_gateway=debug";
+        assert!(logs(specific, "flotilla_http"));
+        assert!(!logs(specific, "flotilla_text"));
+        assert!(!logs(
+            "flotilla_http=info,flotilla_gateway=debug",
+            "flotilla_http"
+        ));
     }
 
     #[test]

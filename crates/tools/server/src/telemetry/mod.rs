@@ -5,5 +5,5 @@ mod metrics_recorder;
 mod process_metrics;
 mod storage_metrics;
 
-pub(crate) use logs::{is_log_filter, start_logs};
+pub(crate) use logs::{LogConfig, LogFormat, is_log_filter, start_logs};
 pub(crate) use metrics_recorder::{MetricsRecorder, keep_metrics_small};
