@@ -12,6 +12,7 @@ use super::error::ConfigError;
 use super::kind::Kind;
 use super::settings;
 use super::tls::TlsConfig;
+use super::to_toml::ToToml;
 use super::written::Value;
 
 /// The values of `auth.profile = "kbroker"`.
@@ -94,7 +95,7 @@ impl WrittenIssuer {
         (!read.issuer.is_empty()).then_some(read)
     }
 
-    fn to_toml(&self) -> toml::Value {
+    fn to_table(&self) -> toml::Value {
         let mut table = toml::Table::new();
         let algorithms: Vec<_> = self.algorithms.iter().map(ToString::to_string).collect();
         let ca_file = self.ca_file.as_ref().map(|file| file.display().to_string());
@@ -150,14 +151,22 @@ impl WrittenIssuer {
     }
 }
 
+impl ToToml for Vec<WrittenIssuer> {
+    fn to_toml(&self) -> toml::Value {
+        if self.is_empty() {
+            return OFF.into();
+        }
+        toml::Value::Array(self.iter().map(WrittenIssuer::to_table).collect())
+    }
+}
+
 /// The settings of `auth` as they are written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct WrittenAuth {
     enabled: bool,
     issuers: Vec<WrittenIssuer>,
-    profile: &'static str,
-    audience: String,
-    publish_scope: String,
+    pub(super) audience: String,
+    pub(super) publish_scope: String,
     anonymous: bool,
     administrators: String,
     bootstrap_key_file: Option<PathBuf>,
@@ -175,7 +184,6 @@ impl WrittenAuth {
         Self {
             enabled: checked.get(&settings::AUTH_ENABLED),
             issuers: checked.get(&settings::AUTH_ISSUERS),
-            profile,
             audience: or(checked.optional(&settings::AUTH_AUDIENCE), audience),
             publish_scope: or(
                 checked.optional(&settings::AUTH_PUBLISH_SCOPE),
@@ -185,28 +193,6 @@ impl WrittenAuth {
             administrators: checked.get(&settings::AUTH_ADMINISTRATORS),
             bootstrap_key_file: checked.get(&settings::AUTH_BOOTSTRAP_KEY_FILE),
         }
-    }
-
-    /// The value of the setting `auth.{name}`.
-    pub(crate) fn to_toml(&self, name: &str) -> Option<toml::Value> {
-        let file = self.bootstrap_key_file.as_ref();
-        Some(match name {
-            "enabled" => switch(self.enabled),
-            "issuers" if self.issuers.is_empty() => "off".into(),
-            "issuers" => {
-                let issuers = self.issuers.iter().map(WrittenIssuer::to_toml);
-                toml::Value::Array(issuers.collect())
-            }
-            "profile" => self.profile.into(),
-            "audience" => self.audience.clone().into(),
-            "publish_scope" => self.publish_scope.clone().into(),
-            "anonymous" => switch(self.anonymous),
-            "administrators" => self.administrators.clone().into(),
-            "bootstrap_key_file" => {
-                file.map_or_else(|| "off".into(), |file| file.display().to_string().into())
-            }
-            _ => return None,
-        })
     }
 
     /// The configuration of authentication; `None` if it is disabled.
@@ -242,11 +228,6 @@ impl WrittenAuth {
             bootstrap_key,
         }))
     }
-}
-
-/// `"on"` or `"off"`.
-pub(crate) fn switch(is_on: bool) -> toml::Value {
-    if is_on { "on" } else { "off" }.into()
 }
 
 fn read_key(file: &Path) -> Result<BootstrapKey, ConfigError> {

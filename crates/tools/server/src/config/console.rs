@@ -23,13 +23,15 @@ fn oidc(checked: &Checked) -> Option<ConsoleOidc> {
     })
 }
 
-/// The value of a key of this section.
-pub(super) fn to_toml(oidc: Option<&ConsoleOidc>, name: &str) -> Option<toml::Value> {
-    let value = match name {
-        "oidc_issuer" => oidc.map_or("off", |oidc| &oidc.issuer),
-        "oidc_client_id" => oidc.map_or(CLIENT_ID, |oidc| &oidc.client_id),
-        "oidc_scope" => oidc.map_or(SCOPE, |oidc| &oidc.scope),
-        _ => return None,
-    };
-    Some(value.into())
+/// Without an issuer, the default is in effect.
+pub(super) fn client_id(console: &ConsoleConfig) -> &str {
+    console
+        .oidc
+        .as_ref()
+        .map_or(CLIENT_ID, |oidc| &oidc.client_id)
+}
+
+/// Without an issuer, the default is in effect.
+pub(super) fn scope(console: &ConsoleConfig) -> &str {
+    console.oidc.as_ref().map_or(SCOPE, |oidc| &oidc.scope)
 }

@@ -32,6 +32,7 @@ mod resolved;
 mod setting;
 pub(crate) mod settings;
 mod tls;
+mod to_toml;
 mod written;
 
 #[cfg(test)]
@@ -92,7 +93,8 @@ pub(crate) fn load(sources: &Sources) -> Result<Loaded, ConfigError> {
     written.expand(&|name| sources.variable(name))?;
     let (files, warnings) = written.take_notes();
     let checked = Checked::check(written)?;
-    let config = ServerConfig::resolve(&checked)?;
+    let mut config = ServerConfig::resolve(&checked)?;
+    config.values = print::values_in_effect(&checked, &config);
     Ok(Loaded {
         config,
         files,

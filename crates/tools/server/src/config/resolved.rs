@@ -1,5 +1,6 @@
 //! The resolved settings, with the configuration of all parts of a node.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -60,8 +61,7 @@ pub(crate) struct ServerConfig {
     pub(crate) kafka: KafkaPort,
     pub(crate) outbound_networks: AllowedNetworks,
     pub(crate) secrets_directory: PathBuf,
-    pub(crate) secrets_key_file: Option<PathBuf>,
-    /// The content of that file.
+    /// The content of `secrets.key_file`.
     pub(crate) secret_keys: Option<SecretKeys>,
     /// Time limit for publishing a record over HTTP or the text protocol.
     pub(crate) publish_limit: Duration,
@@ -69,6 +69,8 @@ pub(crate) struct ServerConfig {
     pub(crate) has_audit_log: bool,
     pub(crate) tracing: Option<TracingConfig>,
     pub(crate) log: LogConfig,
+    /// The values of all settings by key, as they are printed. [`super::load`] adds them.
+    pub(super) values: BTreeMap<&'static str, toml::Value>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -174,13 +176,13 @@ impl ServerConfig {
                 .as_deref()
                 .map(SecretKeys::load)
                 .transpose()?,
-            secrets_key_file,
             outbound_networks: checked.get(&settings::OUTBOUND_ALLOWED_NETWORKS),
             publish_limit: duration(checked, &settings::GATEWAY_PUBLISH_LIMIT_MS),
             monitor: super::monitor::resolve(checked),
             has_audit_log: checked.get(&settings::AUDIT_ENABLED),
             tracing: super::monitor::tracing(checked),
             log: log(checked),
+            values: BTreeMap::new(),
         })
     }
 }

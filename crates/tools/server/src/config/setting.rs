@@ -1,7 +1,11 @@
 //! One setting: its key, its values and its description.
 
+use std::fmt::Display;
+
+use super::checked::Checked;
 use super::error::ConfigError;
 use super::kind::Kind;
+use super::resolved::ServerConfig;
 use super::written::{Value, Written};
 
 /// A setting that takes values of kind `K`.
@@ -11,7 +15,9 @@ pub(crate) struct Setting<K> {
     pub(crate) kind: K,
     /// As an operator would write it. `None` if the default depends on other settings or on the machine. The
     /// description then explains it.
-    pub(crate) default: Option<&'static str>,
+    pub(crate) default: Option<&'static (dyn Display + Sync)>,
+    /// Returns the value in effect, as it is printed.
+    pub(crate) in_effect: fn(&Checked, &ServerConfig) -> toml::Value,
     /// The effect, in sentences.
     pub(crate) doc: &'static str,
 }
@@ -22,7 +28,9 @@ pub(crate) trait AnySetting: Sync {
     fn doc(&self) -> &'static str;
     /// The allowed values as text, with unit and range.
     fn takes(&self) -> String;
-    fn default_text(&self) -> Option<&'static str>;
+    fn default_text(&self) -> Option<String>;
+    /// The value in effect, as it is printed.
+    fn in_effect(&self, checked: &Checked, config: &ServerConfig) -> toml::Value;
     /// The keys of its tables, if the value is a list of tables.
     fn columns(&self) -> &'static [&'static str];
     /// Returns an error if the given value has the wrong kind or is out of range.
@@ -34,7 +42,7 @@ impl<K: Kind> Setting<K> {
     pub(crate) fn read(&self, written: &Written) -> Result<Option<K::Value>, ConfigError> {
         let Some((value, origin)) = written.get(self.key) else {
             let default = self.default.map(|text| {
-                let value = self.kind.read(&Value::Text(text.to_owned()));
+                let value = self.kind.read(&Value::Text(text.to_string()));
                 value.expect("invariant: a default is a valid value")
             });
             return Ok(default);
@@ -64,8 +72,12 @@ impl<K: Kind + Sync> AnySetting for Setting<K> {
         self.kind.takes()
     }
 
-    fn default_text(&self) -> Option<&'static str> {
-        self.default
+    fn default_text(&self) -> Option<String> {
+        self.default.map(ToString::to_string)
+    }
+
+    fn in_effect(&self, checked: &Checked, config: &ServerConfig) -> toml::Value {
+        (self.in_effect)(checked, config)
     }
 
     fn columns(&self) -> &'static [&'static str] {

@@ -11,6 +11,8 @@ use super::kind::{
     UrlOrOff,
 };
 use super::setting::{AnySetting, Setting, variable};
+use super::to_toml::ToToml;
+use crate::limits::{GRPC_CONNECTIONS_MAX, GRPC_HANDSHAKE_TIMEOUT_MS};
 
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
@@ -60,359 +62,402 @@ pub(crate) fn find_by_variable(name: &str) -> Option<&'static dyn AnySetting> {
 }
 
 /// Defines the settings and the list of them.
+///
+/// A setting is printed with its given value, or else its default. If the value in effect depends on other settings or on
+/// the machine, `resolved` says where it is in the resolved configuration.
 macro_rules! settings {
-    ($($name:ident: $kind:ty = $value:expr, $key:literal, default $default:expr, $doc:literal;)*) => {
+    ($(
+        $name:ident: $kind:ty = $value:expr, $key:literal, default $default:expr,
+        $(resolved |$config:ident| $resolved:expr,)? $doc:literal;
+    )*) => {
         $(
             #[doc = $doc]
-            pub(crate) static $name: Setting<$kind> =
-                Setting { key: $key, kind: $value, default: $default, doc: $doc };
+            pub(crate) static $name: Setting<$kind> = Setting {
+                key: $key,
+                kind: $value,
+                default: $default,
+                in_effect: in_effect!($name $(, $config, $resolved)?),
+                doc: $doc,
+            };
         )*
 
         pub(crate) static ALL: &[&dyn AnySetting] = &[$(&$name),*];
     };
 }
 
+macro_rules! in_effect {
+    ($name:ident) => {
+        |checked, _| checked.get(&$name).to_toml()
+    };
+    ($name:ident, $config:ident, $resolved:expr) => {
+        |_, $config| $resolved.to_toml()
+    };
+}
+
 settings! {
-    NODE_ID: Number = NODE_ID_KIND, "node.id", default Some("1"),
+    NODE_ID: Number = NODE_ID_KIND, "node.id", default Some(&"1"),
         "Number of this node. It must be unique in the cluster and is permanently bound to the data directory. If \
          a node loses its data directory, start it again with a new number.";
-    NODE_DATA_DIR: FilePath = FilePath, "node.data_dir", default Some("./data"),
+    NODE_DATA_DIR: FilePath = FilePath, "node.data_dir", default Some(&"./data"),
         "Directory for all persistent data of this node. It is created if it does not exist. Only one process at a \
          time can use it.";
     NODE_WORKER_THREADS: Number = Number::count(1, 1_024), "node.worker_threads", default None,
+        resolved |config| config.runtime.worker_threads,
         "Number of threads that process requests. By default the number of CPU cores minus one, but at least 1. \
          The journal and the sealer have threads of their own.";
     NODE_BLOCKING_THREADS_MAX: Number = Number::count(4, 1_024), "node.blocking_threads_max",
-        default Some("64"),
+        default Some(&"64"),
         "Maximum number of threads for blocking disk operations of requests. Threads are started on demand and end \
          when they are idle.";
     NODE_DRAIN_LIMIT_MS: Number = Number::milliseconds(0, HOUR_MS), "node.drain_limit_ms",
-        default Some("5000"),
+        default Some(&"5000"),
         "Time limit for requests in progress when the node stops.";
     NODE_HANDOVER_LIMIT_MS: Number = Number::milliseconds(0, HOUR_MS), "node.handover_limit_ms",
-        default Some("3000"),
+        default Some(&"3000"),
         "Time limit for each leadership transfer when the node stops. If a leadership is not transferred, the \
          other nodes elect a new leader after an election timeout.";
 
     CLUSTER_NAME: Text = Text { what: "a name that is not empty" }, "cluster.name",
-        default Some("flotilla"),
+        default Some(&"flotilla"),
         "Name of the cluster. The cluster ID is derived from it. Nodes with different cluster names refuse to \
          connect to each other. A data directory belongs to one cluster permanently.";
     CLUSTER_NODES: Nodes = Nodes, "cluster.nodes", default None,
+        resolved |config| config.cluster.nodes,
         "Initial nodes of the cluster, including this one. The list must be the same on all of them. By default \
          the cluster consists of this node only. `peer` is the address for other nodes, `client` the address for \
          clients (by default the host of `peer`).";
 
-    CLUSTER_JOIN: HostPortsOrOff = HostPortsOrOff, "cluster.join", default Some("off"),
+    CLUSTER_JOIN: HostPortsOrOff = HostPortsOrOff, "cluster.join", default Some(&"off"),
         "Peer addresses of nodes in a running cluster that this node joins. One reachable node is enough, and the \
          setting has no effect after the node has joined. The node stores no replicas until `flotilla cluster \
          add-node`. It cannot be combined with other nodes in cluster.nodes.";
 
     LISTEN_HOST: Text = Text { what: "a host name or an IP address" }, "listen.host",
-        default Some("127.0.0.1"),
+        default Some(&"127.0.0.1"),
         "Network interface for all listen addresses without a host. With the default, the node accepts connections \
          from this machine only. 0.0.0.0 accepts connections on all interfaces.";
-    LISTEN_CLIENT: Address = Address, "listen.client", default Some("7400"),
+    LISTEN_CLIENT: Address = Address, "listen.client", default Some(&"7400"),
+        resolved |config| config.listen.client,
         "Listen address of the gRPC port for clients.";
-    LISTEN_PEER: Address = Address, "listen.peer", default Some("7401"),
+    LISTEN_PEER: Address = Address, "listen.peer", default Some(&"7401"),
+        resolved |config| config.listen.peer,
         "Listen address of the port for other nodes. Clients do not use this port. If a specific IP address is \
          set, it is also the source address of connections to other nodes.";
-    LISTEN_HTTP: Address = Address, "listen.http", default Some("7402"),
+    LISTEN_HTTP: Address = Address, "listen.http", default Some(&"7402"),
+        resolved |config| config.listen.http,
         "Listen address of the HTTP port: publish and read records, manage topics, metrics and health.";
-    LISTEN_TEXT: Address = Address, "listen.text", default Some("7403"),
+    LISTEN_TEXT: Address = Address, "listen.text", default Some(&"7403"),
+        resolved |config| config.listen.text,
         "Listen address of the text protocol.";
-    LISTEN_CONNECT: AddressOrOff = AddressOrOff, "listen.connect", default Some("off"),
+    LISTEN_CONNECT: AddressOrOff = AddressOrOff, "listen.connect", default Some(&"off"),
+        resolved |config| config.listen.connect,
         "Listen address of Kafka Connect's REST interface, which manages the connectors. The port is 8083 if only a host \
          is set. The http settings also apply to this port.";
 
-    LISTEN_KAFKA: AddressOrOff = AddressOrOff, "listen.kafka", default Some("off"),
+    LISTEN_KAFKA: AddressOrOff = AddressOrOff, "listen.kafka", default Some(&"off"),
+        resolved |config| config.listen.kafka,
         "Listen address of the port for Kafka's clients. The port is 9092 if only a host is set.";
-    LISTEN_KAFKA_EXTERNAL: AddressOrOff = AddressOrOff, "listen.kafka_external", default Some("off"),
+    LISTEN_KAFKA_EXTERNAL: AddressOrOff = AddressOrOff, "listen.kafka_external", default Some(&"off"),
+        resolved |config| config.listen.kafka_external,
         "Listen address of a second port for Kafka's clients that reach the nodes by other addresses, for example from \
          outside of their containers. The port is 29092 if only a host is set.";
 
     ADVERTISE_CLIENT: Address = Address, "advertise.client", default None,
+        resolved |config| config.addresses.client,
         "Address of this node that clients receive from the cluster. By default the address in cluster.nodes, or \
          else listen.client.";
     ADVERTISE_PEER: Address = Address, "advertise.peer", default None,
+        resolved |config| config.addresses.peer,
         "Address of this node that the other nodes receive from the cluster. By default the address in \
          cluster.nodes, or else listen.peer.";
 
     ADVERTISE_KAFKA: Address = Address, "advertise.kafka", default None,
+        resolved |config| config.kafka.advertised,
         "Address of this node that Kafka's clients receive from the cluster. By default the host of advertise.client \
          with the port of listen.kafka.";
     ADVERTISE_KAFKA_EXTERNAL: Address = Address, "advertise.kafka_external", default None,
+        resolved |config| config.kafka.advertised_external,
         "Address of this node that the clients of listen.kafka_external receive from the cluster. By default the host \
          of advertise.client with the port of listen.kafka_external.";
 
     STORAGE_JOURNAL_FILE_BYTES: Number = Number::bytes(64 << 10, GIB), "storage.journal_file_bytes",
         default None,
+        resolved |config| config.storage.journal_file_bytes,
         "Size of one journal file. By default 64 MiB, or 1/64 of the volume if that is less. Journal space is \
          freed one file at a time, so a small journal needs small files.";
     STORAGE_JOURNAL_BYTES_MAX: Number = Number::bytes(256 << 10, 1_024 * TIB),
         "storage.journal_bytes_max", default None,
+        resolved |config| config.storage.journal_bytes_max,
         "Size limit of the journal. When the journal reaches it, the sealer also moves small runs of records out \
          of the journal. By default 1 GiB, or 1/8 of the volume if that is less. The minimum is four journal files. \
          A higher limit creates larger segments for partitions with few writes, a lower limit saves disk space.";
     STORAGE_JOURNAL_BYTES_KEPT: Number = Number::bytes(0, 1_024 * TIB),
         "storage.journal_bytes_kept", default None,
+        resolved |config| config.storage.journal_bytes_kept,
         "Journal size below which no records are moved to segments. At most storage.journal_bytes_max, by default \
          half of it. Consumers with a smaller lag usually read from the page cache of the operating system.";
     STORAGE_JOURNAL_INDEX_BYTES_MAX: Number = Number::bytes(MIB, TIB),
-        "storage.journal_index_bytes_max", default Some("33554432"),
+        "storage.journal_index_bytes_max", default Some(&"33554432"),
         "Memory limit of the journal index. When the index reaches it, records are moved out of the journal, as \
          with storage.journal_bytes_max. Each entry needs 24 bytes, so this limit matters if entries are small.";
     STORAGE_TAIL_CACHE_BYTES: Number = Number::bytes(0, TIB), "storage.tail_cache_bytes",
-        default Some("67108864"),
+        default Some(&"67108864"),
         "Memory for the most recently written entries. Replication and consumers at the end of a log read from \
          this cache and not from the disk.";
     STORAGE_SEGMENT_BYTES_TARGET: Number = Number::bytes(16 << 10, GIB),
-        "storage.segment_bytes_target", default Some("33554432"),
+        "storage.segment_bytes_target", default Some(&"33554432"),
         "Target size of a segment. Larger segments are faster to read sequentially. Retention deletes whole \
          segments.";
     STORAGE_SEGMENT_BYTES_MIN: Number = Number::bytes(1, GIB), "storage.segment_bytes_min",
-        default Some("1048576"),
+        default Some(&"1048576"),
         "Minimum size of a segment when the journal has reached its size limit. At most \
          storage.segment_bytes_target. Smaller runs of records share a file with other partitions.";
     STORAGE_DISK_RESERVE_BYTES: Number = Number::bytes(0, 1_024 * TIB),
         "storage.disk_reserve_bytes", default None,
+        resolved |config| config.storage.disk_reserve_bytes,
         "Free disk space below which the node refuses new records. By default 256 MiB, or 1/8 of the volume if \
          that is less. Votes, replication in progress and retention can use the reserve.";
     STORAGE_BLOCK_CACHE_BYTES: Number = Number::bytes(MIB, TIB), "storage.block_cache_bytes",
-        default Some("16777216"),
+        default Some(&"16777216"),
         "Memory for the cache of segment blocks and indexes.";
     STORAGE_OPEN_FILES_MAX: Number = Number::count(64, 1 << 20), "storage.open_files_max",
-        default Some("512"),
+        default Some(&"512"),
         "Maximum number of segment files that are open for reading.";
     STORAGE_SCRUB_BYTES_PER_SECOND: Number = Number::bytes(0, GIB),
-        "storage.scrub_bytes_per_second", default Some("4194304"),
+        "storage.scrub_bytes_per_second", default Some(&"4194304"),
         "Rate at which the scrub reads all stored data to detect damage. At least 65536 (64 KiB per second), or 0 \
          to disable the scrub. A higher rate detects damage earlier and uses more disk bandwidth.";
     STORAGE_SCRUB_INTERVAL_MS: Number = Number::milliseconds(60_000, 365 * 24 * HOUR_MS),
-        "storage.scrub_interval_ms", default Some("604800000"),
+        "storage.scrub_interval_ms", default Some(&"604800000"),
         "Time between the starts of two scrubs. If a scrub takes longer, the next one starts immediately after it.";
 
     RAFT_HEARTBEAT_MS: Number = Number::milliseconds(10, HOUR_MS), "raft.heartbeat_ms",
-        default Some("150"),
+        default Some(&"150"),
         "Interval between heartbeats of a leader. All nodes of a cluster should have the same raft settings.";
     RAFT_ELECTION_MIN_MS: Number = Number::milliseconds(20, HOUR_MS), "raft.election_min_ms",
-        default Some("450"),
+        default Some(&"450"),
         "Minimum of the random part of an election timeout. It must be greater than raft.heartbeat_ms.";
     RAFT_ELECTION_MAX_MS: Number = Number::milliseconds(21, HOUR_MS), "raft.election_max_ms",
-        default Some("750"),
+        default Some(&"750"),
         "Maximum of the random part of an election timeout. It is also the time for which followers keep a leader \
          that does not respond. It must be greater than raft.election_min_ms.";
     RAFT_BIRTH_PATIENCE_MS: Number = Number::milliseconds(0, HOUR_MS), "raft.birth_patience_ms",
-        default Some("3000"),
+        default Some(&"3000"),
         "Time for which the other replicas of a new Raft group wait until the preferred leader initializes the \
          group. After that, they initialize it themselves.";
     RAFT_REPLICATION_TIMEOUT_MS: Number = Number::milliseconds(100, HOUR_MS),
-        "raft.replication_timeout_ms", default Some("5000"),
+        "raft.replication_timeout_ms", default Some(&"5000"),
         "Timeout of a replication request to another node.";
     RAFT_SAVE_INTERVAL_MS: Number = Number::milliseconds(10, HOUR_MS), "raft.save_interval_ms",
-        default Some("1000"),
+        default Some(&"1000"),
         "Interval at which changed state is passed to storage. A shorter interval reduces the number of log \
          entries that are replayed at startup.";
     RAFT_IMAGE_ENTRIES: Number = Number::count(10, MIB), "raft.image_entries",
-        default Some("1000"),
+        default Some(&"1000"),
         "Number of log entries of the metadata group or of a coordinator after which an image of the complete \
          state replaces them. A lower number reduces the entries that are replayed at startup and creates more \
          images.";
     RAFT_QUIESCE_AFTER_MS: NumberOrOff = NumberOrOff(Number::milliseconds(100, HOUR_MS)),
-        "raft.quiesce_after_ms", default Some("250"),
+        "raft.quiesce_after_ms", default Some(&"250"),
         "Time without activity after which a Raft group becomes idle. The timers and heartbeats of an idle group \
          stop, so it uses almost no CPU time. \"off\" keeps all groups active.";
 
     RAFT_CATCH_UP_BYTES_PER_SECOND: Number = Number::bytes(0, TIB),
-        "raft.catch_up_bytes_per_second", default Some("33554432"),
+        "raft.catch_up_bytes_per_second", default Some(&"33554432"),
         "Maximum rate at which this node reads entries from disk and sends them to replicas that catch up, for all \
          partitions together. 0 disables the limit. An overloaded node reduces the rate to as little as 1/6, but \
          never below twice the rate of its incoming data. A lower limit leaves more disk and network bandwidth to \
          producers and consumers while replicas move.";
 
     BROKER_PRODUCE_BYTES_IN_FLIGHT_MAX: Number = Number::bytes(16 * MIB, TIB),
-        "broker.produce_bytes_in_flight_max", default Some("268435456"),
+        "broker.produce_bytes_in_flight_max", default Some(&"268435456"),
         "Maximum size of all produce requests in progress on this node. Further requests are refused with \
          OVERLOADED.";
     BROKER_CONNECTIONS_MAX: Number = Number::count(1, MIB), "broker.connections_max",
-        default Some("4096"),
+        default Some(&GRPC_CONNECTIONS_MAX),
         "Maximum number of connections to each gRPC port, for clients and for other nodes. Further connections are \
          refused with OVERLOADED.";
     BROKER_HANDSHAKE_LIMIT_MS: Number = Number::milliseconds(10, HOUR_MS),
-        "broker.handshake_limit_ms", default Some("10000"),
+        "broker.handshake_limit_ms", default Some(&GRPC_HANDSHAKE_TIMEOUT_MS),
         "Time limit for a new gRPC connection to identify its protocol.";
     BROKER_RETENTION_CHECK_MS: Number = Number::milliseconds(1, HOUR_MS),
-        "broker.retention_check_ms", default Some("10000"),
+        "broker.retention_check_ms", default Some(&"10000"),
         "Interval at which the node checks the partitions that it leads for expired records.";
     BROKER_COMPACTION_MEMORY_BYTES: Number = Number::bytes(MIB, TIB),
-        "broker.compaction_memory_bytes", default Some("134217728"),
+        "broker.compaction_memory_bytes", default Some(&"134217728"),
         "Memory for the keys of new records while a partition is compacted: 20 bytes for each key. With more keys, several \
          runs are needed.";
     BROKER_LEADER_BALANCE_MS: NumberOrOff = NumberOrOff(Number::milliseconds(1, HOUR_MS)),
-        "broker.leader_balance_ms", default Some("5000"),
+        "broker.leader_balance_ms", default Some(&"5000"),
         "Interval at which leaderships are transferred to the preferred replicas. \"off\" disables these \
          transfers.";
     BROKER_LEADER_BALANCE_PATIENCE_MS: Number = Number::milliseconds(0, HOUR_MS),
-        "broker.leader_balance_patience_ms", default Some("10000"),
+        "broker.leader_balance_patience_ms", default Some(&"10000"),
         "Time for which a node must have been available before leaderships are transferred to it.";
 
-    BROKER_MOVES_MAX: Number = Number::count(1, 1_024), "broker.moves_max", default Some("4"),
+    BROKER_MOVES_MAX: Number = Number::count(1, 1_024), "broker.moves_max", default Some(&"4"),
         "Maximum number of partitions, among those that this node leads, whose replicas move to other nodes at the \
          same time.";
     BROKER_GROUP_EXPIRY_MS: Number = Number::milliseconds(60_000, 10 * 365 * 24 * HOUR_MS),
-        "broker.group_expiry_ms", default Some("604800000"),
+        "broker.group_expiry_ms", default Some(&"604800000"),
         "Minimum time for which a consumer group without members and offset commits is kept. A group is never \
          deleted while one of its topics still has records that the group has not read. All nodes of a cluster \
          should have the same value.";
 
-    AUTH_ENABLED: Switch = Switch, "auth.enabled", default Some("off"),
+    AUTH_ENABLED: Switch = Switch, "auth.enabled", default Some(&"off"),
         "Enables authentication and access rules. Callers then need a token, an API key or a client certificate, \
          and an access rule for each request. While it is off, every caller has full access. All nodes of a cluster \
          should have the same auth settings.";
-    AUTH_ISSUERS: Issuers = Issuers, "auth.issuers", default Some("off"),
+    AUTH_ISSUERS: Issuers = Issuers, "auth.issuers", default Some(&"off"),
         "Accepted issuers of OpenID Connect tokens (client credentials). Their keys are found at \
          ISSUER/.well-known/openid-configuration unless jwks_url is set, and fetched over HTTPS. The supported \
          algorithms are RS256, ES256, ES384 and EdDSA. The principal is token:NAME. NAME is the claim \
          principal_claim, or else client_id, azp, appid or sub.";
-    AUTH_PROFILE: Choice = Choice(&["kbroker", "none"]), "auth.profile", default Some("kbroker"),
+    AUTH_PROFILE: Choice = Choice(&["kbroker", "none"]), "auth.profile", default Some(&"kbroker"),
         "Set of defaults for auth.audience and auth.publish_scope: those of KBroker, or none.";
     AUTH_AUDIENCE: Text = Text { what: "an audience, or \"off\" for none" }, "auth.audience", default None,
+        resolved |config| config.written_auth.audience,
         "Required value in the claim aud of a token, for issuers without audiences of their own. By default \
          kbroker-inbox with auth.profile kbroker. With auth.profile none it must be set.";
     AUTH_PUBLISH_SCOPE: Text = Text { what: "a scope, or \"off\"" }, "auth.publish_scope", default None,
+        resolved |config| config.written_auth.publish_scope,
         "Scope that a token needs for publishing, in addition to an access rule. \"off\" requires no scope. By \
          default kbroker-inbox.event-publish with auth.profile kbroker, and off with auth.profile none.";
-    AUTH_ANONYMOUS: Switch = Switch, "auth.anonymous", default Some("off"),
+    AUTH_ANONYMOUS: Switch = Switch, "auth.anonymous", default Some(&"off"),
         "Accepts callers without credentials, as the principal anonymous. This principal needs access rules like \
          any other. By default such callers are refused.";
     AUTH_ADMINISTRATORS: Text = Text { what: "principals separated by commas, or \"off\"" },
-        "auth.administrators", default Some("off"),
+        "auth.administrators", default Some(&"off"),
         "Principals with full access, for example token:ops,key:deploy. At least one administrator is needed to \
          create the first access rule.";
     AUTH_BOOTSTRAP_KEY_FILE: FilePathOrOff = FilePathOrOff, "auth.bootstrap_key_file",
-        default Some("off"),
+        default Some(&"off"),
         "File with an API key that is valid from the first start of the cluster. It must be the same on all nodes. \
          `flotilla key generate` creates such a key. Its principal is key:bootstrap, which is an administrator.";
 
-    TLS_CERTIFICATE_FILE: FilePathOrOff = FilePathOrOff, "tls.certificate_file", default Some("off"),
+    TLS_CERTIFICATE_FILE: FilePathOrOff = FilePathOrOff, "tls.certificate_file", default Some(&"off"),
         "Certificate of this node in PEM format, followed by any intermediate certificates. If it is set, all \
          ports accept TLS only, and nodes authenticate each other. The certificate must contain the DNS names \
          node-N.DOMAIN and DOMAIN, where N is node.id and DOMAIN is tls.node_domain, and the names by which clients \
          reach the node. `flotilla cert dev` creates certificates for tests.";
-    TLS_KEY_FILE: FilePathOrOff = FilePathOrOff, "tls.key_file", default Some("off"),
+    TLS_KEY_FILE: FilePathOrOff = FilePathOrOff, "tls.key_file", default Some(&"off"),
         "Private key of tls.certificate_file in PEM format.";
-    TLS_CA_FILE: FilePathOrOff = FilePathOrOff, "tls.ca_file", default Some("off"),
+    TLS_CA_FILE: FilePathOrOff = FilePathOrOff, "tls.ca_file", default Some(&"off"),
         "Trusted certificate authorities in PEM format, for the certificates of other nodes and of clients. Anyone \
          who can get a certificate for node-N.DOMAIN from one of them can act as a node.";
     TLS_PUBLIC_CERTIFICATE_FILE: FilePathOrOff = FilePathOrOff, "tls.public_certificate_file",
-        default Some("off"),
+        default Some(&"off"),
         "Certificate for clients, in place of tls.certificate_file. Use it if clients trust other authorities than \
          the nodes do.";
-    TLS_PUBLIC_KEY_FILE: FilePathOrOff = FilePathOrOff, "tls.public_key_file", default Some("off"),
+    TLS_PUBLIC_KEY_FILE: FilePathOrOff = FilePathOrOff, "tls.public_key_file", default Some(&"off"),
         "Private key of tls.public_certificate_file.";
     TLS_CLIENT_CERTIFICATES: Choice = Choice(&["off", "optional", "required"]),
-        "tls.client_certificates", default Some("optional"),
+        "tls.client_certificates", default Some(&"optional"),
         "Whether the node requests certificates from clients. With auth.enabled, a client with a certificate and \
          without a token is the principal certificate:NAME. NAME is the common name of the certificate, or else its \
          first DNS name.";
     TLS_NODE_DOMAIN: Text = Text { what: "a domain" }, "tls.node_domain",
-        default Some("flotilla.internal"),
+        default Some(&"flotilla.internal"),
         "Domain of the node names in certificates. It needs no DNS entries. Clusters that share a certificate \
          authority need different domains.";
-    TLS_RELOAD_MS: Number = Number::milliseconds(10, HOUR_MS), "tls.reload_ms", default Some("10000"),
+    TLS_RELOAD_MS: Number = Number::milliseconds(10, HOUR_MS), "tls.reload_ms", default Some(&"10000"),
         "Interval at which the node checks the TLS files for changes. New connections use the changed files \
          without a restart.";
 
     GATEWAY_PUBLISH_LIMIT_MS: Number = Number::milliseconds(1, 120_000), "gateway.publish_limit_ms",
-        default Some("30000"),
+        default Some(&"30000"),
         "Time limit for publishing a record over HTTP or the text protocol, including retries after leader \
          changes. After that, the client receives an error, and the record may or may not be stored.";
     GATEWAY_WRITE_STALL_MS: Number = Number::milliseconds(10, HOUR_MS), "gateway.write_stall_ms",
-        default Some("30000"),
+        default Some(&"30000"),
         "Time limit for a client of HTTP or the text protocol that does not read its response. After that, the \
          connection is closed.";
 
     HTTP_BODY_BYTES_MAX: Number = Number::bytes(1, GIB), "http.body_bytes_max",
-        default Some("8388608"),
+        default Some(&"8388608"),
         "Maximum size of an HTTP request body. Larger requests are refused with status 413.";
     HTTP_BODIES_BYTES_MAX: Number = Number::bytes(MIB, TIB), "http.bodies_bytes_max",
-        default Some("134217728"),
+        default Some(&"134217728"),
         "Maximum size of the bodies of all HTTP requests in progress. Further requests are refused with status \
          503.";
     HTTP_BODY_LIMIT_MS: Number = Number::milliseconds(10, HOUR_MS), "http.body_limit_ms",
-        default Some("30000"),
+        default Some(&"30000"),
         "Time limit for receiving an HTTP request body. After that, the request is refused with status 408.";
     HTTP_CONNECTIONS_MAX: Number = Number::count(1, MIB), "http.connections_max",
-        default Some("16384"),
+        default Some(&"16384"),
         "Maximum number of HTTP connections. Further connections are refused with status 503.";
     HTTP_HEADER_TIMEOUT_MS: Number = Number::milliseconds(10, HOUR_MS), "http.header_timeout_ms",
-        default Some("15000"),
+        default Some(&"15000"),
         "Time limit for receiving the headers of an HTTP request.";
     HTTP_IDLE_LIMIT_MS: Number = Number::milliseconds(10, 24 * HOUR_MS), "http.idle_limit_ms",
         default None,
+        resolved |config| config.http.idle_limit,
         "Time after which an HTTP connection without a request is closed. It must be longer than the idle timeout \
          of a load balancer in front of the node, which is often 60 seconds. By default 75000, or \
          http.header_timeout_ms if that was changed.";
-    HTTP_ALLOWED_ORIGINS: OriginsOrOff = OriginsOrOff, "http.allowed_origins", default Some("off"),
+    HTTP_ALLOWED_ORIGINS: OriginsOrOff = OriginsOrOff, "http.allowed_origins", default Some(&"off"),
         "Origins of web pages that can call this node from a browser, separated by commas, for example \
          `https://shop.example.com,http://localhost:3000`, or * for all. Pages from the address of the node itself, \
          for example through a proxy, are always allowed. Other pages can neither publish nor read.";
-    HTTP_TAILS_MAX: Number = Number::count(0, MIB), "http.tails_max", default Some("1024"),
+    HTTP_TAILS_MAX: Number = Number::count(0, MIB), "http.tails_max", default Some(&"1024"),
         "Maximum number of open live tails (server-sent events). Further ones are refused with status 503.";
 
-    OUTBOUND_ALLOWED_NETWORKS: NetworksOrOff = NetworksOrOff, "outbound.allowed_networks", default Some("off"),
+    OUTBOUND_ALLOWED_NETWORKS: NetworksOrOff = NetworksOrOff, "outbound.allowed_networks", default Some(&"off"),
         "Networks that are not public and that the endpoints of subscriptions and the health checks of services may be in, as in 10.0.0.0/8,192.168.1.7. \
          Others are refused, so that a subscription cannot reach internal services.";
 
     SECRETS_DIRECTORY: FilePath = FilePath, "secrets.directory", default None,
+        resolved |config| config.secrets_directory,
         "Directory with the files that subscriptions and connectors can use as secrets. By default the directory \
          secrets in node.data_dir.";
-    SECRETS_KEY_FILE: FilePathOrOff = FilePathOrOff, "secrets.key_file", default Some("off"),
+    SECRETS_KEY_FILE: FilePathOrOff = FilePathOrOff, "secrets.key_file", default Some(&"off"),
         "File with a key that encrypts the secrets in the configuration of subscriptions and connectors, for example \
          written by `openssl rand -base64 32`. It must be the same on all nodes. To replace the key, add a new one as the \
          first line. Without it, subscriptions and connectors can only refer to secrets in files and environment \
          variables.";
 
-    KAFKA_CREATE_TOPICS: Switch = Switch, "kafka.create_topics", default Some("on"),
+    KAFKA_CREATE_TOPICS: Switch = Switch, "kafka.create_topics", default Some(&"on"),
         "Whether a topic is created when a Kafka client asks for it, unless the client turns this off.";
 
-    TEXT_CREATE_TOPICS: Switch = Switch, "text.create_topics", default Some("on"),
+    TEXT_CREATE_TOPICS: Switch = Switch, "text.create_topics", default Some(&"on"),
         "Whether publishing to a missing topic with the text protocol creates the topic, with one partition.";
     TEXT_CONNECTIONS_MAX: Number = Number::count(1, MIB), "text.connections_max",
-        default Some("4096"),
+        default Some(&"4096"),
         "Maximum number of connections of the text protocol. Further connections are refused.";
     TEXT_IDLE_LIMIT_MS: Number = Number::milliseconds(10, 24 * HOUR_MS), "text.idle_limit_ms",
-        default Some("300000"),
+        default Some(&"300000"),
         "Time after which a text protocol connection without a command is closed.";
     TEXT_PAYLOAD_BYTES_MAX: Number = Number::bytes(1, 8 * MIB), "text.payload_bytes_max",
-        default Some("1048576"),
+        default Some(&"1048576"),
         "Maximum size of a payload in the text protocol. The limit of a topic can be lower.";
 
     MONITOR_INTERVAL_MS: NumberOrOff = NumberOrOff(Number::milliseconds(100, HOUR_MS)),
-        "monitor.interval_ms", default Some("10000"),
+        "monitor.interval_ms", default Some(&"10000"),
         "Interval at which the leader of the metadata updates the metrics of the whole cluster, such as the lag of groups, while \
          its metrics are scraped. \"off\" disables these metrics and the history.";
-    MONITOR_HISTORY_STEP_MS: Number = Number::milliseconds(100, HOUR_MS), "monitor.history_step_ms", default Some("60000"),
+    MONITOR_HISTORY_STEP_MS: Number = Number::milliseconds(100, HOUR_MS), "monitor.history_step_ms", default Some(&"60000"),
         "Time between two steps of the history that the cluster keeps for 24 hours.";
 
-    AUDIT_ENABLED: Switch = Switch, "audit.enabled", default Some("on"),
+    AUDIT_ENABLED: Switch = Switch, "audit.enabled", default Some(&"on"),
         "Whether the administrative changes that clients make through this node are recorded in the topic _flotilla.audit.";
 
-    TRACING_OTLP_ENDPOINT: UrlOrOff = UrlOrOff, "tracing.otlp_endpoint", default Some("off"),
+    TRACING_OTLP_ENDPOINT: UrlOrOff = UrlOrOff, "tracing.otlp_endpoint", default Some(&"off"),
         "OpenTelemetry collector for the spans of records that have a sampled traceparent header: its URL for OTLP over HTTP, \
          as in http://collector:4318.";
 
-    CONSOLE_OIDC_ISSUER: UrlOrOff = UrlOrOff, "console.oidc_issuer", default Some("off"),
+    CONSOLE_OIDC_ISSUER: UrlOrOff = UrlOrOff, "console.oidc_issuer", default Some(&"off"),
         "OpenID Connect issuer at which users sign in to the console. It must also be in auth.issuers. Without it, users enter a key \
          or a token.";
-    CONSOLE_OIDC_CLIENT_ID: Text = Text { what: "a client id" }, "console.oidc_client_id", default Some(console::CLIENT_ID),
+    CONSOLE_OIDC_CLIENT_ID: Text = Text { what: "a client id" }, "console.oidc_client_id", default Some(&console::CLIENT_ID),
+        resolved |config| console::client_id(&config.http.console),
         "The console at that issuer: a public client with the redirect URI /console/signed-in of each node.";
-    CONSOLE_OIDC_SCOPE: Text = Text { what: "scopes separated by spaces" }, "console.oidc_scope", default Some(console::SCOPE),
+    CONSOLE_OIDC_SCOPE: Text = Text { what: "scopes separated by spaces" }, "console.oidc_scope", default Some(&console::SCOPE),
+        resolved |config| console::scope(&config.http.console),
         "The scopes that the console requests.";
 
-    LOG_FORMAT: Choice = Choice(&["text", "json"]), "log.format", default Some("text"),
+    LOG_FORMAT: Choice = Choice(&["text", "json"]), "log.format", default Some(&"text"),
         "Format of the log on stderr: text, or one JSON object per line.";
-    LOG_LEVEL: LogFilter = LogFilter, "log.level", default Some("info"),
+    LOG_LEVEL: LogFilter = LogFilter, "log.level", default Some(&"info"),
         "Minimum level of log messages, for all modules or for individual ones.";
 }
 

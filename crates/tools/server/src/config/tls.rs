@@ -1,6 +1,5 @@
 //! The settings of `tls`.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,34 +56,6 @@ impl TlsConfig {
         let keyring =
             files.map(|files| Keyring::load(node, files, self.clients, self.domain.clone()));
         Ok(keyring.transpose()?.map(Arc::new))
-    }
-
-    /// The value of the setting `tls.{name}`.
-    pub(crate) fn to_toml(&self, name: &str) -> Option<toml::Value> {
-        let node = self.files.as_ref().map(|files| &files.node);
-        let public = self.files.as_ref().and_then(|files| files.public.as_ref());
-        let file = |file: Option<&PathBuf>| match file {
-            Some(file) => file.display().to_string().into(),
-            None => toml::Value::from("off"),
-        };
-        Some(match name {
-            "certificate_file" => file(node.map(|files| &files.certificate)),
-            "key_file" => file(node.map(|files| &files.key)),
-            "ca_file" => file(self.files.as_ref().map(|files| &files.authorities)),
-            "public_certificate_file" => file(public.map(|files| &files.certificate)),
-            "public_key_file" => file(public.map(|files| &files.key)),
-            "client_certificates" => match self.clients {
-                ClientCertificates::Off => "off".into(),
-                ClientCertificates::Optional => "optional".into(),
-                ClientCertificates::Required => "required".into(),
-            },
-            "node_domain" => self.domain.any_node().into(),
-            "reload_ms" => {
-                let millis = i64::try_from(self.reload_interval.as_millis());
-                toml::Value::Integer(millis.unwrap_or(i64::MAX))
-            }
-            _ => return None,
-        })
     }
 }
 
