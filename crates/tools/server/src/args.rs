@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_of_another_name_is_the_same_program() {
+    fn link_with_another_name_runs_the_same_program() {
         for (program, name) in [
             ("/usr/local/bin/kavak", "kavak"),
             ("kavak", "kavak"),

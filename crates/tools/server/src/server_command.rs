@@ -15,8 +15,8 @@ use crate::exit::ServerExit;
 use crate::node::{self, NodeError, ReloadSignal, StopSignals};
 use crate::telemetry::{MetricsRecorder, start_logs};
 
-/// Time limit for busy threads to end after all tasks have ended.
-const RUNTIME_LIMIT: Duration = Duration::from_secs(1);
+/// Timeout for busy threads to end after all tasks have ended.
+const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) fn run(args: &ServerArgs, format: OutputFormat) -> ServerExit {
     let loaded = match sources(args).and_then(|sources| config::load(&sources)) {
@@ -59,7 +59,7 @@ fn start(config: &ServerConfig, supervised: bool) -> anyhow::Result<()> {
         Box::pin(node::run(config, recorder, stop_signals, reload_signal)).await?;
         anyhow::Ok(())
     });
-    runtime.shutdown_timeout(RUNTIME_LIMIT);
+    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     ended
 }
 

@@ -18,7 +18,7 @@ use rustix::process::{Pid, Resource, Rlimit, geteuid, prlimit};
 use tempfile::TempDir;
 
 /// Longer than anything here takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A command line in a directory of its own, without the variables of this process.
 fn flotilla(directory: &Path, arguments: &[&str]) -> Command {
@@ -110,7 +110,7 @@ impl Supervised {
     }
 
     fn wait_ready(&self) -> String {
-        let line = self.first_line.recv_timeout(PATIENCE);
+        let line = self.first_line.recv_timeout(TEST_TIMEOUT);
         line.unwrap_or_else(|error| panic!("not ready ({error}):\n{}", self.errors()))
     }
 
@@ -156,8 +156,8 @@ fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
             return found;
         }
         assert!(
-            started.elapsed() < PATIENCE,
-            "{what}: not after {PATIENCE:?}"
+            started.elapsed() < TEST_TIMEOUT,
+            "{what}: not after {TEST_TIMEOUT:?}"
         );
         thread::park_timeout(Duration::from_millis(10));
     }
@@ -169,17 +169,17 @@ fn get(address: &str, path: &str) -> io::Result<String> {
         stream,
         "GET {path} HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n"
     )?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    Ok(answer)
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    Ok(response)
 }
 
 fn http_address(ports: &[String]) -> String {
     format!("127.0.0.1:{}", ports[2].rsplit_once('=').unwrap().1)
 }
 
-/// Whether a process runs. One that has ended may stay in the table until somebody asks for its
-/// exit code, and an orphan has nobody.
+/// Whether a process runs. One that has ended may stay in the table until its parent reads its
+/// exit code, which may never happen for an orphan.
 fn is_alive(pid: u32) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     let state = stat
@@ -189,7 +189,7 @@ fn is_alive(pid: u32) -> bool {
 }
 
 #[test]
-fn printed_settings_are_settings() {
+fn printed_settings_are_accepted_as_a_file() {
     let directory = TempDir::new().unwrap();
     let (code, printed, _) = outcome(directory.path(), &["server", "--print-config"]);
     assert_eq!(code, Some(0));
@@ -207,7 +207,7 @@ fn printed_settings_are_settings() {
 }
 
 #[test]
-fn settings_that_make_no_sense_end_with_2_and_one_line() {
+fn invalid_settings_exit_with_2_and_one_line() {
     let directory = TempDir::new().unwrap();
     for arguments in [
         ["server", "--set=raft.hartbeat_ms=1"],
@@ -252,7 +252,7 @@ fn a_node_alone_gets_ready_and_stops_in_order() {
 }
 
 #[test]
-fn a_directory_with_a_config_json_serves_the_text_protocol_where_it_says() {
+fn config_json_sets_the_port_of_the_text_protocol() {
     let directory = TempDir::new().unwrap();
     let ports = free_ports();
     let (text, others) = ports.split_last().unwrap();
@@ -264,20 +264,23 @@ fn a_directory_with_a_config_json_serves_the_text_protocol_where_it_says() {
     let mut node = Supervised::node(directory.path(), others, &[]);
     assert_eq!(node.wait_ready(), "ready");
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     let order = r#"{"order_id":101}"#;
     write!(stream, "PUB orders 16\r\n{order}\r\nFETCH orders 0\r\n").unwrap();
     let expected = format!("OK 0\r\nMSG 0 16\r\n{order}");
-    let mut answers = vec![0; expected.len()];
-    stream.read_exact(&mut answers).unwrap();
-    assert_eq!(String::from_utf8(answers).unwrap(), expected);
+    let mut responses = vec![0; expected.len()];
+    stream.read_exact(&mut responses).unwrap();
+    assert_eq!(String::from_utf8(responses).unwrap(), expected);
     assert!(directory.path().join("messages").is_dir());
 
     node.signal("TERM");
     assert_eq!(node.wait_end().code(), Some(0), "{}", node.errors());
-    let mut last_words = String::new();
-    stream.read_to_string(&mut last_words).unwrap();
-    assert!(last_words.starts_with("ERR SHUTTING_DOWN "), "{last_words}");
+    let mut final_error = String::new();
+    stream.read_to_string(&mut final_error).unwrap();
+    assert!(
+        final_error.starts_with("ERR SHUTTING_DOWN "),
+        "{final_error}"
+    );
 }
 
 #[test]
@@ -346,9 +349,9 @@ fn a_peer_that_cannot_be_reached_is_named_with_the_reason() {
     });
 }
 
-/// Runs as somebody else if this is root, to whom nothing is denied.
+/// Runs as another user if this is root, which has all permissions.
 #[test]
-fn a_data_directory_of_somebody_else_is_refused_with_what_to_do() {
+fn data_directory_of_another_user_is_refused_with_a_remedy() {
     let directory = TempDir::new().unwrap();
     let data = directory.path().join("data");
     let lock = data.join("LOCK");
@@ -435,7 +438,7 @@ fn free_base_port() -> String {
 }
 
 #[test]
-fn a_cluster_for_trying_out_survives_a_node_and_leaves_nothing_behind() {
+fn dev_cluster_survives_a_node_failure_and_cleans_up() {
     let directory = TempDir::new().unwrap();
     let base = free_base_port();
     let arguments = ["dev", "--data-dir=d", "--base-port", &base];

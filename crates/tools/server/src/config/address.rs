@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn every_part_may_be_left_out() {
+    fn host_and_port_are_optional() {
         let host = |name: &str| Some(name.to_owned());
         assert_eq!(parsed("7400"), Some((None, Some(7400))));
         assert_eq!(
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn invalid_addresses_are_refused() {
         for text in [
             "",
             ":",

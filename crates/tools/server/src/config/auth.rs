@@ -138,7 +138,7 @@ impl WrittenIssuer {
             let key = settings::AUTH_ISSUERS.key;
             config.extra_roots_pem = read_file(key, file)?;
             let certificates = pem_certificates(&config.extra_roots_pem);
-            certificates.map_err(|fault| invalid(key, format!("{}: {fault}", file.display())))?;
+            certificates.map_err(|error| invalid(key, format!("{}: {error}", file.display())))?;
         }
         match config.validate() {
             Ok(()) => Ok(config),

@@ -103,8 +103,8 @@ fn broker_defaults_are_those_of_the_broker() {
     assert_eq!(broker.leader_balance_ms, theirs.leader_balance_ms);
     let memory_bytes = theirs.compaction_memory_bytes;
     assert_eq!(broker.compaction_memory_bytes, memory_bytes);
-    let patience_ms = theirs.leader_balance_patience_ms;
-    assert_eq!(broker.leader_balance_patience_ms, patience_ms);
+    let expected_ms = theirs.leader_balance_patience_ms;
+    assert_eq!(broker.leader_balance_patience_ms, expected_ms);
     assert_eq!(ours.broker.moves_max, theirs.moves_max);
     assert_eq!(
         ours.stop.drain_limit.as_millis(),
@@ -113,7 +113,7 @@ fn broker_defaults_are_those_of_the_broker() {
 }
 
 #[test]
-fn connection_defaults_are_the_limits_of_the_types() {
+fn connection_defaults_equal_the_documented_limits() {
     let ours = Case::new().config().connections;
     assert_eq!(ours.connections_max, GRPC_CONNECTIONS_MAX);
     assert_eq!(
@@ -175,7 +175,7 @@ fn an_unknown_key_is_refused_with_the_nearest_one() {
 }
 
 #[test]
-fn a_bad_value_is_refused_with_its_place_and_what_is_taken() {
+fn invalid_value_is_refused_with_its_source_and_the_expected_form() {
     let cases = [
         (
             "[node]\nid = 0\n",
@@ -366,7 +366,7 @@ fn a_cluster_can_be_listed_in_one_line() {
 }
 
 #[test]
-fn a_node_on_every_interface_must_say_where_it_is_reached() {
+fn wildcard_listen_address_requires_an_advertised_address() {
     let open = Case::new().set("listen.host", "0.0.0.0");
     let refusal = open.refusal();
     assert!(
@@ -396,7 +396,7 @@ fn the_cluster_id_follows_from_the_name_alone() {
 }
 
 #[test]
-fn what_is_printed_can_be_read_and_means_the_same() {
+fn printed_settings_round_trip() {
     let config = Case::new()
         .given(THREE_NODES)
         .set("broker.leader_balance_ms", "off")
@@ -420,7 +420,7 @@ fn what_is_printed_can_be_read_and_means_the_same() {
 }
 
 #[test]
-fn a_directory_with_a_config_json_works_as_it_is() {
+fn existing_config_json_is_used_unchanged() {
     let file =
         r#"{"server": {"host": "localhost", "port": 9090}, "storage": {"path": "./messages"}}"#;
     let case = Case::new().with("config.json", file);
@@ -449,7 +449,7 @@ fn a_directory_with_a_config_json_works_as_it_is() {
 }
 
 #[test]
-fn a_file_that_is_given_is_read_as_its_ending_says() {
+fn file_extension_selects_the_format() {
     let given = |name: &str, text: &str| {
         let mut case = Case::new().with(name, text);
         case.sources.file = Some(case.directory.path().join(name));
@@ -466,7 +466,7 @@ fn a_file_that_is_given_is_read_as_its_ending_says() {
 }
 
 #[test]
-fn a_directory_with_a_config_yaml_works_as_it_is() {
+fn existing_config_yaml_is_used_unchanged() {
     let file = r#"# config.yaml
 server:
   grpc_port: "9000"
@@ -494,9 +494,9 @@ repositories:
 /// Goal: a broken file that may belong to another program is reported and does not stop the start, unless it is asked
 /// for by name.
 #[test]
-fn a_broken_file_that_nobody_named_is_not_used() {
+fn invalid_implicit_file_is_ignored() {
     let twice = r#"{"server": {"port": 9090, "port": 9091}}"#;
-    for (name, text, fault) in [
+    for (name, text, reason) in [
         ("config.json", "{", "config.json is not valid JSON"),
         ("config.json", twice, "duplicate key \"port\""),
         (
@@ -510,15 +510,15 @@ fn a_broken_file_that_nobody_named_is_not_used() {
         let [warning] = &loaded.warnings[..] else {
             panic!("{:?}", loaded.warnings);
         };
-        assert!(warning.contains(fault), "{warning}");
+        assert!(warning.contains(reason), "{warning}");
         assert!(warning.ends_with("it is not used"), "{warning}");
         let refusal = named(name, text.as_bytes()).refusal();
-        assert!(refusal.contains(fault), "{refusal}");
+        assert!(refusal.contains(reason), "{refusal}");
     }
 }
 
 #[test]
-fn a_key_that_is_there_twice_is_refused_in_every_language() {
+fn duplicate_keys_are_refused_in_every_format() {
     for (name, text) in [
         ("own.json", r#"{"node": {"id": 1, "id": 2}}"#),
         ("own.yaml", "node:\n  id: 1\n  id: 2\n"),
@@ -567,7 +567,7 @@ fn issuers_are_a_list_of_tables_in_a_file() {
 }
 
 #[test]
-fn a_certificate_comes_with_its_key_and_an_authority() {
+fn certificate_requires_a_key_and_an_authority() {
     let missing = |set: &[&str]| {
         let keys = set.iter().map(|name| format!("tls.{name}"));
         let case = keys.fold(Case::new(), |case, key| case.set(&key, "file.pem"));
@@ -628,7 +628,7 @@ fn a_config_json_of_another_program_is_left_alone() {
 }
 
 #[test]
-fn a_file_that_nobody_named_opens_no_port_to_other_machines() {
+fn implicit_file_opens_no_port_to_other_machines() {
     let everywhere = r#"{"server": {"host": "0.0.0.0", "port": 9090}}"#;
     let loaded = Case::new().with("config.json", everywhere).load();
     assert_eq!(loaded.config.listen.text.to_string(), "127.0.0.1:9090");
@@ -686,7 +686,7 @@ auth:
 }
 
 #[test]
-fn files_are_read_as_windows_saves_them() {
+fn windows_encodings_are_accepted() {
     for (name, text) in [
         ("a.toml", "[node]\r\nid = 7\r\n"),
         ("a.yaml", "node:\r\n  id: 7\r\n"),
@@ -741,7 +741,7 @@ fn files_may_name_variables_and_the_home_directory() {
 }
 
 #[test]
-fn lists_of_nodes_are_read_as_people_write_them() {
+fn node_lists_tolerate_spaces_and_trailing_commas() {
     let nodes = " 1 = node1:7401 , 2=node2/ outside:9001,\n";
     let config = Case::new().set("cluster.nodes", nodes).config();
     assert_eq!(config.cluster.nodes[1].peer.to_string(), "node2:7401");

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_of_others_are_left_alone() {
+    fn unrelated_variables_are_ignored() {
         let names = [
             "PATH",
             "FLOTILLA_BOOTSTRAP",

@@ -25,7 +25,8 @@ impl KafkaPort {
     pub(super) fn resolve(
         checked: &Checked,
         node: NodeId,
-        (listen, client): (&ListenConfig, &HostPort),
+        listen: &ListenConfig,
+        client: &HostPort,
     ) -> Result<Self, ConfigError> {
         let main = (
             &listen.kafka,

@@ -32,7 +32,7 @@ use crate::telemetry::{LogConfig, LogFormat};
 /// The default of `http.header_timeout_ms`.
 const HTTP_HEADER_TIMEOUT: Duration = Duration::from_secs(15);
 /// Longer than the idle timeout of most load balancers.
-const HTTP_IDLE_LIMIT: Duration = Duration::from_secs(75);
+const HTTP_IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// The namespace in which cluster IDs are derived from cluster names. It must never change.
 const CLUSTER_ID_NAMESPACE: uuid::Uuid =
@@ -63,7 +63,7 @@ pub(crate) struct ServerConfig {
     pub(crate) secrets_directory: PathBuf,
     /// The content of `secrets.key_file`.
     pub(crate) secret_keys: Option<SecretKeys>,
-    /// Time limit for publishing a record over HTTP or the text protocol.
+    /// Timeout for publishing a record over HTTP or the text protocol.
     pub(crate) publish_limit: Duration,
     pub(crate) monitor: MonitorConfig,
     pub(crate) has_audit_log: bool,
@@ -107,7 +107,7 @@ pub(crate) struct StopConfig {
 pub(crate) struct ConnectionLimits {
     /// Open connections.
     pub(crate) connections_max: usize,
-    /// Time limit for the HTTP/2 preface of a new connection.
+    /// Timeout for the HTTP/2 preface of a new connection.
     pub(crate) handshake_limit: Duration,
 }
 
@@ -137,7 +137,7 @@ impl ServerConfig {
             listed
         };
         let text = text(checked, &listen);
-        let kafka = KafkaPort::resolve(checked, node, (&listen, &addresses.client))?;
+        let kafka = KafkaPort::resolve(checked, node, &listen, &addresses.client)?;
         let written_auth = WrittenAuth::read(checked);
         let tls = TlsConfig::resolve(checked)?;
         // `--check-config` must report invalid certificates.
@@ -399,7 +399,7 @@ fn http(checked: &Checked) -> HttpConfig {
     let idle_limit = checked.optional(&settings::HTTP_IDLE_LIMIT_MS);
     // In earlier releases, the header timeout also limited idle connections. A configured value still does.
     let idle_limit_default = if header_timeout == HTTP_HEADER_TIMEOUT {
-        HTTP_IDLE_LIMIT
+        HTTP_IDLE_TIMEOUT
     } else {
         header_timeout
     };

@@ -32,7 +32,8 @@ pub(super) struct Child {
 impl Child {
     /// Starts the node at `index` of the plan. Its events are sent to `events` by tasks that end with the process.
     pub(super) fn start(
-        (index, node): (usize, &NodePlan),
+        index: usize,
+        node: &NodePlan,
         events: &mpsc::Sender<Event>,
         tasks: &mut JoinSet<()>,
     ) -> io::Result<Self> {
@@ -53,7 +54,7 @@ impl Child {
         tasks.spawn(async move {
             let (name, log) = (node.name(), node.log_file());
             let log = copy_log(name.clone(), stderr, &log);
-            let ready = tell_ready(index, stdout, &events);
+            let ready = report_ready(index, stdout, &events);
             let ended = async {
                 tokio::select! {
                     ended = process.wait() => ended,
@@ -108,7 +109,7 @@ fn command(node: &NodePlan) -> io::Result<Command> {
     Ok(command)
 }
 
-async fn tell_ready(index: usize, stdout: ChildStdout, events: &mpsc::Sender<Event>) {
+async fn report_ready(index: usize, stdout: ChildStdout, events: &mpsc::Sender<Event>) {
     let mut lines = BufReader::new(stdout).lines();
     while let Ok(Some(line)) = lines.next_line().await {
         if line == "ready" {

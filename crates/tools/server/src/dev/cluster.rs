@@ -12,10 +12,10 @@ use super::plan::Plan;
 use super::say;
 use crate::node::StopSignals;
 
-/// Time limit for all nodes to stop before they are killed.
-const STOP_LIMIT: Duration = Duration::from_secs(30);
+/// Timeout for all nodes to stop before they are killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay before a node is restarted. It limits the rate of restarts if a node cannot start.
-const RESTART_PAUSE: Duration = Duration::from_millis(500);
+const RESTART_DELAY: Duration = Duration::from_millis(500);
 const EVENTS_MAX: usize = 64;
 
 #[derive(Debug, thiserror::Error)]
@@ -112,7 +112,7 @@ impl Cluster {
                 Event::Ended(index, ended) => {
                     self.on_ended(index, &ended)?;
                     if self.restart {
-                        tokio::time::sleep(RESTART_PAUSE).await;
+                        tokio::time::sleep(RESTART_DELAY).await;
                         self.start(index)?;
                     }
                 }
@@ -122,13 +122,12 @@ impl Cluster {
 
     fn start(&mut self, index: usize) -> Result<(), DevError> {
         let node = &self.plan.nodes[index];
-        let child =
-            Child::start((index, node), &self.events, &mut self.tasks).map_err(|source| {
-                DevError::Start {
-                    name: node.name(),
-                    source,
-                }
-            })?;
+        let child = Child::start(index, node, &self.events, &mut self.tasks).map_err(|source| {
+            DevError::Start {
+                name: node.name(),
+                source,
+            }
+        })?;
         self.nodes[index] = NodeState::Starting(child);
         Ok(())
     }
@@ -200,7 +199,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Stops all nodes. Kills the remaining ones after [`STOP_LIMIT`] or a second stop signal.
+    /// Stops all nodes. Kills the remaining ones after [`STOP_TIMEOUT`] or a second stop signal.
     async fn stop(mut self, stop_signals: &mut StopSignals) -> Result<(), DevError> {
         let running = self.nodes.drain(..).filter_map(NodeState::into_child);
         let kills: Vec<_> = running.map(Child::stop).collect();
@@ -220,7 +219,7 @@ impl Cluster {
         tokio::select! {
             () = &mut all_ended => return Ok(()),
             () = stop_signals.stop() => {}
-            () = tokio::time::sleep(STOP_LIMIT) => say("the nodes did not stop in time"),
+            () = tokio::time::sleep(STOP_TIMEOUT) => say("the nodes did not stop in time"),
         }
         for kill in kills {
             kill.cancel();

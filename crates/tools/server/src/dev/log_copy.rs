@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn warnings_errors_and_strange_lines_are_shown() {
+    fn warnings_errors_and_unknown_lines_are_shown() {
         let line = |level: &str| format!("2026-01-02T03:04:05.678901Z {level} flotilla: something");
         assert!(matters(&line(" WARN")));
         assert!(matters(&line("ERROR")));

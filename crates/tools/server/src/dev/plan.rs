@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn every_node_gets_settings_that_a_server_takes() {
+    fn planned_node_settings_are_valid() {
         let directory = tempfile::tempdir().unwrap();
         let more = ["--base-port", "17400", "--set", "raft.heartbeat_ms=50"];
         let plan = plan(directory.path(), &more).unwrap();
@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_of_three_nodes_does_not_become_one_of_five() {
+    fn node_count_of_an_existing_directory_cannot_change() {
         let directory = tempfile::tempdir().unwrap();
         for node in 1..=3 {
             fs::create_dir(directory.path().join(format!("node-{node}"))).unwrap();

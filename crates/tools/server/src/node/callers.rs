@@ -17,7 +17,7 @@ use tower::util::BoxCloneSyncService;
 /// A placeholder for the address of the node. It is never resolved, because calls go to the broker directly.
 const THIS_NODE: &str = "this-node:1";
 /// Delay between attempts to connect to the broker.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Authenticates callers through the broker.
 #[derive(Default)]
@@ -67,7 +67,8 @@ pub(super) async fn connect(broker: Broker, stop: &CancellationToken) -> Option<
             Ok(client) => return Some(client),
             Err(error) => {
                 tracing::debug!(%error, "the broker of this node does not answer yet");
-                stop.run_until_cancelled(tokio::time::sleep(PAUSE)).await;
+                stop.run_until_cancelled(tokio::time::sleep(RETRY_DELAY))
+                    .await;
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The connections of one gRPC port. A connection that sends no HTTP/2 preface within a time limit is closed.
+//! The connections of one gRPC port. A connection that sends no HTTP/2 preface within a timeout is closed.
 
 use std::io;
 use std::pin::Pin;
@@ -44,7 +44,8 @@ struct Handshake {
 /// Accepts connections while the stream is polled.
 pub(super) fn accept(
     port: &'static str,
-    (listener, security): (TcpListener, Security),
+    listener: TcpListener,
+    security: Security,
     limits: ConnectionLimits,
 ) -> impl Stream<Item = io::Result<GrpcConnection>> {
     describe_gauge!(OPEN, "Open connections to a gRPC port");
@@ -215,12 +216,12 @@ mod tests {
             connections_max,
             handshake_limit,
         };
-        let accepted = accept("test", (listener, Security::default()), limits);
+        let accepted = accept("test", listener, Security::default(), limits);
         (address, Box::pin(accepted))
     }
 
     #[tokio::test]
-    async fn one_connection_too_many_is_told_why_in_http_2() {
+    async fn connection_over_the_limit_gets_an_http_2_error() {
         let (address, mut accepted) = port(0, Duration::from_secs(60)).await;
         let mut client = TcpStream::connect(address).await.unwrap();
         let mut said = Vec::new();
@@ -238,7 +239,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_that_does_not_introduce_itself_is_closed() {
+    async fn connection_without_a_preface_is_closed() {
         let (address, mut accepted) = port(8, Duration::from_millis(20)).await;
         for words in [&b""[..], b"PRI * HTTP"] {
             let mut silent = TcpStream::connect(address).await.unwrap();
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_that_has_introduced_itself_may_be_silent() {
+    async fn connection_may_be_idle_after_the_preface() {
         let (address, mut accepted) = port(8, Duration::from_millis(1)).await;
         let mut client = TcpStream::connect(address).await.unwrap();
         let mut connection = accepted.next().await.unwrap().unwrap();
@@ -264,7 +265,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_first_byte_can_be_looked_at_and_is_still_read() {
+    async fn peeked_first_byte_is_still_read() {
         let (address, mut accepted) = port(8, Duration::from_secs(60)).await;
         let mut client = TcpStream::connect(address).await.unwrap();
         client.write_all(b"PRI").await.unwrap();

@@ -41,10 +41,10 @@ impl GrpcPort {
         self.stop.cancel();
     }
 
-    /// Waits for requests in progress, and closes the remaining connections after the time limit.
-    pub(super) async fn finish(mut self, limit: Duration) {
+    /// Waits for requests in progress, and closes the remaining connections after the timeout.
+    pub(super) async fn finish(mut self, timeout: Duration) {
         self.stop.cancel();
-        if tokio::time::timeout(limit, &mut self.serving)
+        if tokio::time::timeout(timeout, &mut self.serving)
             .await
             .is_err()
         {

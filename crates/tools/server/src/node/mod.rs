@@ -63,6 +63,7 @@ pub(crate) async fn run(
     open_files::raise_limit();
     warn_of_open_ports(config);
     let keyring = config.tls.load(config.node)?;
+    let keyring = keyring.as_ref();
     let ports = Ports::reserve(&config.listen).await?;
     let status = Arc::new(Status::new(config));
     let tasks = TaskTracker::new();
@@ -79,30 +80,29 @@ pub(crate) async fn run(
     );
     let connect = http.kafka_connect(status.clone());
     let servers = [(http, Some(ports.http)), (connect, ports.connect)];
-    open_http_ports(servers, keyring.as_ref(), (&tasks, &last))?;
+    open_http_ports(servers, keyring, &tasks, &last)?;
     tasks.spawn(keep_metrics_small(recorder, last.clone()));
 
-    keep_certificates_fresh(config, (keyring.clone(), reload_signal), (&tasks, &last));
+    keep_certificates_fresh(config, keyring.cloned(), reload_signal, &tasks, &last);
 
-    let grpc_ports = (ports.client, ports.peer);
-    let tracer = start_tracing(config, (&tasks, &last))?;
+    let tracer = start_tracing(config, &tasks, &last)?;
     let mut node =
-        RunningNode::start(config, grpc_ports, keyring.as_ref(), tracer, &status).await?;
+        RunningNode::start(config, ports.client, ports.peer, keyring, tracer, &status).await?;
     authenticator.begin(node.broker());
-    observation.report_to(&node.broker(), config, keyring.clone());
+    observation.report_to(&node.broker(), config, keyring.cloned());
     let serving = CancellationToken::new();
-    let delivering = start_inner(
+    let delivering = start_internal_clients(
         config,
-        (callers.clone(), &node),
+        callers.clone(),
+        &node,
         observation.monitor,
         serving.clone(),
     );
     let text_backend = Arc::new(ClientBackend::new(callers.clone()));
     let text = TextServer::new(config.text.clone(), text_backend);
-    let text_security = security(keyring.as_ref(), PortKind::Text);
+    let text_security = security(keyring, PortKind::Text);
     tasks.spawn(text.serve(ports.text.listen()?, text_security, serving.clone()));
-    let kafka = (config, ports.kafka, &callers);
-    open_kafka_ports(kafka, keyring.as_ref(), (&tasks, &serving))?;
+    open_kafka_ports(config, ports.kafka, &callers, keyring, &tasks, &serving)?;
     // All ports must accept connections before the node is reported as ready.
     status.running(node.parts());
     let (joined, audience) = (node.joined(), stop_signals.audience());
@@ -135,7 +135,8 @@ pub(crate) async fn run(
 /// `None` if tracing is off.
 fn start_tracing(
     config: &ServerConfig,
-    (tasks, stop): (&TaskTracker, &CancellationToken),
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
 ) -> Result<Option<Tracer>, NodeError> {
     let Some(tracing) = &config.tracing else {
         return Ok(None);
@@ -149,17 +150,19 @@ fn start_tracing(
 /// Reloads the certificates periodically, and at a signal.
 fn keep_certificates_fresh(
     config: &ServerConfig,
-    (keyring, signal): (Option<Arc<Keyring>>, ReloadSignal),
-    (tasks, stop): (&TaskTracker, &CancellationToken),
+    keyring: Option<Arc<Keyring>>,
+    signal: ReloadSignal,
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
 ) {
     let reload = keyring.map(|keyring| {
-        let look = Arc::default();
+        let reload_now = Arc::default();
         tasks.spawn(keyring.keep_fresh(
             config.tls.reload_interval,
-            Arc::clone(&look),
+            Arc::clone(&reload_now),
             stop.clone(),
         ));
-        look
+        reload_now
     });
     tasks.spawn(
         stop.clone()
@@ -171,7 +174,8 @@ fn keep_certificates_fresh(
 fn open_http_ports(
     servers: [(HttpServer, Option<ReservedPort>); 2],
     keyring: Option<&Arc<Keyring>>,
-    (tasks, stop): (&TaskTracker, &CancellationToken),
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
 ) -> Result<(), NodeError> {
     for (server, port) in servers {
         let Some(port) = port else {
@@ -185,9 +189,12 @@ fn open_http_ports(
 
 /// Opens the configured ports for Kafka's clients.
 fn open_kafka_ports(
-    (config, ports, callers): (&ServerConfig, Vec<(KafkaListener, ReservedPort)>, &Callers),
+    config: &ServerConfig,
+    ports: Vec<(KafkaListener, ReservedPort)>,
+    callers: &Callers,
     keyring: Option<&Arc<Keyring>>,
-    (tasks, stop): (&TaskTracker, &CancellationToken),
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
 ) -> Result<(), NodeError> {
     for (listener, port) in ports {
         let config = KafkaConfig {
@@ -201,9 +208,10 @@ fn open_kafka_ports(
     Ok(())
 }
 
-fn start_inner(
+fn start_internal_clients(
     config: &ServerConfig,
-    (callers, node): (Callers, &RunningNode),
+    callers: Callers,
+    node: &RunningNode,
     monitor: Arc<Monitor>,
     stop: CancellationToken,
 ) -> JoinHandle<()> {
@@ -216,13 +224,14 @@ fn start_inner(
         secrets_directory: config.secrets_directory.clone(),
         secret_keys: config.secret_keys.clone(),
     };
-    tokio::spawn(serve_inner((callers, broker), push, monitor, stop))
+    tokio::spawn(run_internal_clients(callers, broker, push, monitor, stop))
 }
 
-/// Serves what uses the broker as a client does: the HTTP port, the text port, push delivery, scheduled
+/// Runs the parts that are clients of the broker: the HTTP port, the text port, push delivery, scheduled
 /// messages, change capture and the monitor.
-async fn serve_inner(
-    (callers, broker): (Callers, Broker),
+async fn run_internal_clients(
+    callers: Callers,
+    broker: Broker,
     push: PushConfig,
     monitor: Arc<Monitor>,
     stop: CancellationToken,

@@ -64,7 +64,7 @@ impl Observation {
         })
     }
 
-    /// Lets the broker answer `DescribeNodes`.
+    /// Lets the broker respond to `DescribeNodes`.
     pub(super) fn report_to(
         &self,
         broker: &Broker,

@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everything_that_is_allowed_is_used() {
+    fn open_file_limit_is_raised_to_the_maximum() {
         raise_limit();
         let limit = getrlimit(Resource::Nofile);
         assert_eq!(limit.current, limit.maximum);

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_connects_to_a_port_that_is_only_reserved() {
+    async fn reserved_port_refuses_connections() {
         let reserved = ReservedPort::new(listen(0)).await.unwrap();
         let address = reserved.socket.local_addr().unwrap();
         assert!(tokio::net::TcpStream::connect(address).await.is_err());

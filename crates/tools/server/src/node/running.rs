@@ -23,8 +23,8 @@ use super::status::{Parts, Status};
 use super::{connections, data_directory, peer_links};
 use crate::config::{ServerConfig, StopConfig};
 
-/// Time limit for clients and peers to read the last responses.
-const PEER_LIMIT: Duration = Duration::from_millis(200);
+/// Timeout for clients and peers to read the last responses.
+const PORT_CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 
 const CLIENT_PORT: &str = "listen.client";
 const PEER_PORT: &str = "listen.peer";
@@ -40,10 +40,11 @@ pub(super) struct RunningNode {
 }
 
 impl RunningNode {
-    /// Starts everything. The ports are those for clients and for peers.
+    /// Starts everything.
     pub(super) async fn start(
         config: &ServerConfig,
-        (client_port, peer_port): (ReservedPort, ReservedPort),
+        client_port: ReservedPort,
+        peer_port: ReservedPort,
         keyring: Option<&Arc<Keyring>>,
         tracer: Option<Tracer>,
         status: &Status,
@@ -88,7 +89,8 @@ impl RunningNode {
                 peer_links::take_out(
                     connections::accept(
                         PEER_PORT,
-                        (peer_port.listen()?, security(keyring, PortKind::Peer)),
+                        peer_port.listen()?,
+                        security(keyring, PortKind::Peer),
                         config.connections,
                     ),
                     peer_links::Sorter {
@@ -103,7 +105,8 @@ impl RunningNode {
                 broker.public_routes(),
                 connections::accept(
                     CLIENT_PORT,
-                    (client_port.listen()?, security(keyring, PortKind::Client)),
+                    client_port.listen()?,
+                    security(keyring, PortKind::Client),
                     config.connections,
                 ),
             ),
@@ -153,14 +156,14 @@ impl RunningNode {
         }
     }
 
-    /// Stops all parts in order. Each step has a time limit, after which the next one starts.
+    /// Stops all parts in order. Each step has a timeout, after which the next one starts.
     pub(super) async fn stop(self, limits: StopConfig) {
         self.client_port.stop_accepting();
         self.broker.shutdown().await;
         // The broker has ended its streams. Only responses that clients do not read can remain.
-        self.client_port.finish(PEER_LIMIT).await;
+        self.client_port.finish(PORT_CLOSE_TIMEOUT).await;
         self.raft.shutdown(limits.handover_limit).await;
-        self.peer_port.finish(PEER_LIMIT).await;
+        self.peer_port.finish(PORT_CLOSE_TIMEOUT).await;
         let storage = self.storage;
         if let Err(error) = spawn_blocking(move || storage.close()).await {
             tracing::error!(%error, "closing the storage failed");

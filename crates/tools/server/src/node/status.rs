@@ -253,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_reaches_nobody_is_unhealthy() {
+    fn node_without_reachable_peers_is_unhealthy() {
         assert_eq!(check_peers(2, 2).outcome, CheckOutcome::Healthy);
         assert_eq!(check_peers(2, 6).outcome, CheckOutcome::Degraded);
         assert_eq!(check_peers(1, 2).outcome, CheckOutcome::Degraded);
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_disk_shows() {
+    fn slow_disk_is_reported() {
         let outcome = |stalled, slow| {
             let check = check_journal(Duration::from_secs(stalled), Duration::from_secs(slow));
             check.outcome

@@ -55,7 +55,7 @@ pub(crate) fn start_logs(config: &LogConfig) {
     }
 }
 
-/// Whether a text is a valid filter: a level, or directives like `info,flotilla_raft=debug`.
+/// Whether a string is a valid filter: a level, or directives like `info,flotilla_raft=debug`.
 pub(crate) fn is_log_filter(text: &str) -> bool {
     text.split(',').all(|directive| {
         let level = directive
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_and_directives_are_filters_and_misspelt_ones_are_not() {
+    fn log_filters_are_validated() {
         for filter in [
             "info",
             "WARN",
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn libraries_are_quiet_unless_they_are_asked_for() {
+    fn library_logs_are_off_unless_enabled() {
         use tracing::Level;
         assert!(!filter("debug").would_enable("openraft::core", &Level::ERROR));
         assert!(filter("debug").would_enable("flotilla_raft::node", &Level::DEBUG));

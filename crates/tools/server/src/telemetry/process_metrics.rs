@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_system_tells_memory_and_processor_time() {
+    fn process_memory_and_cpu_time_are_reported() {
         let bytes = resident_bytes().unwrap();
         assert!((1 << 20..1 << 40).contains(&bytes), "{bytes}");
         assert!(processor_seconds().is_some());
