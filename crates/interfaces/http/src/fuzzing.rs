@@ -6,11 +6,13 @@ use axum::extract::Query;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use flotilla_client::{ConsumerRecord, FetchOptions, Publication, TopicName};
 
-use crate::positions::Positions;
+use crate::extract;
 use crate::problem::Problem;
-use crate::record::{NewRecord, RecordBody};
-use crate::records::{FetchQuery, read_record, split_array, split_lines};
-use crate::{publish, record};
+use crate::routes::records::fetch::FetchQuery;
+use crate::routes::records::positions::Positions;
+use crate::routes::records::publish;
+use crate::routes::records::publish_many::{read_record, split_array, split_lines};
+use crate::routes::records::record::{NewRecord, RecordBody};
 
 /// Parses the records of a JSON array.
 pub fn read_array(body: &[u8]) -> Result<Vec<Result<Publication, String>>, String> {
@@ -56,7 +58,7 @@ pub fn read_query(query: &str) -> Result<FetchOptions, String> {
 
 /// Parses a time to milliseconds since 1970.
 pub fn read_time(text: &str) -> Result<i64, String> {
-    let time = record::read_time(text).map_err(told)?;
+    let time = extract::read_time(text).map_err(told)?;
     Ok(time.as_millis())
 }
 

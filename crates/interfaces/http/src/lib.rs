@@ -1,65 +1,50 @@
-//! The HTTP port.
+//! The HTTP port, and the port for Kafka Connect's REST interface.
+//!
+//! Handlers call the cluster through the public client, with the rights of the caller. This crate does not know the
+//! broker, Raft or storage.
 //!
 //! ```text
-//!   curl ──► accept ──► routes ──┬── /publish, /v1/…, /broker/…   requests of authenticated callers, over the client
-//!            limits              ├── /openapi.json                description of the API
-//!                                ├── /console                     the web console
-//!                                ├── /metrics                     metrics of the process
-//!                                ├── /livez /readyz /health       status of the node
-//!                                └── anything else                ROUTE_NOT_FOUND
+//!   server ──► middleware ──┬── routes ──┬── /publish, /v1/…, /broker/…   requests of authenticated callers
+//!                           │            ├── /openapi.json                description of the API
+//!                           │            ├── /metrics                     metrics of the process
+//!                           │            ├── /livez /readyz /health       status of the node
+//!                           │            └── /console                     the web console
+//!                           └── connect ──── /connectors, …               on a port of its own
 //! ```
+//!
+//! A module uses only modules below it in this table.
+//!
+//! | Module | Content |
+//! |---|---|
+//! | `server` | Connections, with their limits and timeouts |
+//! | `routes` | The table of routes, and the handlers of each resource |
+//! | `connect` | The routes and handlers of Kafka Connect's REST interface |
+//! | `extract` | The caller, the path, the query and the body of a request, as parameters of handlers |
+//! | `state` | The state that all handlers share |
+//! | `config` | The configuration of the port |
+//! | `console` | The files of the web console |
+//! | `middleware` | Metrics of requests, and the check of origins |
+//! | `body` | Reads and decompresses request bodies, with limited memory |
+//! | `status` | The status that the node provides |
+//! | `problem` | Errors as problem details, and their HTTP statuses |
 
-mod access;
-mod activity;
-mod all_partitions;
-mod answer_body;
-mod at_most;
 mod body;
-mod cluster;
-mod cluster_bodies;
+mod config;
 mod connect;
-mod connection;
-mod connections;
-mod connector_body;
-mod connectors;
 mod console;
-mod encoding;
-mod examinations;
 mod extract;
-mod from_object;
 #[doc(hidden)]
 pub mod fuzzing;
-mod groups;
-mod health;
-mod history;
-mod json_payload;
-mod meters;
-mod metrics;
-mod origins;
-mod port;
-mod positions;
+mod middleware;
 mod problem;
-mod publish;
-mod record;
-mod records;
-mod scheduled;
-mod schemas;
-mod search;
-mod service_bodies;
-mod service_messages;
-mod services;
-mod stall;
+mod routes;
+mod server;
 mod state;
 mod status;
-mod streams;
-mod subscription_answers;
-mod subscription_body;
-mod subscriptions;
-mod tail;
-mod topics;
-mod trace;
 
+pub use config::HttpConfig;
 pub use console::{ConsoleConfig, ConsoleOidc};
-pub use origins::AllowedOrigins;
-pub use port::{HttpConfig, HttpServer, MetricsText};
+pub use middleware::origins::AllowedOrigins;
+pub use routes::MetricsText;
+pub use server::HttpServer;
 pub use status::{Check, CheckOutcome, NodeStatus, StatusReport};

@@ -1,6 +1,5 @@
 //! Errors as problem details (RFC 9457), with a code that never changes its meaning.
 
-use flotilla_ingress::{AuthenticationError, told_errors};
 use std::borrow::Cow;
 
 use axum::Json;
@@ -8,17 +7,16 @@ use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use flotilla_client::{ClientError, ErrorCode};
-use flotilla_types::ErrorChain;
-use flotilla_types::NameError;
+use flotilla_ingress::{AuthenticationError, told_errors};
+use flotilla_types::{ErrorChain, NameError};
 use serde::Serialize;
 use utoipa::ToSchema;
-
-use crate::encoding;
-use crate::meters::Outcome;
 
 const MEDIA_TYPE: &str = "application/problem+json";
 /// The value of `Retry-After`, in seconds.
 const RETRY_AFTER: &str = "1";
+/// The encodings of request bodies that the port accepts, in the format of `Accept-Encoding`.
+pub(crate) const ACCEPTED_ENCODINGS: &str = "gzip, deflate, zstd";
 
 /// The codes of errors that only the HTTP port returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +45,10 @@ pub(crate) struct Problem {
 /// The message of a problem, as an extension of its response. An interface with another format of errors uses it.
 #[derive(Clone, Debug)]
 pub(crate) struct ProblemMessage(pub(crate) String);
+
+/// The error code of a response.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Outcome(pub(crate) &'static str);
 
 /// An error as problem details (RFC 9457).
 #[derive(Debug, Serialize, ToSchema)]
@@ -267,7 +269,7 @@ impl IntoResponse for Problem {
             headers.insert(header::WWW_AUTHENTICATE, challenge);
         }
         if code == ProblemCode::UnsupportedEncoding.as_str() {
-            let accepted = HeaderValue::from_static(encoding::ACCEPTED);
+            let accepted = HeaderValue::from_static(ACCEPTED_ENCODINGS);
             headers.insert(header::ACCEPT_ENCODING, accepted);
         }
         if code == ProblemCode::BodyTimeout.as_str() || code == ProblemCode::BodyTooLarge.as_str() {

@@ -6,10 +6,8 @@ use axum::http::{HeaderMap, header};
 use flate2::read::MultiGzDecoder;
 use flate2::{Decompress, FlushDecompress, Status};
 
-use crate::problem::{Problem, ProblemCode};
+use crate::problem::{ACCEPTED_ENCODINGS, Problem, ProblemCode};
 
-/// The accepted encodings, in the format of `Accept-Encoding`.
-pub(crate) const ACCEPTED: &str = "gzip, deflate, zstd";
 /// Maximum window size of Zstandard, as a power of two: 8 MiB, the limit of browsers (RFC 9659).
 const ZSTD_WINDOW_LOG_MAX: u32 = 23;
 
@@ -42,7 +40,9 @@ impl ContentCoding {
             ["zstd"] => Ok(Some(Self::Zstd)),
             _ => Err(Problem::new(
                 ProblemCode::UnsupportedEncoding,
-                format!("Content-Encoding is {written:?}: send one of {ACCEPTED}, or none"),
+                format!(
+                    "Content-Encoding is {written:?}: send one of {ACCEPTED_ENCODINGS}, or none"
+                ),
             )),
         }
     }

@@ -1,6 +1,8 @@
 //! Reads complete request bodies, with limits for size, time and the total memory of all bodies. The size limit also
 //! applies to decompressed bodies.
 
+mod encoding;
+
 use std::io::Read;
 use std::pin::pin;
 use std::sync::Arc;
@@ -15,7 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use crate::encoding::{ContentCoding, Unpacking};
+use self::encoding::{ContentCoding, Unpacking};
 use crate::problem::{Problem, ProblemCode};
 
 /// Amount of shared memory that is reserved at a time.

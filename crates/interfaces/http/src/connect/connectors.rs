@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use super::bodies::{self, InfoBody, StatusBody};
 use super::errors::invalid_config;
 use super::file::{name_in, refuse_other_name};
-use super::{known_name, new_name, warnings};
-use crate::extract::{Caller, InPath, InQuery};
+use super::{known_name, warnings};
+use crate::extract::{Caller, InPath, InQuery, work_name};
 use crate::problem::Problem;
 
 #[derive(Serialize)]
@@ -123,7 +123,7 @@ pub(super) async fn replace(
     file: ConnectorFile,
 ) -> Result<Response, Problem> {
     refuse_other_name(&file, &name)?;
-    let name = new_name(&name)?;
+    let name = work_name(&name)?;
     let admin = caller.client.admin();
     let change = ConnectorChange {
         set: file.properties.set.clone(),

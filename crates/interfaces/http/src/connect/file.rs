@@ -4,8 +4,7 @@ use axum::extract::{FromRequest, Request};
 use flotilla_cdc_config::{ConnectorFile, ConnectorFileError, PropertyErrors};
 use flotilla_client::WorkName;
 
-use super::new_name;
-use crate::extract::read_json;
+use crate::extract::{read_json, work_name};
 use crate::problem::Problem;
 use crate::state::HttpState;
 
@@ -37,7 +36,7 @@ pub(super) fn name_in(file: &ConnectorFile) -> Result<WorkName, Problem> {
                       /connectors/NAME/config";
         Problem::invalid(detail)
     })?;
-    new_name(name)
+    work_name(name)
 }
 
 /// Refuses a body that is meant for another connector than the path.

@@ -28,11 +28,11 @@ use axum::middleware::{from_fn, from_fn_with_state, map_request, map_response};
 use axum::routing::{MethodRouter, any, get, post, put};
 use flotilla_client::{ErrorCode, WorkName};
 
-use super::meters;
-use super::origins::check_origin;
-use super::problem::{Problem, method_not_allowed};
-use super::state::HttpState;
-use super::status::NodeStatus;
+use crate::middleware::meters;
+use crate::middleware::origins::check_origin;
+use crate::problem::{Problem, method_not_allowed};
+use crate::state::HttpState;
+use crate::status::NodeStatus;
 
 /// The number of the only task.
 const TASK: u32 = 0;
@@ -129,8 +129,4 @@ fn known_name(text: &str) -> Result<WorkName, Problem> {
         let detail = format!("there is no connector {text}");
         Problem::of_code(ErrorCode::UnknownConnector, detail)
     })
-}
-
-fn new_name(text: &str) -> Result<WorkName, Problem> {
-    WorkName::parse(text).map_err(|error| Problem::invalid(error.to_string()))
 }

@@ -1,7 +1,10 @@
 //! Extracts the parts of a request for handlers. Invalid parts are refused with problem details.
 
-use flotilla_ingress::{CallerClient, OwnedCredentials};
-use std::str::FromStr;
+mod at_most;
+mod from_object;
+mod page;
+mod values;
+
 use std::sync::Arc;
 
 use axum::extract::rejection::{PathRejection, QueryRejection};
@@ -9,12 +12,18 @@ use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use flotilla_client::{CallerCredentials, ErrorCode, bearer};
+use flotilla_ingress::{CallerClient, OwnedCredentials};
 use flotilla_net::RemoteCertificate;
 use serde::de::DeserializeOwned;
 
 use crate::body::ReadBody;
 use crate::problem::{Problem, ProblemCode};
 use crate::state::HttpState;
+
+pub(crate) use self::at_most::AtMost;
+pub(crate) use self::from_object::FromObject;
+pub(crate) use self::page::PageQuery;
+pub(crate) use self::values::{read_number, read_time, topic_name, work_name};
 
 /// The default `Content-Type` of curl. It is treated as missing.
 const UNSAID: &str = "application/x-www-form-urlencoded";
@@ -165,12 +174,6 @@ fn is_json(headers: &HeaderMap) -> bool {
     media_type(headers).is_none_or(|kind| {
         kind == "application/json" || (kind.starts_with("application/") && kind.ends_with("+json"))
     })
-}
-
-/// Reads a number that consists of digits only. Rust would also accept a plus sign.
-pub(crate) fn read_number<N: FromStr>(text: &str) -> Option<N> {
-    let is_digits = text.bytes().all(|byte| byte.is_ascii_digit());
-    text.parse().ok().filter(|_| is_digits)
 }
 
 /// The media type of the body, without parameters and in lower case. `None` if it is missing or the default of curl.

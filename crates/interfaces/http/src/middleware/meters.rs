@@ -7,12 +7,10 @@ use axum::response::Response;
 use metrics::{counter, describe_counter, describe_histogram, histogram};
 use tokio::time::Instant;
 
+use crate::problem::Outcome;
+
 const REQUESTS: &str = "flotilla_http_requests_total";
 const SECONDS: &str = "flotilla_http_request_seconds";
-
-/// The error code of a response.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Outcome(pub(crate) &'static str);
 
 pub(crate) fn describe() {
     describe_histogram!(SECONDS, "Time until the response to an HTTP request begins");

@@ -8,12 +8,8 @@ use flotilla_client::{GroupId, GroupSummary, Offset, PartitionIndex, PartitionLa
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::at_most::AtMost;
-use crate::extract::{Caller, InBody, InPath, InQuery};
-use crate::from_object::FromObject;
+use crate::extract::{AtMost, Caller, FromObject, InBody, InPath, InQuery, PageQuery, topic_name};
 use crate::problem::{Problem, ProblemBody};
-use crate::publish::topic_name;
-use crate::topics::PageQuery;
 
 /// Maximum number of offsets in one request.
 const OFFSETS_MAX: usize = 10_000;

@@ -8,7 +8,7 @@ use flotilla_client::admin::{HistoryQuery, HistorySeries};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use crate::access::require_describe_cluster;
+use super::access::require_describe_cluster;
 use crate::extract::{Caller, InQuery};
 use crate::problem::{Problem, ProblemBody};
 use crate::state::HttpState;

@@ -10,10 +10,9 @@ use flotilla_client::{ScheduledMessage, TopicName};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use crate::extract::{Caller, InPath, InQuery, read_number};
+use super::records::publish::{Payload, read_payload, read_publication};
+use crate::extract::{Caller, InPath, InQuery, read_number, read_time, topic_name};
 use crate::problem::{Problem, ProblemBody};
-use crate::publish::{Payload, read_payload, read_publication, topic_name};
-use crate::record::read_time;
 use crate::state::HttpState;
 
 const MINUTES: HeaderName = HeaderName::from_static("x-kb-scheduledminutes");

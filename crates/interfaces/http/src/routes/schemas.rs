@@ -8,9 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
 
-use crate::extract::{Caller, InBody, InPath, InQuery};
+use crate::extract::{Caller, InBody, InPath, InQuery, topic_name};
 use crate::problem::{Problem, ProblemBody};
-use crate::publish::topic_name;
 
 /// All versions of a topic's schema, the oldest first.
 #[derive(Serialize, ToSchema)]

@@ -8,54 +8,10 @@ use axum::response::{IntoResponse, Response};
 use flotilla_client::{NewTopic, TopicDescription, TopicSummary};
 use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::ToSchema;
 
-use crate::extract::{Caller, InBody, InPath, InQuery};
+use crate::extract::{Caller, InBody, InPath, InQuery, PageQuery, topic_name};
 use crate::problem::{Problem, ProblemBody};
-use crate::publish::topic_name;
-
-const PAGE_MAX: usize = 1_000;
-
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct PageQuery {
-    /// Maximum number of entries, from 1 to 1,000. By default 1,000.
-    #[param(minimum = 1, maximum = 1_000)]
-    limit: Option<usize>,
-    /// Return only names after this one. Set it to `next` of the previous response.
-    after: Option<String>,
-}
-
-/// A page of a list. `next` is the start of the next page.
-pub(crate) struct Page<T> {
-    pub(crate) lines: Vec<T>,
-    pub(crate) next: Option<String>,
-}
-
-impl PageQuery {
-    /// Selects the page from entries that are sorted by name.
-    pub(crate) fn cut<T>(self, lines: Vec<T>, name: fn(&T) -> &str) -> Result<Page<T>, Problem> {
-        let limit = self.limit.unwrap_or(PAGE_MAX);
-        if !(1..=PAGE_MAX).contains(&limit) {
-            return Err(Problem::invalid(format!(
-                "limit must be a number from 1 to {PAGE_MAX}"
-            )));
-        }
-        let is_wanted = |line: &T| match &self.after {
-            Some(after) => name(line) > after.as_str(),
-            None => true,
-        };
-        let mut lines: Vec<_> = lines.into_iter().filter(is_wanted).collect();
-        let has_more = lines.len() > limit;
-        lines.truncate(limit);
-        let last = lines.last().map(|line| name(line).to_owned());
-        Ok(Page {
-            next: last.filter(|_| has_more),
-            lines,
-        })
-    }
-}
 
 /// Topics, sorted by name.
 #[derive(Debug, Serialize, ToSchema)]

@@ -11,9 +11,8 @@ use flotilla_client::{Offset, PartitionIndex, PartitionName, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use crate::extract::{Caller, InPath, InQuery};
+use crate::extract::{Caller, InPath, InQuery, topic_name};
 use crate::problem::{Problem, ProblemBody};
-use crate::publish::topic_name;
 
 const HOURS_DEFAULT: u32 = 24;
 const HOURS_MAX: u32 = 24 * 366;

@@ -21,12 +21,12 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tower::{Layer, ServiceExt};
 
-use crate::activity::{Activity, ActivityLimits, Overdue};
-use crate::answer_body::AnswerBody;
-use crate::port::HttpConfig;
+use super::activity::{Activity, ActivityLimits, Overdue};
+use super::response_body::AnswerBody;
+use super::stall::StallGuard;
+use super::streams::Streams;
+use crate::config::HttpConfig;
 use crate::problem::Problem;
-use crate::stall::StallGuard;
-use crate::streams::Streams;
 
 /// Maximum size of the headers of a request, in bytes.
 const HEAD_BYTES_MAX: usize = 32 << 10;

@@ -12,8 +12,8 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::connection::ConnectionServer;
-use crate::port::HttpConfig;
+use super::connection::ConnectionServer;
+use crate::config::HttpConfig;
 use crate::problem::{Problem, ProblemCode};
 
 const OPEN: &str = "flotilla_http_connections";

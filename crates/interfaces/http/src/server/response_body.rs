@@ -7,8 +7,8 @@ use axum::body::{Body, Bytes};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::activity::UnderWay;
-use crate::streams::Unread;
+use super::activity::UnderWay;
+use super::streams::Unread;
 
 /// Maximum size of data that is passed to an HTTP/2 stream at a time. Further data remains here until the client can
 /// receive it.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
-use crate::activity::Activity;
+use super::activity::Activity;
 
 /// Writes fail if the peer has not received any data for the duration of the limit.
 pub(crate) struct StallGuard<S> {

@@ -1,13 +1,15 @@
 //! The shared state of all handlers.
 
-use flotilla_ingress::Callers;
+mod examinations;
+
 use std::sync::Arc;
 
+use flotilla_ingress::Callers;
 use tokio::sync::Semaphore;
 
+use self::examinations::Examinations;
 use crate::body::Bodies;
-use crate::examinations::Examinations;
-use crate::port::HttpConfig;
+use crate::config::HttpConfig;
 use crate::status::NodeStatus;
 
 /// Further searches wait, so that they leave CPU time for producers.

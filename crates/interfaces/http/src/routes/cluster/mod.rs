@@ -1,5 +1,7 @@
 //! `/v1/cluster`: the state of the whole cluster and its problems.
 
+mod bodies;
+
 use axum::Json;
 use axum::extract::State;
 use flotilla_client::admin::{ClusterDescription, NodeDescription, PartitionDescription};
@@ -8,11 +10,11 @@ use flotilla_doctor::{Examination, Finding};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use crate::access::require_describe_cluster;
-use crate::cluster_bodies::{
+use self::bodies::{
     ClusterBody, ClusterFindingBody, DeadLettersBody, GroupLagBody, NodeBody, PartitionCountsBody,
     PartitionStatusBody, PartitionsBody, RemedyBody, ReplicaBody, SubjectBody, TopicSizeBody,
 };
+use super::access::require_describe_cluster;
 use crate::extract::{Caller, InQuery};
 use crate::problem::{Problem, ProblemBody};
 use crate::state::HttpState;

@@ -1,5 +1,7 @@
 //! `/v1/connectors`: create, list, describe, change, pause, resume, copy again, restart, diagnose, delete.
 
+mod bodies;
+
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -10,10 +12,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::{IntoParams, ToSchema};
 
-use crate::connector_body::ConnectorBody;
-use crate::extract::{Caller, InBody, InBodyIfAny, InPath, InQuery};
+use self::bodies::ConnectorBody;
+use crate::extract::{Caller, InBody, InBodyIfAny, InPath, InQuery, PageQuery, work_name};
 use crate::problem::{Problem, ProblemBody};
-use crate::topics::PageQuery;
 
 /// Connectors, sorted by name.
 #[derive(Debug, Serialize, ToSchema)]
@@ -166,7 +167,7 @@ pub(crate) async fn create(
     Caller(caller): Caller,
     InBody(body): InBody<NewConnectorBody>,
 ) -> Result<Response, Problem> {
-    let name = connector_name(&body.name)?;
+    let name = work_name(&body.name)?;
     let properties = PropertyChanges::read(body.config)?.set;
     let admin = caller.client.admin();
     let created = admin
@@ -198,7 +199,7 @@ pub(crate) async fn describe(
     Caller(caller): Caller,
     InPath(name): InPath<String>,
 ) -> Result<Json<ConnectorBody>, Problem> {
-    let name = connector_name(&name)?;
+    let name = work_name(&name)?;
     let described = caller.client.admin().describe_connector(&name).await?;
     Ok(Json(described.into()))
 }
@@ -222,7 +223,7 @@ pub(crate) async fn change(
     InPath(name): InPath<String>,
     InBody(body): InBody<ConnectorChangeBody>,
 ) -> Result<Json<ConnectorBody>, Problem> {
-    let name = connector_name(&name)?;
+    let name = work_name(&name)?;
     let PropertyChanges { set, reset } = PropertyChanges::read(body.config)?;
     let change = ConnectorChange {
         set,
@@ -257,7 +258,7 @@ pub(crate) async fn delete(
     InPath(name): InPath<String>,
     InQuery(query): InQuery<DeleteQuery>,
 ) -> Result<Json<ConnectorResultBody>, Problem> {
-    let name = connector_name(&name)?;
+    let name = work_name(&name)?;
     let admin = caller.client.admin();
     let detail = admin.delete_connector(&name, query.force).await?;
     Ok(Json(ConnectorResultBody {
@@ -374,7 +375,7 @@ pub(crate) async fn diagnose(
     Caller(caller): Caller,
     InPath(name): InPath<String>,
 ) -> Result<Json<DiagnosisBody>, Problem> {
-    let name = connector_name(&name)?;
+    let name = work_name(&name)?;
     let findings = caller.client.admin().diagnose_connector(&name).await?;
     Ok(Json(DiagnosisBody {
         findings: findings.into_iter().map(FindingBody::from).collect(),
@@ -387,7 +388,7 @@ async fn set_paused(
     is_paused: bool,
     result: &'static str,
 ) -> Result<Json<ConnectorResultBody>, Problem> {
-    let name = connector_name(name)?;
+    let name = work_name(name)?;
     let change = ConnectorChange {
         paused: Some(is_paused),
         ..ConnectorChange::default()
@@ -401,15 +402,11 @@ async fn accept(
     name: &str,
     request: &ConnectorRequest,
 ) -> Result<(StatusCode, Json<ConnectorResultBody>), Problem> {
-    let name = connector_name(name)?;
+    let name = work_name(name)?;
     let admin = caller.client.admin();
     let body = ConnectorResultBody {
         request: Some(admin.request_connector(&name, request).await?),
         ..ConnectorResultBody::new(&name, "accepted")
     };
     Ok((StatusCode::ACCEPTED, Json(body)))
-}
-
-fn connector_name(text: &str) -> Result<WorkName, Problem> {
-    WorkName::parse(text).map_err(|error| Problem::invalid(error.to_string()))
 }

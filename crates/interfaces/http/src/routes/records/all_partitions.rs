@@ -1,19 +1,20 @@
 //! Reads records of all partitions of a topic, one partition after the other.
 
-use flotilla_ingress::CallerClient;
 use std::time::Duration;
 
 use flotilla_client::{
     ConsumerConfig, ConsumerRecord, FetchOptions, FetchedRecords, Offset, OffsetSpec,
     PartitionIndex, TopicName,
 };
+use flotilla_ingress::CallerClient;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::positions::Positions;
+use super::positions::Positions;
 use crate::problem::Problem;
-use crate::records::FIRST;
 
+/// The partition to which an offset applies if no partition is given.
+pub(super) const FIRST: PartitionIndex = PartitionIndex::new(0);
 /// Prefetch limit while waiting for a first record.
 const WAITING_BYTES: usize = 64 << 10;
 

@@ -12,10 +12,10 @@ use flotilla_ingress::CallerClient;
 use flotilla_types::limits::RECORD_BYTES_DEFAULT;
 use serde::Serialize;
 use utoipa::ToSchema;
-use uuid::Uuid;
 
+use super::record::new_message_id;
 use crate::body::{ReadBody, declared_length};
-use crate::extract::{Caller, InPath, read_number};
+use crate::extract::{Caller, InPath, read_number, topic_name};
 use crate::problem::{Problem, ProblemBody, ProblemCode};
 use crate::state::HttpState;
 
@@ -171,14 +171,6 @@ pub(crate) fn read_publication(
     let mut publication = Publication::new(record);
     publication.message_id = given;
     Ok((id, publication))
-}
-
-pub(crate) fn topic_name(text: &str) -> Result<TopicName, Problem> {
-    TopicName::parse(text).map_err(Problem::of_name)
-}
-
-pub(crate) fn new_message_id() -> String {
-    Uuid::new_v4().to_string()
 }
 
 /// Reads the payload. The size limit of the topic is requested only for payloads that can be large. The partition

@@ -3,7 +3,6 @@
 use axum::body::Bytes;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use chrono::DateTime;
 use flotilla_client::{
     ConsumerRecord, Header, MESSAGE_ID_HEADER, PartitionIndex, ProducerRecord, Publication,
     Timestamp, TopicName,
@@ -12,12 +11,11 @@ use flotilla_types::limits::RECORD_HEADERS_MAX;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
+use uuid::Uuid;
 
-use crate::at_most::AtMost;
-use crate::from_object::FromObject;
-use crate::json_payload::payload_of;
+use super::json_payload::payload_of;
+use crate::extract::{AtMost, FromObject, read_time};
 use crate::problem::Problem;
-use crate::publish::new_message_id;
 
 /// A record to publish. `value` and `value_base64` cannot be combined, nor can `key` and `key_base64`. A record from a
 /// read response can be published again without changes: it keeps its partition, timestamp and headers, and gets a new
@@ -163,6 +161,10 @@ impl NewRecord {
     }
 }
 
+pub(crate) fn new_message_id() -> String {
+    Uuid::new_v4().to_string()
+}
+
 /// Ensures that the record has one header with its message id: the given id, or the id in its headers, or a generated
 /// one.
 fn with_message_id(
@@ -237,19 +239,6 @@ impl From<ConsumerRecord> for RecordBody {
             value_base64,
             headers: record.headers.into_iter().map(HeaderBody::from).collect(),
         }
-    }
-}
-
-/// Reads a time in the format of RFC 3339 or in milliseconds since 1970.
-pub(crate) fn read_time(text: &str) -> Result<Timestamp, Problem> {
-    if let Ok(millis) = text.parse() {
-        return Ok(Timestamp::from_millis(millis));
-    }
-    match DateTime::parse_from_rfc3339(text) {
-        Ok(time) => Ok(Timestamp::from_millis(time.timestamp_millis())),
-        Err(_) => Err(Problem::invalid(format!(
-            "{text:?} is not a time: expected a time such as 2026-01-31T12:00:00Z, or milliseconds since 1970"
-        ))),
     }
 }
 

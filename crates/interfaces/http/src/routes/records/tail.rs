@@ -1,6 +1,5 @@
 //! `/v1/topics/{topic}/tail`: new records as server-sent events.
 
-use flotilla_ingress::{Callers, OwnedCredentials};
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -12,17 +11,17 @@ use flotilla_client::{
     Client, Consumer, ConsumerConfig, ConsumerRecord, ErrorCode, Offset, OffsetSpec, OutOfRange,
     PartitionIndex, TopicName,
 };
+use flotilla_ingress::{Callers, OwnedCredentials};
 use futures::{Stream, StreamExt, stream};
 use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
 use utoipa::IntoParams;
 
-use crate::extract::{Caller, InPath, InQuery};
-use crate::positions::Positions;
+use super::fetch::read_place;
+use super::positions::Positions;
+use super::record::RecordBody;
+use crate::extract::{Caller, InPath, InQuery, topic_name};
 use crate::problem::{Problem, ProblemBody};
-use crate::publish::topic_name;
-use crate::record::RecordBody;
-use crate::records::read_place;
 use crate::state::HttpState;
 
 const LAST_EVENT_ID: &str = "last-event-id";

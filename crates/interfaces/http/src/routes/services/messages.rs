@@ -12,11 +12,12 @@ use flotilla_types::limits::{RECORD_BYTES_DEFAULT, SERVICE_CALL_MS_DEFAULT};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use super::service_type;
 use crate::body::ReadBody;
 use crate::extract::{Caller, InPath, InQuery};
 use crate::problem::{Problem, ProblemBody};
-use crate::publish::{Payload, new_message_id};
-use crate::services::service_type;
+use crate::routes::records::publish::Payload;
+use crate::routes::records::record::new_message_id;
 use crate::state::HttpState;
 
 const INSTANCE_HEADER: &str = "flotilla-instance";

@@ -1,5 +1,8 @@
 //! `/broker`: the registry of services.
 
+mod bodies;
+pub(super) mod messages;
+
 use std::time::Duration;
 
 use axum::Json;
@@ -10,11 +13,11 @@ use flotilla_client::{
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use crate::extract::{Caller, InBody, InPath, InQuery};
-use crate::problem::{Problem, ProblemBody};
-use crate::service_bodies::{
+use self::bodies::{
     LeaseBody, NewInstanceBody, RenewalBody, ServiceBody, ServicesBody, ServicesHealthBody,
 };
+use crate::extract::{Caller, InBody, InPath, InQuery};
+use crate::problem::{Problem, ProblemBody};
 
 const WAIT_MS_DEFAULT: u32 = 30_000;
 const WAIT_MS_MAX: u32 = 60_000;

@@ -1,5 +1,8 @@
 //! `/v1/subscriptions`: create, list, describe, change, pause, resume, rewind, redrive, delete.
 
+mod bodies;
+pub(super) mod test_message;
+
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
@@ -9,18 +12,16 @@ use axum::response::{IntoResponse, Response};
 use flotilla_client::admin::{
     NewSubscription, RedriveOptions, SubscriptionRequest, SubscriptionStart,
 };
-use flotilla_client::{Offset, PartitionIndex, Timestamp, WorkName};
+use flotilla_client::{Offset, PartitionIndex, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::at_most::AtMost;
-use crate::extract::{Caller, InBody, InBodyIfAny, InPath, InQuery};
-use crate::from_object::FromObject;
+use self::bodies::SubscriptionBody;
+use crate::extract::{
+    AtMost, Caller, FromObject, InBody, InBodyIfAny, InPath, InQuery, PageQuery, read_time,
+    topic_name, work_name,
+};
 use crate::problem::{Problem, ProblemBody};
-use crate::publish::topic_name;
-use crate::record::read_time;
-use crate::subscription_body::SubscriptionBody;
-use crate::topics::PageQuery;
 
 /// Maximum number of offsets in a request: one for each partition.
 const OFFSETS_MAX: usize = flotilla_types::limits::TOPIC_PARTITIONS_MAX as usize;
@@ -130,7 +131,7 @@ pub(crate) struct ResultBody {
 
 impl NewSubscriptionBody {
     fn read(self) -> Result<NewSubscription, Problem> {
-        let name = subscription_name(&self.name)?;
+        let name = work_name(&self.name)?;
         let mut config = self.config;
         if config
             .insert("endpoint".to_owned(), self.endpoint)
@@ -240,7 +241,7 @@ pub(crate) async fn describe(
     Caller(caller): Caller,
     InPath(name): InPath<String>,
 ) -> Result<Json<SubscriptionBody>, Problem> {
-    let name = subscription_name(&name)?;
+    let name = work_name(&name)?;
     let described = caller.client.admin().describe_subscription(&name).await?;
     Ok(Json(described.into()))
 }
@@ -264,7 +265,7 @@ pub(crate) async fn change(
     InPath(name): InPath<String>,
     InBody(body): InBody<SubscriptionChangeBody>,
 ) -> Result<Json<SubscriptionBody>, Problem> {
-    let name = subscription_name(&name)?;
+    let name = work_name(&name)?;
     let (mut set, mut reset) = (BTreeMap::new(), Vec::new());
     for (key, value) in body.config {
         match value {
@@ -296,7 +297,7 @@ pub(crate) async fn delete(
     Caller(caller): Caller,
     InPath(name): InPath<String>,
 ) -> Result<StatusCode, Problem> {
-    let name = subscription_name(&name)?;
+    let name = work_name(&name)?;
     caller.client.admin().delete_subscription(&name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -409,7 +410,7 @@ async fn dry_run(
     name: &str,
     options: RedriveOptions,
 ) -> Result<(StatusCode, Json<ResultBody>), Problem> {
-    let name = subscription_name(name)?;
+    let name = work_name(name)?;
     let admin = caller.client.admin();
     let body = ResultBody {
         subscription: name.to_string(),
@@ -426,7 +427,7 @@ async fn set_paused(
     is_paused: &str,
     result: &'static str,
 ) -> Result<Json<ResultBody>, Problem> {
-    let name = subscription_name(name)?;
+    let name = work_name(name)?;
     let set = BTreeMap::from([("paused".to_owned(), is_paused.to_owned())]);
     let admin = caller.client.admin();
     admin.alter_subscription(&name, set, Vec::new()).await?;
@@ -443,7 +444,7 @@ async fn accept(
     name: &str,
     request: &SubscriptionRequest,
 ) -> Result<(StatusCode, Json<ResultBody>), Problem> {
-    let name = subscription_name(name)?;
+    let name = work_name(name)?;
     let admin = caller.client.admin();
     let number = admin.request_subscription(&name, request).await?;
     let body = ResultBody {
@@ -453,10 +454,6 @@ async fn accept(
         request: Some(number),
     };
     Ok((StatusCode::ACCEPTED, Json(body)))
-}
-
-pub(crate) fn subscription_name(text: &str) -> Result<WorkName, Problem> {
-    WorkName::parse(text).map_err(|error| Problem::invalid(error.to_string()))
 }
 
 fn read_offsets(

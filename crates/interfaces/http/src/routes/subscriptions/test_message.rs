@@ -5,9 +5,8 @@ use flotilla_client::admin::TestResult;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::extract::{Caller, InPath};
+use crate::extract::{Caller, InPath, work_name};
 use crate::problem::{Problem, ProblemBody};
-use crate::subscriptions::subscription_name;
 
 /// The response of an endpoint to a test message.
 #[derive(Debug, Serialize, ToSchema)]
@@ -54,7 +53,7 @@ pub(crate) async fn test(
     Caller(caller): Caller,
     InPath(name): InPath<String>,
 ) -> Result<Json<TestBody>, Problem> {
-    let name = subscription_name(&name)?;
+    let name = work_name(&name)?;
     let result = caller.client.admin().test_subscription(&name).await?;
     Ok(Json(TestBody::new(name.to_string(), result)))
 }

@@ -8,9 +8,9 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::SearchQuery;
-use crate::all_partitions::record_bytes;
 use crate::problem::Problem;
-use crate::record::RecordBody;
+use crate::routes::records::all_partitions::record_bytes;
+use crate::routes::records::record::RecordBody;
 
 /// For the key, for the value, and for all headers together.
 const FIELD_BYTES_MAX: usize = 16 << 10;

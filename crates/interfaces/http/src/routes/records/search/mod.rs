@@ -17,12 +17,10 @@ use utoipa::{IntoParams, ToSchema};
 
 use self::conditions::{Conditions, FoundRecordBody};
 use self::scan::{Order, Scan, Source};
-use super::extract::{Caller, InPath, InQuery};
 use super::positions::Positions;
-use super::problem::{Problem, ProblemBody};
-use super::publish::topic_name;
-use super::record::read_time;
-use super::state::HttpState;
+use crate::extract::{Caller, InPath, InQuery, read_time, topic_name};
+use crate::problem::{Problem, ProblemBody};
+use crate::state::HttpState;
 
 const RECORDS_MAX: usize = 1_000;
 const RECORDS_DEFAULT: usize = 50;

@@ -12,8 +12,8 @@ use tokio::task::spawn_blocking;
 use utoipa::ToSchema;
 
 use super::conditions::{Conditions, FoundRecordBody};
-use crate::all_partitions::record_bytes;
 use crate::problem::Problem;
+use crate::routes::records::all_partitions::record_bytes;
 
 /// The first window is small, because the size of the records is not known yet.
 const WINDOW_FIRST: u64 = 8;

@@ -1,0 +1,4 @@
+//! The layers that every request passes, on the HTTP port and on the port for Kafka Connect.
+
+pub(crate) mod meters;
+pub(crate) mod origins;

@@ -1,0 +1,162 @@
+//! The routes of the HTTP port, with one module for each resource.
+//!
+//! The doc comments of handlers, queries and bodies become the descriptions in `/openapi.json`, and the names of the bodies
+//! become the names of its schemas. Bodies that the command line also prints are in `flotilla_api_json`.
+
+mod access;
+mod cluster;
+mod connectors;
+mod groups;
+mod health;
+mod history;
+mod metrics;
+pub(crate) mod records;
+mod scheduled;
+mod schemas;
+mod services;
+mod subscriptions;
+mod topics;
+mod trace;
+
+use std::future::ready;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::DefaultBodyLimit;
+use axum::http::header;
+use axum::middleware::{from_fn, from_fn_with_state};
+use axum::response::IntoResponse;
+use axum::routing::get;
+use utoipa::OpenApi;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use self::health::{health, livez, readyz};
+use self::metrics::metrics;
+use self::records::{fetch, publish, publish_many, search, tail};
+use crate::console;
+use crate::middleware::meters;
+use crate::middleware::origins::check_origin;
+use crate::problem::{method_not_allowed, route_not_found};
+use crate::state::HttpState;
+use crate::status::NodeStatus;
+
+pub use self::metrics::MetricsText;
+
+#[derive(OpenApi)]
+#[openapi(
+    info(
+        title = "Flotilla",
+        description = "Publish records over HTTP, read them, and manage topics, schemas, consumer groups, \
+            subscriptions and connectors. \
+            Errors are problem details (RFC 9457) with a `code` that never changes its meaning.",
+        license(name = "Apache-2.0", identifier = "Apache-2.0"),
+    ),
+    tags(
+        (name = "records", description = "Publish and read"),
+        (name = "scheduled", description = "Publish later"),
+        (name = "topics", description = "List, describe, create, change and delete topics"),
+        (name = "schemas", description = "JSON Schemas of topics"),
+        (name = "groups", description = "Consumer groups, their offsets and their lag"),
+        (name = "subscriptions", description = "Delivery of messages to HTTP endpoints"),
+        (name = "connectors", description = "Changes of PostgreSQL tables as records"),
+        (name = "services", description = "The registry of services, their health, and messages and calls between them"),
+        (name = "cluster", description = "Nodes, partitions, and problems with their remedies"),
+        (name = "access", description = "Access rules and API keys"),
+        (name = "history", description = "Lag, throughput and health of the last 24 hours"),
+        (name = "node", description = "Status of the node; no authentication required"),
+    ),
+)]
+struct Document;
+
+/// All routes, with their middleware.
+pub(crate) fn router(state: &HttpState, status: Arc<dyn NodeStatus>, text: MetricsText) -> Router {
+    let (routes, mut document) = api().split_for_parts();
+    document.info.version = env!("CARGO_PKG_VERSION").to_owned();
+    let document = document.to_json();
+    let document = document.expect("invariant: the document can be written as JSON");
+    let document: Arc<str> = document.into();
+    let origins = Arc::new(state.config.allowed_origins.clone());
+    let about_the_node = Router::new()
+        .route("/readyz", get(readyz))
+        .route("/health", get(health))
+        .with_state(status);
+    Router::new()
+        .route("/livez", get(livez))
+        .route("/metrics", get(metrics))
+        .with_state(text)
+        .merge(about_the_node)
+        .merge(console::routes(&state.config.console))
+        .route("/openapi.json", get(move || ready(openapi(&document))))
+        .merge(routes.with_state(state.clone()))
+        .fallback(route_not_found)
+        .method_not_allowed_fallback(method_not_allowed)
+        // Handlers read bodies themselves, with separate limits.
+        .layer(DefaultBodyLimit::disable())
+        .layer(from_fn_with_state(origins, check_origin))
+        .layer(from_fn(meters::count))
+}
+
+/// The routes that require authentication, with their documentation.
+fn api() -> OpenApiRouter<HttpState> {
+    OpenApiRouter::with_openapi(Document::openapi())
+        .routes(routes!(publish::publish))
+        .routes(routes!(scheduled::schedule))
+        .routes(routes!(scheduled::list))
+        .routes(routes!(scheduled::cancel))
+        .routes(routes!(fetch::fetch, publish_many::publish_many))
+        .routes(routes!(search::search))
+        .routes(routes!(tail::tail))
+        .routes(routes!(trace::by_id))
+        .routes(routes!(trace::by_position))
+        .routes(routes!(topics::list, topics::create))
+        .routes(routes!(topics::describe, topics::change, topics::delete))
+        .routes(routes!(schemas::list, schemas::register))
+        .routes(routes!(schemas::describe))
+        .routes(routes!(groups::list))
+        .routes(routes!(groups::describe, groups::delete))
+        .routes(routes!(groups::set_offsets))
+        .routes(routes!(subscriptions::list, subscriptions::create))
+        .routes(routes!(
+            subscriptions::describe,
+            subscriptions::change,
+            subscriptions::delete
+        ))
+        .routes(routes!(subscriptions::pause))
+        .routes(routes!(subscriptions::resume))
+        .routes(routes!(subscriptions::rewind))
+        .routes(routes!(subscriptions::redrive))
+        .routes(routes!(subscriptions::test_message::test))
+        .routes(routes!(connectors::list, connectors::create))
+        .routes(routes!(
+            connectors::describe,
+            connectors::change,
+            connectors::delete
+        ))
+        .routes(routes!(connectors::pause))
+        .routes(routes!(connectors::resume))
+        .routes(routes!(connectors::copy_again))
+        .routes(routes!(connectors::restart))
+        .routes(routes!(connectors::diagnose))
+        .routes(routes!(cluster::examine))
+        .routes(routes!(cluster::partitions))
+        .routes(routes!(history::read))
+        .routes(routes!(access::list_rules, access::change_rules))
+        .routes(routes!(access::list_keys))
+        .routes(routes!(access::test))
+        .routes(routes!(services::list))
+        .routes(routes!(services::describe, services::delete))
+        .routes(routes!(services::register, services::deregister))
+        .routes(routes!(services::renew))
+        .routes(routes!(services::health))
+        .routes(routes!(services::messages::send))
+        .routes(routes!(services::messages::call))
+        .routes(routes!(services::messages::graph))
+}
+
+fn openapi(document: &str) -> impl IntoResponse + use<> {
+    (
+        [(header::CONTENT_TYPE, "application/json")],
+        document.to_string(),
+    )
+}
