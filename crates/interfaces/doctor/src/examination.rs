@@ -1,6 +1,4 @@
-//! What is known about a cluster at one time.
-
-use std::time::Duration;
+//! The state of a cluster at one time.
 
 use flotilla_client::admin::{ClusterSurvey, NodeReport, Surveyor};
 use flotilla_client::{ClientError, Timestamp};
@@ -59,15 +57,5 @@ impl Examination {
             }
         }
         findings.sorted()
-    }
-}
-
-/// A duration in its largest unit, as in `3 h`.
-pub(crate) fn roughly(time: Duration) -> String {
-    match time.as_secs() {
-        seconds @ ..120 => format!("{seconds} s"),
-        seconds @ ..7_200 => format!("{} min", seconds / 60),
-        seconds @ ..172_800 => format!("{} h", seconds / 3_600),
-        seconds => format!("{} days", seconds / 86_400),
     }
 }

@@ -1,6 +1,6 @@
 //! Problems with their remedies.
 
-/// From the worst to the least.
+/// From the most severe to the least severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
     /// Records or requests are refused or lost now, or one more failure would cause that.
@@ -21,7 +21,7 @@ pub struct Finding {
     pub remedies: Vec<Remedy>,
 }
 
-/// What has the problem.
+/// The resource that has the problem.
 #[derive(Clone, Debug)]
 pub struct Subject {
     /// `node`, `topic`, `group`, `subscription`, `connector` or `service`.

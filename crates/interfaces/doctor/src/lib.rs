@@ -2,6 +2,7 @@
 //!
 //! It uses the public client, so it sees what its caller may see. It does not know how findings are shown.
 
+mod duration;
 mod examination;
 mod findings;
 mod nodes;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use flotilla_client::NodeDuty;
 use flotilla_client::admin::{ClusterSurvey, NodeDescription, NodeReport};
 
-use crate::examination::roughly;
+use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
 
 /// The nodes act on a difference of 10 seconds.

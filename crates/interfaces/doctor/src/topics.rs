@@ -6,7 +6,7 @@ use std::time::Duration;
 use flotilla_client::PartitionDescription;
 use flotilla_client::admin::{ClusterSurvey, GroupLag};
 
-use crate::examination::roughly;
+use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
 
 /// A group without members is reported after this time, and one with members after `LAG_MAX`.

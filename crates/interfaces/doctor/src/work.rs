@@ -6,7 +6,7 @@ use flotilla_client::admin::{
 };
 use flotilla_client::{ServiceDescription, ServiceHealth};
 
-use crate::examination::roughly;
+use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
 use crate::topics::LAG_MAX;
 
