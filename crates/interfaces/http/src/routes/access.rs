@@ -1,6 +1,7 @@
 //! `/v1/access`: access rules, the names of API keys, and tests of access.
 
 use axum::Json;
+use flotilla_api_json::{AccessAnswerBody, ChangedRulesBody, KeysBody};
 use flotilla_client::ErrorCode;
 use flotilla_client::admin::AccessQuestion;
 use flotilla_ingress::CallerClient;
@@ -25,28 +26,6 @@ pub(crate) struct RuleChangesBody {
     revoke: Vec<String>,
 }
 
-/// The numbers of the rules that were added and removed.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ChangedRulesBody {
-    #[schema(minimum = 0)]
-    granted: u32,
-    #[schema(minimum = 0)]
-    revoked: u32,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct KeysBody {
-    keys: Vec<KeyBody>,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct KeyBody {
-    name: String,
-    /// The public part of the key.
-    id: String,
-    created_at_ms: i64,
-}
-
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AccessTestBody {
@@ -56,15 +35,6 @@ pub(crate) struct AccessTestBody {
     action: String,
     /// As in `topic:orders`.
     resource: String,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct AccessAnswerBody {
-    principal: String,
-    allowed: bool,
-    /// The rule that allows the action.
-    rule: Option<String>,
-    reason: String,
 }
 
 /// List the access rules.
@@ -103,10 +73,7 @@ pub(crate) async fn change_rules(
 ) -> Result<Json<ChangedRulesBody>, Problem> {
     let admin = caller.client.admin();
     let changed = admin.change_access_rules(body.grant, body.revoke).await?;
-    Ok(Json(ChangedRulesBody {
-        granted: changed.granted,
-        revoked: changed.revoked,
-    }))
+    Ok(Json(changed.into()))
 }
 
 /// List the API keys, without their secrets.
@@ -121,15 +88,8 @@ pub(crate) async fn change_rules(
     ),
 )]
 pub(crate) async fn list_keys(Caller(caller): Caller) -> Result<Json<KeysBody>, Problem> {
-    let keys = caller.client.admin().list_keys().await?.into_iter();
-    let keys = keys.map(|key| KeyBody {
-        name: key.name,
-        id: key.id,
-        created_at_ms: key.created_at.as_millis(),
-    });
-    Ok(Json(KeysBody {
-        keys: keys.collect(),
-    }))
+    let keys = caller.client.admin().list_keys().await?;
+    Ok(Json(KeysBody::new(&keys)))
 }
 
 /// Test whether an action is allowed.
@@ -156,13 +116,8 @@ pub(crate) async fn test(
         resource: body.resource,
         ..AccessQuestion::default()
     };
-    let answer = caller.client.admin().test_access(question).await?;
-    Ok(Json(AccessAnswerBody {
-        principal: answer.principal,
-        allowed: answer.allowed,
-        rule: answer.rule,
-        reason: answer.reason,
-    }))
+    let access = caller.client.admin().test_access(question).await?;
+    Ok(Json(AccessAnswerBody::from(&access)))
 }
 
 /// For responses that do not come from a call with the rights of the caller.

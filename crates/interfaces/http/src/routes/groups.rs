@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::http::StatusCode;
-use flotilla_client::{GroupId, GroupSummary, Offset, PartitionIndex, PartitionLag, PartitionName};
+use flotilla_api_json::GroupLine;
+use flotilla_client::{GroupId, Offset, PartitionIndex, PartitionLag, PartitionName};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -21,16 +22,6 @@ pub(crate) struct GroupsBody {
     /// Present if there are more groups. Send it as `after` in the next request.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct GroupLine {
-    group: String,
-    #[schema(minimum = 0)]
-    members: u32,
-    /// Version of the assignment of partitions. It increases with each rebalance.
-    #[schema(minimum = 0)]
-    generation: u64,
 }
 
 /// The current state of a consumer group.
@@ -97,16 +88,6 @@ pub(crate) struct OffsetBody {
     offset: u64,
 }
 
-impl From<GroupSummary> for GroupLine {
-    fn from(group: GroupSummary) -> Self {
-        Self {
-            group: group.group.to_string(),
-            members: group.members,
-            generation: group.generation.get(),
-        }
-    }
-}
-
 impl From<PartitionLag> for LagBody {
     fn from(lag: PartitionLag) -> Self {
         Self {
@@ -141,7 +122,7 @@ pub(crate) async fn list(
     let groups = caller.client.admin().list_groups().await?;
     let page = query.cut(groups, |group| group.group.as_str())?;
     Ok(Json(GroupsBody {
-        groups: page.lines.into_iter().map(GroupLine::from).collect(),
+        groups: page.lines.iter().map(GroupLine::from).collect(),
         next: page.next,
     }))
 }

@@ -6,7 +6,8 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, StatusCode};
-use flotilla_client::{ScheduledMessage, TopicName};
+use flotilla_api_json::{ScheduledBody, ScheduledListBody};
+use flotilla_client::TopicName;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -19,16 +20,6 @@ const MINUTES: HeaderName = HeaderName::from_static("x-kb-scheduledminutes");
 const AT: HeaderName = HeaderName::from_static("flotilla-scheduled-at");
 const LIST_DEFAULT: u32 = 100;
 
-/// A message that is published later.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ScheduledBody {
-    /// Identifies the scheduled message, to cancel it.
-    scheduled_id: String,
-    topic: String,
-    /// When the message is published, in the format of RFC 3339.
-    due: Option<String>,
-}
-
 /// The result of scheduling a message.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct NewScheduledBody {
@@ -40,15 +31,6 @@ pub(crate) struct NewScheduledBody {
     duplicate: bool,
 }
 
-/// Scheduled messages, the next ones first.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ScheduledListBody {
-    messages: Vec<ScheduledBody>,
-    /// Number of all waiting messages.
-    #[schema(minimum = 0)]
-    waiting: u64,
-}
-
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
@@ -58,16 +40,6 @@ pub(crate) struct ScheduledQuery {
     /// Maximum number of messages, from 1 to 1,000. By default 100.
     #[param(minimum = 1, maximum = 1_000)]
     limit: Option<u32>,
-}
-
-impl From<ScheduledMessage> for ScheduledBody {
-    fn from(message: ScheduledMessage) -> Self {
-        Self {
-            scheduled_id: message.id,
-            topic: message.topic.to_string(),
-            due: message.due.to_rfc_3339(),
-        }
-    }
 }
 
 /// Publish one record later.
@@ -135,7 +107,7 @@ pub(crate) async fn schedule(
     };
     Ok(Json(NewScheduledBody {
         id,
-        scheduled: scheduled.message.into(),
+        scheduled: ScheduledBody::from(&scheduled.message),
         duplicate: scheduled.duplicate,
     }))
 }
@@ -164,14 +136,7 @@ pub(crate) async fn list(
         .admin()
         .list_scheduled(topic.as_ref(), limit)
         .await?;
-    Ok(Json(ScheduledListBody {
-        messages: listed
-            .messages
-            .into_iter()
-            .map(ScheduledBody::from)
-            .collect(),
-        waiting: listed.waiting,
-    }))
+    Ok(Json(ScheduledListBody::from(&listed)))
 }
 
 /// Cancel a scheduled message.

@@ -10,13 +10,11 @@ mod streams;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::response::IntoResponse;
 use flotilla_ingress::Callers;
 use flotilla_net::Security;
 use futures::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-use utoipa::OpenApi;
 
 use crate::config::HttpConfig;
 use crate::connect;

@@ -1,5 +1,6 @@
 //! Access rules, API keys and the results of checks as text and as JSON.
 
+use flotilla_api_json::{AccessAnswerBody, ChangedRulesBody, KeysBody};
 use flotilla_client::{AccessAnswer, AccessQuestion, ChangedRules, KeySummary, TokenExplanation};
 use serde_json::json;
 
@@ -34,7 +35,7 @@ pub(super) fn changed(
     match format {
         OutputFormat::Table if granted + revoked == 0 => output.line("nothing to change"),
         OutputFormat::Table => output.line(format!("{granted} granted, {revoked} revoked")),
-        OutputFormat::Json => output.json(&json!({ "granted": granted, "revoked": revoked })),
+        OutputFormat::Json => output.json(&json!(ChangedRulesBody::from(changed))),
     }
 }
 
@@ -55,14 +56,12 @@ pub(super) fn answer(
                 answer.rule.as_ref().unwrap_or(&answer.reason)
             ))
         }
-        OutputFormat::Json => output.json(&json!({
-            "principal": answer.principal,
-            "action": question.action,
-            "resource": question.resource,
-            "allowed": answer.allowed,
-            "rule": answer.rule,
-            "reason": answer.reason,
-        })),
+        OutputFormat::Json => {
+            let mut body = json!(AccessAnswerBody::from(answer));
+            body["action"] = json!(question.action);
+            body["resource"] = json!(question.resource);
+            output.json(&body)
+        }
     }
 }
 
@@ -132,12 +131,6 @@ pub(super) fn keys(
             }
             output.line(table)
         }
-        OutputFormat::Json => {
-            let keys = keys.iter().map(|key| {
-                let created_at_ms = key.created_at.as_millis();
-                json!({ "name": key.name, "id": key.id, "created_at_ms": created_at_ms })
-            });
-            output.json(&json!({ "keys": keys.collect::<Vec<_>>() }))
-        }
+        OutputFormat::Json => output.json(&json!(KeysBody::new(keys))),
     }
 }

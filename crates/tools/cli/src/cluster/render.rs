@@ -1,5 +1,6 @@
 //! The cluster's status as tables and as JSON.
 
+use flotilla_api_json::ReplicaBody;
 use flotilla_client::{NodeDescription, NodeHoldings, NodeId, PartitionDescription};
 use serde::Serialize;
 
@@ -51,7 +52,7 @@ struct PartitionJson<'a> {
     log_start: Option<u64>,
     high_watermark: Option<u64>,
     stored_bytes: Option<u64>,
-    replicas: Vec<ReplicaJson>,
+    replicas: Vec<ReplicaBody>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     moving_to: Vec<u64>,
 }
@@ -60,13 +61,7 @@ struct PartitionJson<'a> {
 struct UnderReplicatedJson<'a> {
     topic: &'a str,
     partition: u32,
-    behind: Vec<ReplicaJson>,
-}
-
-#[derive(Serialize)]
-struct ReplicaJson {
-    node: u64,
-    lag_entries: Option<u64>,
+    behind: Vec<ReplicaBody>,
 }
 
 pub(super) fn status(
@@ -217,12 +212,7 @@ fn partition_json(partition: &PartitionDescription) -> PartitionJson<'_> {
         log_start: partition.log_start.map(|offset| offset.get()),
         high_watermark: partition.high_watermark.map(|offset| offset.get()),
         stored_bytes: partition.stored_bytes,
-        replicas: replicas
-            .map(|replica| ReplicaJson {
-                node: replica.node.get(),
-                lag_entries: replica.lag_entries,
-            })
-            .collect(),
+        replicas: replicas.map(ReplicaBody::from).collect(),
         moving_to: partition.moving_to.iter().map(|node| node.get()).collect(),
     }
 }
@@ -233,7 +223,7 @@ fn under_replicated_json<'a>(troubled: &UnderReplicated<'a>) -> UnderReplicatedJ
         topic: troubled.partition.topic.as_str(),
         partition: troubled.partition.index.get(),
         behind: behind
-            .map(|behind| ReplicaJson {
+            .map(|behind| ReplicaBody {
                 node: behind.node.get(),
                 lag_entries: behind.lag_entries,
             })

@@ -7,6 +7,7 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use clap::Args;
+use flotilla_api_json::ReplicaBody;
 use flotilla_client::admin::{ClusterSurvey, NodeReport};
 use serde_json::{Value, json};
 
@@ -83,9 +84,7 @@ fn node(report: &NodeReport) -> Value {
 
 fn partitions(survey: &ClusterSurvey) -> Vec<Value> {
     let partitions = survey.cluster.partitions.iter().map(|partition| {
-        let replicas = partition.replicas.iter().map(
-            |replica| json!({ "node": replica.node.get(), "lag_entries": replica.lag_entries }),
-        );
+        let replicas = partition.replicas.iter().map(ReplicaBody::from);
         json!({
             "topic": partition.topic.as_str(),
             "partition": partition.index.get(),

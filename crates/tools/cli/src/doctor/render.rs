@@ -1,5 +1,6 @@
 //! Findings as text and as JSON.
 
+use flotilla_api_json::ClusterFindingBody;
 use flotilla_client::admin::ClusterSurvey;
 use flotilla_doctor::{Finding, Remedy, Severity};
 use serde_json::{Value, json};
@@ -39,15 +40,5 @@ pub(super) fn findings(
 }
 
 pub(super) fn findings_json(findings: &[Finding]) -> Value {
-    let findings = findings.iter().map(|finding| {
-        let remedies = finding.remedies.iter();
-        let remedies = remedies.map(|one| json!({ "advice": one.advice, "command": one.command }));
-        json!({
-            "severity": finding.severity.as_str(),
-            "code": finding.code,
-            "problem": finding.problem,
-            "remedies": remedies.collect::<Value>(),
-        })
-    });
-    findings.collect()
+    findings.iter().map(ClusterFindingBody::for_cli).collect()
 }

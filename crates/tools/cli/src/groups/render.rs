@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_api_json::GroupLine;
 use flotilla_client::{
     GroupDescription, GroupMember, GroupSummary, HeldPartition, PartitionLag, Subscription,
 };
@@ -12,13 +13,6 @@ use super::reset::Step;
 use crate::Output;
 use crate::failure::Failure;
 use crate::output::{OutputFormat, Table, or_dash};
-
-#[derive(Serialize)]
-struct SummaryJson<'a> {
-    group: &'a str,
-    members: u32,
-    generation: u64,
-}
 
 #[derive(Serialize)]
 struct GroupJson<'a> {
@@ -96,7 +90,7 @@ pub(super) fn summaries(
             output.line(table)
         }
         OutputFormat::Json => {
-            let groups: Vec<_> = groups.iter().map(summary_json).collect();
+            let groups: Vec<_> = groups.iter().map(GroupLine::from).collect();
             output.json(&serde_json::json!({ "groups": groups }))
         }
     }
@@ -216,14 +210,6 @@ fn describe_held(member: &GroupMember) -> String {
         format!("{topic}/{}", partitions.join(","))
     });
     topics.collect::<Vec<_>>().join(" ")
-}
-
-fn summary_json(group: &GroupSummary) -> SummaryJson<'_> {
-    SummaryJson {
-        group: group.group.as_str(),
-        members: group.members,
-        generation: group.generation.get(),
-    }
 }
 
 fn member_json(member: &GroupMember) -> MemberJson<'_> {

@@ -1,18 +1,11 @@
 //! Scheduled messages as a table and as JSON.
 
+use flotilla_api_json::{ScheduledBody, ScheduledListBody};
 use flotilla_client::{ScheduledList, ScheduledMessage};
-use serde::Serialize;
 
 use crate::Output;
 use crate::failure::Failure;
 use crate::output::{OutputFormat, Table, or_dash};
-
-#[derive(Serialize)]
-struct MessageJson<'a> {
-    scheduled_id: &'a str,
-    topic: &'a str,
-    due: Option<String>,
-}
 
 pub(super) fn list(
     listed: &ScheduledList,
@@ -34,10 +27,7 @@ pub(super) fn list(
             }
             Ok(())
         }
-        OutputFormat::Json => {
-            let messages: Vec<_> = listed.messages.iter().map(message_json).collect();
-            output.json(&serde_json::json!({ "messages": messages, "waiting": listed.waiting }))
-        }
+        OutputFormat::Json => output.json(&serde_json::json!(ScheduledListBody::from(listed))),
     }
 }
 
@@ -52,7 +42,7 @@ pub(super) fn message(
             table.row(row(message));
             output.line(table)
         }
-        OutputFormat::Json => output.json(&message_json(message)),
+        OutputFormat::Json => output.json(&ScheduledBody::from(message)),
     }
 }
 
@@ -75,12 +65,4 @@ fn row(message: &ScheduledMessage) -> [String; 3] {
         message.topic.to_string(),
         or_dash(message.due.to_rfc_3339()),
     ]
-}
-
-fn message_json(message: &ScheduledMessage) -> MessageJson<'_> {
-    MessageJson {
-        scheduled_id: &message.id,
-        topic: message.topic.as_str(),
-        due: message.due.to_rfc_3339(),
-    }
 }

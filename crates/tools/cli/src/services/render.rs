@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_client::{
-    InboxStatus, ServiceDescription, ServiceGraph, ServiceInstance, ServiceList, ServiceType,
-};
+use flotilla_api_json::{GraphBody, ServiceBody};
+use flotilla_client::{InboxStatus, ServiceDescription, ServiceGraph, ServiceList};
 use serde_json::{Value, json};
 
 use crate::Output;
@@ -17,7 +16,7 @@ pub(super) fn list(
     output: &mut Output,
 ) -> Result<(), Failure> {
     if format == OutputFormat::Json {
-        let services: Vec<_> = list.services.iter().map(service_json).collect();
+        let services: Vec<_> = list.services.iter().map(ServiceBody::for_cli).collect();
         return output.json(&json!({ "services": services }));
     }
     let mut table = Table::new(["TYPE", "STATUS", "HEALTHY", "VERSIONS", "SINCE"]);
@@ -44,7 +43,7 @@ pub(super) fn info(
     output: &mut Output,
 ) -> Result<(), Failure> {
     if format == OutputFormat::Json {
-        let mut described = service_json(service);
+        let mut described = ServiceBody::for_cli(service);
         described["inbox"] = inbox.map_or(Value::Null, |inbox| {
             json!({
                 "topic": inbox.topic.as_str(),
@@ -131,17 +130,7 @@ pub(super) fn graph(
     output: &mut Output,
 ) -> Result<(), Failure> {
     if format == OutputFormat::Json {
-        let edges = graph.edges.iter().map(|edge| {
-            json!({
-                "from": edge.from.as_ref().map(ServiceType::as_str),
-                "to": edge.to.as_str(),
-                "kind": edge.kind.as_str(),
-                "count": edge.count,
-                "errors": edge.errors,
-                "mean_ms": edge.mean_ms(),
-            })
-        });
-        return output.json(&json!({ "edges": edges.collect::<Vec<_>>() }));
+        return output.json(&json!(GraphBody::from(graph)));
     }
     let mut table = Table::new(["FROM", "TO", "KIND", "COUNT", "ERRORS", "MEAN"]);
     for edge in &graph.edges {
@@ -166,28 +155,4 @@ fn joined(texts: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     let texts = texts.into_iter().map(|text| one_line(text.as_ref()));
     let text = texts.collect::<Vec<_>>().join(",");
     or_dash(Some(text).filter(|text| !text.is_empty()))
-}
-
-fn service_json(service: &ServiceDescription) -> Value {
-    json!({
-        "type": service.service.as_str(),
-        "status": service.health().as_str(),
-        "since": service.changed_at.to_rfc_3339(),
-        "instances": service.instances.iter().map(instance_json).collect::<Vec<_>>(),
-    })
-}
-
-fn instance_json(instance: &ServiceInstance) -> Value {
-    json!({
-        "id": instance.id.as_str(),
-        "version": instance.description.version,
-        "address": instance.description.address,
-        "endpoints": instance.description.endpoints,
-        "metadata": instance.description.metadata,
-        "check": instance.description.check,
-        "healthy": instance.error.is_none(),
-        "error": instance.error,
-        "lease_ms": instance.lease_duration.as_millis() as u64,
-        "registered_at": instance.registered_at.to_rfc_3339(),
-    })
 }

@@ -1,56 +1,12 @@
 //! Subscriptions as tables and as JSON.
 
-use std::collections::BTreeMap;
-
-use flotilla_client::admin::{
-    DeliveryAttempt, SubscriptionDescription, SubscriptionState, TestResult,
-};
+use flotilla_api_json::{SubscriptionBody, SubscriptionLagBody, TestBody, subscription_phase};
+use flotilla_client::admin::{SubscriptionDescription, TestResult};
 use flotilla_client::{WorkName, dead_letter_topic};
-use serde::Serialize;
 
 use crate::Output;
 use crate::failure::Failure;
 use crate::output::{OutputFormat, Table, one_line, or_dash};
-
-#[derive(Serialize)]
-struct SubscriptionJson<'a> {
-    name: &'a str,
-    topic: &'a str,
-    config: BTreeMap<&'static str, String>,
-    creator: &'a str,
-    created_at: Option<String>,
-    #[serde(flatten)]
-    lag: LagJson<'a>,
-    last_attempts: Vec<AttemptJson<'a>>,
-}
-
-#[derive(Serialize)]
-struct LagJson<'a> {
-    subscription: &'a str,
-    state: &'a str,
-    detail: &'a str,
-    node: Option<u64>,
-    lag_messages: Option<u64>,
-    lag_seconds: Option<f64>,
-    caught_up_in_seconds: Option<f64>,
-    waiting_for_retry: Option<u64>,
-    in_flight: Option<u32>,
-    delivered: Option<u64>,
-    refused: Option<u64>,
-    dead_lettered: Option<u64>,
-    held_dead_letters: Option<u64>,
-}
-
-#[derive(Serialize)]
-struct AttemptJson<'a> {
-    partition: u32,
-    offset: u64,
-    attempt: u32,
-    at: Option<String>,
-    duration_ms: u128,
-    status: Option<u16>,
-    detail: &'a str,
-}
 
 pub(super) fn list(
     subscriptions: &[SubscriptionDescription],
@@ -72,7 +28,7 @@ pub(super) fn list(
                 table.row([
                     subscription.name.to_string(),
                     subscription.topic.to_string(),
-                    phase(state).to_owned(),
+                    subscription_phase(state).to_owned(),
                     or_dash(state.map(|state| state.lag_messages)),
                     or_dash(state.map(|state| format!("{:.1}", state.lag.as_secs_f64()))),
                     subscription.config.endpoint.clone(),
@@ -81,7 +37,10 @@ pub(super) fn list(
             output.line(table)
         }
         OutputFormat::Json => {
-            let subscriptions: Vec<_> = subscriptions.iter().map(subscription_json).collect();
+            let subscriptions: Vec<_> = subscriptions
+                .iter()
+                .map(SubscriptionBody::for_cli)
+                .collect();
             output.json(&serde_json::json!({ "subscriptions": subscriptions }))
         }
     }
@@ -93,12 +52,12 @@ pub(super) fn subscription(
     output: &mut Output,
 ) -> Result<(), Failure> {
     if format == OutputFormat::Json {
-        return output.json(&subscription_json(subscription));
+        return output.json(&SubscriptionBody::for_cli(subscription));
     }
     let (name, topic) = (&subscription.name, &subscription.topic);
     output.line(format_args!(
         "subscription {name}: topic {topic}, {}, dead-letter topic {}",
-        phase(subscription.state.as_ref()),
+        subscription_phase(subscription.state.as_ref()),
         dead_letter_topic(name),
     ))?;
     let mut config = Table::new(["KEY", "VALUE"]);
@@ -151,7 +110,7 @@ pub(super) fn lag(
 ) -> Result<(), Failure> {
     match format {
         OutputFormat::Table => output.line(lag_table(subscription)),
-        OutputFormat::Json => output.json(&lag_json(subscription)),
+        OutputFormat::Json => output.json(&SubscriptionLagBody::from(subscription)),
     }
 }
 
@@ -172,16 +131,10 @@ pub(super) fn tested(
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), Failure> {
-    let duration_ms = result.duration.as_millis();
     if format == OutputFormat::Json {
-        return output.json(&serde_json::json!({
-            "subscription": name.as_str(),
-            "accepted": result.is_success(),
-            "status": result.status,
-            "duration_ms": u64::try_from(duration_ms).unwrap_or(u64::MAX),
-            "detail": result.detail,
-        }));
+        return output.json(&serde_json::json!(TestBody::new(name, result)));
     }
+    let duration_ms = result.duration.as_millis();
     let outcome = match result.status {
         Some(status) => format!("the endpoint answered {status} after {duration_ms} ms"),
         None => format!("no answer after {duration_ms} ms"),
@@ -232,7 +185,7 @@ fn lag_table(subscription: &SubscriptionDescription) -> Table<7> {
     let state = subscription.state.as_ref();
     let caught_up_in = state.and_then(|state| state.caught_up_in);
     table.row([
-        phase(state).to_owned(),
+        subscription_phase(state).to_owned(),
         or_dash(state.map(|state| state.node)),
         or_dash(state.map(|state| state.lag_messages)),
         or_dash(state.map(|state| format!("{:.1}", state.lag.as_secs_f64()))),
@@ -241,56 +194,4 @@ fn lag_table(subscription: &SubscriptionDescription) -> Table<7> {
         or_dash(state.map(|state| state.dead_lettered)),
     ]);
     table
-}
-
-fn phase(state: Option<&SubscriptionState>) -> &'static str {
-    state.map_or("starting", |state| state.phase.as_str())
-}
-
-fn subscription_json(subscription: &SubscriptionDescription) -> SubscriptionJson<'_> {
-    let attempts = subscription
-        .state
-        .iter()
-        .flat_map(|state| &state.last_attempts);
-    SubscriptionJson {
-        name: subscription.name.as_str(),
-        topic: subscription.topic.as_str(),
-        config: subscription.config.entries().into(),
-        creator: &subscription.creator,
-        created_at: subscription.created_at.to_rfc_3339(),
-        lag: lag_json(subscription),
-        last_attempts: attempts.map(attempt_json).collect(),
-    }
-}
-
-fn lag_json(subscription: &SubscriptionDescription) -> LagJson<'_> {
-    let state = subscription.state.as_ref();
-    let caught_up_in = state.and_then(|state| state.caught_up_in);
-    LagJson {
-        subscription: subscription.name.as_str(),
-        state: phase(state),
-        detail: state.map_or("", |state| &state.detail),
-        node: state.map(|state| state.node.get()),
-        lag_messages: state.map(|state| state.lag_messages),
-        lag_seconds: state.map(|state| state.lag.as_secs_f64()),
-        caught_up_in_seconds: caught_up_in.map(|time| time.as_secs_f64()),
-        waiting_for_retry: state.map(|state| state.waiting_for_retry),
-        in_flight: state.map(|state| state.in_flight),
-        delivered: state.map(|state| state.delivered),
-        refused: state.map(|state| state.refused),
-        dead_lettered: state.map(|state| state.dead_lettered),
-        held_dead_letters: state.map(|state| state.held_dead_letters),
-    }
-}
-
-fn attempt_json(attempt: &DeliveryAttempt) -> AttemptJson<'_> {
-    AttemptJson {
-        partition: attempt.partition.get(),
-        offset: attempt.offset.get(),
-        attempt: attempt.attempt,
-        at: attempt.at.to_rfc_3339(),
-        duration_ms: attempt.duration.as_millis(),
-        status: attempt.status,
-        detail: &attempt.detail,
-    }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_api_json::{ClusterFindingBody, ReplicaBody};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -32,33 +33,6 @@ pub(crate) struct DeadLettersBody {
     pub(crate) topic: String,
     /// Those that were not redriven.
     pub(crate) waiting: Option<u64>,
-}
-
-/// A problem, and what helps.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ClusterFindingBody {
-    /// `critical`, `warning` or `note`.
-    pub(crate) severity: &'static str,
-    /// Never changes its meaning.
-    pub(crate) code: &'static str,
-    pub(crate) problem: String,
-    /// Null if the problem concerns several things.
-    pub(crate) subject: Option<SubjectBody>,
-    pub(crate) remedies: Vec<RemedyBody>,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct SubjectBody {
-    /// `node`, `topic`, `group`, `subscription`, `connector` or `service`.
-    pub(crate) kind: &'static str,
-    pub(crate) name: String,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct RemedyBody {
-    pub(crate) advice: String,
-    /// Empty if no command can do it.
-    pub(crate) command: String,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -130,11 +104,4 @@ pub(crate) struct PartitionStatusBody {
     pub(crate) replicas: Vec<ReplicaBody>,
     /// The target nodes, if the partition is being moved.
     pub(crate) moving_to: Vec<u64>,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ReplicaBody {
-    pub(crate) node: u64,
-    /// Entries of the log that the replica has not confirmed.
-    pub(crate) lag_entries: Option<u64>,
 }

@@ -4,15 +4,16 @@ mod bodies;
 
 use axum::Json;
 use axum::extract::State;
+use flotilla_api_json::{ClusterFindingBody, ReplicaBody};
 use flotilla_client::admin::{ClusterDescription, NodeDescription, PartitionDescription};
 use flotilla_client::{ErrorCode, NodeId, Offset};
-use flotilla_doctor::{Examination, Finding};
+use flotilla_doctor::Examination;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
 use self::bodies::{
-    ClusterBody, ClusterFindingBody, DeadLettersBody, GroupLagBody, NodeBody, PartitionCountsBody,
-    PartitionStatusBody, PartitionsBody, RemedyBody, ReplicaBody, SubjectBody, TopicSizeBody,
+    ClusterBody, DeadLettersBody, GroupLagBody, NodeBody, PartitionCountsBody, PartitionStatusBody,
+    PartitionsBody, TopicSizeBody,
 };
 use super::access::require_describe_cluster;
 use crate::extract::{Caller, InQuery};
@@ -90,7 +91,11 @@ pub(crate) async fn examine(
         answered_by: cluster.answered_by.get(),
         metadata_leader: cluster.metadata_leader.map(|leader| leader.node.get()),
         taken_at_ms: survey.taken_at.as_millis(),
-        findings: examination.findings().into_iter().map(finding).collect(),
+        findings: examination
+            .findings()
+            .iter()
+            .map(ClusterFindingBody::from)
+            .collect(),
         nodes: nodes.map(|one| node(one, &examination)).collect(),
         partitions: counts(cluster),
         topics: topics.collect(),
@@ -130,23 +135,6 @@ pub(crate) async fn partitions(
     });
     let partitions = selected.map(|one| partition(one, &cluster)).collect();
     Ok(Json(PartitionsBody { partitions }))
-}
-
-fn finding(finding: Finding) -> ClusterFindingBody {
-    let remedies = finding.remedies.into_iter().map(|remedy| RemedyBody {
-        advice: remedy.advice,
-        command: remedy.command,
-    });
-    ClusterFindingBody {
-        severity: finding.severity.as_str(),
-        code: finding.code,
-        problem: finding.problem,
-        subject: finding.subject.map(|subject| SubjectBody {
-            kind: subject.kind,
-            name: subject.name,
-        }),
-        remedies: remedies.collect(),
-    }
 }
 
 fn node(node: &NodeDescription, examination: &Examination) -> NodeBody {
@@ -189,10 +177,7 @@ fn partition(
     cluster: &ClusterDescription,
 ) -> PartitionStatusBody {
     let mut lagging = cluster.lagging_replicas(partition, ClusterDescription::LAG_ENTRIES_MAX);
-    let replicas = partition.replicas.iter().map(|replica| ReplicaBody {
-        node: replica.node.get(),
-        lag_entries: replica.lag_entries,
-    });
+    let replicas = partition.replicas.iter().map(ReplicaBody::from);
     PartitionStatusBody {
         topic: partition.topic.to_string(),
         partition: partition.index.get(),

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use axum::response::IntoResponse;
 use flotilla_client::{
     ClientError, FetchOptions, FetchedRecords, Offset, OffsetSpec, PartitionIndex, TopicName,
 };

@@ -1,8 +1,9 @@
-//! Services and their instances as JSON.
+//! The bodies of the registry that only the HTTP port has.
 
 use std::collections::BTreeMap;
 
-use flotilla_client::{ServiceDescription, ServiceInstance, ServiceList};
+use flotilla_api_json::ServiceBody;
+use flotilla_client::ServiceList;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -12,37 +13,6 @@ pub(crate) struct ServicesBody {
     services: Vec<ServiceBody>,
     /// Send it as `known_etag` to wait for a change.
     etag: String,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ServiceBody {
-    r#type: String,
-    /// `ok` if all instances are healthy, `degraded` if some are, and `down` if none is.
-    status: &'static str,
-    /// When an instance last came, went, or changed its health (RFC 3339).
-    since: Option<String>,
-    /// Sorted by id.
-    instances: Vec<InstanceBody>,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct InstanceBody {
-    id: String,
-    version: String,
-    address: String,
-    endpoints: Vec<String>,
-    metadata: BTreeMap<String, String>,
-    /// The URL at which the cluster checks the instance.
-    #[serde(skip_serializing_if = "String::is_empty")]
-    check: String,
-    healthy: bool,
-    /// Why the instance is unhealthy.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<String>,
-    #[schema(minimum = 0)]
-    lease_ms: u64,
-    /// RFC 3339.
-    registered_at: Option<String>,
 }
 
 /// The health of all services.
@@ -116,40 +86,8 @@ pub(crate) struct RenewalBody {
 impl From<ServiceList> for ServicesBody {
     fn from(list: ServiceList) -> Self {
         Self {
-            services: list.services.into_iter().map(ServiceBody::from).collect(),
+            services: list.services.iter().map(ServiceBody::from).collect(),
             etag: list.etag,
-        }
-    }
-}
-
-impl From<ServiceDescription> for ServiceBody {
-    fn from(service: ServiceDescription) -> Self {
-        Self {
-            r#type: service.service.to_string(),
-            status: service.health().as_str(),
-            since: service.changed_at.to_rfc_3339(),
-            instances: service
-                .instances
-                .into_iter()
-                .map(InstanceBody::from)
-                .collect(),
-        }
-    }
-}
-
-impl From<ServiceInstance> for InstanceBody {
-    fn from(instance: ServiceInstance) -> Self {
-        Self {
-            id: instance.id.to_string(),
-            version: instance.description.version,
-            address: instance.description.address,
-            endpoints: instance.description.endpoints,
-            metadata: instance.description.metadata,
-            check: instance.description.check,
-            healthy: instance.error.is_none(),
-            error: instance.error,
-            lease_ms: instance.lease_duration.as_millis() as u64,
-            registered_at: instance.registered_at.to_rfc_3339(),
         }
     }
 }

@@ -7,7 +7,8 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use flotilla_client::{Recipient, ServiceMessage, ServiceTraffic, TraceParent};
+use flotilla_api_json::GraphBody;
+use flotilla_client::{Recipient, ServiceMessage, TraceParent};
 use flotilla_types::limits::{RECORD_BYTES_DEFAULT, SERVICE_CALL_MS_DEFAULT};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -66,28 +67,6 @@ pub(crate) struct ServiceErrorBody {
     /// Chosen by the service.
     code: String,
     message: String,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct GraphBody {
-    /// Sorted by sender, addressee and kind.
-    edges: Vec<EdgeBody>,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct EdgeBody {
-    /// Null if the sender is not a service.
-    from: Option<String>,
-    to: String,
-    /// `message`, `call` or `direct`.
-    kind: &'static str,
-    #[schema(minimum = 0)]
-    count: u64,
-    /// Calls without a successful reply, or messages that became dead letters.
-    #[schema(minimum = 0)]
-    errors: u64,
-    /// The mean duration of the calls.
-    mean_ms: Option<f64>,
 }
 
 /// Send a message to a service.
@@ -202,10 +181,7 @@ pub(crate) async fn graph(
         ([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], text).into_response()
     };
     match query.format.as_deref().unwrap_or("json") {
-        "json" => Ok(Json(GraphBody {
-            edges: graph.edges.iter().map(EdgeBody::from).collect(),
-        })
-        .into_response()),
+        "json" => Ok(Json(GraphBody::from(&graph)).into_response()),
         "mermaid" => Ok(text(graph.to_mermaid())),
         "dot" => Ok(text(graph.to_dot())),
         _ => Err(Problem::invalid("format must be json, mermaid or dot")),
@@ -234,17 +210,4 @@ async fn read(
         .get(TraceParent::HEADER)
         .and_then(|value| TraceParent::parse(value.to_str().ok()?));
     Ok((message, body))
-}
-
-impl From<&ServiceTraffic> for EdgeBody {
-    fn from(edge: &ServiceTraffic) -> Self {
-        Self {
-            from: edge.from.as_ref().map(ToString::to_string),
-            to: edge.to.to_string(),
-            kind: edge.kind.as_str(),
-            count: edge.count,
-            errors: edge.errors,
-            mean_ms: edge.mean_ms(),
-        }
-    }
 }

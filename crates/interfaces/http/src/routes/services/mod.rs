@@ -7,15 +7,14 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::http::StatusCode;
+use flotilla_api_json::ServiceBody;
 use flotilla_client::{
     InstanceId, InstanceLease, NewInstance, ServiceHealth, ServiceQuery, ServiceType,
 };
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use self::bodies::{
-    LeaseBody, NewInstanceBody, RenewalBody, ServiceBody, ServicesBody, ServicesHealthBody,
-};
+use self::bodies::{LeaseBody, NewInstanceBody, RenewalBody, ServicesBody, ServicesHealthBody};
 use crate::extract::{Caller, InBody, InPath, InQuery};
 use crate::problem::{Problem, ProblemBody};
 
@@ -146,9 +145,8 @@ pub(crate) async fn describe(
     InQuery(query): InQuery<VersionQuery>,
 ) -> Result<Json<ServiceBody>, Problem> {
     let (service, range) = (service_type(&service)?, query.version.unwrap_or_default());
-    Ok(Json(
-        caller.client.services().get(&service, &range).await?.into(),
-    ))
+    let described = caller.client.services().get(&service, &range).await?;
+    Ok(Json(ServiceBody::from(&described)))
 }
 
 /// Delete a service without instances, so that it is no longer reported as down.

@@ -1,6 +1,5 @@
 //! `/v1/subscriptions`: create, list, describe, change, pause, resume, rewind, redrive, delete.
 
-mod bodies;
 pub(super) mod test_message;
 
 use std::collections::BTreeMap;
@@ -9,6 +8,7 @@ use std::time::UNIX_EPOCH;
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use flotilla_api_json::SubscriptionBody;
 use flotilla_client::admin::{
     NewSubscription, RedriveOptions, SubscriptionRequest, SubscriptionStart,
 };
@@ -16,7 +16,6 @@ use flotilla_client::{Offset, PartitionIndex, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use self::bodies::SubscriptionBody;
 use crate::extract::{
     AtMost, Caller, FromObject, InBody, InBodyIfAny, InPath, InQuery, PageQuery, read_time,
     topic_name, work_name,
@@ -191,7 +190,7 @@ pub(crate) async fn list(
 ) -> Result<Json<SubscriptionsBody>, Problem> {
     let subscriptions = caller.client.admin().list_subscriptions().await?;
     let page = query.cut(subscriptions, |subscription| subscription.name.as_str())?;
-    let subscriptions = page.lines.into_iter().map(SubscriptionBody::from);
+    let subscriptions = page.lines.iter().map(SubscriptionBody::from);
     Ok(Json(SubscriptionsBody {
         subscriptions: subscriptions.collect(),
         next: page.next,
@@ -220,7 +219,7 @@ pub(crate) async fn create(
     let created = caller.client.admin().create_subscription(new).await?;
     let place = HeaderValue::try_from(format!("/v1/subscriptions/{}", created.name))
         .expect("invariant: a name has no characters that headers have not");
-    let body = Json(SubscriptionBody::from(created));
+    let body = Json(SubscriptionBody::from(&created));
     Ok((StatusCode::CREATED, [(header::LOCATION, place)], body).into_response())
 }
 
@@ -243,7 +242,7 @@ pub(crate) async fn describe(
 ) -> Result<Json<SubscriptionBody>, Problem> {
     let name = work_name(&name)?;
     let described = caller.client.admin().describe_subscription(&name).await?;
-    Ok(Json(described.into()))
+    Ok(Json(SubscriptionBody::from(&described)))
 }
 
 /// Change the configuration of a subscription.
@@ -275,7 +274,7 @@ pub(crate) async fn change(
     }
     let admin = caller.client.admin();
     let changed = admin.alter_subscription(&name, set, reset).await?;
-    Ok(Json(changed.into()))
+    Ok(Json(SubscriptionBody::from(&changed)))
 }
 
 /// Delete a subscription.

@@ -1,37 +1,10 @@
 //! `/v1/subscriptions/{name}/test`: sends a test message to the endpoint of a subscription.
 
 use axum::Json;
-use flotilla_client::admin::TestResult;
-use serde::Serialize;
-use utoipa::ToSchema;
+use flotilla_api_json::TestBody;
 
 use crate::extract::{Caller, InPath, work_name};
 use crate::problem::{Problem, ProblemBody};
-
-/// The response of an endpoint to a test message.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct TestBody {
-    subscription: String,
-    /// Whether the endpoint has accepted the message, with a status 2xx.
-    accepted: bool,
-    /// HTTP status, or null if there was no response.
-    status: Option<u16>,
-    duration_ms: u64,
-    /// The beginning of the response, or why there was none.
-    detail: String,
-}
-
-impl TestBody {
-    fn new(subscription: String, result: TestResult) -> Self {
-        Self {
-            subscription,
-            accepted: result.is_success(),
-            status: result.status,
-            duration_ms: u64::try_from(result.duration.as_millis()).unwrap_or(u64::MAX),
-            detail: result.detail,
-        }
-    }
-}
 
 /// Send a test message to the endpoint.
 ///
@@ -55,5 +28,5 @@ pub(crate) async fn test(
 ) -> Result<Json<TestBody>, Problem> {
     let name = work_name(&name)?;
     let result = caller.client.admin().test_subscription(&name).await?;
-    Ok(Json(TestBody::new(name.to_string(), result)))
+    Ok(Json(TestBody::new(&name, &result)))
 }

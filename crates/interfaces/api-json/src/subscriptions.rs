@@ -1,15 +1,19 @@
-//! A subscription in responses, with the fields that the command line prints.
+//! Subscriptions, their delivery attempts, and the results of test messages.
 
 use std::collections::BTreeMap;
 
-use flotilla_client::admin::{DeliveryAttempt, SubscriptionDescription, SubscriptionState};
-use serde::Serialize;
+use flotilla_client::WorkName;
+use flotilla_client::admin::{
+    DeliveryAttempt, SubscriptionDescription, SubscriptionState, TestResult,
+};
+use serde::ser::SerializeStruct;
+use serde::{Serialize, Serializer};
 use utoipa::ToSchema;
 
 /// A subscription with its configuration and its state.
 #[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct SubscriptionBody {
-    pub(crate) name: String,
+pub struct SubscriptionBody {
+    name: String,
     topic: String,
     /// All keys of the subscription configuration with their values.
     config: BTreeMap<String, String>,
@@ -19,7 +23,7 @@ pub(crate) struct SubscriptionBody {
     /// The same as `name`.
     subscription: String,
     /// `starting`, `delivering`, `paused`, `breaker-open` or `failing`.
-    state: String,
+    state: &'static str,
     /// More about the state, such as the reason why the node cannot deliver. It can be empty.
     detail: String,
     /// Node that delivers the messages. This field and the following ones are null while no node delivers.
@@ -43,12 +47,14 @@ pub(crate) struct SubscriptionBody {
     /// The latest attempt is the first.
     last_attempts: Vec<AttemptBody>,
     /// Numbers of the rewinds and redrives that are not carried out yet.
-    open_requests: Vec<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(required = true, value_type = Vec<u64>)]
+    open_requests: Option<Vec<u64>>,
 }
 
 /// One request to the endpoint.
 #[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct AttemptBody {
+struct AttemptBody {
     partition: u32,
     offset: u64,
     #[schema(minimum = 1)]
@@ -61,8 +67,35 @@ pub(crate) struct AttemptBody {
     detail: String,
 }
 
-impl From<SubscriptionDescription> for SubscriptionBody {
-    fn from(subscription: SubscriptionDescription) -> Self {
+/// The fields of a subscription that `flotilla subscription lag` prints.
+#[derive(Debug)]
+pub struct SubscriptionLagBody(SubscriptionBody);
+
+/// The response of an endpoint to a test message.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct TestBody {
+    subscription: String,
+    /// Whether the endpoint has accepted the message, with a status 2xx.
+    accepted: bool,
+    /// HTTP status, or null if there was no response.
+    status: Option<u16>,
+    duration_ms: u64,
+    /// The beginning of the response, or why there was none.
+    detail: String,
+}
+
+impl SubscriptionBody {
+    /// The command line prints no `open_requests`.
+    pub fn for_cli(subscription: &SubscriptionDescription) -> Self {
+        Self {
+            open_requests: None,
+            ..Self::from(subscription)
+        }
+    }
+}
+
+impl From<&SubscriptionDescription> for SubscriptionBody {
+    fn from(subscription: &SubscriptionDescription) -> Self {
         let config = subscription.config.entries().into_iter();
         let state = subscription.state.as_ref();
         let attempts = state.map_or(&[][..], |state| &state.last_attempts);
@@ -71,10 +104,10 @@ impl From<SubscriptionDescription> for SubscriptionBody {
             name: subscription.name.to_string(),
             topic: subscription.topic.to_string(),
             config: config.map(|(key, value)| (key.to_owned(), value)).collect(),
-            creator: subscription.creator,
+            creator: subscription.creator.clone(),
             created_at: subscription.created_at.to_rfc_3339(),
             subscription: subscription.name.to_string(),
-            state: phase(state).to_owned(),
+            state: subscription_phase(state),
             detail: state.map_or_else(String::new, |state| state.detail.clone()),
             node: state.map(|state| state.node.get()),
             lag_messages: state.map(|state| state.lag_messages),
@@ -87,7 +120,7 @@ impl From<SubscriptionDescription> for SubscriptionBody {
             dead_lettered: state.map(|state| state.dead_lettered),
             held_dead_letters: state.map(|state| state.held_dead_letters),
             last_attempts: attempts.iter().map(AttemptBody::from).collect(),
-            open_requests: subscription.requests.into_keys().collect(),
+            open_requests: Some(subscription.requests.keys().copied().collect()),
         }
     }
 }
@@ -106,6 +139,46 @@ impl From<&DeliveryAttempt> for AttemptBody {
     }
 }
 
-fn phase(state: Option<&SubscriptionState>) -> &'static str {
+impl From<&SubscriptionDescription> for SubscriptionLagBody {
+    fn from(subscription: &SubscriptionDescription) -> Self {
+        Self(subscription.into())
+    }
+}
+
+impl Serialize for SubscriptionLagBody {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self(body) = self;
+        let mut fields = serializer.serialize_struct("SubscriptionLagBody", 13)?;
+        fields.serialize_field("subscription", &body.subscription)?;
+        fields.serialize_field("state", &body.state)?;
+        fields.serialize_field("detail", &body.detail)?;
+        fields.serialize_field("node", &body.node)?;
+        fields.serialize_field("lag_messages", &body.lag_messages)?;
+        fields.serialize_field("lag_seconds", &body.lag_seconds)?;
+        fields.serialize_field("caught_up_in_seconds", &body.caught_up_in_seconds)?;
+        fields.serialize_field("waiting_for_retry", &body.waiting_for_retry)?;
+        fields.serialize_field("in_flight", &body.in_flight)?;
+        fields.serialize_field("delivered", &body.delivered)?;
+        fields.serialize_field("refused", &body.refused)?;
+        fields.serialize_field("dead_lettered", &body.dead_lettered)?;
+        fields.serialize_field("held_dead_letters", &body.held_dead_letters)?;
+        fields.end()
+    }
+}
+
+impl TestBody {
+    pub fn new(subscription: &WorkName, result: &TestResult) -> Self {
+        Self {
+            subscription: subscription.to_string(),
+            accepted: result.is_success(),
+            status: result.status,
+            duration_ms: u64::try_from(result.duration.as_millis()).unwrap_or(u64::MAX),
+            detail: result.detail.clone(),
+        }
+    }
+}
+
+/// The value of `state`.
+pub fn subscription_phase(state: Option<&SubscriptionState>) -> &'static str {
     state.map_or("starting", |state| state.phase.as_str())
 }

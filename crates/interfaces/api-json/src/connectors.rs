@@ -1,15 +1,17 @@
-//! A connector in responses, with the fields that the command line prints.
+//! Connectors, and the results of their checks.
 
 use std::collections::BTreeMap;
 
-use flotilla_client::admin::{ConnectorDescription, ConnectorState, TableCopy};
+use flotilla_client::admin::{
+    ConnectorDescription, ConnectorFinding, ConnectorState, FindingLevel, TableCopy,
+};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 /// A connector with its configuration and its state.
 #[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ConnectorBody {
-    pub(crate) name: String,
+pub struct ConnectorBody {
+    name: String,
     /// `unassigned`, `starting`, `copying`, `streaming`, `paused`, `failing` or `stopped`.
     state: &'static str,
     /// More about the state, such as the reason why the node cannot capture. It can be empty.
@@ -38,12 +40,14 @@ pub(crate) struct ConnectorBody {
     creator: String,
     created_at: Option<String>,
     /// Numbers of the requests that are not carried out yet.
-    open_requests: Vec<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(required = true, value_type = Vec<u64>)]
+    open_requests: Option<Vec<u64>>,
 }
 
 /// Numbers of changes since the node took over the connector.
 #[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ChangesBody {
+struct ChangesBody {
     inserts: u64,
     updates: u64,
     deletes: u64,
@@ -55,7 +59,7 @@ pub(crate) struct ChangesBody {
 
 /// The progress of the copy of one table.
 #[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct TableCopyBody {
+struct TableCopyBody {
     #[schema(example = "public.orders")]
     table: String,
     rows: u64,
@@ -66,23 +70,44 @@ pub(crate) struct TableCopyBody {
 }
 
 #[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct PropertyWarningBody {
+struct PropertyWarningBody {
     property: String,
     message: String,
 }
 
-impl From<ConnectorDescription> for ConnectorBody {
-    fn from(connector: ConnectorDescription) -> Self {
+/// The result of the checks of a connector and its database.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct DiagnosisBody {
+    findings: Vec<FindingBody>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct FindingBody {
+    /// `ok`, `warning` or `error`.
+    level: &'static str,
+    message: String,
+    /// SQL that solves the problem. It can be empty.
+    sql: String,
+}
+
+impl ConnectorBody {
+    /// The command line prints no `open_requests`.
+    pub fn for_cli(connector: &ConnectorDescription) -> Self {
+        Self {
+            open_requests: None,
+            ..Self::from(connector)
+        }
+    }
+}
+
+impl From<&ConnectorDescription> for ConnectorBody {
+    fn from(connector: &ConnectorDescription) -> Self {
         let state = connector.state.as_ref();
         let copies = state.map_or(&[][..], |state| &state.copies);
-        let warnings = connector.warnings.into_iter();
+        let warnings = connector.warnings.iter();
         Self {
             name: connector.name.to_string(),
-            state: match state {
-                Some(state) => state.phase.as_str(),
-                None if connector.is_paused => "paused",
-                None => "unassigned",
-            },
+            state: connector_phase(connector),
             detail: state.map_or_else(String::new, |state| state.detail.clone()),
             node: state.map(|state| state.node.get()),
             lag_seconds: state.map(|state| state.lag.as_secs_f64()),
@@ -93,13 +118,16 @@ impl From<ConnectorDescription> for ConnectorBody {
             publication: state.map(|state| state.publication.clone()),
             changes: state.map(ChangesBody::from),
             copies: copies.iter().map(TableCopyBody::from).collect(),
-            config: connector.properties,
+            config: connector.properties.clone(),
             warnings: warnings
-                .map(|(property, message)| PropertyWarningBody { property, message })
+                .map(|(property, message)| PropertyWarningBody {
+                    property: property.clone(),
+                    message: message.clone(),
+                })
                 .collect(),
-            creator: connector.creator,
+            creator: connector.creator.clone(),
             created_at: connector.created_at.to_rfc_3339(),
-            open_requests: connector.requests.into_keys().collect(),
+            open_requests: Some(connector.requests.keys().copied().collect()),
         }
     }
 }
@@ -127,5 +155,36 @@ impl From<&TableCopy> for TableCopyBody {
             rows_estimated: copy.rows_estimated,
             done_in_seconds: copy.done_in.map(|left| left.as_secs_f64()),
         }
+    }
+}
+
+impl DiagnosisBody {
+    pub fn new(findings: &[ConnectorFinding]) -> Self {
+        let findings = findings.iter().map(|finding| FindingBody {
+            level: finding_level(finding.level),
+            message: finding.message.clone(),
+            sql: finding.sql.clone(),
+        });
+        Self {
+            findings: findings.collect(),
+        }
+    }
+}
+
+/// The value of `state`.
+pub fn connector_phase(connector: &ConnectorDescription) -> &'static str {
+    match &connector.state {
+        Some(state) => state.phase.as_str(),
+        None if connector.is_paused => "paused",
+        None => "unassigned",
+    }
+}
+
+/// The value of `level`.
+pub const fn finding_level(level: FindingLevel) -> &'static str {
+    match level {
+        FindingLevel::Ok => "ok",
+        FindingLevel::Warning => "warning",
+        FindingLevel::Error => "error",
     }
 }

@@ -1,18 +1,16 @@
 //! `/v1/connectors`: create, list, describe, change, pause, resume, copy again, restart, diagnose, delete.
 
-mod bodies;
-
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use flotilla_api_json::{ConnectorBody, DiagnosisBody};
 use flotilla_cdc_config::PropertyChanges;
 use flotilla_client::WorkName;
-use flotilla_client::admin::{ConnectorChange, ConnectorFinding, ConnectorRequest, FindingLevel};
+use flotilla_client::admin::{ConnectorChange, ConnectorRequest};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::{IntoParams, ToSchema};
 
-use self::bodies::ConnectorBody;
 use crate::extract::{Caller, InBody, InBodyIfAny, InPath, InQuery, PageQuery, work_name};
 use crate::problem::{Problem, ProblemBody};
 
@@ -83,21 +81,6 @@ pub(crate) struct ConnectorResultBody {
     request: Option<u64>,
 }
 
-/// The result of the checks of a connector and its database.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct DiagnosisBody {
-    findings: Vec<FindingBody>,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct FindingBody {
-    /// `ok`, `warning` or `error`.
-    level: &'static str,
-    message: String,
-    /// SQL that solves the problem. It can be empty.
-    sql: String,
-}
-
 impl ConnectorResultBody {
     fn new(name: &WorkName, result: &'static str) -> Self {
         Self {
@@ -105,20 +88,6 @@ impl ConnectorResultBody {
             result,
             detail: None,
             request: None,
-        }
-    }
-}
-
-impl From<ConnectorFinding> for FindingBody {
-    fn from(finding: ConnectorFinding) -> Self {
-        Self {
-            level: match finding.level {
-                FindingLevel::Ok => "ok",
-                FindingLevel::Warning => "warning",
-                FindingLevel::Error => "error",
-            },
-            message: finding.message,
-            sql: finding.sql,
         }
     }
 }
@@ -143,7 +112,7 @@ pub(crate) async fn list(
     let connectors = caller.client.admin().list_connectors().await?;
     let page = query.cut(connectors, |connector| connector.name.as_str())?;
     Ok(Json(ConnectorsBody {
-        connectors: page.lines.into_iter().map(ConnectorBody::from).collect(),
+        connectors: page.lines.iter().map(ConnectorBody::from).collect(),
         next: page.next,
     }))
 }
@@ -173,7 +142,7 @@ pub(crate) async fn create(
     let created = admin
         .create_connector(&name, properties, body.dry_run)
         .await?;
-    let created = Json(ConnectorBody::from(created));
+    let created = Json(ConnectorBody::from(&created));
     if body.dry_run {
         return Ok(created.into_response());
     }
@@ -201,7 +170,7 @@ pub(crate) async fn describe(
 ) -> Result<Json<ConnectorBody>, Problem> {
     let name = work_name(&name)?;
     let described = caller.client.admin().describe_connector(&name).await?;
-    Ok(Json(described.into()))
+    Ok(Json(ConnectorBody::from(&described)))
 }
 
 /// Change properties of a connector.
@@ -232,7 +201,7 @@ pub(crate) async fn change(
         paused: None,
     };
     let changed = caller.client.admin().alter_connector(&name, change).await?;
-    Ok(Json(changed.into()))
+    Ok(Json(ConnectorBody::from(&changed)))
 }
 
 /// Delete a connector.
@@ -377,9 +346,7 @@ pub(crate) async fn diagnose(
 ) -> Result<Json<DiagnosisBody>, Problem> {
     let name = work_name(&name)?;
     let findings = caller.client.admin().diagnose_connector(&name).await?;
-    Ok(Json(DiagnosisBody {
-        findings: findings.into_iter().map(FindingBody::from).collect(),
-    }))
+    Ok(Json(DiagnosisBody::new(&findings)))
 }
 
 async fn set_paused(

@@ -1,0 +1,30 @@
+//! The JSON that both the HTTP port and the command line print, with its conversions from the types of the client.
+//!
+//! It knows neither HTTP nor the terminal. A body that only one of the two prints, or that has little in common with the
+//! other's, stays in that crate.
+//!
+//! Everything here is released:
+//!
+//! - The names and the order of fields. The command line passes many bodies through `serde_json::json!`, which sorts their
+//!   fields by name.
+//! - The names and the doc comments of the types that derive `ToSchema`. They are the schemas of `/openapi.json`.
+//! - The differences between the two interfaces. `from` and `new` return the body of the HTTP port. Where the command line
+//!   differs, a constructor `for_cli` says how.
+
+mod access;
+mod cluster;
+mod connectors;
+mod groups;
+mod scheduled;
+mod services;
+mod subscriptions;
+mod traces;
+
+pub use access::{AccessAnswerBody, ChangedRulesBody, KeysBody};
+pub use cluster::{ClusterFindingBody, ReplicaBody};
+pub use connectors::{ConnectorBody, DiagnosisBody, connector_phase, finding_level};
+pub use groups::GroupLine;
+pub use scheduled::{ScheduledBody, ScheduledListBody};
+pub use services::{GraphBody, ServiceBody};
+pub use subscriptions::{SubscriptionBody, SubscriptionLagBody, TestBody, subscription_phase};
+pub use traces::{MessageTraceBody, SearchedBody};
