@@ -10,7 +10,7 @@ use crate::certificates::{self, CertificateCommand};
 use crate::cluster::{self, ClusterCommand};
 use crate::connectors::{self, ConnectorCommand};
 use crate::doctor::{self, BundleArgs};
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::generate::{self, GenerateCommand};
 use crate::groups::{self, GroupCommand};
 use crate::jobs::{self, JobCommand};
@@ -131,7 +131,7 @@ pub fn run(command: ClientCommand, global: GlobalOptions, mut io: Io) -> BoxFutu
             Ok(exit) => exit,
             Err(failure) if failure.is_broken_pipe() => Exit::Done,
             Err(failure) => {
-                failure.report(&mut io.output, global.output);
+                io.output.report(&failure, global.output);
                 // Output before the failure must still be written. A second failure is not reported.
                 let _ = io.output.flush();
                 failure.exit()
@@ -144,7 +144,7 @@ async fn dispatch(
     command: ClientCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     match command {
         ClientCommand::Topic(command) => topics::run(command, global, io).await,
         ClientCommand::Schema(command) => schemas::run(command, global, io).await,

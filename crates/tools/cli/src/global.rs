@@ -11,7 +11,7 @@ use flotilla_client::{
 use flotilla_encoding::read_text;
 use flotilla_types::{ErrorChain, Timestamp};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::values;
 
@@ -111,31 +111,31 @@ pub struct GlobalOptions {
 }
 
 impl GlobalOptions {
-    pub(crate) async fn connect(&self) -> Result<Client, Failure> {
+    pub(crate) async fn connect(&self) -> Result<Client, CommandError> {
         let doing = format!("connect to {}", self.nodes().join(","));
         let mut config = self.client_config()?;
         config.credentials = self.credentials()?;
         Client::connect(config)
             .await
-            .map_err(Failure::cluster(doing))
+            .map_err(CommandError::cluster(doing))
     }
 
-    pub(crate) async fn admin(&self) -> Result<Admin, Failure> {
+    pub(crate) async fn admin(&self) -> Result<Admin, CommandError> {
         Ok(self.connect().await?.admin())
     }
 
     /// An admin client without credentials, for checking a token.
-    pub(crate) fn admin_as_nobody(&self) -> Result<Admin, Failure> {
+    pub(crate) fn admin_as_nobody(&self) -> Result<Admin, CommandError> {
         let client =
-            Client::unconnected(self.client_config()?).map_err(Failure::cluster("connect"))?;
+            Client::unconnected(self.client_config()?).map_err(CommandError::cluster("connect"))?;
         Ok(client.admin())
     }
 
     /// The token or API key for authentication, if one is given.
-    pub(crate) fn token(&self) -> Result<Option<String>, Failure> {
+    pub(crate) fn token(&self) -> Result<Option<String>, CommandError> {
         match &self.token_file {
             None => Ok(self.token.clone()),
-            Some(file) => read_token(file).map(Some).map_err(Failure::usage),
+            Some(file) => read_token(file).map(Some).map_err(CommandError::usage),
         }
     }
 
@@ -149,10 +149,10 @@ impl GlobalOptions {
         nodes.map(|node| with_port(node, CLIENT_PORT)).collect()
     }
 
-    fn credentials(&self) -> Result<Option<Credentials>, Failure> {
+    fn credentials(&self) -> Result<Option<Credentials>, CommandError> {
         let token = self.token()?;
         let credentials = token.map(|token| Credentials::bearer(&token));
-        let refuse = |error: ClientError| Failure::usage(error.to_string());
+        let refuse = |error: ClientError| CommandError::usage(error.to_string());
         credentials.transpose().map_err(refuse)
     }
 
@@ -187,7 +187,7 @@ impl GlobalOptions {
             .collect()
     }
 
-    fn client_config(&self) -> Result<ClientConfig, Failure> {
+    fn client_config(&self) -> Result<ClientConfig, CommandError> {
         Ok(ClientConfig {
             deadline: self.timeout,
             tls: self.client_tls()?,
@@ -195,15 +195,19 @@ impl GlobalOptions {
         })
     }
 
-    fn client_tls(&self) -> Result<Option<ClientTls>, Failure> {
+    fn client_tls(&self) -> Result<Option<ClientTls>, CommandError> {
         let own = match (&self.certificate_file, &self.key_file) {
             (None, None) => None,
             (Some(certificate), Some(key)) => Some(KeyFiles {
                 certificate: certificate.clone(),
                 key: key.clone(),
             }),
-            (Some(_), None) => return Err(Failure::usage("--certificate-file needs --key-file")),
-            (None, Some(_)) => return Err(Failure::usage("--key-file needs --certificate-file")),
+            (Some(_), None) => {
+                return Err(CommandError::usage("--certificate-file needs --key-file"));
+            }
+            (None, Some(_)) => {
+                return Err(CommandError::usage("--key-file needs --certificate-file"));
+            }
         };
         if !self.tls && self.ca_file.is_none() && own.is_none() {
             return Ok(None);
@@ -215,7 +219,7 @@ impl GlobalOptions {
         let loaded = ClientTls::load(&files);
         loaded
             .map(Some)
-            .map_err(|error| Failure::usage(ErrorChain(&error).to_string()))
+            .map_err(|error| CommandError::usage(ErrorChain(&error).to_string()))
     }
 }
 

@@ -5,7 +5,7 @@ use std::io;
 use futures::stream::{self, BoxStream, Stream, StreamExt};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 
 /// Receives interruptions. After the first one, a command completes its work in progress. After the second one, it ends
 /// immediately.
@@ -46,14 +46,14 @@ impl Interrupt {
         }
     }
 
-    /// Returns the result of `work`, or [`Failure::Interrupted`] if an interruption comes first.
+    /// Returns the result of `work`, or [`CommandError::Interrupted`] if an interruption comes first.
     pub(crate) async fn unless_raised<T>(
         &mut self,
-        work: impl Future<Output = Result<T, Failure>>,
-    ) -> Result<T, Failure> {
+        work: impl Future<Output = Result<T, CommandError>>,
+    ) -> Result<T, CommandError> {
         tokio::select! {
             done = work => done,
-            () = self.raised() => Err(Failure::Interrupted),
+            () = self.raised() => Err(CommandError::Interrupted),
         }
     }
 }

@@ -6,7 +6,7 @@ use clap::Subcommand;
 use flotilla_config::TopicProfile;
 
 use crate::connectors::{self, ConnectorCommand};
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::schemas::{self, SchemaCommand};
 use crate::subscriptions::{self, SubscriptionCommand};
 use crate::topics::{self, TopicCommand};
@@ -32,7 +32,7 @@ pub(crate) async fn run(
     command: KbrokerCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     match command {
         KbrokerCommand::Topic(command) => {
             topics::run(command.with_profile(TopicProfile::KBROKER), global, io).await

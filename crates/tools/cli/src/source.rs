@@ -4,7 +4,7 @@ use std::fmt;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::limits::TOPICS_FILE_BYTES_MAX;
 
 /// The source of a text.
@@ -34,7 +34,10 @@ impl Source {
     }
 
     /// Reads the whole text on a thread that may block. `input` is stdin, which is consumed.
-    pub(crate) async fn read(&self, input: &mut Box<dyn Read + Send>) -> Result<String, Failure> {
+    pub(crate) async fn read(
+        &self,
+        input: &mut Box<dyn Read + Send>,
+    ) -> Result<String, CommandError> {
         let name = self.to_string();
         let reading = match self {
             Self::Stdin => {
@@ -53,36 +56,36 @@ impl Source {
 }
 
 /// Reads a whole text file.
-pub(crate) fn read_file(path: &Path) -> Result<String, Failure> {
+pub(crate) fn read_file(path: &Path) -> Result<String, CommandError> {
     let name = path.display().to_string();
     if path.is_dir() {
-        return Err(Failure::file(format!(
+        return Err(CommandError::file(format!(
             "{name} is a directory: expected a file"
         )));
     }
-    let file = std::fs::File::open(path).map_err(|source| Failure::Read {
+    let file = std::fs::File::open(path).map_err(|source| CommandError::Read {
         name: name.clone(),
         source,
     })?;
     read_text(file, &name)
 }
 
-fn read_text(from: impl Read, name: &str) -> Result<String, Failure> {
+fn read_text(from: impl Read, name: &str) -> Result<String, CommandError> {
     let mut bytes = Vec::new();
     let limit = TOPICS_FILE_BYTES_MAX as u64 + 1;
     let read = from.take(limit).read_to_end(&mut bytes);
-    read.map_err(|source| Failure::Read {
+    read.map_err(|source| CommandError::Read {
         name: name.to_owned(),
         source,
     })?;
     if bytes.len() > TOPICS_FILE_BYTES_MAX {
-        return Err(Failure::file(format!(
+        return Err(CommandError::file(format!(
             "{name} is too large: the limit is {TOPICS_FILE_BYTES_MAX} bytes"
         )));
     }
     let text = flotilla_encoding::read_text(&bytes);
     let text =
-        text.map_err(|error| Failure::file(format!("{name} is not a text file: {error}")))?;
+        text.map_err(|error| CommandError::file(format!("{name} is not a text file: {error}")))?;
     Ok(text.into_owned())
 }
 
@@ -99,7 +102,7 @@ impl fmt::Display for Source {
 mod tests {
     use super::*;
 
-    async fn read(source: &Source, input: &'static [u8]) -> Result<String, Failure> {
+    async fn read(source: &Source, input: &'static [u8]) -> Result<String, CommandError> {
         source.read(&mut (Box::new(input) as _)).await
     }
 

@@ -12,7 +12,7 @@ use flotilla_identity::ApiKey;
 pub(crate) use arguments::{AclCommand, AuthCommand, KeyCommand};
 
 use self::arguments::{RuleArgs, TestArgs};
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::prompt::Prompt;
 use crate::{Exit, GlobalOptions, Io, Output};
 
@@ -23,7 +23,7 @@ pub(crate) async fn run_acl(
     command: AclCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output, interrupt, ..
     } = io;
@@ -32,7 +32,7 @@ pub(crate) async fn run_acl(
         match command {
             AclCommand::List => {
                 let rules = admin.list_access_rules().await;
-                let rules = rules.map_err(Failure::cluster("list the access rules"))?;
+                let rules = rules.map_err(CommandError::cluster("list the access rules"))?;
                 render::rules(&rules, global.output, output)?;
                 Ok(Exit::Done)
             }
@@ -52,7 +52,7 @@ pub(crate) async fn run_auth(
     command: AuthCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output, interrupt, ..
     } = io;
@@ -66,7 +66,7 @@ pub(crate) async fn run_auth(
         let explained = admin
             .explain_token(token.trim())
             .await
-            .map_err(Failure::cluster("explain the token"))?;
+            .map_err(CommandError::cluster("explain the token"))?;
         render::explanation(&explained, global.output, output)?;
         Ok(match explained.principal {
             Some(_) => Exit::Done,
@@ -80,7 +80,7 @@ pub(crate) async fn run_keys(
     command: KeyCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output,
         interrupt,
@@ -97,12 +97,12 @@ pub(crate) async fn run_keys(
         match command {
             KeyCommand::Create { name } => {
                 let key = admin.create_key(&name).await;
-                let key = key.map_err(Failure::cluster(format!("create key {name}")))?;
+                let key = key.map_err(CommandError::cluster(format!("create key {name}")))?;
                 render::key(&name, &key, global.output, output)?;
             }
             KeyCommand::List => {
                 let keys = admin.list_keys().await;
-                let keys = keys.map_err(Failure::cluster("list the keys"))?;
+                let keys = keys.map_err(CommandError::cluster("list the keys"))?;
                 render::keys(&keys, global.output, output)?;
             }
             KeyCommand::Delete { name, confirmation } => {
@@ -112,7 +112,7 @@ pub(crate) async fn run_keys(
                     return Ok(Exit::Failed);
                 }
                 let deleted = admin.delete_key(&name).await;
-                deleted.map_err(Failure::cluster(format!("delete key {name}")))?;
+                deleted.map_err(CommandError::cluster(format!("delete key {name}")))?;
             }
             KeyCommand::Generate => {}
         }
@@ -139,11 +139,11 @@ async fn change(
     grant: Vec<String>,
     revoke: Vec<String>,
     (global, output): (&GlobalOptions, &mut Output),
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let changed = admin
         .change_access_rules(grant, revoke)
         .await
-        .map_err(Failure::cluster("change the access rules"))?;
+        .map_err(CommandError::cluster("change the access rules"))?;
     render::changed(changed, global.output, output)?;
     Ok(Exit::Done)
 }
@@ -152,7 +152,7 @@ async fn test(
     admin: &Admin,
     args: TestArgs,
     (global, output): (&GlobalOptions, &mut Output),
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let (action, resource) = match (args.what.publish, args.what.consume, args.what.anything) {
         (Some(topic), _, _) => ("publish".to_owned(), format!("topic:{topic}")),
         (_, Some(topic), _) => ("consume".to_owned(), format!("topic:{topic}")),
@@ -173,7 +173,7 @@ async fn test(
     let answer = admin
         .test_access(question.clone())
         .await
-        .map_err(Failure::cluster("test access"))?;
+        .map_err(CommandError::cluster("test access"))?;
     render::answer(&question, &answer, global.output, output)?;
     Ok(if answer.allowed {
         Exit::Done
@@ -182,13 +182,13 @@ async fn test(
     })
 }
 
-fn read_token() -> Result<String, Failure> {
+fn read_token() -> Result<String, CommandError> {
     let mut bytes = Vec::new();
     let read = std::io::stdin()
         .take(TOKEN_BYTES_MAX)
         .read_to_end(&mut bytes);
-    read.map_err(|error| Failure::usage(format!("cannot read a token from stdin: {error}")))?;
+    read.map_err(|error| CommandError::usage(format!("cannot read a token from stdin: {error}")))?;
     let token = read_text(&bytes)
-        .map_err(|error| Failure::usage(format!("stdin does not contain text: {error}")))?;
+        .map_err(|error| CommandError::usage(format!("stdin does not contain text: {error}")))?;
     Ok(token.into_owned())
 }

@@ -5,14 +5,14 @@ use flotilla_client::{AccessAnswer, AccessQuestion, ChangedRules, KeySummary, To
 use serde_json::json;
 
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, or_dash, time_text_in_seconds};
 
 pub(super) fn rules(
     rules: &[String],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             let mut table = Table::new(["PRINCIPAL", "ACTION", "RESOURCE"]);
@@ -30,7 +30,7 @@ pub(super) fn changed(
     changed: ChangedRules,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let ChangedRules { granted, revoked } = changed;
     match format {
         OutputFormat::Table if granted + revoked == 0 => output.line("nothing to change"),
@@ -44,7 +44,7 @@ pub(super) fn answer(
     answer: &AccessAnswer,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             let may = if answer.allowed { "may" } else { "may not" };
@@ -69,7 +69,7 @@ pub(super) fn explanation(
     explained: &TokenExplanation,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             let mut table = Table::new(["CHECK", "", "SEEN"]);
@@ -107,7 +107,7 @@ pub(super) fn key(
     key: &str,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => output.line(key),
         OutputFormat::Json => output.json(&json!({ "name": name, "key": key })),
@@ -118,7 +118,7 @@ pub(super) fn keys(
     keys: &[KeySummary],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             let mut table = Table::new(["KEY", "ID", "CREATED"]);

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use flotilla_client::TopicName;
 use serde::{Deserialize, Serialize};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 
 const FILE_NAME: &str = "backup.json";
 /// The version of this file and of the files of records.
@@ -44,9 +44,9 @@ pub(super) struct SavedPartition {
 }
 
 impl SavedTopic {
-    pub(super) fn name(&self) -> Result<TopicName, Failure> {
+    pub(super) fn name(&self) -> Result<TopicName, CommandError> {
         TopicName::parse(&self.name)
-            .map_err(|error| Failure::file(format!("{FILE_NAME} is damaged: {error}")))
+            .map_err(|error| CommandError::file(format!("{FILE_NAME} is damaged: {error}")))
     }
 
     pub(super) fn file(&self, directory: &Path, partition: u32) -> PathBuf {
@@ -55,7 +55,7 @@ impl SavedTopic {
 }
 
 impl Catalog {
-    pub(super) fn write(&self, directory: &Path) -> Result<(), Failure> {
+    pub(super) fn write(&self, directory: &Path) -> Result<(), CommandError> {
         let (temporary, path) = (directory.join("backup.tmp"), directory.join(FILE_NAME));
         let write = || {
             let mut file = File::create_new(&temporary)?;
@@ -65,10 +65,10 @@ impl Catalog {
             fs::rename(&temporary, &path)?;
             File::open(directory)?.sync_all()
         };
-        write().map_err(Failure::cannot_write(&path))
+        write().map_err(CommandError::cannot_write(&path))
     }
 
-    pub(super) fn read(directory: &Path) -> Result<Self, Failure> {
+    pub(super) fn read(directory: &Path) -> Result<Self, CommandError> {
         #[derive(Deserialize)]
         struct Version {
             format: u32,
@@ -76,17 +76,17 @@ impl Catalog {
 
         let path = directory.join(FILE_NAME);
         let bytes = fs::read(&path).map_err(|error| match error.kind() {
-            ErrorKind::NotFound => Failure::file(format!(
+            ErrorKind::NotFound => CommandError::file(format!(
                 "{} is not a complete backup: it has no {FILE_NAME}",
                 directory.display()
             )),
-            _ => Failure::cannot_read(&path)(error),
+            _ => CommandError::cannot_read(&path)(error),
         })?;
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-        let damaged = |error| Failure::file(format!("{} is damaged: {error}", path.display()));
+        let damaged = |error| CommandError::file(format!("{} is damaged: {error}", path.display()));
         match serde_json::from_slice(bytes).map_err(damaged)? {
             Version { format: FORMAT } => serde_json::from_slice(bytes).map_err(damaged),
-            Version { format } => Err(Failure::file(format!(
+            Version { format } => Err(CommandError::file(format!(
                 "the backup has format {format}, and this release reads format {FORMAT}: use the release that wrote it, or a later one"
             ))),
         }

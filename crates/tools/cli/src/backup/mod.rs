@@ -16,7 +16,7 @@ pub(crate) use save::run as save;
 
 use flotilla_client::TopicName;
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{Output, OutputFormat};
 
 /// What has been copied so far.
@@ -50,7 +50,7 @@ impl<'a> Progress<'a> {
         }
     }
 
-    fn finish(self, result: &str, format: OutputFormat) -> Result<(), Failure> {
+    fn finish(self, result: &str, format: OutputFormat) -> Result<(), CommandError> {
         let Self {
             output,
             topics,

@@ -12,7 +12,7 @@ use flotilla_client::{
 use super::catalog::{Catalog, SavedTopic};
 use super::record_file::RecordReader;
 use super::{Progress, blocking};
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::{Exit, GlobalOptions, Io};
 
 /// With this configuration, a topic keeps all records and schemas that it can once have accepted. The saved configuration is
@@ -48,7 +48,7 @@ pub(crate) async fn run(
     args: RestoreArgs,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output, interrupt, ..
     } = io;
@@ -63,7 +63,9 @@ pub(crate) async fn run(
             .iter()
             .find(|name| topics.iter().all(|topic| topic.name != name.as_str()))
         {
-            return Err(Failure::usage(format!("the backup has no topic {name}")));
+            return Err(CommandError::usage(format!(
+                "the backup has no topic {name}"
+            )));
         }
         topics.retain(|topic| {
             args.topics.is_empty() || args.topics.iter().any(|name| topic.name == name.as_str())
@@ -94,7 +96,7 @@ pub(crate) async fn run(
                 .admin()
                 .change_access_rules(access_rules, Vec::new())
                 .await
-                .map_err(Failure::cluster("restore the access rules"))?;
+                .map_err(CommandError::cluster("restore the access rules"))?;
         }
         progress.output.note(
             "subscriptions and connectors are not restored: topics.yaml in the backup has them",
@@ -116,11 +118,11 @@ async fn remove_existing(
     admin: &Admin,
     topics: &mut Vec<SavedTopic>,
     may_skip: bool,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let exported = admin
         .export_manifest()
         .await
-        .map_err(Failure::cluster("read the configuration"))?;
+        .map_err(CommandError::cluster("read the configuration"))?;
     for existing in exported.manifest.topics {
         let name = existing.name.as_str();
         let Some(position) = topics.iter().position(|topic| topic.name == name) else {
@@ -138,7 +140,7 @@ async fn remove_existing(
                 "topic {name} already exists, and nothing was restored: delete it, or use --skip-existing or --topic"
             )
         };
-        return Err(Failure::Check { message });
+        return Err(CommandError::Check { message });
     }
     Ok(())
 }
@@ -149,17 +151,17 @@ async fn read_topic(
     topic: &SavedTopic,
     progress: &mut Progress<'_>,
     mut writer: Option<&mut TopicWriter>,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let name = topic.name()?;
     for (index, partition) in (0..).zip(&topic.partitions) {
         let (path, mut count) = (topic.file(directory, index), 0);
         let mut reader = RecordReader::open(&path, name.clone(), PartitionIndex::new(index))
-            .map_err(Failure::cannot_read(&path))?;
+            .map_err(CommandError::cannot_read(&path))?;
         loop {
             let records;
             (records, reader) = blocking(move || reader.read().map(|records| (records, reader)))
                 .await
-                .map_err(Failure::cannot_read(&path))?;
+                .map_err(CommandError::cannot_read(&path))?;
             let length = records.len();
             if length == 0 {
                 break;
@@ -176,7 +178,7 @@ async fn read_topic(
                 path.display(),
                 partition.records
             );
-            return Err(Failure::Check { message });
+            return Err(CommandError::Check { message });
         }
     }
     progress.topics += 1;
@@ -188,9 +190,9 @@ async fn restore_topic(
     args: &RestoreArgs,
     topic: &SavedTopic,
     progress: &mut Progress<'_>,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let (admin, name) = (client.admin(), topic.name()?);
-    let failed = |what: &str| Failure::cluster(format!("restore {what} of topic {name}"));
+    let failed = |what: &str| CommandError::cluster(format!("restore {what} of topic {name}"));
     let new = NewTopic {
         name: name.clone(),
         partitions: Some(topic.partitions.len().try_into().unwrap_or(u32::MAX)),
@@ -201,7 +203,7 @@ async fn restore_topic(
     admin
         .create_topic(new)
         .await
-        .map_err(Failure::cluster_with_hint(
+        .map_err(CommandError::cluster_with_hint(
             format!("create topic {name}"),
             ErrorCode::NotEnoughNodes,
             hint,
@@ -225,7 +227,7 @@ async fn restore_topic(
 
     for (group, offsets) in offsets_by_group(topic, &name) {
         let group = GroupId::parse(group)
-            .map_err(|error| Failure::file(format!("the backup is damaged: {error}")))?;
+            .map_err(|error| CommandError::file(format!("the backup is damaged: {error}")))?;
         let outcomes = admin.commit_offsets(&group, &offsets).await;
         let committed =
             outcomes.and_then(|outcomes| outcomes.into_iter().try_for_each(|(_, outcome)| outcome));
@@ -262,7 +264,7 @@ impl TopicWriter {
         &mut self,
         first_offset: u64,
         records: Vec<ProducerRecord>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         for (offset, record) in (first_offset..).zip(records) {
             let delivery = self
                 .producer
@@ -275,7 +277,7 @@ impl TopicWriter {
     }
 
     /// Waits until at most `left` records are unchecked.
-    async fn check_offsets(&mut self, left: usize) -> Result<(), Failure> {
+    async fn check_offsets(&mut self, left: usize) -> Result<(), CommandError> {
         while self.unchecked.len() > left
             && let Some((expected, delivery)) = self.unchecked.pop_front()
         {
@@ -290,14 +292,14 @@ impl TopicWriter {
                     "another producer writes to topic {}: stop it, delete the topic, and restore again with --skip-existing",
                     self.topic
                 );
-                return Err(Failure::Check { message });
+                return Err(CommandError::Check { message });
             }
         }
         Ok(())
     }
 
-    fn failed(&self, error: ClientError) -> Failure {
-        Failure::cluster(format!("restore the records of topic {}", self.topic))(error)
+    fn failed(&self, error: ClientError) -> CommandError {
+        CommandError::cluster(format!("restore the records of topic {}", self.topic))(error)
     }
 }
 

@@ -15,7 +15,7 @@ use flotilla_client::{
 use super::catalog::{Catalog, FORMAT, SavedPartition, SavedTopic};
 use super::record_file::RecordWriter;
 use super::{Progress, blocking};
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::{Exit, GlobalOptions, Io, manifests};
 
 const POLL_MAX: usize = 4_096;
@@ -36,7 +36,7 @@ pub(crate) async fn run(
     args: BackupArgs,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output, interrupt, ..
     } = io;
@@ -46,23 +46,23 @@ pub(crate) async fn run(
         // Offsets are read before records. After a restore, a group then repeats records and skips none.
         let mut offsets = committed_offsets(&admin)
             .await
-            .map_err(Failure::cluster("read the offsets of the groups"))?;
+            .map_err(CommandError::cluster("read the offsets of the groups"))?;
         let exported = admin
             .export_manifest()
             .await
-            .map_err(Failure::cluster("read the configuration"))?;
+            .map_err(CommandError::cluster("read the configuration"))?;
         let specs = choose(&exported.manifest.topics, &args.topics)?;
         let access_rules = admin
             .list_access_rules()
             .await
-            .map_err(Failure::cluster("read the access rules"))?;
+            .map_err(CommandError::cluster("read the access rules"))?;
         begin(&args.directory, &exported)?;
         let (mut progress, mut topics) = (Progress::new(output), Vec::new());
         for (number, spec) in specs.into_iter().enumerate() {
             let schemas = admin
                 .list_schemas(&spec.name)
                 .await
-                .map_err(Failure::cluster(format!(
+                .map_err(CommandError::cluster(format!(
                     "read the schemas of topic {}",
                     spec.name
                 )))?;
@@ -102,12 +102,15 @@ pub(crate) async fn run(
     interrupt.unless_raised(work).await
 }
 
-fn choose<'a>(all: &'a [TopicSpec], names: &[TopicName]) -> Result<Vec<&'a TopicSpec>, Failure> {
+fn choose<'a>(
+    all: &'a [TopicSpec],
+    names: &[TopicName],
+) -> Result<Vec<&'a TopicSpec>, CommandError> {
     match names
         .iter()
         .find(|name| all.iter().all(|spec| spec.name != **name))
     {
-        Some(name) => Err(Failure::usage(format!(
+        Some(name) => Err(CommandError::usage(format!(
             "topic {name} does not exist, or is internal"
         ))),
         None => Ok(all
@@ -118,17 +121,17 @@ fn choose<'a>(all: &'a [TopicSpec], names: &[TopicName]) -> Result<Vec<&'a Topic
 }
 
 /// Creates the directory, which only its owner can read, and the topics file with the subscriptions and connectors.
-fn begin(directory: &Path, exported: &ExportedManifest) -> Result<(), Failure> {
+fn begin(directory: &Path, exported: &ExportedManifest) -> Result<(), CommandError> {
     DirBuilder::new()
         .mode(0o700)
         .create(directory)
-        .map_err(Failure::cannot_create(directory))?;
+        .map_err(CommandError::cannot_create(directory))?;
     let path = directory.join("topics.yaml");
     let written = File::create_new(&path).and_then(|mut file| {
         file.write_all(manifests::write_yaml(exported).as_bytes())?;
         file.sync_all()
     });
-    written.map_err(Failure::cannot_write(&path))
+    written.map_err(CommandError::cannot_write(&path))
 }
 
 async fn committed_offsets(admin: &Admin) -> Result<HashMap<PartitionName, Offsets>, ClientError> {
@@ -153,8 +156,8 @@ async fn save_partition(
     (name, offsets): (&PartitionName, &Offsets),
     path: &Path,
     progress: &mut Progress<'_>,
-) -> Result<SavedPartition, Failure> {
-    let failed = || Failure::cluster(format!("read partition {name}"));
+) -> Result<SavedPartition, CommandError> {
+    let failed = || CommandError::cluster(format!("read partition {name}"));
     // Retention can delete records while they are read.
     let config = ConsumerConfig {
         until: Until::HighWatermark,
@@ -163,7 +166,7 @@ async fn save_partition(
     };
     let mut consumer = client.consumer(config).map_err(failed())?;
     consumer.assign(&name.topic, name.partition, OffsetSpec::Earliest);
-    let mut writer = RecordWriter::create(path).map_err(Failure::cannot_write(path))?;
+    let mut writer = RecordWriter::create(path).map_err(CommandError::cannot_write(path))?;
     let mut saved = SavedPartition {
         records: 0,
         groups: offsets.keys().map(|group| (group.clone(), 0)).collect(),
@@ -173,7 +176,7 @@ async fn save_partition(
         if records.is_empty() {
             blocking(|| writer.finish())
                 .await
-                .map_err(Failure::cannot_write(path))?;
+                .map_err(CommandError::cannot_write(path))?;
             return Ok(saved);
         }
         saved.records += records.len() as u64;
@@ -183,6 +186,6 @@ async fn save_partition(
         progress.add(&name.topic, records.len());
         writer = blocking(move || writer.write(&records).map(|()| writer))
             .await
-            .map_err(Failure::cannot_write(path))?;
+            .map_err(CommandError::cannot_write(path))?;
     }
 }

@@ -15,7 +15,7 @@ use super::arguments::BenchConsumeArgs;
 use super::latencies::Latencies;
 use super::report::{LatencyOf, Report, Throughput};
 use super::supervise::{Clients, Ended};
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::{Exit, GlobalOptions, Io};
 
 type Offsets = BTreeMap<PartitionIndex, Offset>;
@@ -24,7 +24,7 @@ pub(super) async fn run(
     mut args: BenchConsumeArgs,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let preparing = prepare(&mut args, global);
     let Prepared { readers, wanted } = io.interrupt.unless_raised(preparing).await?;
     let started = Instant::now();
@@ -49,14 +49,14 @@ pub(super) async fn run(
     report.print(global.output, &mut io.output)?;
     if let Some(error) = total.error {
         let doing = format!("read topic {}", args.load.topic);
-        return Err(Failure::cluster(doing)(error));
+        return Err(CommandError::cluster(doing)(error));
     }
     if was_interrupted {
         return Ok(Exit::Interrupted);
     }
     match total.complaint(wanted) {
         None => Ok(Exit::Done),
-        Some(message) => Err(Failure::Check { message }),
+        Some(message) => Err(CommandError::Check { message }),
     }
 }
 
@@ -89,9 +89,12 @@ struct Reading {
 }
 
 /// Reads the offsets of the topic and connects the clients, at most one for each partition.
-async fn prepare(args: &mut BenchConsumeArgs, global: &GlobalOptions) -> Result<Prepared, Failure> {
+async fn prepare(
+    args: &mut BenchConsumeArgs,
+    global: &GlobalOptions,
+) -> Result<Prepared, CommandError> {
     let topic = &args.load.topic;
-    let reading = || Failure::cluster(format!("read topic {topic}"));
+    let reading = || CommandError::cluster(format!("read topic {topic}"));
     let first = global.connect().await?;
     let starts = offsets(&first.admin(), topic, OffsetSpec::Earliest).await?;
     let ends = offsets(&first.admin(), topic, OffsetSpec::Latest).await?;
@@ -104,7 +107,7 @@ async fn prepare(args: &mut BenchConsumeArgs, global: &GlobalOptions) -> Result<
     if wanted > available {
         let message =
             format!("topic {topic} has only {available} records, but --records is {wanted}");
-        return Err(Failure::Check { message });
+        return Err(CommandError::Check { message });
     }
     let partition_count = u32::try_from(starts.len()).unwrap_or(u32::MAX).max(1);
     args.load.clients = args.load.clients.min(partition_count);
@@ -132,8 +135,12 @@ async fn prepare(args: &mut BenchConsumeArgs, global: &GlobalOptions) -> Result<
     Ok(Prepared { readers, wanted })
 }
 
-async fn offsets(admin: &Admin, topic: &TopicName, spec: OffsetSpec) -> Result<Offsets, Failure> {
-    let doing = || Failure::cluster(format!("look up offsets of topic {topic}"));
+async fn offsets(
+    admin: &Admin,
+    topic: &TopicName,
+    spec: OffsetSpec,
+) -> Result<Offsets, CommandError> {
+    let doing = || CommandError::cluster(format!("look up offsets of topic {topic}"));
     let listed = admin
         .list_offsets(topic, &[], spec)
         .await

@@ -14,14 +14,14 @@ mod supervise;
 
 pub(crate) use arguments::BenchCommand;
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::{Exit, GlobalOptions, Io};
 
 pub(crate) async fn run(
     command: BenchCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     match command {
         BenchCommand::Produce(args) => produce::run(args, global, io).await,
         BenchCommand::Consume(args) => consume::run(args, global, io).await,

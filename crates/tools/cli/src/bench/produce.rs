@@ -8,7 +8,7 @@ use super::load::{Load, LoadClient};
 use super::payloads::Payloads;
 use super::report::{LatencyOf, LoadReport, Report, Throughput};
 use super::supervise::{Clients, Ended};
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::pace::Pace;
 use crate::records::Sink;
 use crate::{Exit, GlobalOptions, Io};
@@ -17,7 +17,7 @@ pub(super) async fn run(
     args: BenchProduceArgs,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let preparing = prepare(&args, global);
     let producers = io.interrupt.unless_raised(preparing).await?;
     let started = Instant::now();
@@ -31,11 +31,11 @@ pub(super) async fn run(
 
     let acknowledged = load.acknowledged;
     if let Some(error) = load.first_error {
-        let failure = Failure::cluster(format!("write to topic {}", args.load.topic))(error);
+        let failure = CommandError::cluster(format!("write to topic {}", args.load.topic))(error);
         if acknowledged == 0 {
             return Err(failure);
         }
-        failure.report(&mut io.output, global.output);
+        io.output.report(&failure, global.output);
         return Ok(Exit::Partial);
     }
     Ok(if was_interrupted {
@@ -49,7 +49,7 @@ pub(super) async fn run(
 async fn prepare(
     args: &BenchProduceArgs,
     global: &GlobalOptions,
-) -> Result<Vec<impl Sink>, Failure> {
+) -> Result<Vec<impl Sink>, CommandError> {
     let topic = &args.load.topic;
     let mut producers = Vec::new();
     for client in 0..args.load.clients {
@@ -58,12 +58,12 @@ async fn prepare(
             ensure_topic(args, &connection.admin()).await?;
         }
         let producer = connection.producer(args.batching.to_config());
-        producers.push(producer.map_err(Failure::cluster(format!("write to topic {topic}")))?);
+        producers.push(producer.map_err(CommandError::cluster(format!("write to topic {topic}")))?);
     }
     Ok(producers)
 }
 
-async fn ensure_topic(args: &BenchProduceArgs, admin: &Admin) -> Result<(), Failure> {
+async fn ensure_topic(args: &BenchProduceArgs, admin: &Admin) -> Result<(), CommandError> {
     let topic = &args.load.topic;
     if let Some(partitions) = args.partitions {
         let wanted = NewTopic {
@@ -74,11 +74,15 @@ async fn ensure_topic(args: &BenchProduceArgs, admin: &Admin) -> Result<(), Fail
         match admin.create_topic(wanted).await {
             Ok(_) => return Ok(()),
             Err(error) if error.code() == ErrorCode::TopicExists => {}
-            Err(error) => return Err(Failure::cluster(format!("create topic {topic}"))(error)),
+            Err(error) => {
+                return Err(CommandError::cluster(format!("create topic {topic}"))(
+                    error,
+                ));
+            }
         }
     }
     let described = admin.describe_topic(topic).await;
-    described.map_err(Failure::cluster(format!(
+    described.map_err(CommandError::cluster(format!(
         "find topic {topic}, which --partitions N creates"
     )))?;
     Ok(())

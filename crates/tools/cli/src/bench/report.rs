@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::latencies::Percentiles;
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table};
 
 /// The results of one run.
@@ -88,14 +88,18 @@ impl LatencyOf {
 }
 
 impl Report {
-    pub(super) fn print(&self, format: OutputFormat, output: &mut Output) -> Result<(), Failure> {
+    pub(super) fn print(
+        &self,
+        format: OutputFormat,
+        output: &mut Output,
+    ) -> Result<(), CommandError> {
         match format {
             OutputFormat::Json => output.json(self),
             OutputFormat::Table => self.print_table(output),
         }
     }
 
-    fn print_table(&self, output: &mut Output) -> Result<(), Failure> {
+    fn print_table(&self, output: &mut Output) -> Result<(), CommandError> {
         let throughput = &self.throughput;
         let mut rates = Table::new(["RECORDS", "SECONDS", "RECORDS/S", "MB/S"]);
         rates.row([

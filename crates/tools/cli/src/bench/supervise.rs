@@ -9,7 +9,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use crate::Io;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::Output;
 
 /// The running clients of a benchmark. They end when this value is dropped.
@@ -37,7 +37,7 @@ impl<T: Send + 'static> Clients<T> {
     }
 
     /// The first interruption stops the clients. After a second one, it no longer waits for them.
-    pub(super) async fn join(mut self, io: &mut Io) -> Result<Ended<T>, Failure> {
+    pub(super) async fn join(mut self, io: &mut Io) -> Result<Ended<T>, CommandError> {
         let Io {
             output, interrupt, ..
         } = io;
@@ -50,7 +50,7 @@ impl<T: Send + 'static> Clients<T> {
             tokio::select! {
                 () = interrupt.raised() => {
                     if self.stop.is_cancelled() {
-                        return Err(Failure::Interrupted);
+                        return Err(CommandError::Interrupted);
                     }
                     self.stop.cancel();
                     output.note("interrupted: waiting for records in flight; interrupt again to exit immediately");

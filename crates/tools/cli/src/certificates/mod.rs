@@ -8,7 +8,7 @@ use flotilla_net::{DevAuthority, DevAuthorityError, IssuedFor, NodeDomain};
 use flotilla_types::{ErrorChain, NodeId};
 use serde_json::{Value, json};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table};
 use crate::{Exit, GlobalOptions, Io, Output};
 
@@ -68,7 +68,7 @@ pub(crate) fn run(
     command: CertificateCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let CertificateCommand::Dev(args) = command;
     let now = u64::try_from(global.now().as_millis()).unwrap_or_default();
     let now = SystemTime::UNIX_EPOCH + Duration::from_millis(now);
@@ -95,7 +95,7 @@ pub(crate) fn run(
             is_new,
         })
     });
-    let made: Vec<_> = made.collect::<Result<_, Failure>>()?;
+    let made: Vec<_> = made.collect::<Result<_, CommandError>>()?;
     print(&authority, &made, global.output, &mut io.output)?;
     Ok(Exit::Done)
 }
@@ -117,7 +117,7 @@ fn print(
     made: &[Made],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let ca = authority.file().display().to_string();
     match format {
         OutputFormat::Table => {
@@ -150,8 +150,8 @@ fn print(
     }
 }
 
-fn failed(error: DevAuthorityError) -> Failure {
-    Failure::file(ErrorChain(&error).to_string())
+fn failed(error: DevAuthorityError) -> CommandError {
+    CommandError::file(ErrorChain(&error).to_string())
 }
 
 fn parse_domain(text: &str) -> Result<NodeDomain, String> {

@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use flotilla_client::{Client, NodeId, PartitionIndex, PlacementGoal, TopicName};
 use placement::{AddNodeArgs, DrainArgs, RebalanceArgs, ReplaceArgs};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::values::{parse_node, parse_partition};
 use crate::{Exit, GlobalOptions, Io, Output};
@@ -57,7 +57,7 @@ pub(crate) async fn run(
     command: ClusterCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output,
         interrupt,
@@ -103,13 +103,13 @@ async fn status(
     client: &Client,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let cluster = client.admin().describe_cluster().await;
-    let cluster = cluster.map_err(Failure::cluster("describe the cluster"))?;
+    let cluster = cluster.map_err(CommandError::cluster("describe the cluster"))?;
     let status = Status::of(&cluster, args.lag_max);
     render::status(&status, format, output)?;
     if args.check && !status.is_well() {
-        return Err(Failure::Check {
+        return Err(CommandError::Check {
             message: "the cluster is not healthy".to_owned(),
         });
     }
@@ -121,7 +121,7 @@ async fn transfer_leader(
     client: &Client,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let TransferLeaderArgs {
         topic,
         partition,
@@ -132,7 +132,7 @@ async fn transfer_leader(
     let leader = admin
         .transfer_leader(&topic, partition, to)
         .await
-        .map_err(Failure::cluster(doing))?;
+        .map_err(CommandError::cluster(doing))?;
     match format {
         OutputFormat::Table => output.line(format_args!(
             "node {} leads {topic}/{partition} in epoch {}",

@@ -13,7 +13,7 @@ use flotilla_client::{
 use serde::Serialize;
 use tokio::time::sleep;
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table};
 use crate::prompt::{Ask, Prompt};
 use crate::values::parse_node;
@@ -112,7 +112,7 @@ pub(super) async fn change(
     admin: &Admin,
     format: OutputFormat,
     (output, user): (&mut Output, Option<&mut (dyn Ask + 'static)>),
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let look = PlacementOptions {
         dry_run: true,
         ..PlacementOptions::default()
@@ -154,7 +154,7 @@ async fn ask_cluster(
     goal: PlacementGoal,
     options: PlacementOptions,
     admin: &Admin,
-) -> Result<PlacementChange, Failure> {
+) -> Result<PlacementChange, CommandError> {
     let doing = match goal {
         PlacementGoal::AddNode(node) => format!("add node {node}"),
         PlacementGoal::DrainNode(node) => format!("drain node {node}"),
@@ -163,7 +163,7 @@ async fn ask_cluster(
         PlacementGoal::Rebalance => "rebalance replicas and leaders".to_owned(),
     };
     let changed = admin.change_placement(goal, options).await;
-    changed.map_err(Failure::cluster(doing))
+    changed.map_err(CommandError::cluster(doing))
 }
 
 async fn is_confirmed(
@@ -171,7 +171,7 @@ async fn is_confirmed(
     plan: &PlacementChange,
     format: OutputFormat,
     (output, user): (&mut Output, Option<&mut (dyn Ask + 'static)>),
-) -> Result<bool, Failure> {
+) -> Result<bool, CommandError> {
     let mut prompt = Prompt::new(user, output);
     if !prompt.has_user() {
         if format == OutputFormat::Json {
@@ -179,7 +179,7 @@ async fn is_confirmed(
             output.flush()?;
         }
         let message = "nothing was changed: confirm the change with --yes";
-        return Err(Failure::usage(message));
+        return Err(CommandError::usage(message));
     }
     let question = match goal {
         PlacementGoal::ReplaceNode { node, .. } => {
@@ -191,12 +191,12 @@ async fn is_confirmed(
 }
 
 /// Waits until no replicas move. The moves continue if the user interrupts the command.
-async fn wait_until_settled(admin: &Admin, output: &mut Output) -> Result<(), Failure> {
+async fn wait_until_settled(admin: &Admin, output: &mut Output) -> Result<(), CommandError> {
     let shows_progress = output.can_show_progress(false);
     let mut is_first = true;
     loop {
         let cluster = admin.describe_cluster().await;
-        let cluster = cluster.map_err(Failure::cluster("read the remaining moves"))?;
+        let cluster = cluster.map_err(CommandError::cluster("read the remaining moves"))?;
         if cluster.is_settled() {
             output.note("all moves are completed");
             return Ok(());
@@ -233,14 +233,14 @@ fn show(
     is_applied: bool,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => print_plan(plan, output),
         OutputFormat::Json => output.json(&to_json(plan, is_applied)),
     }
 }
 
-fn print_plan(plan: &PlacementChange, output: &mut Output) -> Result<(), Failure> {
+fn print_plan(plan: &PlacementChange, output: &mut Output) -> Result<(), CommandError> {
     if plan.duties.is_empty() && plan.moves.is_empty() {
         return output.line("nothing to change");
     }

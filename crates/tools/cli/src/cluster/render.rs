@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::placement::{MoveJson, move_json};
 use super::status::{Behind, NodeLoad, Status, UnderReplicated};
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table};
 
 #[derive(Serialize)]
@@ -68,14 +68,14 @@ pub(super) fn status(
     status: &Status<'_>,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => write_tables(status, output),
         OutputFormat::Json => output.json(&status_json(status)),
     }
 }
 
-fn write_tables(status: &Status<'_>, output: &mut Output) -> Result<(), Failure> {
+fn write_tables(status: &Status<'_>, output: &mut Output) -> Result<(), CommandError> {
     let cluster = status.cluster;
     output.line(format_args!(
         "cluster {}: {} partitions, {} without a leader, {} under-replicated",

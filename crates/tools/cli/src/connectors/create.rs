@@ -7,7 +7,7 @@ use flotilla_client::WorkName;
 
 use super::arguments::CreateArgs;
 use super::variables::with_variables;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::prompt::Prompt;
 use crate::source::Source;
 use crate::topics::pairs;
@@ -27,7 +27,7 @@ pub(super) async fn complete(
     args: CreateArgs,
     input: &mut Box<dyn Read + Send>,
     mut prompt: Prompt<'_>,
-) -> Result<NewConnector, Failure> {
+) -> Result<NewConnector, CommandError> {
     let (name_in_file, is_paused, mut properties) = match &args.file {
         Some(file) => {
             let (name, read) = read(file, &file.read(input).await?)?;
@@ -72,7 +72,7 @@ pub(super) async fn complete(
         if given.contains_key(key) {
             let message =
                 format!("{key} is given by an option and by --config: leave one of them out");
-            return Err(Failure::usage(message));
+            return Err(CommandError::usage(message));
         }
         properties.insert(key.to_owned(), value);
     }
@@ -80,7 +80,7 @@ pub(super) async fn complete(
     let properties = with_variables(properties, &|name| std::env::var(name).ok());
     // The same rules as in the cluster.
     let parsed = ConnectorSettings::parse(name.as_str(), &properties);
-    parsed.map_err(|error| Failure::usage(error.to_string()))?;
+    parsed.map_err(|error| CommandError::usage(error.to_string()))?;
     Ok(NewConnector {
         name,
         properties,
@@ -92,7 +92,7 @@ async fn ask_for_database(
     prompt: &mut Prompt<'_>,
     properties: &mut Properties,
     has_tables: bool,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let question = "Database, as in postgres://user:password@host:5432/name";
     let parse = |answer: &str| match answer {
         "" => Err("enter the URL of the database"),
@@ -115,8 +115,8 @@ async fn ask_for_database(
 }
 
 /// The name of the connector in a file, and its configuration.
-fn read(file: &Source, text: &str) -> Result<(Option<WorkName>, ConnectorFile), Failure> {
-    let invalid = |reason: String| Failure::file(format!("{file}: {reason}"));
+fn read(file: &Source, text: &str) -> Result<(Option<WorkName>, ConnectorFile), CommandError> {
+    let invalid = |reason: String| CommandError::file(format!("{file}: {reason}"));
     let read = ConnectorFile::parse(text.as_bytes()).map_err(|error| invalid(error.to_string()))?;
     let name = read.name.as_deref().map(WorkName::parse).transpose();
     Ok((name.map_err(|error| invalid(error.to_string()))?, read))

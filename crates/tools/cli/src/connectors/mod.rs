@@ -16,7 +16,7 @@ pub(crate) use arguments::ConnectorCommand;
 use arguments::{AlterArgs, CreateArgs, DeleteArgs};
 pub(crate) use variables::with_variables;
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::{Ask, prompt};
 use crate::topics::pairs;
@@ -27,7 +27,7 @@ pub(crate) async fn run(
     command: ConnectorCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output,
         interrupt,
@@ -43,13 +43,17 @@ pub(crate) async fn run(
             }
             ConnectorCommand::List => {
                 let connectors = global.admin().await?.list_connectors().await;
-                let connectors = connectors.map_err(Failure::cluster("list connectors"))?;
+                let connectors = connectors.map_err(CommandError::cluster("list connectors"))?;
                 render::list(&connectors, format, output)?;
             }
             ConnectorCommand::Status(args) => {
                 let described = global.admin().await?.describe_connector(&args.name).await;
                 let doing = format!("describe connector {}", args.name);
-                render::connector(&described.map_err(Failure::cluster(doing))?, format, output)?;
+                render::connector(
+                    &described.map_err(CommandError::cluster(doing))?,
+                    format,
+                    output,
+                )?;
             }
             ConnectorCommand::Alter(args) => {
                 alter(args, &global.admin().await?, format, output).await?
@@ -78,7 +82,7 @@ pub(crate) async fn run(
             }
             ConnectorCommand::Doctor(args) => {
                 let findings = global.admin().await?.diagnose_connector(&args.name).await;
-                let findings = findings.map_err(Failure::cluster(format!(
+                let findings = findings.map_err(CommandError::cluster(format!(
                     "diagnose connector {}",
                     args.name
                 )))?;
@@ -112,7 +116,7 @@ async fn create(
     global: &GlobalOptions,
     input: &mut Box<dyn Read + Send>,
     (user, output): (&mut Option<Box<dyn Ask>>, &mut Output),
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let usage = "flotilla connector create <NAME> --database <URL> [OPTIONS]";
     let (is_dry_run, format) = (args.dry_run, global.output);
     let new = create::complete(args, input, prompt(user, output, usage)).await?;
@@ -120,7 +124,7 @@ async fn create(
     let admin = global.admin().await?;
     let created = admin.create_connector(name, new.properties, is_dry_run);
     let doing = format!("create connector {name}");
-    let mut created = created.await.map_err(Failure::cluster(doing))?;
+    let mut created = created.await.map_err(CommandError::cluster(doing))?;
     if is_dry_run {
         render::warnings(&created, output);
         return render::done(name, "the configuration is valid", format, output);
@@ -136,14 +140,17 @@ async fn alter(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let change = ConnectorChange {
         set: pairs(args.config)?,
         reset: args.reset,
         ..ConnectorChange::default()
     };
     let altered = admin.alter_connector(&args.name, change).await;
-    let altered = altered.map_err(Failure::cluster(format!("alter connector {}", args.name)))?;
+    let altered = altered.map_err(CommandError::cluster(format!(
+        "alter connector {}",
+        args.name
+    )))?;
     render::connector(&altered, format, output)
 }
 
@@ -153,7 +160,7 @@ async fn set_paused(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     change_paused(name, is_paused, admin).await?;
     let done = if is_paused { "paused" } else { "resumed" };
     render::done(name, done, format, output)
@@ -163,24 +170,24 @@ async fn change_paused(
     name: &WorkName,
     is_paused: bool,
     admin: &Admin,
-) -> Result<ConnectorDescription, Failure> {
+) -> Result<ConnectorDescription, CommandError> {
     let doing = if is_paused { "pause" } else { "resume" };
     let change = ConnectorChange {
         paused: Some(is_paused),
         ..ConnectorChange::default()
     };
     let altered = admin.alter_connector(name, change).await;
-    altered.map_err(Failure::cluster(format!("{doing} connector {name}")))
+    altered.map_err(CommandError::cluster(format!("{doing} connector {name}")))
 }
 
 async fn request(
     name: &WorkName,
     request: &ConnectorRequest,
     admin: &Admin,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let number = admin.request_connector(name, request).await;
     let doing = format!("send a request to connector {name}");
-    number.map(drop).map_err(Failure::cluster(doing))
+    number.map(drop).map_err(CommandError::cluster(doing))
 }
 
 async fn delete(
@@ -188,8 +195,11 @@ async fn delete(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let deleted = admin.delete_connector(&args.name, args.force).await;
-    let detail = deleted.map_err(Failure::cluster(format!("delete connector {}", args.name)))?;
+    let detail = deleted.map_err(CommandError::cluster(format!(
+        "delete connector {}",
+        args.name
+    )))?;
     render::done(&args.name, &format!("deleted, {detail}"), format, output)
 }

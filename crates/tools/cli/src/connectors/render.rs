@@ -6,14 +6,14 @@ use flotilla_client::admin::{ConnectorDescription, ConnectorFinding, ConnectorSt
 use serde_json::json;
 
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, or_dash};
 
 pub(super) fn list(
     connectors: &[ConnectorDescription],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if format == OutputFormat::Json {
         let connectors: Vec<_> = connectors.iter().map(ConnectorBody::for_cli).collect();
         return output.json(&json!({ "connectors": connectors }));
@@ -44,7 +44,7 @@ pub(super) fn connector(
     connector: &ConnectorDescription,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     warnings(connector, output);
     if format == OutputFormat::Json {
         return output.json(&ConnectorBody::for_cli(connector));
@@ -85,15 +85,15 @@ pub(super) fn done(
     done: &str,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
-    output.result(("connector", name.as_str()), done, format)
+) -> Result<(), CommandError> {
+    output.result("connector", name.as_str(), done, format)
 }
 
 pub(super) fn findings(
     findings: &[ConnectorFinding],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if format == OutputFormat::Json {
         return output.json(&json!(DiagnosisBody::new(findings)));
     }

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::examine;
 use super::render::findings_json;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::{Exit, GlobalOptions, Io};
 
 #[derive(Args, Clone, Debug)]
@@ -27,7 +27,7 @@ pub(crate) async fn write(
     args: BundleArgs,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output, interrupt, ..
     } = io;
@@ -62,9 +62,9 @@ pub(crate) async fn write(
         let name = path.display().to_string();
         let written = File::create_new(&path)
             .and_then(|mut file| file.write_all(format!("{bundle:#}\n").as_bytes()));
-        written.map_err(Failure::cannot_create(&path))?;
+        written.map_err(CommandError::cannot_create(&path))?;
         output.note("the file has names, addresses and error messages, but no records and no logs: read it before you share it");
-        output.result(("file", &name), "written", global.output)?;
+        output.result("file", &name, "written", global.output)?;
         Ok(Exit::Done)
     };
     interrupt.unless_raised(work).await

@@ -9,10 +9,10 @@ use flotilla_doctor::{Examination, Severity};
 
 pub(crate) use bundle::{BundleArgs, write as write_bundle};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::{Exit, GlobalOptions, Io};
 
-pub(crate) async fn run(global: &GlobalOptions, io: &mut Io) -> Result<Exit, Failure> {
+pub(crate) async fn run(global: &GlobalOptions, io: &mut Io) -> Result<Exit, CommandError> {
     let Io {
         output, interrupt, ..
     } = io;
@@ -26,7 +26,7 @@ pub(crate) async fn run(global: &GlobalOptions, io: &mut Io) -> Result<Exit, Fai
             .any(|one| one.severity == Severity::Critical)
         {
             let message = "the cluster has a critical problem".to_owned();
-            return Err(Failure::Check { message });
+            return Err(CommandError::Check { message });
         }
         Ok(Exit::Done)
     };
@@ -37,7 +37,7 @@ async fn examine(
     admin: &Admin,
     nodes: impl Future<Output = Result<Vec<NodeReport>, ClientError>>,
     global: &GlobalOptions,
-) -> Result<Examination, Failure> {
+) -> Result<Examination, CommandError> {
     let examination = Examination::take(&mut admin.surveyor(), nodes, global.now()).await;
-    examination.map_err(Failure::cluster("examine the cluster"))
+    examination.map_err(CommandError::cluster("examine the cluster"))
 }

@@ -6,7 +6,7 @@ use flotilla_doctor::{Finding, Remedy, Severity};
 use serde_json::{Value, json};
 
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, one_line};
 
 pub(super) fn findings(
@@ -14,7 +14,7 @@ pub(super) fn findings(
     survey: &ClusterSurvey,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if format == OutputFormat::Json {
         return output.json(&json!({ "findings": findings_json(findings) }));
     }

@@ -1,19 +1,20 @@
-//! Errors of commands, and their output as text and JSON.
+//! Errors of commands, with their codes and hints.
+
+mod input;
 
 use std::io;
 use std::path::Path;
 
 use flotilla_client::ClientError;
 use flotilla_types::{ErrorChain, ErrorCode};
-use serde::Serialize;
 
 use crate::Exit;
 use crate::hint;
-use crate::output::{Output, OutputFormat};
-use crate::records::InputFault;
+
+pub(crate) use self::input::InputError;
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum CommandError {
     /// The cluster refused the request or could not be reached.
     #[error("cannot {doing}")]
     Cluster {
@@ -45,7 +46,7 @@ pub(crate) enum Failure {
     Input {
         line: u64,
         #[source]
-        source: InputFault,
+        source: InputError,
     },
     #[error("cannot read {name}")]
     Read {
@@ -62,18 +63,7 @@ pub(crate) enum Failure {
     Interrupted,
 }
 
-/// An error in JSON mode.
-#[derive(Serialize)]
-struct ErrorJson {
-    code: &'static str,
-    message: String,
-    definite: bool,
-    retryable: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    hint: Option<&'static str>,
-}
-
-impl Failure {
+impl CommandError {
     /// For `map_err`: adds the operation that failed.
     pub(crate) fn cluster(doing: impl Into<String>) -> impl FnOnce(ClientError) -> Self {
         let doing = doing.into();
@@ -155,39 +145,12 @@ impl Failure {
         matches!(self, Self::Write(source) if source.kind() == io::ErrorKind::BrokenPipe)
     }
 
-    /// Prints the error and its hint to stderr.
-    pub(crate) fn report(&self, output: &mut Output, format: OutputFormat) {
-        self.report_without_hint(output, format);
-        if let (OutputFormat::Table, Some(hint)) = (format, self.hint()) {
-            output.note(format_args!("hint: {hint}"));
-        }
-    }
-
-    /// Prints the error without its hint. For repeated errors, because the first one had the hint.
-    pub(crate) fn report_without_hint(&self, output: &mut Output, format: OutputFormat) {
-        match format {
-            OutputFormat::Table => {
-                output.note(format_args!("error: {} [{}]", self.message(), self.code()));
-            }
-            OutputFormat::Json => {
-                let error = ErrorJson {
-                    code: self.code(),
-                    message: self.message(),
-                    definite: self.is_definite(),
-                    retryable: self.is_retryable(),
-                    hint: self.hint(),
-                };
-                output.note_json(&serde_json::json!({ "error": error }));
-            }
-        }
-    }
-
     /// This error and its causes in one line.
     pub(crate) fn message(&self) -> String {
         ErrorChain(self).to_string()
     }
 
-    fn code(&self) -> &'static str {
+    pub(crate) fn code(&self) -> &'static str {
         match self {
             Self::Cluster { source, .. } => source.code().as_str(),
             Self::Usage { .. } => "USAGE",
@@ -200,7 +163,7 @@ impl Failure {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
+    pub(crate) fn hint(&self) -> Option<&'static str> {
         match self {
             Self::Cluster { source, hint, .. } => hint
                 .or_else(|| hint::about_encryption(&self.message()))
@@ -217,7 +180,7 @@ impl Failure {
         }
     }
 
-    fn is_definite(&self) -> bool {
+    pub(crate) fn is_definite(&self) -> bool {
         match self {
             Self::Cluster { source, .. } => source.is_definite(),
             Self::Usage { .. }
@@ -229,7 +192,7 @@ impl Failure {
         }
     }
 
-    fn is_retryable(&self) -> bool {
+    pub(crate) fn is_retryable(&self) -> bool {
         match self {
             Self::Cluster { source, .. } => source.is_retryable(),
             Self::Usage { .. }
@@ -247,43 +210,12 @@ impl Failure {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_client::ApiError;
 
     use super::*;
-    use crate::output::Captured;
-
-    fn refused() -> Failure {
-        let source = ApiError::new(ErrorCode::TopicExists, "there is a topic orders");
-        Failure::cluster("create topic orders")(source.into())
-    }
-
-    #[test]
-    fn people_get_the_message_the_code_and_a_hint() {
-        let (mut output, captured) = Captured::new();
-        refused().report(&mut output, OutputFormat::Table);
-        assert_eq!(
-            captured.notes(),
-            "error: cannot create topic orders: there is a topic orders [TOPIC_EXISTS]\n\
-             hint: --if-not-exists accepts an existing topic\n"
-        );
-        assert_eq!(captured.data(), "");
-        assert_eq!(refused().exit(), Exit::Conflict);
-    }
-
-    #[test]
-    fn programs_get_an_object_on_stderr() {
-        let (mut output, captured) = Captured::new();
-        refused().report(&mut output, OutputFormat::Json);
-        let told: serde_json::Value = serde_json::from_str(&captured.notes()).unwrap();
-        assert_eq!(told["error"]["code"], "TOPIC_EXISTS");
-        assert_eq!(told["error"]["definite"], true);
-        assert_eq!(told["error"]["retryable"], false);
-        assert_eq!(captured.data(), "");
-    }
 
     #[test]
     fn a_broken_pipe_is_told_from_other_write_errors() {
-        assert!(Failure::Write(io::ErrorKind::BrokenPipe.into()).is_broken_pipe());
-        assert!(!Failure::Write(io::ErrorKind::StorageFull.into()).is_broken_pipe());
+        assert!(CommandError::Write(io::ErrorKind::BrokenPipe.into()).is_broken_pipe());
+        assert!(!CommandError::Write(io::ErrorKind::StorageFull.into()).is_broken_pipe());
     }
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use flotilla_client::admin::NodeReport;
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::{Exit, GlobalOptions, Io};
 
 const ALERTS: &str = include_str!("../../../../../cluster/monitoring/alerts.yaml");
@@ -61,7 +61,7 @@ pub(crate) async fn run(
     command: GenerateCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let text = match command {
         GenerateCommand::Alerts(args) => {
             let url = args.docs_url.trim_end_matches('/').replace('\'', "''");
@@ -70,7 +70,8 @@ pub(crate) async fn run(
         GenerateCommand::Dashboards(args) => {
             write_files(&args.directory, grafana::files(dashboards::ALL))?;
             io.output.result(
-                ("directory", &args.directory.display().to_string()),
+                "directory",
+                &args.directory.display().to_string(),
                 "dashboards written",
                 global.output,
             )?;
@@ -84,10 +85,10 @@ pub(crate) async fn run(
     Ok(Exit::Done)
 }
 
-async fn prometheus(global: &GlobalOptions) -> Result<String, Failure> {
+async fn prometheus(global: &GlobalOptions) -> Result<String, CommandError> {
     let admin = global.admin().await?;
     let described = tokio::try_join!(admin.describe_cluster(), admin.describe_nodes());
-    let (cluster, reports) = described.map_err(Failure::cluster("describe the cluster"))?;
+    let (cluster, reports) = described.map_err(CommandError::cluster("describe the cluster"))?;
     let setting = |report: Option<&NodeReport>, key| report?.settings.get(key).cloned();
     let targets = cluster.nodes.iter().map(|node| {
         // A node that is down is assumed to have the default port.
@@ -127,13 +128,13 @@ async fn prometheus(global: &GlobalOptions) -> Result<String, Failure> {
     ))
 }
 
-fn systemd(config: &Path) -> Result<String, Failure> {
+fn systemd(config: &Path) -> Result<String, CommandError> {
     let quoted = |path: std::io::Result<PathBuf>| {
-        let path = path.map_err(|source| Failure::Read {
+        let path = path.map_err(|source| CommandError::Read {
             name: "the current directory or program".to_owned(),
             source,
         })?;
-        Ok::<_, Failure>(format!(
+        Ok::<_, CommandError>(format!(
             "{:?}",
             path.display()
                 .to_string()
@@ -159,11 +160,11 @@ fn systemd(config: &Path) -> Result<String, Failure> {
         .collect())
 }
 
-fn write_files(directory: &Path, files: Vec<(String, String)>) -> Result<(), Failure> {
+fn write_files(directory: &Path, files: Vec<(String, String)>) -> Result<(), CommandError> {
     files.into_iter().try_for_each(|(name, text)| {
         let path = directory.join(name);
         let written = fs::create_dir_all(path.parent().unwrap_or(directory))
             .and_then(|()| fs::write(&path, text));
-        written.map_err(Failure::cannot_write(&path))
+        written.map_err(CommandError::cannot_write(&path))
     })
 }

@@ -9,7 +9,7 @@ use flotilla_client::Admin;
 pub(crate) use arguments::GroupCommand;
 use arguments::{DeleteArgs, DescribeArgs};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::{Exit, GlobalOptions, Io, Output};
@@ -18,7 +18,7 @@ pub(crate) async fn run(
     command: GroupCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output,
         interrupt,
@@ -44,9 +44,13 @@ pub(crate) async fn run(
     interrupt.unless_raised(work).await
 }
 
-async fn list(admin: &Admin, format: OutputFormat, output: &mut Output) -> Result<Exit, Failure> {
+async fn list(
+    admin: &Admin,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<Exit, CommandError> {
     let groups = admin.list_groups().await;
-    let groups = groups.map_err(Failure::cluster("list groups"))?;
+    let groups = groups.map_err(CommandError::cluster("list groups"))?;
     render::summaries(&groups, format, output)?;
     Ok(Exit::Done)
 }
@@ -56,16 +60,16 @@ async fn describe(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let doing = format!("describe group {}", args.group);
     let group = admin
         .describe_group(&args.group)
         .await
-        .map_err(Failure::cluster(doing.clone()))?;
+        .map_err(CommandError::cluster(doing.clone()))?;
     let lags = admin
         .lag_of(&group)
         .await
-        .map_err(Failure::cluster(doing))?;
+        .map_err(CommandError::cluster(doing))?;
     render::group(&group, &lags, format, output)?;
     Ok(Exit::Done)
 }
@@ -75,10 +79,10 @@ async fn delete(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let group = args.group;
     let deleted = admin.delete_group(&group).await;
-    deleted.map_err(Failure::cluster(format!("delete group {group}")))?;
+    deleted.map_err(CommandError::cluster(format!("delete group {group}")))?;
     match format {
         OutputFormat::Table => output.line(format_args!("deleted group {group}"))?,
         OutputFormat::Json => output.json(&serde_json::json!({ "deleted": group.as_str() }))?,

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::arguments::ResetArgs;
 use super::reset::Step;
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, or_dash};
 
 #[derive(Serialize)]
@@ -76,7 +76,7 @@ pub(super) fn summaries(
     groups: &[GroupSummary],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             let mut table = Table::new(["GROUP", "MEMBERS", "GENERATION"]);
@@ -101,7 +101,7 @@ pub(super) fn group(
     lags: &[PartitionLag],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => write_tables(group, lags, output),
         OutputFormat::Json => output.json(&GroupJson {
@@ -120,7 +120,7 @@ pub(super) fn plan(
     steps: &[Step],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             output.line(format_args!("group {}, topic {}", args.group, args.topic))?;
@@ -149,7 +149,7 @@ fn write_tables(
     group: &GroupDescription,
     lags: &[PartitionLag],
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     output.line(format_args!(
         "group {}: generation {}, {} members, node {} leads its coordinator",
         group.group,

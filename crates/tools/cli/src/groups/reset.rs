@@ -9,7 +9,7 @@ use flotilla_client::{
 
 use super::arguments::ResetArgs;
 use super::render;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::{Exit, GlobalOptions, Output};
 
 /// The planned change of one partition.
@@ -40,12 +40,12 @@ pub(super) async fn reset(
     admin: &Admin,
     global: &GlobalOptions,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let doing = format!("reset group {}", args.group);
     let spec = args.to.to_spec(global.now());
     let steps = plan(&args, spec, admin)
         .await
-        .map_err(Failure::cluster(doing.clone()))?;
+        .map_err(CommandError::cluster(doing.clone()))?;
     render::plan(&args, &steps, global.output, output)?;
     if args.dry_run {
         return Ok(Exit::Done);
@@ -53,7 +53,7 @@ pub(super) async fn reset(
     // The plan must be printed before an error.
     output.flush()?;
     if !args.yes {
-        return Err(Failure::usage(
+        return Err(CommandError::usage(
             "nothing was changed: commit these offsets with --yes",
         ));
     }
@@ -69,11 +69,11 @@ pub(super) async fn reset(
     let outcomes = admin
         .commit_offsets(&args.group, &offsets)
         .await
-        .map_err(Failure::cluster(doing))?;
+        .map_err(CommandError::cluster(doing))?;
     let count = outcomes.len();
     let failures = outcomes.into_iter().filter_map(|(name, outcome)| {
         let doing = format!("reset group {} in {name}", args.group);
-        outcome.err().map(Failure::cluster(doing))
+        outcome.err().map(CommandError::cluster(doing))
     });
     let mut failures: Vec<_> = failures.collect();
     if failures.len() == count
@@ -82,7 +82,7 @@ pub(super) async fn reset(
         return Err(last);
     }
     for failure in &failures {
-        failure.report(output, global.output);
+        output.report(failure, global.output);
     }
     Ok(if failures.is_empty() {
         Exit::Done

@@ -7,7 +7,7 @@ use flotilla_client::Jobs;
 
 pub(crate) use arguments::JobCommand;
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::{Exit, GlobalOptions, Io, Output};
 
@@ -15,7 +15,7 @@ pub(crate) async fn run(
     command: JobCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output, interrupt, ..
     } = io;
@@ -28,8 +28,15 @@ pub(crate) async fn run(
     interrupt.unless_raised(work).await
 }
 
-async fn list(jobs: &Jobs, format: OutputFormat, output: &mut Output) -> Result<Exit, Failure> {
-    let jobs = jobs.list().await.map_err(Failure::cluster("list jobs"))?;
+async fn list(
+    jobs: &Jobs,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<Exit, CommandError> {
+    let jobs = jobs
+        .list()
+        .await
+        .map_err(CommandError::cluster("list jobs"))?;
     render::jobs(&jobs, format, output)?;
     Ok(Exit::Done)
 }

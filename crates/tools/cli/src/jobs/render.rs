@@ -4,7 +4,7 @@ use flotilla_client::{JobDescription, JobOwner};
 use serde::Serialize;
 
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, or_dash, time_text_in_seconds};
 
 #[derive(Serialize)]
@@ -26,7 +26,7 @@ pub(super) fn jobs(
     jobs: &[JobDescription],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             let mut table = Table::new(["JOB", "OWNER", "TOKEN", "SINCE"]);

@@ -19,7 +19,7 @@ use flotilla_cdc_config::{
 use flotilla_client::WorkName;
 use flotilla_client::admin::ConnectorSpec;
 
-use super::fault::{Faults, Place};
+use super::diagnostics::{Diagnostics, Place};
 use super::list::{self, Named};
 use super::node::{Node, Value};
 use super::section::{Section, add_unknown};
@@ -39,11 +39,11 @@ const RESPONSE_KEYS: [&str; 2] = ["tasks", "type"];
 pub(super) fn read(
     node: Node,
     variables: Variables<'_>,
-    faults: &mut Faults,
+    diagnostics: &mut Diagnostics,
 ) -> (Vec<ConnectorSpec>, Vec<(Place, PropertyMessage)>) {
     let mut warnings = Vec::new();
-    let connectors = list::read(node, "connector", faults, |section, faults| {
-        read_one(section, variables, faults, &mut warnings)
+    let connectors = list::read(node, "connector", diagnostics, |section, diagnostics| {
+        read_one(section, variables, diagnostics, &mut warnings)
     });
     (connectors, warnings)
 }
@@ -51,39 +51,39 @@ pub(super) fn read(
 fn read_one(
     mut section: Section,
     variables: Variables<'_>,
-    faults: &mut Faults,
+    diagnostics: &mut Diagnostics,
     warnings: &mut Vec<(Place, PropertyMessage)>,
 ) -> Option<Named<ConnectorSpec>> {
     let start = section.place;
     // The description is only for readers of the file.
-    let _ = section.take_text(DESCRIPTION, |_| Ok::<_, String>(()), faults);
-    let paused = read_paused(&mut section, faults);
+    let _ = section.take_text(DESCRIPTION, |_| Ok::<_, String>(()), diagnostics);
+    let paused = read_paused(&mut section, diagnostics);
     let node = Node {
         place: start,
         value: Value::Map(section.into_entries()),
     };
-    let places = places(&node, faults);
+    let places = places(&node, diagnostics);
     let place_of = |key: &str| places.get(key).copied().unwrap_or(start);
     let file = serde_json::to_value(&node).unwrap_or_default();
     let file = match ConnectorFile::read(file) {
         Ok(file) => file,
         Err(ConnectorFileError::Properties(errors)) => {
-            add_errors(errors, &places, start, faults);
+            add_errors(errors, &places, start, diagnostics);
             return None;
         }
         Err(error) => {
-            faults.add(start, error);
+            diagnostics.add(start, error);
             return None;
         }
     };
     let Some(name) = file.name else {
-        faults.add(start, "the connector has no name");
+        diagnostics.add(start, "the connector has no name");
         return None;
     };
     let place = place_of(NAME);
     let name = expand_variables(&name, variables).map_err(|error| error.to_string());
     let name = name.and_then(|name| WorkName::parse(&name).map_err(|error| error.to_string()));
-    let name = name.map_err(|error| faults.add(place, error)).ok()?;
+    let name = name.map_err(|error| diagnostics.add(place, error)).ok()?;
     let properties = with_variables(file.properties.set, variables);
     match ConnectorSettings::parse(name.as_str(), &properties) {
         Ok(parsed) => {
@@ -91,7 +91,7 @@ fn read_one(
             warnings.extend(found.map(|warning| (place_of(&warning.property), warning)));
         }
         Err(errors) => {
-            add_errors(errors, &places, place, faults);
+            add_errors(errors, &places, place, diagnostics);
             return None;
         }
     }
@@ -106,18 +106,18 @@ fn read_one(
     })
 }
 
-fn read_paused(section: &mut Section, faults: &mut Faults) -> Option<bool> {
-    let node = section.take(PAUSED, faults)?;
+fn read_paused(section: &mut Section, diagnostics: &mut Diagnostics) -> Option<bool> {
+    let node = section.take(PAUSED, diagnostics)?;
     let Value::Bool(is_paused) = node.value else {
         let message = format!("{PAUSED} must be true or false, not {}", node.kind());
-        faults.add(node.place, message);
+        diagnostics.add(node.place, message);
         return None;
     };
     Some(is_paused)
 }
 
 /// The positions of all keys of a connector, and of its properties. Reports unknown keys beside `config`.
-fn places(connector: &Node, faults: &mut Faults) -> BTreeMap<String, Place> {
+fn places(connector: &Node, diagnostics: &mut Diagnostics) -> BTreeMap<String, Place> {
     let mut places = BTreeMap::new();
     let Value::Map(entries) = &connector.value else {
         return places;
@@ -131,9 +131,9 @@ fn places(connector: &Node, faults: &mut Faults) -> BTreeMap<String, Place> {
         }
         if key.name == INITIAL_STATE {
             let message = format!("{INITIAL_STATE} has no effect here: write `{PAUSED}: true`");
-            faults.add(key.place, message);
+            diagnostics.add(key.place, message);
         } else {
-            add_unknown(key, KNOWN_KEYS.into_iter(), faults);
+            add_unknown(key, KNOWN_KEYS.into_iter(), diagnostics);
         }
     }
     if let Some((
@@ -157,17 +157,17 @@ fn add_errors(
     errors: PropertyErrors,
     places: &BTreeMap<String, Place>,
     start: Place,
-    faults: &mut Faults,
+    diagnostics: &mut Diagnostics,
 ) {
     let mut others = Vec::new();
     for error in errors.0 {
         match places.get(&error.property) {
-            Some(place) => faults.add(*place, error),
+            Some(place) => diagnostics.add(*place, error),
             None => others.push(error),
         }
     }
     if !others.is_empty() {
-        faults.add(start, PropertyErrors(others));
+        diagnostics.add(start, PropertyErrors(others));
     }
 }
 
@@ -181,9 +181,9 @@ mod tests {
             "DB_USER" => Some("app".to_owned()),
             _ => None,
         };
-        let mut faults = Faults::default();
-        let (connectors, warnings) = read(Node::parse(text).unwrap(), &variables, &mut faults);
-        let failures = faults.into_failures("f");
+        let mut diagnostics = Diagnostics::default();
+        let (connectors, warnings) = read(Node::parse(text).unwrap(), &variables, &mut diagnostics);
+        let failures = diagnostics.into_errors("f");
         if !failures.is_empty() {
             return Err(failures.iter().map(|failure| failure.message()).collect());
         }
@@ -263,7 +263,7 @@ mod tests {
   paused: 1
   database.url: postgres://app@db/shop
 ";
-        let faults = read_text(text).unwrap_err();
+        let diagnostics = read_text(text).unwrap_err();
         let expected = [
             "f:5:25: table.include.list: must be text, not a list",
             "f:9:20: snapshot.mode: ",
@@ -276,8 +276,8 @@ mod tests {
             "f:22:9: duplicate connector f: the first one is in line 20",
             "f:23:11: paused must be true or false, not a number",
         ];
-        assert_eq!(faults.len(), expected.len(), "{faults:#?}");
-        for (fault, expected) in faults.iter().zip(expected) {
+        assert_eq!(diagnostics.len(), expected.len(), "{diagnostics:#?}");
+        for (fault, expected) in diagnostics.iter().zip(expected) {
             assert!(fault.starts_with(expected), "{fault} is not {expected}");
         }
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 
 /// A position in a file. Line and column start at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,11 +21,11 @@ impl Place {
 
 /// All errors in a file, so that the user can correct them together.
 #[derive(Debug, Default)]
-pub(super) struct Faults {
+pub(super) struct Diagnostics {
     found: Vec<(Place, String)>,
 }
 
-impl Faults {
+impl Diagnostics {
     pub(super) fn add(&mut self, place: Place, message: impl fmt::Display) {
         self.found.push((place, message.to_string()));
     }
@@ -44,13 +44,13 @@ impl Faults {
 
     /// The errors in the order of their positions in the file `name`. Only the first error of each position is
     /// included, because the others result from it.
-    pub(super) fn into_failures(mut self, name: &str) -> Vec<Failure> {
+    pub(super) fn into_errors(mut self, name: &str) -> Vec<CommandError> {
         self.found
             .sort_by_key(|(place, _)| (place.line, place.column));
         self.found.dedup_by_key(|(place, _)| *place);
         let found = self.found.into_iter();
         found
-            .map(|(place, message)| Failure::file(place.describe(name, message)))
+            .map(|(place, message)| CommandError::file(place.describe(name, message)))
             .collect()
     }
 }

@@ -3,7 +3,7 @@
 //! The values of the parsed tree are expanded, not the text of the file, so a variable cannot add keys or topics.
 //! Inline schemas and connectors are not expanded, because `${` has another meaning there.
 
-use super::fault::Faults;
+use super::diagnostics::Diagnostics;
 use super::node::{Node, Value};
 use super::topics_file::CONNECTORS;
 use crate::notation::{Variables, expand_variables};
@@ -12,21 +12,21 @@ use crate::notation::{Variables, expand_variables};
 const UNEXPANDED: [&str; 2] = ["schema", CONNECTORS];
 
 /// Expands every value of the tree.
-pub(super) fn expand(node: &mut Node, variables: Variables<'_>, faults: &mut Faults) {
+pub(super) fn expand(node: &mut Node, variables: Variables<'_>, diagnostics: &mut Diagnostics) {
     match &mut node.value {
         Value::Text(text) => match expand_variables(text, variables) {
             Ok(expanded) => *text = expanded,
-            Err(error) => faults.add(node.place, error),
+            Err(error) => diagnostics.add(node.place, error),
         },
         Value::List(items) => {
             for item in items {
-                expand(item, variables, faults);
+                expand(item, variables, diagnostics);
             }
         }
         Value::Map(entries) => {
             let is_expanded = |key: &str| !UNEXPANDED.contains(&key);
             for (_, value) in entries.iter_mut().filter(|(key, _)| is_expanded(&key.name)) {
-                expand(value, variables, faults);
+                expand(value, variables, diagnostics);
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
@@ -41,9 +41,9 @@ mod tests {
     fn schemas_are_left_alone() {
         let text = "name: ${COUNT}\nschema:\n  pattern: ${COUNT}\n";
         let mut node = Node::parse(text).unwrap();
-        let mut faults = Faults::default();
-        expand(&mut node, &|_| Some("3".to_owned()), &mut faults);
-        assert!(faults.is_empty());
+        let mut diagnostics = Diagnostics::default();
+        expand(&mut node, &|_| Some("3".to_owned()), &mut diagnostics);
+        assert!(diagnostics.is_empty());
         assert_eq!(
             serde_json::to_string(&node).unwrap(),
             r#"{"name":"3","schema":{"pattern":"${COUNT}"}}"#

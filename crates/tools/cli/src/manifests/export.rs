@@ -10,7 +10,7 @@ use flotilla_client::admin::{ConnectorSpec, SubscriptionSpec};
 use flotilla_client::{ExportedManifest, Manifest, TopicSpec};
 use serde_json::{Map, Value, json};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 
 /// For files with secrets of connectors.
@@ -32,7 +32,7 @@ pub(super) fn write(exported: &ExportedManifest, format: OutputFormat) -> String
 }
 
 /// Writes a file. An existing file is an error unless `overwrite` is set.
-pub(super) fn save(path: &Path, text: &str, overwrite: bool) -> Result<(), Failure> {
+pub(super) fn save(path: &Path, text: &str, overwrite: bool) -> Result<(), CommandError> {
     let mut options = OpenOptions::new();
     options.write(true);
     if overwrite {
@@ -43,7 +43,7 @@ pub(super) fn save(path: &Path, text: &str, overwrite: bool) -> Result<(), Failu
     let saved = options
         .open(path)
         .and_then(|mut file| file.write_all(text.as_bytes()));
-    saved.map_err(Failure::cannot_create(path))
+    saved.map_err(CommandError::cannot_create(path))
 }
 
 pub(crate) fn write_yaml(exported: &ExportedManifest) -> String {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_types::limits::MANIFEST_TOPICS_MAX;
 
-use super::fault::{Faults, Place};
+use super::diagnostics::{Diagnostics, Place};
 use super::node::{Node, Value};
 use super::section::Section;
 
@@ -20,33 +20,33 @@ pub(super) struct Named<T> {
 pub(super) fn read<T>(
     node: Node,
     kind: &str,
-    faults: &mut Faults,
-    mut read_one: impl FnMut(Section, &mut Faults) -> Option<Named<T>>,
+    diagnostics: &mut Diagnostics,
+    mut read_one: impl FnMut(Section, &mut Diagnostics) -> Option<Named<T>>,
 ) -> Vec<T> {
     let (place, found) = (node.place, node.kind());
     let Value::List(items) = node.value else {
-        faults.add(place, format_args!("{kind}s must be a list, not {found}"));
+        diagnostics.add(place, format_args!("{kind}s must be a list, not {found}"));
         return Vec::new();
     };
     if items.len() > MANIFEST_TOPICS_MAX {
         let count = items.len();
         let message =
             format!("the file has {count} {kind}s, but the limit is {MANIFEST_TOPICS_MAX}");
-        faults.add(place, message);
+        diagnostics.add(place, message);
         return Vec::new();
     }
     let mut seen = BTreeMap::<String, Place>::new();
     let mut read = Vec::with_capacity(items.len());
     for item in items {
-        let section = Section::open(item, &format!("a {kind}"), faults);
-        let Some(named) = section.and_then(|section| read_one(section, faults)) else {
+        let section = Section::open(item, &format!("a {kind}"), diagnostics);
+        let Some(named) = section.and_then(|section| read_one(section, diagnostics)) else {
             continue;
         };
         let Named { name, place, item } = named;
         if let Some(first) = seen.get(&name) {
             let line = first.line;
             let message = format!("duplicate {kind} {name}: the first one is in line {line}");
-            faults.add(place, message);
+            diagnostics.add(place, message);
             continue;
         }
         seen.insert(name, place);

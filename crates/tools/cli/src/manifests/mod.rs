@@ -5,9 +5,9 @@
 
 mod arguments;
 mod connectors;
+mod diagnostics;
 mod expansion;
 mod export;
-mod fault;
 mod list;
 mod node;
 mod plan;
@@ -31,7 +31,7 @@ use topics_file::{Surroundings, TopicsFile};
 
 pub(crate) use export::write_yaml;
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::source::Source;
@@ -44,7 +44,7 @@ pub(crate) async fn apply(
     args: ApplyArgs,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         input,
         output,
@@ -77,7 +77,7 @@ pub(crate) async fn apply(
                     output.flush()?;
                 }
                 let message = "nothing was changed: confirm the deletion with --yes";
-                return Err(Failure::usage(message));
+                return Err(CommandError::usage(message));
             }
             if !prompt.confirm(&deletion_question(&plan)).await? {
                 output.note("nothing was changed");
@@ -103,7 +103,7 @@ pub(crate) async fn diff(
     args: DiffArgs,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         input,
         output,
@@ -129,7 +129,7 @@ pub(crate) async fn export(
     args: ExportArgs,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output, interrupt, ..
     } = io;
@@ -138,7 +138,7 @@ pub(crate) async fn export(
         let exported = admin
             .export_manifest()
             .await
-            .map_err(Failure::cluster("export the topics"))?;
+            .map_err(CommandError::cluster("export the topics"))?;
         let text = export::write(&exported, global.output);
         if export::has_secrets(&exported.manifest) {
             output.note(export::SECRETS_NOTE);
@@ -182,7 +182,7 @@ pub(crate) async fn validate(
     args: ValidateArgs,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         input,
         output,
@@ -228,7 +228,7 @@ async fn read(
     input: &mut Box<dyn Read + Send>,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<TopicsFile, Failure> {
+) -> Result<TopicsFile, CommandError> {
     let text = source.read(input).await?;
     let around = Surroundings {
         name: &source.to_string(),
@@ -238,7 +238,7 @@ async fn read(
     let file = TopicsFile::parse(&text, &around).map_err(|mut failures| {
         let last = failures.pop();
         for failure in &failures {
-            failure.report(output, format);
+            output.report(failure, format);
         }
         last.expect("invariant: a file is refused for a reason")
     })?;
@@ -254,7 +254,7 @@ async fn ask_cluster(
     source: &Source,
     admin: &Admin,
     output: &mut Output,
-) -> Result<AppliedManifest, Failure> {
+) -> Result<AppliedManifest, CommandError> {
     let doing = if options.dry_run {
         format!("compare the topics with {source}")
     } else {
@@ -271,7 +271,7 @@ async fn ask_cluster(
             output.note(later_settings::NOTE);
         }
     }
-    applied.map_err(Failure::cluster_with_hint(
+    applied.map_err(CommandError::cluster_with_hint(
         doing,
         ErrorCode::ClusterMismatch,
         "the topics file is for another cluster: check --bootstrap and the key cluster of the file",
@@ -283,7 +283,7 @@ fn show(
     is_applied: bool,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => plan::print(plan, output),
         OutputFormat::Json => output.json(&plan::to_json(plan, is_applied)),

@@ -7,7 +7,7 @@ use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
 use serde_json::Number;
 use serde_saphyr::{Location, Spanned, UserMessageFormatter};
 
-use super::fault::{Faults, Place};
+use super::diagnostics::{Diagnostics, Place};
 use crate::notation::{whole, whole_number};
 
 /// Greater than the depth limit of schemas, and small enough for the stack.
@@ -15,7 +15,7 @@ const DEPTH_MAX: usize = 64;
 
 /// Reads one YAML or JSON document, without the positions of its values. Duplicate keys are an error.
 pub fn read_yaml(text: &str) -> Result<serde_json::Value, String> {
-    let node = Node::parse(text).map_err(Faults::into_first)?;
+    let node = Node::parse(text).map_err(Diagnostics::into_first)?;
     serde_json::to_value(node).map_err(|error| error.to_string())
 }
 
@@ -45,7 +45,7 @@ pub(super) struct Key {
 
 impl Node {
     /// Reads one document.
-    pub(super) fn parse(text: &str) -> Result<Self, Faults> {
+    pub(super) fn parse(text: &str) -> Result<Self, Diagnostics> {
         let options = serde_saphyr::options! {
             // Otherwise, `no` would be a boolean, although it can be a country code.
             strict_booleans: true,
@@ -54,10 +54,10 @@ impl Node {
             budget: serde_saphyr::budget! { max_depth: DEPTH_MAX },
         };
         serde_saphyr::from_str_with_options(text, options).map_err(|error| {
-            let mut faults = Faults::default();
+            let mut diagnostics = Diagnostics::default();
             let place = error.location().map_or(START, place_of);
-            faults.add(place, explain(&error));
-            faults
+            diagnostics.add(place, explain(&error));
+            diagnostics
         })
     }
 
@@ -236,7 +236,7 @@ mod tests {
     }
 
     fn fault(text: &str) -> String {
-        let failures = Node::parse(text).unwrap_err().into_failures("f");
+        let failures = Node::parse(text).unwrap_err().into_errors("f");
         failures[0].message()
     }
 

@@ -7,7 +7,7 @@ use flotilla_client::{AppliedManifest, FieldChange, TopicChange, TopicChangeKind
 use serde_json::{Value, json};
 
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 
 /// The number of topics, subscriptions and connectors for each kind of change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl Counts {
 }
 
 /// Prints the planned changes.
-pub(super) fn print(plan: &AppliedManifest, output: &mut Output) -> Result<(), Failure> {
+pub(super) fn print(plan: &AppliedManifest, output: &mut Output) -> Result<(), CommandError> {
     for change in &plan.changes {
         print_change(change.kind, &change.topic, &change.fields, output)?;
     }
@@ -75,7 +75,7 @@ fn print_change(
     name: impl fmt::Display,
     fields: &[FieldChange],
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let (mark, verb) = match kind {
         TopicChangeKind::Create => ('+', "create"),
         TopicChangeKind::Update => ('~', "update"),
@@ -91,7 +91,10 @@ fn print_change(
 }
 
 /// Prints the completed changes.
-pub(super) fn print_done(applied: &AppliedManifest, output: &mut Output) -> Result<(), Failure> {
+pub(super) fn print_done(
+    applied: &AppliedManifest,
+    output: &mut Output,
+) -> Result<(), CommandError> {
     let Counts {
         created,
         updated,

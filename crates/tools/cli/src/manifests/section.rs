@@ -1,6 +1,6 @@
 //! A mapping whose known keys are removed one by one. The remaining keys are unknown.
 
-use super::fault::{Faults, Place};
+use super::diagnostics::{Diagnostics, Place};
 use super::node::{Key, Node, Value};
 
 /// Prefix of keys that are ignored. They can define anchors, as in Compose files.
@@ -16,7 +16,7 @@ pub(super) struct Section {
 
 impl Section {
     /// `None` if the node is not a mapping, which is also reported.
-    pub(super) fn open(node: Node, what: &str, faults: &mut Faults) -> Option<Self> {
+    pub(super) fn open(node: Node, what: &str, diagnostics: &mut Diagnostics) -> Option<Self> {
         let kind = node.kind();
         let place = node.place;
         match node.value {
@@ -25,18 +25,18 @@ impl Section {
                 Some(Self { place, entries })
             }
             _ => {
-                faults.add(place, format_args!("{what} must be a mapping, not {kind}"));
+                diagnostics.add(place, format_args!("{what} must be a mapping, not {kind}"));
                 None
             }
         }
     }
 
     /// The value of a key, if it exists. A key without a value is an error, because the indentation may be wrong.
-    pub(super) fn take(&mut self, name: &str, faults: &mut Faults) -> Option<Node> {
+    pub(super) fn take(&mut self, name: &str, diagnostics: &mut Diagnostics) -> Option<Node> {
         let at = self.entries.iter().position(|(key, _)| key.name == name)?;
         let (key, node) = self.entries.remove(at);
         if matches!(node.value, Value::Null) {
-            faults.add(key.place, format_args!("{name} has no value"));
+            diagnostics.add(key.place, format_args!("{name} has no value"));
             return None;
         }
         Some(node)
@@ -51,16 +51,16 @@ impl Section {
         &mut self,
         name: &str,
         range: std::ops::RangeInclusive<u32>,
-        faults: &mut Faults,
+        diagnostics: &mut Diagnostics,
     ) -> Option<u32> {
-        let node = self.take(name, faults)?;
+        let node = self.take(name, diagnostics)?;
         let number = node.to_u32().filter(|number| range.contains(number));
         if number.is_none() {
             let (first, last) = range.into_inner();
             let found = found(&node);
             let message =
                 format_args!("{name} must be a number from {first} to {last}, not {found}");
-            faults.add(node.place, message);
+            diagnostics.add(node.place, message);
         }
         number
     }
@@ -70,16 +70,16 @@ impl Section {
         &mut self,
         name: &str,
         parse: impl FnOnce(&str) -> Result<T, E>,
-        faults: &mut Faults,
+        diagnostics: &mut Diagnostics,
     ) -> Option<(T, Place)> {
-        let node = self.take(name, faults)?;
+        let node = self.take(name, diagnostics)?;
         let Some(text) = node.as_text() else {
             let kind = node.kind();
             let help = match node.to_scalar() {
                 Some(_) => ": put it in quotes",
                 None => "",
             };
-            faults.add(
+            diagnostics.add(
                 node.place,
                 format_args!("{name} must be text, not {kind}{help}"),
             );
@@ -88,7 +88,7 @@ impl Section {
         match parse(text) {
             Ok(value) => Some((value, node.place)),
             Err(error) => {
-                faults.add(node.place, error);
+                diagnostics.add(node.place, error);
                 None
             }
         }
@@ -103,10 +103,10 @@ impl Section {
     pub(super) fn close<'a>(
         self,
         known: impl Iterator<Item = &'a str> + Clone,
-        faults: &mut Faults,
+        diagnostics: &mut Diagnostics,
     ) {
         for (key, _) in self.entries {
-            add_unknown(&key, known.clone(), faults);
+            add_unknown(&key, known.clone(), diagnostics);
         }
     }
 }
@@ -115,7 +115,7 @@ impl Section {
 pub(super) fn add_unknown<'a>(
     key: &Key,
     known: impl Iterator<Item = &'a str>,
-    faults: &mut Faults,
+    diagnostics: &mut Diagnostics,
 ) {
     let scored = known.map(|name| (strsim::jaro_winkler(&key.name, name), name));
     let nearest = scored
@@ -124,7 +124,7 @@ pub(super) fn add_unknown<'a>(
     let suggestion =
         nearest.map_or_else(String::new, |(_, name)| format!("; did you mean {name}?"));
     let message = format!("unknown key {}{suggestion}", key.name);
-    faults.add(key.place, message);
+    diagnostics.add(key.place, message);
 }
 
 /// A value as error messages show it.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_config::{TopicConfig, TopicProfile};
 
-use super::fault::{Faults, Place};
+use super::diagnostics::{Diagnostics, Place};
 use super::node::{Key, Node};
 use super::section::{Section, add_unknown, found};
 use crate::notation::whole_number;
@@ -30,16 +30,20 @@ pub(super) struct Settings {
 impl Settings {
     /// Reads the remaining keys of a section as configuration. Other keys are unknown. `known` are the keys that were
     /// removed before, for suggestions.
-    pub(super) fn read(mut section: Section, known: &[&str], faults: &mut Faults) -> Self {
+    pub(super) fn read(
+        mut section: Section,
+        known: &[&str],
+        diagnostics: &mut Diagnostics,
+    ) -> Self {
         let mut values = BTreeMap::new();
-        let profile = section.take_text(PROFILE, TopicProfile::parse, faults);
+        let profile = section.take_text(PROFILE, TopicProfile::parse, diagnostics);
         if let Some((profile, _)) = profile {
             let pairs = profile.config.iter();
             values.extend(pairs.map(|(key, value)| (*key, (*value).to_owned())));
         }
         let config = section
-            .take(CONFIG, faults)
-            .and_then(|node| Section::open(node, CONFIG, faults))
+            .take(CONFIG, diagnostics)
+            .and_then(|node| Section::open(node, CONFIG, diagnostics))
             .map_or_else(Vec::new, Section::into_entries);
         let spellings = spellings();
         let known = known.iter().copied().chain([PROFILE, CONFIG]);
@@ -48,7 +52,7 @@ impl Settings {
             let Some(spelling) = spellings.iter().find(|spelling| spelling.name == key.name) else {
                 let known = known.clone();
                 let spelled = spellings.iter().map(|spelling| spelling.name);
-                add_unknown(&key, known.chain(spelled), faults);
+                add_unknown(&key, known.chain(spelled), diagnostics);
                 continue;
             };
             if let Some((other, place)) = written.get(spelling.key) {
@@ -57,11 +61,11 @@ impl Settings {
                     "{} and {other} in line {line} are the same setting: remove one",
                     key.name
                 );
-                faults.add(key.place, message);
+                diagnostics.add(key.place, message);
                 continue;
             }
             written.insert(spelling.key, (key.name.clone(), key.place));
-            if let Some(value) = spelling.read(&key, &node, faults) {
+            if let Some(value) = spelling.read(&key, &node, diagnostics) {
                 values.insert(spelling.key, value);
             }
         }
@@ -111,10 +115,10 @@ fn spellings() -> Vec<Spelling> {
 
 impl Spelling {
     /// The value in the notation of the cluster, if it is valid.
-    fn read(&self, key: &Key, node: &Node, faults: &mut Faults) -> Option<String> {
+    fn read(&self, key: &Key, node: &Node, diagnostics: &mut Diagnostics) -> Option<String> {
         let Some(written) = node.to_scalar() else {
             let kind = node.kind();
-            faults.add(
+            diagnostics.add(
                 key.place,
                 format_args!("{} must be a single value, not {kind}", self.name),
             );
@@ -124,7 +128,7 @@ impl Spelling {
             Ok(value) => value,
             Err(expected) => {
                 let (name, found) = (self.name, found(node));
-                faults.add(
+                diagnostics.add(
                     node.place,
                     format_args!("{name} cannot be {found}: {expected}"),
                 );
@@ -134,7 +138,7 @@ impl Spelling {
         match TopicConfig::default().set(self.key, &value) {
             Ok(()) => Some(value),
             Err(error) => {
-                faults.add(node.place, error);
+                diagnostics.add(node.place, error);
                 None
             }
         }
@@ -170,10 +174,10 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<Settings, String> {
-        let mut faults = Faults::default();
-        let section = Section::open(Node::parse(text).unwrap(), "topic", &mut faults).unwrap();
-        let settings = Settings::read(section, &["name"], &mut faults);
-        let mut failures = faults.into_failures("f").into_iter();
+        let mut diagnostics = Diagnostics::default();
+        let section = Section::open(Node::parse(text).unwrap(), "topic", &mut diagnostics).unwrap();
+        let settings = Settings::read(section, &["name"], &mut diagnostics);
+        let mut failures = diagnostics.into_errors("f").into_iter();
         failures
             .next()
             .map_or(Ok(settings), |first| Err(first.message()))

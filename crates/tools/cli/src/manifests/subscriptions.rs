@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use flotilla_client::admin::SubscriptionSpec;
 use flotilla_client::{SubscriptionConfig, TopicName, WorkName};
 
-use super::fault::Faults;
+use super::diagnostics::Diagnostics;
 use super::list::{self, Named};
 use super::node::{Key, Node, Value};
 use super::section::{Section, add_unknown, found};
@@ -34,22 +34,25 @@ const MILLIS: &str = "_ms";
 const LISTS: [&str; 2] = ["retry_delays_ms", "signing_secrets"];
 const OFF: &str = "off";
 
-pub(super) fn read(node: Node, faults: &mut Faults) -> Vec<SubscriptionSpec> {
-    list::read(node, "subscription", faults, read_one)
+pub(super) fn read(node: Node, diagnostics: &mut Diagnostics) -> Vec<SubscriptionSpec> {
+    list::read(node, "subscription", diagnostics, read_one)
 }
 
-fn read_one(mut section: Section, faults: &mut Faults) -> Option<Named<SubscriptionSpec>> {
+fn read_one(
+    mut section: Section,
+    diagnostics: &mut Diagnostics,
+) -> Option<Named<SubscriptionSpec>> {
     let place = section.place;
     for key in [NAME, TOPIC, ENDPOINT] {
         if !section.has(key) {
-            faults.add(place, format_args!("the subscription has no {key}"));
+            diagnostics.add(place, format_args!("the subscription has no {key}"));
         }
     }
-    let name = section.take_text(NAME, WorkName::parse, faults);
-    let topic = section.take_text(TOPIC, TopicName::parse, faults);
+    let name = section.take_text(NAME, WorkName::parse, diagnostics);
+    let topic = section.take_text(TOPIC, TopicName::parse, diagnostics);
     // The description is only for readers of the file.
-    let _ = section.take_text(DESCRIPTION, |_| Ok::<_, String>(()), faults);
-    let config = read_config(section, faults);
+    let _ = section.take_text(DESCRIPTION, |_| Ok::<_, String>(()), diagnostics);
+    let config = read_config(section, diagnostics);
     let ((name, name_place), (topic, _)) = (name?, topic?);
     let entries = config.iter().map(|(key, value)| (*key, value.as_str()));
     let config = match SubscriptionConfig::parse(entries) {
@@ -59,7 +62,7 @@ fn read_one(mut section: Section, faults: &mut Faults) -> Option<Named<Subscript
             complete.changed_entries().into_iter().chain(paused)
         }
         Err(error) => {
-            faults.add(place, error);
+            diagnostics.add(place, error);
             return None;
         }
     };
@@ -75,7 +78,7 @@ fn read_one(mut section: Section, faults: &mut Faults) -> Option<Named<Subscript
 }
 
 /// The remaining keys of a section, with the keys and values of the cluster.
-fn read_config(section: Section, faults: &mut Faults) -> BTreeMap<&'static str, String> {
+fn read_config(section: Section, diagnostics: &mut Diagnostics) -> BTreeMap<&'static str, String> {
     let keys = SubscriptionConfig::KEYS;
     let short = |key: &'static str| key.strip_suffix(MILLIS).unwrap_or(key);
     let mut config = BTreeMap::new();
@@ -83,22 +86,27 @@ fn read_config(section: Section, faults: &mut Faults) -> BTreeMap<&'static str, 
         let is_named = |known: &&'static str| *known == key.name || short(known) == key.name;
         let Some(known) = keys.into_iter().find(is_named) else {
             let known = KNOWN_KEYS.into_iter().chain(keys.into_iter().map(short));
-            add_unknown(&key, known, faults);
+            add_unknown(&key, known, diagnostics);
             continue;
         };
-        let Some(value) = read_value(known, &key, &node, faults) else {
+        let Some(value) = read_value(known, &key, &node, diagnostics) else {
             continue;
         };
         if config.insert(known, value).is_some() {
             let message = format!("{} is set twice, with and without {MILLIS}", short(known));
-            faults.add(key.place, message);
+            diagnostics.add(key.place, message);
         }
     }
     config
 }
 
 /// The value in the notation of the cluster, if it is valid.
-fn read_value(known: &'static str, key: &Key, node: &Node, faults: &mut Faults) -> Option<String> {
+fn read_value(
+    known: &'static str,
+    key: &Key,
+    node: &Node,
+    diagnostics: &mut Diagnostics,
+) -> Option<String> {
     let written = match &node.value {
         Value::List(items) if LISTS.contains(&known) => {
             let items: Option<Vec<_>> = items.iter().map(Node::to_scalar).collect();
@@ -109,7 +117,7 @@ fn read_value(known: &'static str, key: &Key, node: &Node, faults: &mut Faults) 
     let Some(written) = written else {
         let (name, kind) = (&key.name, node.kind());
         let message = format!("{name} must be a single value, not {kind}");
-        faults.add(key.place, message);
+        diagnostics.add(key.place, message);
         return None;
     };
     let value = if SubscriptionConfig::is_secret(known) {
@@ -124,7 +132,7 @@ fn read_value(known: &'static str, key: &Key, node: &Node, faults: &mut Faults) 
         Ok(value) => value,
         Err(expected) => {
             let (name, found) = (&key.name, found(node));
-            faults.add(
+            diagnostics.add(
                 node.place,
                 format_args!("{name} cannot be {found}: {expected}"),
             );
@@ -134,7 +142,7 @@ fn read_value(known: &'static str, key: &Key, node: &Node, faults: &mut Faults) 
     match SubscriptionConfig::default().set(known, &value) {
         Ok(()) => Some(value),
         Err(error) => {
-            faults.add(node.place, error);
+            diagnostics.add(node.place, error);
             None
         }
     }
@@ -157,9 +165,9 @@ mod tests {
     use super::*;
 
     fn read_text(lines: &str) -> Result<Vec<SubscriptionSpec>, Vec<String>> {
-        let mut faults = Faults::default();
-        let subscriptions = read(Node::parse(lines).unwrap(), &mut faults);
-        let failures = faults.into_failures("f");
+        let mut diagnostics = Diagnostics::default();
+        let subscriptions = read(Node::parse(lines).unwrap(), &mut diagnostics);
+        let failures = diagnostics.into_errors("f");
         if failures.is_empty() {
             return Ok(subscriptions);
         }
@@ -232,7 +240,7 @@ mod tests {
   topic: b
   endpoint: http://127.0.0.1/
 ";
-        let faults = read_text(text).unwrap_err();
+        let diagnostics = read_text(text).unwrap_err();
         let expected = [
             "f:1:3: the subscription has no endpoint",
             "f:6:3: unknown key max_atempts; did you mean max_attempts?",
@@ -243,8 +251,8 @@ mod tests {
             "f:22:9: duplicate subscription e: the first one is in line 19",
         ];
         for expected in expected {
-            let is_there = faults.iter().any(|fault| fault.starts_with(expected));
-            assert!(is_there, "{expected} is not in {faults:#?}");
+            let is_there = diagnostics.iter().any(|fault| fault.starts_with(expected));
+            assert!(is_there, "{expected} is not in {diagnostics:#?}");
         }
     }
 }

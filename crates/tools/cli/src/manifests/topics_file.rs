@@ -23,14 +23,14 @@ use flotilla_schema::Schema;
 use flotilla_types::ClusterId;
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 
+use super::diagnostics::{Diagnostics, Place};
 use super::expansion;
-use super::fault::{Faults, Place};
 use super::list::{self, Named};
 use super::node::{Node, Value};
 use super::section::Section;
 use super::settings::Settings;
 use super::{connectors, subscriptions};
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::notation::{Variables, expand_home};
 use crate::source;
 
@@ -88,44 +88,49 @@ struct Defaults {
 
 impl TopicsFile {
     /// Reads a file, or returns all errors in it.
-    pub(super) fn parse(text: &str, around: &Surroundings<'_>) -> Result<Self, Vec<Failure>> {
-        let mut faults = Faults::default();
+    pub(super) fn parse(text: &str, around: &Surroundings<'_>) -> Result<Self, Vec<CommandError>> {
+        let mut diagnostics = Diagnostics::default();
         let file = match Node::parse(text) {
-            Ok(node) => read_file(node, around, &mut faults),
-            Err(found) => return Err(found.into_failures(around.name)),
+            Ok(node) => read_file(node, around, &mut diagnostics),
+            Err(found) => return Err(found.into_errors(around.name)),
         };
         match file {
-            Some(file) if faults.is_empty() => Ok(file),
-            _ => Err(faults.into_failures(around.name)),
+            Some(file) if diagnostics.is_empty() => Ok(file),
+            _ => Err(diagnostics.into_errors(around.name)),
         }
     }
 }
 
-fn read_file(mut node: Node, around: &Surroundings<'_>, faults: &mut Faults) -> Option<TopicsFile> {
-    expansion::expand(&mut node, around.variables, faults);
-    let mut section = Section::open(node, "a topics file", faults)?;
-    let cluster = section.take_text(CLUSTER, parse_cluster, faults);
+fn read_file(
+    mut node: Node,
+    around: &Surroundings<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<TopicsFile> {
+    expansion::expand(&mut node, around.variables, diagnostics);
+    let mut section = Section::open(node, "a topics file", diagnostics)?;
+    let cluster = section.take_text(CLUSTER, parse_cluster, diagnostics);
     let defaults = section
-        .take(DEFAULTS, faults)
-        .and_then(|node| Section::open(node, DEFAULTS, faults));
-    let defaults =
-        defaults.map_or_else(Defaults::default, |section| read_defaults(section, faults));
+        .take(DEFAULTS, diagnostics)
+        .and_then(|node| Section::open(node, DEFAULTS, diagnostics));
+    let defaults = defaults.map_or_else(Defaults::default, |section| {
+        read_defaults(section, diagnostics)
+    });
     let place = section.place;
-    let topics = section.take(TOPICS, faults);
-    let subscriptions = section.take(SUBSCRIPTIONS, faults);
-    let subscriptions = subscriptions.map(|node| subscriptions::read(node, faults));
-    let connectors = section.take(CONNECTORS, faults);
-    let connectors = connectors.map(|node| connectors::read(node, around.variables, faults));
-    section.close(FILE_KEYS.into_iter(), faults);
+    let topics = section.take(TOPICS, diagnostics);
+    let subscriptions = section.take(SUBSCRIPTIONS, diagnostics);
+    let subscriptions = subscriptions.map(|node| subscriptions::read(node, diagnostics));
+    let connectors = section.take(CONNECTORS, diagnostics);
+    let connectors = connectors.map(|node| connectors::read(node, around.variables, diagnostics));
+    section.close(FILE_KEYS.into_iter(), diagnostics);
     let Some(topics) = topics else {
-        faults.add(
+        diagnostics.add(
             place,
             "the list of topics is missing: write `topics: []` if there are none",
         );
         return None;
     };
-    let topics = list::read(topics, "topic", faults, |section, faults| {
-        read_topic(section, &defaults, around, faults)
+    let topics = list::read(topics, "topic", diagnostics, |section, diagnostics| {
+        read_topic(section, &defaults, around, diagnostics)
     });
     let (connectors, warnings) = connectors.unzip();
     let warnings = warnings.unwrap_or_default().into_iter();
@@ -146,11 +151,11 @@ fn parse_cluster(text: &str) -> Result<ClusterId, &'static str> {
         .ok_or("cluster must be a cluster id of 32 hexadecimal digits: `export` shows it")
 }
 
-fn read_defaults(mut section: Section, faults: &mut Faults) -> Defaults {
+fn read_defaults(mut section: Section, diagnostics: &mut Diagnostics) -> Defaults {
     Defaults {
-        partitions: section.take_u32(PARTITIONS, PARTITIONS_RANGE, faults),
-        replication_factor: section.take_u32(REPLICATION_FACTOR, REPLICATION_RANGE, faults),
-        settings: Settings::read(section, &DEFAULTS_KEYS, faults),
+        partitions: section.take_u32(PARTITIONS, PARTITIONS_RANGE, diagnostics),
+        replication_factor: section.take_u32(REPLICATION_FACTOR, REPLICATION_RANGE, diagnostics),
+        settings: Settings::read(section, &DEFAULTS_KEYS, diagnostics),
     }
 }
 
@@ -158,20 +163,20 @@ fn read_topic(
     mut section: Section,
     defaults: &Defaults,
     around: &Surroundings<'_>,
-    faults: &mut Faults,
+    diagnostics: &mut Diagnostics,
 ) -> Option<Named<TopicSpec>> {
     let place = section.place;
     let has_name = section.has(NAME);
-    let name = section.take_text(NAME, TopicName::parse, faults);
+    let name = section.take_text(NAME, TopicName::parse, diagnostics);
     if !has_name {
-        faults.add(place, "the topic has no name");
+        diagnostics.add(place, "the topic has no name");
     }
     // The description is only for readers of the file.
-    let _ = section.take_text(DESCRIPTION, |_| Ok::<_, String>(()), faults);
-    let partitions = section.take_u32(PARTITIONS, PARTITIONS_RANGE, faults);
-    let replication_factor = section.take_u32(REPLICATION_FACTOR, REPLICATION_RANGE, faults);
-    let schema = read_schema(&mut section, around, faults);
-    let settings = Settings::read(section, &TOPIC_KEYS, faults);
+    let _ = section.take_text(DESCRIPTION, |_| Ok::<_, String>(()), diagnostics);
+    let partitions = section.take_u32(PARTITIONS, PARTITIONS_RANGE, diagnostics);
+    let replication_factor = section.take_u32(REPLICATION_FACTOR, REPLICATION_RANGE, diagnostics);
+    let schema = read_schema(&mut section, around, diagnostics);
+    let settings = Settings::read(section, &TOPIC_KEYS, diagnostics);
     let (name, place) = name?;
     Some(Named {
         name: name.to_string(),
@@ -190,20 +195,24 @@ fn read_topic(
 fn read_schema(
     section: &mut Section,
     around: &Surroundings<'_>,
-    faults: &mut Faults,
+    diagnostics: &mut Diagnostics,
 ) -> Option<String> {
-    let inline = section.take(SCHEMA, faults);
-    let file = section.take_text(SCHEMA_FILE, |path| Ok::<_, String>(path.to_owned()), faults);
+    let inline = section.take(SCHEMA, diagnostics);
+    let file = section.take_text(
+        SCHEMA_FILE,
+        |path| Ok::<_, String>(path.to_owned()),
+        diagnostics,
+    );
     let (text, place) = match (inline, file) {
         (None, None) => return None,
         (Some(_), Some((_, place))) => {
             let message = format!("{SCHEMA_FILE} and {SCHEMA} cannot be combined: use one of them");
-            faults.add(place, message);
+            diagnostics.add(place, message);
             return None;
         }
         (Some(node), None) => {
             if let Some(place) = null_type(&node) {
-                faults.add(
+                diagnostics.add(
                     place,
                     "write \"null\" in quotes: without quotes, YAML does not read it as the name of a type",
                 );
@@ -224,7 +233,9 @@ fn read_schema(
         Ok(_) => Ok(text.trim().to_owned()),
         Err(error) => Err(error.to_string()),
     });
-    checked.map_err(|message| faults.add(place, message)).ok()
+    checked
+        .map_err(|message| diagnostics.add(place, message))
+        .ok()
 }
 
 /// The JSON text of a schema, which is a mapping, a boolean, or a string with JSON.

@@ -115,18 +115,21 @@ fn a_schema_may_lie_beside_the_file() {
         ("schema_file: .", "directory"),
         ("schema: {}\n    schema_file: a.json", "use one of them"),
     ] {
-        let faults = read_in(directory.path(), &topic(lines)).unwrap_err();
-        assert!(faults[0].contains(expected), "{lines}: {faults:?}");
+        let diagnostics = read_in(directory.path(), &topic(lines)).unwrap_err();
+        assert!(
+            diagnostics[0].contains(expected),
+            "{lines}: {diagnostics:?}"
+        );
     }
 }
 
 #[test]
 fn a_variable_cannot_add_topics() {
-    let faults = read("topics:\n  - name: ${EVIL}\n").unwrap_err();
-    assert_eq!(faults.len(), 1, "{faults:?}");
+    let diagnostics = read("topics:\n  - name: ${EVIL}\n").unwrap_err();
+    assert_eq!(diagnostics.len(), 1, "{diagnostics:?}");
     assert!(
-        faults[0].starts_with("f:2:11: a topic name must not contain '\\n'"),
-        "{faults:?}"
+        diagnostics[0].starts_with("f:2:11: a topic name must not contain '\\n'"),
+        "{diagnostics:?}"
     );
 }
 
@@ -143,7 +146,7 @@ topics:
   - partitions: many
   - just a name
 ";
-    let faults = read(text).unwrap_err();
+    let diagnostics = read(text).unwrap_err();
     let expected = [
         "f:1:10: cluster must be a cluster id of 32 hexadecimal digits",
         "f:2:1: unknown key topic; did you mean topics?",
@@ -155,16 +158,19 @@ topics:
         "f:9:17: partitions must be a number from 1 to 4096, not \"many\"",
         "f:10:5: a topic must be a mapping, not text",
     ];
-    assert_eq!(faults.len(), expected.len(), "{faults:#?}");
-    for (fault, expected) in faults.iter().zip(expected) {
+    assert_eq!(diagnostics.len(), expected.len(), "{diagnostics:#?}");
+    for (fault, expected) in diagnostics.iter().zip(expected) {
         assert!(fault.starts_with(expected), "{fault} is not {expected}");
     }
 }
 
 #[test]
 fn sections_that_are_not_served_yet_are_unknown() {
-    let faults = read("topics: []\naccess: []\n").unwrap_err();
-    assert!(faults[0].contains("unknown key access"), "{faults:?}");
+    let diagnostics = read("topics: []\naccess: []\n").unwrap_err();
+    assert!(
+        diagnostics[0].contains("unknown key access"),
+        "{diagnostics:?}"
+    );
 }
 
 #[test]
@@ -191,15 +197,15 @@ fn a_list_of_topics_must_be_there() {
 
 #[test]
 fn a_key_without_a_value_is_a_mistake() {
-    let faults = read(&topic("schema:")).unwrap_err();
-    assert_eq!(faults, ["f:3:5: schema has no value"]);
+    let diagnostics = read(&topic("schema:")).unwrap_err();
+    assert_eq!(diagnostics, ["f:3:5: schema has no value"]);
 }
 
 #[test]
 fn a_name_that_looks_like_a_number_wants_quotes() {
-    let faults = read("topics:\n  - name: 1e3\n").unwrap_err();
+    let diagnostics = read("topics:\n  - name: 1e3\n").unwrap_err();
     assert_eq!(
-        faults,
+        diagnostics,
         ["f:2:11: name must be text, not a number: put it in quotes"]
     );
     assert!(read("topics:\n  - name: '1e3'\n").is_ok());
@@ -208,8 +214,11 @@ fn a_name_that_looks_like_a_number_wants_quotes() {
 #[test]
 fn schemas_are_checked_without_a_cluster() {
     for schema in ["{$ref: other}", "[1]", "{type: 5}", "'{'"] {
-        let faults = read(&topic(&format!("schema: {schema}"))).unwrap_err();
-        assert!(faults[0].starts_with("f:3:"), "{schema}: {faults:?}");
+        let diagnostics = read(&topic(&format!("schema: {schema}"))).unwrap_err();
+        assert!(
+            diagnostics[0].starts_with("f:3:"),
+            "{schema}: {diagnostics:?}"
+        );
     }
 }
 
@@ -222,10 +231,10 @@ fn a_type_null_without_quotes_is_told_at_its_line() {
       properties:
         note: {type: [string, null]}
 ";
-    let faults = read(text).unwrap_err();
+    let diagnostics = read(text).unwrap_err();
     assert!(
-        faults[0].starts_with("f:6:31: write \"null\" in quotes"),
-        "{faults:?}"
+        diagnostics[0].starts_with("f:6:31: write \"null\" in quotes"),
+        "{diagnostics:?}"
     );
     assert!(read(&text.replace("null", "'null'")).is_ok());
     assert!(read(&topic("schema: {enum: [{type: null}]}")).is_ok());

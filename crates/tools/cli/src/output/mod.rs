@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod captured;
+mod report;
 mod table;
 mod time;
 
@@ -11,7 +12,7 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use clap::ValueEnum;
 use serde::Serialize;
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 
 #[cfg(test)]
 pub(crate) use captured::Captured;
@@ -72,35 +73,36 @@ impl Output {
         }
     }
 
-    pub(crate) fn data(&mut self, bytes: &[u8]) -> Result<(), Failure> {
-        self.data.write_all(bytes).map_err(Failure::Write)
+    pub(crate) fn data(&mut self, bytes: &[u8]) -> Result<(), CommandError> {
+        self.data.write_all(bytes).map_err(CommandError::Write)
     }
 
-    pub(crate) fn line(&mut self, text: impl Display) -> Result<(), Failure> {
-        writeln!(self.data, "{text}").map_err(Failure::Write)
+    pub(crate) fn line(&mut self, text: impl Display) -> Result<(), CommandError> {
+        writeln!(self.data, "{text}").map_err(CommandError::Write)
     }
 
-    pub(crate) fn json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
+    pub(crate) fn json(&mut self, value: &impl Serialize) -> Result<(), CommandError> {
         serde_json::to_writer(&mut self.data, value)
-            .map_err(|error| Failure::Write(error.into()))?;
+            .map_err(|error| CommandError::Write(error.into()))?;
         self.data(b"\n")
     }
 
     /// The result of an operation on one thing, as in `subscription billing: paused`.
     pub(crate) fn result(
         &mut self,
-        (kind, name): (&str, &str),
+        kind: &str,
+        name: &str,
         result: &str,
         format: OutputFormat,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CommandError> {
         match format {
             OutputFormat::Table => self.line(format_args!("{kind} {name}: {result}")),
             OutputFormat::Json => self.json(&serde_json::json!({ kind: name, "result": result })),
         }
     }
 
-    pub(crate) fn flush(&mut self) -> Result<(), Failure> {
-        self.data.flush().map_err(Failure::Write)
+    pub(crate) fn flush(&mut self) -> Result<(), CommandError> {
+        self.data.flush().map_err(CommandError::Write)
     }
 
     /// Writes a line to stderr.
@@ -124,10 +126,6 @@ impl Output {
     /// Notes that the user has entered an answer, which also ended the line.
     pub(crate) fn answered(&mut self) {
         self.question_is_open = false;
-    }
-
-    pub(crate) fn note_json(&mut self, value: &serde_json::Value) {
-        self.note(value);
     }
 
     /// Whether to print progress: stderr is a terminal, and no data is printed to the same terminal.

@@ -3,7 +3,7 @@
 use clap::Args;
 
 use super::Prompt;
-use crate::failure::Failure;
+use crate::error::CommandError;
 
 /// The argument of commands that delete permanently.
 #[derive(Args, Clone, Copy, Debug, Default)]
@@ -19,7 +19,7 @@ impl Confirmation {
         self,
         question: &str,
         mut prompt: Prompt<'_>,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, CommandError> {
         if self.yes || !prompt.has_user() {
             return Ok(true);
         }

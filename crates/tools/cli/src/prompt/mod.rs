@@ -15,7 +15,7 @@ pub(crate) use ask::Terminal;
 pub(crate) use confirmation::Confirmation;
 
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 
 /// Maximum number of attempts to answer a question.
 const ANSWERS_MAX: usize = 3;
@@ -68,10 +68,10 @@ impl<'a> Prompt<'a> {
         argument: &str,
         question: &str,
         parse: impl Fn(&str) -> Result<T, E>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, CommandError> {
         match given {
             Some(given) => Ok(given),
-            None if self.user.is_none() => Err(Failure::usage(format!(
+            None if self.user.is_none() => Err(CommandError::usage(format!(
                 "the following required argument was not provided: {argument}\n\nUsage: {}",
                 self.usage
             ))),
@@ -85,7 +85,7 @@ impl<'a> Prompt<'a> {
         question: &str,
         default: Option<&str>,
         parse: impl Fn(&str) -> Result<T, E>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, CommandError> {
         for _ in 0..ANSWERS_MAX {
             let answer = self.answer(question, default).await?;
             let answer = match (answer.trim(), default) {
@@ -98,11 +98,11 @@ impl<'a> Prompt<'a> {
             }
         }
         let message = format!("{question}: no valid answer after {ANSWERS_MAX} attempts");
-        Err(Failure::usage(message))
+        Err(CommandError::usage(message))
     }
 
     /// Whether the user confirms. An empty answer means no.
-    pub(crate) async fn confirm(&mut self, question: &str) -> Result<bool, Failure> {
+    pub(crate) async fn confirm(&mut self, question: &str) -> Result<bool, CommandError> {
         let parse = |answer: &str| match answer.to_lowercase().as_str() {
             "y" | "yes" => Ok(true),
             "n" | "no" => Ok(false),
@@ -111,10 +111,14 @@ impl<'a> Prompt<'a> {
         self.ask(question, Some("n"), parse).await
     }
 
-    async fn answer(&mut self, question: &str, default: Option<&str>) -> Result<String, Failure> {
+    async fn answer(
+        &mut self,
+        question: &str,
+        default: Option<&str>,
+    ) -> Result<String, CommandError> {
         let Some(user) = self.user.as_deref_mut() else {
             let message = format!("{question}: cannot ask without a terminal");
-            return Err(Failure::usage(message));
+            return Err(CommandError::usage(message));
         };
         match default {
             Some(default) => self
@@ -122,7 +126,7 @@ impl<'a> Prompt<'a> {
                 .question(format_args!("{question} [{default}]: ")),
             None => self.output.question(format_args!("{question}: ")),
         }
-        let answer = user.answer().await.map_err(|source| Failure::Read {
+        let answer = user.answer().await.map_err(|source| CommandError::Read {
             name: "the answer".to_owned(),
             source,
         })?;
@@ -131,7 +135,7 @@ impl<'a> Prompt<'a> {
                 self.output.answered();
                 Ok(answer)
             }
-            None => Err(Failure::usage(format!(
+            None => Err(CommandError::usage(format!(
                 "{question}: the input ended without an answer"
             ))),
         }

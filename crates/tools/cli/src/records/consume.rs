@@ -12,7 +12,7 @@ use super::consume_arguments::ConsumeArgs;
 use super::consume_group::consume_group;
 use super::print_format::PrintFormat;
 use super::record_json::RecordJson;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::{Exit, GlobalOptions, Io, Output};
 
@@ -23,13 +23,13 @@ pub(crate) async fn consume(
     args: ConsumeArgs,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let style = Style::choose(&args, global.output)?;
     if let Some(group) = &args.group {
         return consume_group(&args, group, &style, global, io).await;
     }
     let [topic] = args.topics.as_slice() else {
-        return Err(Failure::usage("several topics require --group"));
+        return Err(CommandError::usage("several topics require --group"));
     };
     let doing = format!("read topic {topic}");
     let preparing = prepare(&args, topic, global, &doing);
@@ -37,8 +37,8 @@ pub(crate) async fn consume(
     let printed = print_records(&mut consumer, &style, args.count, io).await;
     match printed {
         Ok(exit) => Ok(exit),
-        Err(ConsumeFailure::Cluster(error)) => Err(Failure::cluster(doing)(error)),
-        Err(ConsumeFailure::Local(failure)) => Err(failure),
+        Err(ConsumeError::Cluster(error)) => Err(CommandError::cluster(doing)(error)),
+        Err(ConsumeError::Local(failure)) => Err(failure),
     }
 }
 
@@ -48,9 +48,9 @@ pub(super) enum Style {
     Json,
 }
 
-pub(super) enum ConsumeFailure {
+pub(super) enum ConsumeError {
     Cluster(ClientError),
-    Local(Failure),
+    Local(CommandError),
 }
 
 /// The source of records: a consumer, or a substitute in tests.
@@ -90,10 +90,10 @@ impl Source for GroupConsumer {
 }
 
 impl Style {
-    fn choose(args: &ConsumeArgs, format: OutputFormat) -> Result<Self, Failure> {
+    fn choose(args: &ConsumeArgs, format: OutputFormat) -> Result<Self, CommandError> {
         match (format, &args.format) {
             (OutputFormat::Json, None) => Ok(Self::Json),
-            (OutputFormat::Json, Some(_)) => Err(Failure::usage(
+            (OutputFormat::Json, Some(_)) => Err(CommandError::usage(
                 "--format and --output json cannot be combined",
             )),
             (OutputFormat::Table, Some(format)) => Ok(Self::Text(format.clone())),
@@ -119,7 +119,7 @@ async fn prepare(
     topic: &TopicName,
     global: &GlobalOptions,
     doing: &str,
-) -> Result<Consumer, Failure> {
+) -> Result<Consumer, CommandError> {
     let client = global.connect().await?;
     let config = ConsumerConfig {
         until: if args.follow {
@@ -130,11 +130,13 @@ async fn prepare(
         retry_timeout: global.timeout,
         ..ConsumerConfig::default()
     };
-    let mut consumer = client.consumer(config).map_err(Failure::cluster(doing))?;
+    let mut consumer = client
+        .consumer(config)
+        .map_err(CommandError::cluster(doing))?;
     let start = args.from.to_spec(global.now());
     if args.partitions.is_empty() {
         let assigned = consumer.assign_topic(topic, start).await;
-        assigned.map_err(Failure::cluster(doing))?;
+        assigned.map_err(CommandError::cluster(doing))?;
         return Ok(consumer);
     }
     for partition in args.partitions.iter().copied().collect::<BTreeSet<_>>() {
@@ -149,7 +151,7 @@ pub(super) async fn print_records(
     style: &Style,
     count: Option<u64>,
     io: &mut Io,
-) -> Result<Exit, ConsumeFailure> {
+) -> Result<Exit, ConsumeError> {
     let Io {
         output, interrupt, ..
     } = io;
@@ -162,7 +164,7 @@ pub(super) async fn print_records(
         let records = tokio::select! {
             biased;
             () = interrupt.raised() => return Ok(Exit::Interrupted),
-            records = source.poll(records_max) => records.map_err(ConsumeFailure::Cluster)?,
+            records = source.poll(records_max) => records.map_err(ConsumeError::Cluster)?,
         };
         for missed in source.take_missed() {
             output.note(format_args!("warning: {}", describe_missed(&missed)));
@@ -175,9 +177,9 @@ pub(super) async fn print_records(
         for record in &records {
             style.print(record, &mut page);
         }
-        output.data(&page).map_err(ConsumeFailure::Local)?;
+        output.data(&page).map_err(ConsumeError::Local)?;
         // The records must be visible before the next wait, which can be long.
-        output.flush().map_err(ConsumeFailure::Local)?;
+        output.flush().map_err(ConsumeError::Local)?;
         progress.show(records.len(), output);
     }
     Ok(Exit::Done)
@@ -272,7 +274,7 @@ mod tests {
         mut script: Script,
         count: Option<u64>,
         interrupt: Interrupt,
-    ) -> (Result<Exit, ConsumeFailure>, String) {
+    ) -> (Result<Exit, ConsumeError>, String) {
         let (output, captured) = Captured::new();
         let mut io = Io {
             input: Box::new(std::io::empty()),
@@ -314,7 +316,7 @@ mod tests {
         let error = ApiError::new(ErrorCode::OffsetOutOfRange, "retired meanwhile");
         failing.polls.push_back(Err(error.into()));
         let (exit, printed) = print(failing, None, never()).await;
-        assert!(matches!(exit, Err(ConsumeFailure::Cluster(_))));
+        assert!(matches!(exit, Err(ConsumeError::Cluster(_))));
         assert_eq!(printed, "0 1 2 3 4 ");
     }
 

@@ -4,9 +4,9 @@ use flotilla_client::{
     ConsumerConfig, GroupConfig, GroupConsumer, GroupId, OffsetSpec, Subscription,
 };
 
-use super::consume::{ConsumeFailure, Style, print_records};
+use super::consume::{ConsumeError, Style, print_records};
 use super::consume_arguments::ConsumeArgs;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::{Exit, GlobalOptions, Io};
 
 /// The name of this program in `group describe`.
@@ -20,23 +20,23 @@ pub(super) async fn consume_group(
     style: &Style,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let doing = format!("read as a member of group {group}");
     let config = group_config(args, group, global)?;
     let joining = async {
         let client = global.connect().await?;
         let consumer = client.group_consumer(config);
-        consumer.map_err(Failure::cluster(doing.clone()))
+        consumer.map_err(CommandError::cluster(doing.clone()))
     };
     let mut consumer = io.interrupt.unless_raised(joining).await?;
     let printed = print_records(&mut consumer, style, args.count, io).await;
-    let is_all_printed = !matches!(printed, Err(ConsumeFailure::Local(_)));
+    let is_all_printed = !matches!(printed, Err(ConsumeError::Local(_)));
     let ending = end(consumer, is_all_printed, group);
     let ended = io.interrupt.unless_raised(ending).await;
     let exit = match printed {
         Ok(exit) => exit,
-        Err(ConsumeFailure::Cluster(error)) => return Err(Failure::cluster(doing)(error)),
-        Err(ConsumeFailure::Local(failure)) => return Err(failure),
+        Err(ConsumeError::Cluster(error)) => return Err(CommandError::cluster(doing)(error)),
+        Err(ConsumeError::Local(failure)) => return Err(failure),
     };
     ended.map(|()| exit)
 }
@@ -47,13 +47,13 @@ async fn end(
     consumer: GroupConsumer,
     is_all_printed: bool,
     group: &GroupId,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let ended = if is_all_printed {
         consumer.close().await
     } else {
         consumer.leave().await
     };
-    ended.map_err(Failure::cluster(format!(
+    ended.map_err(CommandError::cluster(format!(
         "commit offsets and leave group {group}"
     )))
 }
@@ -62,14 +62,14 @@ fn group_config(
     args: &ConsumeArgs,
     group: &GroupId,
     global: &GlobalOptions,
-) -> Result<GroupConfig, Failure> {
+) -> Result<GroupConfig, CommandError> {
     let subscription = match &args.pattern {
         Some(pattern) => Subscription::Pattern(pattern.clone()),
         None => Subscription::Topics(args.topics.clone()),
     };
     let start = args.from.to_spec(global.now());
     if matches!(start, OffsetSpec::Offset(_)) {
-        return Err(Failure::usage(
+        return Err(CommandError::usage(
             "--from cannot be an offset with --group: give start, end or a time, or set offsets with \
              `group reset`",
         ));
@@ -99,7 +99,7 @@ mod tests {
         global: GlobalOptions,
     }
 
-    fn config(line: &str) -> Result<GroupConfig, Failure> {
+    fn config(line: &str) -> Result<GroupConfig, CommandError> {
         let line = Line::try_parse_from(line.split(' ')).unwrap();
         let group = line.consume.group.clone().unwrap();
         group_config(&line.consume, &group, &line.global)

@@ -5,11 +5,11 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::input::{InputFault, RecordReader};
+use super::input::RecordReader;
 use super::lines::{Line, Lines};
 use super::produce_arguments::OnError;
 use super::sink::Sink;
-use crate::failure::Failure;
+use crate::error::{CommandError, InputError};
 use crate::pace::Pace;
 use crate::values::Rate;
 
@@ -21,11 +21,11 @@ pub(super) enum Fed<D> {
         delivery: D,
     },
     /// The line is not a valid record.
-    Malformed { line: u64, fault: InputFault },
+    Malformed { line: u64, fault: InputError },
     /// The producer refused the record.
     Rejected { line: u64, error: ClientError },
     /// Reading the input failed.
-    Broken(Failure),
+    Broken(CommandError),
 }
 
 pub(super) struct Feeder<S: Sink> {

@@ -5,6 +5,7 @@ use clap::ValueEnum;
 use flotilla_client::{Header, PartitionIndex, ProducerRecord, TopicName};
 
 use super::json_line::JsonLine;
+use crate::error::InputError;
 
 /// The format of a line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -30,40 +31,9 @@ pub(crate) struct RecordReader {
     pub(super) headers: Vec<Header>,
 }
 
-/// The reason why a line is not a valid record.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum InputFault {
-    #[error("the line does not contain the key separator {separator:?}")]
-    NoSeparator { separator: String },
-    #[error("not a JSON object of the expected form")]
-    Json(#[from] serde_json::Error),
-    #[error("expected one JSON object in each line")]
-    NoObject,
-    #[error("{field} is missing; for a tombstone, set the value to null")]
-    Missing { field: &'static str },
-    #[error("{field} and {field}_base64 cannot be combined")]
-    Both { field: &'static str },
-    #[error("{field}_base64 is not valid base64")]
-    Base64 {
-        field: &'static str,
-        #[source]
-        source: base64::DecodeError,
-    },
-    #[error("partition must be a number from 0, not {found}")]
-    Partition { found: String },
-    #[error(
-        "timestamp must be milliseconds since 1970 or a time such as 2024-05-01T12:00:00Z, not {found}"
-    )]
-    Timestamp { found: String },
-    #[error("timestamp must be milliseconds since 1970, but {found} looks like seconds")]
-    Seconds { found: i64 },
-    #[error("the line exceeds the limit of {bytes_max} bytes")]
-    TooLong { bytes_max: usize },
-}
-
 impl RecordReader {
     /// The record in `line`; `None` for an empty line between JSON objects.
-    pub(super) fn read(&self, line: Bytes) -> Result<Option<ProducerRecord>, InputFault> {
+    pub(super) fn read(&self, line: Bytes) -> Result<Option<ProducerRecord>, InputError> {
         match self.format {
             InputFormat::Lines => self.read_plain(line).map(Some),
             InputFormat::Jsonl if line.trim_ascii().is_empty() => Ok(None),
@@ -71,12 +41,12 @@ impl RecordReader {
         }
     }
 
-    fn read_plain(&self, mut line: Bytes) -> Result<ProducerRecord, InputFault> {
+    fn read_plain(&self, mut line: Bytes) -> Result<ProducerRecord, InputError> {
         let mut record = self.blank_record();
         if let Some(separator) = &self.key_separator {
             let Some(at) = find(&line, separator.as_bytes()) else {
                 let separator = separator.clone();
-                return Err(InputFault::NoSeparator { separator });
+                return Err(InputError::NoSeparator { separator });
             };
             record.key = Some(line.split_to(at));
             let _ = line.split_to(separator.len());
@@ -85,7 +55,7 @@ impl RecordReader {
         Ok(record)
     }
 
-    fn read_json(&self, line: &[u8]) -> Result<ProducerRecord, InputFault> {
+    fn read_json(&self, line: &[u8]) -> Result<ProducerRecord, InputError> {
         let mut record = self.blank_record();
         JsonLine::parse(line)?.fill(&mut record)?;
         Ok(record)
@@ -124,7 +94,7 @@ mod tests {
         }
     }
 
-    fn read_json(line: &str) -> Result<ProducerRecord, InputFault> {
+    fn read_json(line: &str) -> Result<ProducerRecord, InputError> {
         let reader = reader(InputFormat::Jsonl, None);
         let record = reader.read(Bytes::copy_from_slice(line.as_bytes()))?;
         Ok(record.expect("the line is not blank"))
@@ -160,7 +130,7 @@ mod tests {
             (Some("".into()), Some("".into()))
         );
         let fault = reader.read("k:v".into()).unwrap_err();
-        assert!(matches!(fault, InputFault::NoSeparator { .. }));
+        assert!(matches!(fault, InputError::NoSeparator { .. }));
     }
 
     #[test]
@@ -204,7 +174,7 @@ mod tests {
         assert_eq!(tombstone.value, None);
         assert!(matches!(
             read_json(r#"{"key": "k"}"#),
-            Err(InputFault::Missing { field: "value" })
+            Err(InputError::Missing { field: "value" })
         ));
     }
 

@@ -12,8 +12,8 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 use super::compact::compact;
-use super::input::InputFault;
 use super::start::SECONDS;
+use crate::error::InputError;
 use crate::notation::whole_number;
 
 #[derive(Deserialize)]
@@ -52,29 +52,29 @@ struct JsonHeader<'a> {
 struct HeaderMap<'a>(Vec<(String, &'a RawValue)>);
 
 impl<'a> JsonLine<'a> {
-    pub(super) fn parse(line: &'a [u8]) -> Result<Self, InputFault> {
+    pub(super) fn parse(line: &'a [u8]) -> Result<Self, InputError> {
         match line.trim_ascii_start().first() {
             // An array or a single value.
-            Some(first) if *first != b'{' => Err(InputFault::NoObject),
+            Some(first) if *first != b'{' => Err(InputError::NoObject),
             _ => Ok(serde_json::from_slice(line)?),
         }
     }
 
     /// Sets the fields of `record` from the line.
-    pub(super) fn fill(self, record: &mut ProducerRecord) -> Result<(), InputFault> {
+    pub(super) fn fill(self, record: &mut ProducerRecord) -> Result<(), InputError> {
         record.key = read_bytes("key", self.key, self.key_base64)?.flatten();
         record.value = read_bytes("value", self.value, self.value_base64)?
-            .ok_or(InputFault::Missing { field: "value" })?;
+            .ok_or(InputError::Missing { field: "value" })?;
         record.timestamp = self.timestamp.map(read_timestamp).transpose()?;
         let millis = record.timestamp.map_or(0, Timestamp::as_millis);
         // Retention would delete the record immediately. A record with an offset is a copy, and its timestamp is kept.
         if SECONDS.contains(&millis) && self.offset.is_none() {
-            return Err(InputFault::Seconds { found: millis });
+            return Err(InputError::Seconds { found: millis });
         }
         if let Some(partition) = self.partition {
             let index = number(partition.get())
                 .and_then(|index| u32::try_from(index).ok())
-                .ok_or_else(|| InputFault::Partition {
+                .ok_or_else(|| InputError::Partition {
                     found: partition.to_string(),
                 })?;
             record.partition = Some(PartitionIndex::new(index));
@@ -94,13 +94,13 @@ fn number(json: &str) -> Option<i64> {
     whole_number(text.unwrap_or(json))
 }
 
-fn read_timestamp(json: &RawValue) -> Result<Timestamp, InputFault> {
+fn read_timestamp(json: &RawValue) -> Result<Timestamp, InputError> {
     let json = json.get();
     match number(json) {
         Some(millis) => Ok(Timestamp::from_millis(millis)),
         None => {
             let time = DateTime::parse_from_rfc3339(json.trim_matches('"')).map_err(|_| {
-                InputFault::Timestamp {
+                InputError::Timestamp {
                     found: json.to_owned(),
                 }
             })?;
@@ -114,7 +114,7 @@ fn given<'de: 'a, 'a, D: Deserializer<'de>>(input: D) -> Result<Option<&'a RawVa
     <&RawValue>::deserialize(input).map(Some)
 }
 
-fn read_headers(json: &str) -> Result<Vec<Header>, InputFault> {
+fn read_headers(json: &str) -> Result<Vec<Header>, InputError> {
     if json.starts_with('{') {
         let HeaderMap(headers) = serde_json::from_str(json)?;
         let headers = headers.into_iter().map(|(key, value)| {
@@ -139,19 +139,19 @@ fn read_bytes(
     field: &'static str,
     json: Option<&RawValue>,
     base64: Option<String>,
-) -> Result<Option<Option<Bytes>>, InputFault> {
+) -> Result<Option<Option<Bytes>>, InputError> {
     match (json, base64) {
         (None, None) => Ok(None),
-        (Some(_), Some(_)) => Err(InputFault::Both { field }),
+        (Some(_), Some(_)) => Err(InputError::Both { field }),
         (None, Some(text)) => match STANDARD.decode(text) {
             Ok(bytes) => Ok(Some(Some(bytes.into()))),
-            Err(source) => Err(InputFault::Base64 { field, source }),
+            Err(source) => Err(InputError::Base64 { field, source }),
         },
         (Some(json), None) => read_json_bytes(json.get()).map(Some),
     }
 }
 
-fn read_json_bytes(json: &str) -> Result<Option<Bytes>, InputFault> {
+fn read_json_bytes(json: &str) -> Result<Option<Bytes>, InputError> {
     if json == "null" {
         return Ok(None);
     }

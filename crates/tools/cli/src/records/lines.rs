@@ -6,9 +6,8 @@ use std::thread;
 use bytes::{Bytes, BytesMut};
 use tokio::sync::mpsc;
 
-use super::input::InputFault;
 use super::marked_input::MarkedInput;
-use crate::failure::Failure;
+use crate::error::{CommandError, InputError};
 
 /// Maximum length of a line. A line of JSON can be larger than its record.
 const LINE_BYTES_MAX: usize = 32 << 20;
@@ -42,11 +41,11 @@ impl Lines {
     ///
     /// The thread ends at the end of the input, or at the next chunk after the receiver was dropped. Nothing waits for
     /// the thread, because a read from a terminal cannot be cancelled.
-    pub(super) fn start(input: Box<dyn Read + Send>, name: &str) -> Result<Self, Failure> {
+    pub(super) fn start(input: Box<dyn Read + Send>, name: &str) -> Result<Self, CommandError> {
         let (sender, chunks) = mpsc::channel(QUEUE_MAX);
         let reader = thread::Builder::new().name("input".to_owned());
         let spawned = reader.spawn(move || read_chunks(input, &sender));
-        spawned.map_err(|source| Failure::Read {
+        spawned.map_err(|source| CommandError::Read {
             name: name.to_owned(),
             source,
         })?;
@@ -61,15 +60,15 @@ impl Lines {
     }
 
     /// The next line, `None` at the end. Cancel safe.
-    pub(super) async fn next(&mut self) -> Result<Option<Line>, Failure> {
+    pub(super) async fn next(&mut self) -> Result<Option<Line>, CommandError> {
         loop {
             if let Some(line) = self.take_line() {
                 return Ok(Some(line));
             }
             if self.rest.len() > LINE_BYTES_MAX {
-                return Err(Failure::Input {
+                return Err(CommandError::Input {
                     line: self.lines_read + 1,
-                    source: InputFault::TooLong {
+                    source: InputError::TooLong {
                         bytes_max: LINE_BYTES_MAX,
                     },
                 });
@@ -81,7 +80,7 @@ impl Lines {
                 Some(Ok(chunk)) => self.rest.extend_from_slice(&chunk),
                 Some(Err(source)) => {
                     let name = self.name.clone();
-                    return Err(Failure::Read { name, source });
+                    return Err(CommandError::Read { name, source });
                 }
                 None => self.has_ended = true,
             }
@@ -185,7 +184,7 @@ mod tests {
         let mut lines = Lines::start(Box::new(endless), "input").unwrap();
         assert_eq!(lines.next().await.unwrap().unwrap().number, 1);
         let failure = lines.next().await.unwrap_err();
-        assert!(matches!(failure, Failure::Input { line: 2, .. }));
+        assert!(matches!(failure, CommandError::Input { line: 2, .. }));
     }
 
     #[tokio::test]

@@ -27,7 +27,7 @@ pub(crate) use produce_arguments::ProduceArgs;
 pub(crate) use fake_sink::FakeSink;
 
 pub(crate) use consume::consume;
-pub(crate) use input::InputFault;
+
 pub(crate) use produce::produce;
 pub(crate) use sink::Sink;
 pub(crate) use start::Start;

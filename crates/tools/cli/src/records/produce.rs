@@ -26,7 +26,7 @@ use super::lines::Lines;
 use super::produce_arguments::ProduceArgs;
 use super::settle::{Settler, Tally};
 use super::sink::Sink;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::{Exit, GlobalOptions, Io, Output};
 
@@ -37,9 +37,11 @@ pub(crate) async fn produce(
     args: ProduceArgs,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     if args.key_separator.is_some() && args.format != InputFormat::Lines {
-        return Err(Failure::usage("--key-separator requires --format lines"));
+        return Err(CommandError::usage(
+            "--key-separator requires --format lines",
+        ));
     }
     let input = open(&args, io)?;
     let producer = io.interrupt.unless_raised(prepare(&args, global)).await?;
@@ -49,7 +51,7 @@ pub(crate) async fn produce(
     Ok(tally.exit())
 }
 
-fn open(args: &ProduceArgs, io: &mut Io) -> Result<Lines, Failure> {
+fn open(args: &ProduceArgs, io: &mut Io) -> Result<Lines, CommandError> {
     let Some(path) = &args.file else {
         if io::stdin().is_terminal() {
             io.output
@@ -61,19 +63,19 @@ fn open(args: &ProduceArgs, io: &mut Io) -> Result<Lines, Failure> {
     let name = path.display().to_string();
     let input: Box<dyn Read + Send> = match File::open(path) {
         Ok(file) => Box::new(file),
-        Err(source) => return Err(Failure::Read { name, source }),
+        Err(source) => return Err(CommandError::Read { name, source }),
     };
     Lines::start(input, &name)
 }
 
 /// Reads the description of the topic, so that a wrong name is an error before the first line is read.
-async fn prepare(args: &ProduceArgs, global: &GlobalOptions) -> Result<Producer, Failure> {
+async fn prepare(args: &ProduceArgs, global: &GlobalOptions) -> Result<Producer, CommandError> {
     let client = global.connect().await?;
     let doing = format!("write to topic {}", args.topic);
     let described = client.admin().describe_topic(&args.topic).await;
-    described.map_err(Failure::cluster(doing.clone()))?;
+    described.map_err(CommandError::cluster(doing.clone()))?;
     let producer = client.producer(args.batching.to_config());
-    producer.map_err(Failure::cluster(doing))
+    producer.map_err(CommandError::cluster(doing))
 }
 
 /// Sends all lines and waits for the results.
@@ -141,7 +143,7 @@ fn summarize(
     elapsed: Duration,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     // Avoids a division by zero for an empty input.
     let seconds = elapsed.as_secs_f64().max(1e-9);
     let records_per_second = tally.acknowledged as f64 / seconds;

@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::feed::{Fed, goes_on_after};
 use super::produce_arguments::OnError;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::{Exit, Io, Output};
 
@@ -61,8 +61,8 @@ enum Settled {
         payload_bytes: u64,
         result: Result<Delivered, ClientError>,
     },
-    Malformed(Failure),
-    Broken(Failure),
+    Malformed(CommandError),
+    Broken(CommandError),
 }
 
 impl Tally {
@@ -162,7 +162,7 @@ where
                 Fed::Malformed {
                     line,
                     fault: source,
-                } => return Some(Settled::Malformed(Failure::Input { line, source })),
+                } => return Some(Settled::Malformed(CommandError::Input { line, source })),
                 Fed::Rejected { line, error } => {
                     return Some(Settled::Delivered {
                         line,
@@ -205,7 +205,7 @@ where
                 } else {
                     self.tally.unknown += 1
                 }
-                let failure = Failure::cluster(format!("write line {line}"))(error);
+                let failure = CommandError::cluster(format!("write line {line}"))(error);
                 self.tell(&failure, output);
             }
             Settled::Malformed(failure) => {
@@ -220,7 +220,7 @@ where
     }
 
     /// Prints the partition and offset of a record. Flushes the output if no further result is available.
-    fn print(&self, line: u64, record: Delivered, output: &mut Output) -> Result<(), Failure> {
+    fn print(&self, line: u64, record: Delivered, output: &mut Output) -> Result<(), CommandError> {
         if !self.print_offsets {
             return Ok(());
         }
@@ -240,16 +240,16 @@ where
         }
     }
 
-    fn tell(&mut self, failure: &Failure, output: &mut Output) {
+    fn tell(&mut self, failure: &CommandError, output: &mut Output) {
         let is_first = self.tally.first_failure.is_none();
         self.tally
             .first_failure
             .get_or_insert_with(|| failure.exit());
         match self.tally.failures() {
             _ if self.on_error == OnError::Skip && !is_first => {
-                failure.report_without_hint(output, self.format);
+                output.report_without_hint(failure, self.format);
             }
-            ..=FAILURES_TOLD_MAX => failure.report(output, self.format),
+            ..=FAILURES_TOLD_MAX => output.report(failure, self.format),
             told if told == FAILURES_TOLD_MAX + 1 => {
                 output.note("further failures are counted but not reported");
             }

@@ -8,14 +8,14 @@ use flotilla_client::{Client, ProducerRecord, Publication, TopicName};
 pub(crate) use arguments::ScheduledCommand;
 use arguments::{CancelArgs, PublishArgs};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::{Exit, GlobalOptions, Io, Output};
 
 pub(crate) async fn run(
     command: ScheduledCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output, interrupt, ..
     } = io;
@@ -26,7 +26,7 @@ pub(crate) async fn run(
             ScheduledCommand::List(args) => {
                 let admin = client.admin();
                 let listed = admin.list_scheduled(args.topic.as_ref(), args.limit).await;
-                let listed = listed.map_err(Failure::cluster("list scheduled messages"))?;
+                let listed = listed.map_err(CommandError::cluster("list scheduled messages"))?;
                 render::list(&listed, global.output, output)?;
                 Ok(Exit::Done)
             }
@@ -41,7 +41,7 @@ async fn publish(
     client: &Client,
     global: &GlobalOptions,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let topic: TopicName = args.topic;
     let doing = format!("schedule a message for topic {topic}");
     let mut record = ProducerRecord::new(topic, args.value);
@@ -52,7 +52,7 @@ async fn publish(
         (None, Some(at)) => client.publish_at(publication, at).await,
         (None, None) => unreachable!("invariant: one of them is required"),
     };
-    let scheduled = scheduled.map_err(Failure::cluster(doing))?;
+    let scheduled = scheduled.map_err(CommandError::cluster(doing))?;
     render::message(&scheduled.message, global.output, output)?;
     Ok(Exit::Done)
 }
@@ -62,10 +62,10 @@ async fn cancel(
     client: &Client,
     global: &GlobalOptions,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     for id in &args.ids {
         let canceled = client.admin().cancel_scheduled(id).await;
-        canceled.map_err(Failure::cluster(format!(
+        canceled.map_err(CommandError::cluster(format!(
             "cancel the scheduled message {id}"
         )))?;
     }

@@ -4,14 +4,14 @@ use flotilla_api_json::{ScheduledBody, ScheduledListBody};
 use flotilla_client::{ScheduledList, ScheduledMessage};
 
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, or_dash};
 
 pub(super) fn list(
     listed: &ScheduledList,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             let mut table = Table::new(["ID", "TOPIC", "DUE"]);
@@ -35,7 +35,7 @@ pub(super) fn message(
     message: &ScheduledMessage,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             let mut table = Table::new(["ID", "TOPIC", "DUE"]);
@@ -50,7 +50,7 @@ pub(super) fn canceled(
     ids: &[String],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => ids
             .iter()

@@ -11,7 +11,7 @@ use flotilla_schema::Schema;
 pub(crate) use arguments::SchemaCommand;
 use arguments::{GivenSchema, ListArgs};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::source::Source;
@@ -26,7 +26,7 @@ pub(crate) async fn run(
     command: SchemaCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         input,
         output,
@@ -60,14 +60,15 @@ async fn complete(
     given: GivenSchema,
     mut prompt: Prompt<'_>,
     input: &mut Box<dyn std::io::Read + Send>,
-) -> Result<(TopicName, String), Failure> {
+) -> Result<(TopicName, String), CommandError> {
     let topic = prompt.required(given.topic, "<TOPIC>", "Topic", TopicName::parse);
     let topic = topic.await?;
     let question = "File with the JSON Schema";
     let file = prompt.required(given.file, "--file <FILE>", question, existing_file);
     let file = file.await?;
     let text = file.read(input).await?;
-    let schema = Schema::parse(&text).map_err(|error| Failure::file(format!("{file}: {error}")))?;
+    let schema =
+        Schema::parse(&text).map_err(|error| CommandError::file(format!("{file}: {error}")))?;
     for warning in schema.warnings() {
         prompt.note(format_args!("warning: {file}: {warning}"));
     }
@@ -88,11 +89,12 @@ async fn create(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let doing = format!("create a schema of topic {topic}");
     let registered = admin.register_schema(topic, schema, Some(0)).await;
     let conflict = ErrorCode::VersionConflict;
-    let registered = registered.map_err(Failure::cluster_with_hint(doing, conflict, HAS_ONE))?;
+    let registered =
+        registered.map_err(CommandError::cluster_with_hint(doing, conflict, HAS_ONE))?;
     render::registered(topic, registered, format, output)?;
     Ok(Exit::Done)
 }
@@ -103,21 +105,23 @@ async fn update(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let doing = format!("update the schema of topic {topic}");
     let versions = admin
         .list_schemas(topic)
         .await
-        .map_err(Failure::cluster(doing.clone()))?;
+        .map_err(CommandError::cluster(doing.clone()))?;
     let Some(latest) = versions.last() else {
         let message = format!("topic {topic} has no schema");
         let error = ApiError::new(ErrorCode::UnknownSchema, message).into();
         let unknown = ErrorCode::UnknownSchema;
-        return Err(Failure::cluster_with_hint(doing, unknown, HAS_NONE)(error));
+        return Err(CommandError::cluster_with_hint(doing, unknown, HAS_NONE)(
+            error,
+        ));
     };
     let registered = admin.register_schema(topic, schema, Some(latest.version));
     let conflict = ErrorCode::VersionConflict;
-    let failed = Failure::cluster_with_hint(doing, conflict, HAS_ANOTHER);
+    let failed = CommandError::cluster_with_hint(doing, conflict, HAS_ANOTHER);
     let registered = registered.await.map_err(failed)?;
     render::registered(topic, registered, format, output)?;
     Ok(Exit::Done)
@@ -129,10 +133,10 @@ async fn check(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let checked = admin.check_schema(topic, schema).await;
     let doing = format!("use this schema for topic {topic}");
-    let checked = checked.map_err(Failure::cluster(doing))?;
+    let checked = checked.map_err(CommandError::cluster(doing))?;
     render::checked(topic, checked, format, output)?;
     Ok(Exit::Done)
 }
@@ -142,18 +146,18 @@ async fn list(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let topic = args.topic;
     let doing = format!("list the schemas of topic {topic}");
     let versions = admin
         .list_schemas(&topic)
         .await
-        .map_err(Failure::cluster(doing.clone()))?;
+        .map_err(CommandError::cluster(doing.clone()))?;
     let Some(number) = args.version else {
         render::versions(&topic, &versions, format, output)?;
         return Ok(Exit::Done);
     };
-    let version = find(&topic, &versions, number).map_err(Failure::cluster(doing))?;
+    let version = find(&topic, &versions, number).map_err(CommandError::cluster(doing))?;
     render::schema(&topic, version, format, output)?;
     Ok(Exit::Done)
 }

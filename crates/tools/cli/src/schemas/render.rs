@@ -6,7 +6,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table};
 
 #[derive(Serialize)]
@@ -28,7 +28,7 @@ pub(super) fn registered(
     registered: RegisteredSchema,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let RegisteredSchema { version, created } = registered;
     match (format, created) {
         (OutputFormat::Table, true) => output.line(format_args!(
@@ -50,7 +50,7 @@ pub(super) fn checked(
     checked: CheckedSchema,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let CheckedSchema { version, is_new } = checked;
     match (format, is_new) {
         (OutputFormat::Table, true) => output.line(format_args!(
@@ -72,7 +72,7 @@ pub(super) fn versions(
     versions: &[SchemaVersion],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             let mut table = Table::new(["VERSION", "CREATED AT", "BYTES"]);
@@ -98,7 +98,7 @@ pub(super) fn schema(
     version: &SchemaVersion,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => output.line(flotilla_json::lay_out(&version.schema)),
         OutputFormat::Json => output.json(&VersionsJson {

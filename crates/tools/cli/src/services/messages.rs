@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::arguments::{CallArgs, Diagram, GraphArgs, MessageArgs, SendArgs};
 use super::render;
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, one_line};
 
 pub(super) async fn send(
@@ -14,7 +14,7 @@ pub(super) async fn send(
     args: SendArgs,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let mut message = message(args.message);
     message.key = args.key;
     if args.all {
@@ -22,7 +22,7 @@ pub(super) async fn send(
     }
     let service = message.to.clone();
     let stored = client.service_messages().send(message).await;
-    let stored = stored.map_err(Failure::cluster(format!(
+    let stored = stored.map_err(CommandError::cluster(format!(
         "send the message to service {service}"
     )))?;
     let result = if stored.duplicate {
@@ -30,7 +30,7 @@ pub(super) async fn send(
     } else {
         "message stored"
     };
-    output.result(("service", service.as_str()), result, format)
+    output.result("service", service.as_str(), result, format)
 }
 
 pub(super) async fn call(
@@ -38,13 +38,16 @@ pub(super) async fn call(
     args: CallArgs,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let request = message(args.message);
     let service = request.to.clone();
     let hint =
         "`service info` shows its instances and how many messages wait; --wait sets the time limit";
-    let failed =
-        Failure::cluster_with_hint(format!("call service {service}"), ErrorCode::Timeout, hint);
+    let failed = CommandError::cluster_with_hint(
+        format!("call service {service}"),
+        ErrorCode::Timeout,
+        hint,
+    );
     let reply = client
         .service_messages()
         .call(request, args.wait)
@@ -68,7 +71,7 @@ pub(super) async fn call(
                 "instance {instance} of service {service} has replied with {}",
                 one_line(&error.to_string())
             );
-            Err(Failure::Check { message })
+            Err(CommandError::Check { message })
         }
     }
 }
@@ -78,9 +81,9 @@ pub(super) async fn graph(
     args: &GraphArgs,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let graph = client.service_messages().graph(args.last).await;
-    let graph = graph.map_err(Failure::cluster("get the graph of services"))?;
+    let graph = graph.map_err(CommandError::cluster("get the graph of services"))?;
     match args.format {
         Some(Diagram::Mermaid) => output.data(graph.to_mermaid().as_bytes()),
         Some(Diagram::Dot) => output.data(graph.to_dot().as_bytes()),
@@ -93,8 +96,8 @@ pub(super) async fn redrive(
     service: &ServiceType,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
-    let failed = || Failure::cluster(format!("redrive the dead letters of service {service}"));
+) -> Result<(), CommandError> {
+    let failed = || CommandError::cluster(format!("redrive the dead letters of service {service}"));
     client.services().get(service, "").await.map_err(failed())?;
     let shows_progress = output.can_show_progress(false);
     let on_progress = |count| {

@@ -11,7 +11,7 @@ use flotilla_client::{Client, ErrorCode, ServiceHealth, ServiceQuery};
 pub(crate) use arguments::ServiceCommand;
 
 use self::arguments::{DeleteArgs, InfoArgs};
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::source::Source;
 use crate::{Exit, GlobalOptions, Io, Output};
@@ -22,7 +22,7 @@ pub(crate) async fn run(
     mut command: ServiceCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         input,
         output,
@@ -61,14 +61,14 @@ async fn list(
     watches: bool,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let (registry, all) = (client.services(), ServiceQuery::default());
     let mut shown = String::new();
     while watches || shown.is_empty() {
         let list = registry
             .watch(&all, &shown, WAIT)
             .await
-            .map_err(Failure::cluster("list services"))?;
+            .map_err(CommandError::cluster("list services"))?;
         if list.etag != shown {
             render::list(&list, format, output)?;
             output.flush()?;
@@ -83,8 +83,8 @@ async fn info(
     args: InfoArgs,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
-    let describing = || Failure::cluster(format!("describe service {}", args.service));
+) -> Result<(), CommandError> {
+    let describing = || CommandError::cluster(format!("describe service {}", args.service));
     let found = client
         .services()
         .get(&args.service, args.versions.as_deref().unwrap_or_default())
@@ -97,16 +97,20 @@ async fn info(
     render::info(&found, inbox.as_ref(), format, output)
 }
 
-async fn health(client: &Client, format: OutputFormat, output: &mut Output) -> Result<(), Failure> {
+async fn health(
+    client: &Client,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), CommandError> {
     let list = client
         .services()
         .list(&ServiceQuery::default())
         .await
-        .map_err(Failure::cluster("list services"))?;
+        .map_err(CommandError::cluster("list services"))?;
     render::health(&list, format, output)?;
     if list.health() == ServiceHealth::Down {
         let message = "a service has no healthy instance".to_owned();
-        return Err(Failure::Check { message });
+        return Err(CommandError::Check { message });
     }
     Ok(())
 }
@@ -116,14 +120,14 @@ async fn delete(
     args: &DeleteArgs,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let (registry, service) = (client.services(), &args.service);
     let deleted = if args.delete_messages {
         registry.delete_with_messages(service).await
     } else {
         registry.delete(service).await
     };
-    deleted.map_err(Failure::cluster(format!("delete service {service}")))?;
+    deleted.map_err(CommandError::cluster(format!("delete service {service}")))?;
     match format {
         OutputFormat::Table => output.line(format_args!("deleted service {service}")),
         OutputFormat::Json => output.json(&serde_json::json!({ "deleted": service.as_str() })),

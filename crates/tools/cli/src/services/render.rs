@@ -7,14 +7,14 @@ use flotilla_client::{InboxStatus, ServiceDescription, ServiceGraph, ServiceList
 use serde_json::{Value, json};
 
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, one_line, or_dash, time_text_in_seconds};
 
 pub(super) fn list(
     list: &ServiceList,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if format == OutputFormat::Json {
         let services: Vec<_> = list.services.iter().map(ServiceBody::for_cli).collect();
         return output.json(&json!({ "services": services }));
@@ -41,7 +41,7 @@ pub(super) fn info(
     inbox: Option<&InboxStatus>,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if format == OutputFormat::Json {
         let mut described = ServiceBody::for_cli(service);
         described["inbox"] = inbox.map_or(Value::Null, |inbox| {
@@ -102,7 +102,7 @@ pub(super) fn health(
     list: &ServiceList,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if format == OutputFormat::Json {
         let services = list.services.iter().map(|service| {
             let health = json!({ "status": service.health().as_str(), "error": service.error() });
@@ -128,7 +128,7 @@ pub(super) fn graph(
     graph: &ServiceGraph,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if format == OutputFormat::Json {
         return output.json(&json!(GraphBody::from(graph)));
     }

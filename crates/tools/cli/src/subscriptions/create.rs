@@ -7,7 +7,7 @@ use flotilla_client::admin::{NewSubscription, SubscriptionStart};
 use flotilla_client::{OffsetSpec, SubscriptionConfig, Timestamp, TopicName, WorkName};
 
 use super::arguments::CreateArgs;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::prompt::Prompt;
 use crate::topics::pairs;
 
@@ -15,7 +15,7 @@ pub(super) async fn complete(
     args: CreateArgs,
     mut prompt: Prompt<'_>,
     now: Timestamp,
-) -> Result<NewSubscription, Failure> {
+) -> Result<NewSubscription, CommandError> {
     let mut config = pairs(args.config)?;
     let question = "Name of the subscription";
     let name = prompt
@@ -66,7 +66,7 @@ pub(super) async fn complete(
         if config.insert(key.to_owned(), value).is_some() {
             let message =
                 format!("{key} is given by an option and by --config: leave one of them out");
-            return Err(Failure::usage(message));
+            return Err(CommandError::usage(message));
         }
     }
     Ok(NewSubscription {
@@ -80,18 +80,18 @@ pub(super) async fn complete(
             OffsetSpec::Offset(_) => {
                 let message =
                     "--from takes end, start or a time: an offset is one of a single partition";
-                return Err(Failure::usage(message));
+                return Err(CommandError::usage(message));
             }
         },
     })
 }
 
 /// Validates the configuration before it is sent, with the same rules as the cluster.
-fn checked(config: BTreeMap<String, String>) -> Result<BTreeMap<String, String>, Failure> {
+fn checked(config: BTreeMap<String, String>) -> Result<BTreeMap<String, String>, CommandError> {
     let entries = config
         .iter()
         .map(|(key, value)| (key.as_str(), value.as_str()));
-    SubscriptionConfig::parse(entries).map_err(|error| Failure::usage(error.to_string()))?;
+    SubscriptionConfig::parse(entries).map_err(|error| CommandError::usage(error.to_string()))?;
     Ok(config)
 }
 

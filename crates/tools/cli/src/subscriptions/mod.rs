@@ -13,7 +13,7 @@ use flotilla_client::{Admin, Offset, OffsetSpec, Timestamp, WorkName};
 pub(crate) use arguments::SubscriptionCommand;
 use arguments::{AlterArgs, DeleteArgs, RedriveArgs, RewindArgs};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::{Prompt, prompt};
 use crate::topics::pairs;
@@ -28,7 +28,7 @@ pub(crate) async fn run(
     command: SubscriptionCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output,
         interrupt,
@@ -44,13 +44,13 @@ pub(crate) async fn run(
                     create::complete(*args, prompt(user, output, usage), global.now()).await?;
                 let doing = format!("create subscription {}", new.name);
                 let created = global.admin().await?.create_subscription(new).await;
-                let created = created.map_err(Failure::cluster(doing))?;
+                let created = created.map_err(CommandError::cluster(doing))?;
                 render::subscription(&created, format, output)
             }
             SubscriptionCommand::List => {
                 let subscriptions = global.admin().await?.list_subscriptions().await;
                 let subscriptions =
-                    subscriptions.map_err(Failure::cluster("list subscriptions"))?;
+                    subscriptions.map_err(CommandError::cluster("list subscriptions"))?;
                 render::list(&subscriptions, format, output)
             }
             SubscriptionCommand::Describe(args) => {
@@ -125,16 +125,18 @@ pub(crate) async fn run(
     interrupt.unless_raised(work).await
 }
 
-async fn named(given: Option<WorkName>, mut prompt: Prompt<'_>) -> Result<WorkName, Failure> {
+async fn named(given: Option<WorkName>, mut prompt: Prompt<'_>) -> Result<WorkName, CommandError> {
     let question = "Name of the subscription";
     prompt
         .required(given, "<NAME>", question, WorkName::parse)
         .await
 }
 
-async fn describe(admin: &Admin, name: &WorkName) -> Result<SubscriptionDescription, Failure> {
+async fn describe(admin: &Admin, name: &WorkName) -> Result<SubscriptionDescription, CommandError> {
     let described = admin.describe_subscription(name).await;
-    described.map_err(Failure::cluster(format!("describe subscription {name}")))
+    described.map_err(CommandError::cluster(format!(
+        "describe subscription {name}"
+    )))
 }
 
 async fn alter(
@@ -142,11 +144,11 @@ async fn alter(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let altered = admin
         .alter_subscription(&args.name, pairs(args.config)?, args.reset)
         .await;
-    let altered = altered.map_err(Failure::cluster(format!(
+    let altered = altered.map_err(CommandError::cluster(format!(
         "alter subscription {}",
         args.name
     )))?;
@@ -159,7 +161,7 @@ async fn set_paused(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let set = BTreeMap::from([("paused".to_owned(), is_paused.to_string())]);
     let (doing, done) = if is_paused {
         ("pause", "paused")
@@ -167,7 +169,9 @@ async fn set_paused(
         ("resume", "resumed")
     };
     let altered = admin.alter_subscription(name, set, Vec::new()).await;
-    altered.map_err(Failure::cluster(format!("{doing} subscription {name}")))?;
+    altered.map_err(CommandError::cluster(format!(
+        "{doing} subscription {name}"
+    )))?;
     render::requested(name, done, format, output)
 }
 
@@ -175,7 +179,7 @@ async fn rewind(
     args: RewindArgs,
     mut prompt: Prompt<'_>,
     now: Timestamp,
-) -> Result<(WorkName, SubscriptionRequest), Failure> {
+) -> Result<(WorkName, SubscriptionRequest), CommandError> {
     let question = "Name of the subscription";
     let name = prompt
         .required(args.name, "<NAME>", question, WorkName::parse)
@@ -207,9 +211,9 @@ async fn request_of(
     admin: &Admin,
     name: &WorkName,
     request: &SubscriptionRequest,
-) -> Result<u64, Failure> {
+) -> Result<u64, CommandError> {
     let number = admin.request_subscription(name, request).await;
-    number.map_err(Failure::cluster(format!(
+    number.map_err(CommandError::cluster(format!(
         "send a request to subscription {name}"
     )))
 }
@@ -220,7 +224,7 @@ async fn wait(
     name: &WorkName,
     number: u64,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     loop {
         let described = describe(admin, name).await?;
         if !described.requests.contains_key(&number) {
@@ -247,7 +251,7 @@ async fn redrive(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let options = RedriveOptions {
         messages_max: args.max_messages,
         filter: args.filter.clone(),
@@ -257,7 +261,7 @@ async fn redrive(
     if args.dry_run {
         let messages = admin.dry_run_redrive(name, options).await;
         let doing = format!("count the dead letters of subscription {name}");
-        let messages = messages.map_err(Failure::cluster(doing))?;
+        let messages = messages.map_err(CommandError::cluster(doing))?;
         return render::dry_run(name, messages, format, output);
     }
     let number = request_of(admin, name, &SubscriptionRequest::Redrive(options)).await?;
@@ -279,9 +283,9 @@ async fn test(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let result = admin.test_subscription(name).await;
-    let result = result.map_err(Failure::cluster(format!("test subscription {name}")))?;
+    let result = result.map_err(CommandError::cluster(format!("test subscription {name}")))?;
     render::tested(name, &result, format, output)?;
     Ok(if result.is_success() {
         Exit::Done
@@ -295,9 +299,9 @@ async fn delete(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let deleted = admin.delete_subscription(&args.name).await;
-    deleted.map_err(Failure::cluster(format!(
+    deleted.map_err(CommandError::cluster(format!(
         "delete subscription {}",
         args.name
     )))?;

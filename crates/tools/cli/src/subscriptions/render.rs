@@ -5,14 +5,14 @@ use flotilla_client::admin::{SubscriptionDescription, TestResult};
 use flotilla_client::{WorkName, dead_letter_topic};
 
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, one_line, or_dash};
 
 pub(super) fn list(
     subscriptions: &[SubscriptionDescription],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             let mut table = Table::new([
@@ -50,7 +50,7 @@ pub(super) fn subscription(
     subscription: &SubscriptionDescription,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if format == OutputFormat::Json {
         return output.json(&SubscriptionBody::for_cli(subscription));
     }
@@ -107,7 +107,7 @@ pub(super) fn lag(
     subscription: &SubscriptionDescription,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => output.line(lag_table(subscription)),
         OutputFormat::Json => output.json(&SubscriptionLagBody::from(subscription)),
@@ -120,8 +120,8 @@ pub(super) fn requested(
     done: &str,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
-    output.result(("subscription", name.as_str()), done, format)
+) -> Result<(), CommandError> {
+    output.result("subscription", name.as_str(), done, format)
 }
 
 /// Prints the response of an endpoint to a test message.
@@ -130,7 +130,7 @@ pub(super) fn tested(
     result: &TestResult,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if format == OutputFormat::Json {
         return output.json(&serde_json::json!(TestBody::new(name, result)));
     }
@@ -151,7 +151,7 @@ pub(super) fn dry_run(
     messages: u64,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => output.line(format_args!(
             "subscription {name}: a redrive would deliver {messages} messages"

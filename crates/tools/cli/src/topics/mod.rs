@@ -12,7 +12,7 @@ use flotilla_config::CleanupPolicy;
 pub(crate) use arguments::TopicCommand;
 use arguments::{AlterArgs, Before, DeleteArgs, DeleteRecordsArgs, DescribeArgs};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::values::KeyValue;
@@ -22,7 +22,7 @@ pub(crate) async fn run(
     command: TopicCommand,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output,
         interrupt,
@@ -71,7 +71,7 @@ async fn create(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let name = wanted.name.clone();
     let needs_schema = new_topic::needs_schema(&wanted.config);
     let mut created = admin.create_topic(wanted.clone()).await;
@@ -89,9 +89,9 @@ async fn create(
                 "topic {name} already exists and was not changed"
             ));
             let described = admin.describe_topic(&name).await;
-            described.map_err(Failure::cluster(format!("describe topic {name}")))?
+            described.map_err(CommandError::cluster(format!("describe topic {name}")))?
         }
-        created => created.map_err(Failure::cluster(format!("create topic {name}")))?,
+        created => created.map_err(CommandError::cluster(format!("create topic {name}")))?,
     };
     render::topics(&[topic], None, format, output)?;
     if needs_schema {
@@ -103,9 +103,13 @@ async fn create(
     Ok(Exit::Done)
 }
 
-async fn list(admin: &Admin, format: OutputFormat, output: &mut Output) -> Result<Exit, Failure> {
+async fn list(
+    admin: &Admin,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<Exit, CommandError> {
     let topics = admin.list_topics().await;
-    let topics = topics.map_err(Failure::cluster("list topics"))?;
+    let topics = topics.map_err(CommandError::cluster("list topics"))?;
     render::summaries(&topics, format, output)?;
     Ok(Exit::Done)
 }
@@ -116,37 +120,39 @@ async fn describe(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let described = admin.describe_topics(&args.names).await;
     let mut found = Vec::new();
     let mut failures = Vec::new();
-    for (name, topic) in described.map_err(Failure::cluster("describe topics"))? {
+    for (name, topic) in described.map_err(CommandError::cluster("describe topics"))? {
         match topic {
             Ok(topic) => found.push(topic),
-            Err(error) => failures.push(Failure::cluster(format!("describe topic {name}"))(error)),
+            Err(error) => failures.push(CommandError::cluster(format!("describe topic {name}"))(
+                error,
+            )),
         }
     }
     if found.is_empty()
         && let Some(last) = failures.pop()
     {
         for failure in failures {
-            failure.report(output, format);
+            output.report(&failure, format);
         }
         return Err(last);
     }
     let cluster = admin.describe_cluster().await;
-    let cluster = cluster.map_err(Failure::cluster("read the offsets of the partitions"))?;
+    let cluster = cluster.map_err(CommandError::cluster("read the offsets of the partitions"))?;
     let is_compacted = |topic: &TopicDescription| CleanupPolicy::of(&topic.config).compacts();
     let compactions = if found.iter().any(is_compacted) {
         let described = admin.describe_compaction().await;
-        described.map_err(Failure::cluster("read the state of the compaction"))?
+        described.map_err(CommandError::cluster("read the state of the compaction"))?
     } else {
         Vec::new()
     };
     let logs = Some((&cluster.partitions[..], &compactions[..]));
     render::topics(&found, logs, format, output)?;
     for failure in &failures {
-        failure.report(output, format);
+        output.report(failure, format);
     }
     Ok(if failures.is_empty() {
         Exit::Done
@@ -160,7 +166,7 @@ async fn alter(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let name = args.name;
     let configures = !args.config.is_empty() || !args.reset.is_empty();
     let mut altered = None;
@@ -171,16 +177,16 @@ async fn alter(
         altered = Some(
             topic
                 .await
-                .map_err(Failure::cluster(format!("configure topic {name}")))?,
+                .map_err(CommandError::cluster(format!("configure topic {name}")))?,
         );
     }
     if let Some(partitions) = args.partitions {
         let doing = format!("increase topic {name} to {partitions} partitions");
         match (admin.add_partitions(&name, partitions).await, configures) {
             (Ok(topic), _) => altered = Some(topic),
-            (Err(error), false) => return Err(Failure::cluster(doing)(error)),
+            (Err(error), false) => return Err(CommandError::cluster(doing)(error)),
             (Err(error), true) => {
-                Failure::cluster(doing)(error).report(output, format);
+                output.report(&CommandError::cluster(doing)(error), format);
                 output.note(format_args!(
                     "the configuration of topic {name} was changed, the number of partitions was not"
                 ));
@@ -189,7 +195,7 @@ async fn alter(
         }
     }
     let topic = altered.ok_or_else(|| {
-        Failure::usage("nothing to alter: give --config, --reset or --partitions")
+        CommandError::usage("nothing to alter: give --config, --reset or --partitions")
     })?;
     render::topics(std::slice::from_ref(&topic), None, format, output)?;
     if sets_policy && CleanupPolicy::of(&topic.config).compacts() {
@@ -205,10 +211,10 @@ async fn delete(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let name: TopicName = args.name;
     let deleted = admin.delete_topic(&name).await;
-    deleted.map_err(Failure::cluster(format!("delete topic {name}")))?;
+    deleted.map_err(CommandError::cluster(format!("delete topic {name}")))?;
     match format {
         OutputFormat::Table => output.line(format_args!("deleted topic {name}"))?,
         OutputFormat::Json => output.json(&serde_json::json!({ "deleted": name.as_str() }))?,
@@ -222,7 +228,7 @@ async fn delete_records(
     admin: &Admin,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let name = args.name;
     let before = match args.before {
         Before::Offset(offset) => Some(offset),
@@ -232,12 +238,12 @@ async fn delete_records(
         (Some(partition), _) => vec![partition],
         (None, None) => {
             let topic = admin.describe_topic(&name).await;
-            let topic = topic.map_err(Failure::cluster(format!("describe topic {name}")))?;
+            let topic = topic.map_err(CommandError::cluster(format!("describe topic {name}")))?;
             topic.partitions.iter().map(|known| known.index).collect()
         }
         (None, Some(_)) => {
             let message = "an offset applies to one partition only: give --partition";
-            return Err(Failure::usage(message));
+            return Err(CommandError::usage(message));
         }
     };
     let mut log_starts = Vec::new();
@@ -246,7 +252,7 @@ async fn delete_records(
         let doing = format!("delete records of {name}/{partition}");
         match admin.delete_records(&name, partition, before).await {
             Ok(log_start) => log_starts.push((partition, log_start)),
-            Err(error) => failures.push(Failure::cluster(doing)(error)),
+            Err(error) => failures.push(CommandError::cluster(doing)(error)),
         }
     }
     if log_starts.is_empty()
@@ -256,7 +262,7 @@ async fn delete_records(
     }
     render::log_starts(&name, &log_starts, format, output)?;
     for failure in &failures {
-        failure.report(output, format);
+        output.report(failure, format);
     }
     Ok(if failures.is_empty() {
         Exit::Done
@@ -266,11 +272,13 @@ async fn delete_records(
 }
 
 /// Refuses duplicate keys.
-pub(crate) fn pairs(given: Vec<KeyValue>) -> Result<BTreeMap<String, String>, Failure> {
+pub(crate) fn pairs(given: Vec<KeyValue>) -> Result<BTreeMap<String, String>, CommandError> {
     let mut pairs = BTreeMap::new();
     for KeyValue { key, value } in given {
         if pairs.contains_key(&key) {
-            return Err(Failure::usage(format!("--config {key} is given twice")));
+            return Err(CommandError::usage(format!(
+                "--config {key} is given twice"
+            )));
         }
         pairs.insert(key, value);
     }

@@ -8,7 +8,7 @@ use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 
 use super::arguments::CreateArgs;
 use super::pairs;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::prompt::Prompt;
 
 const VISIBILITY: &str = "visibility";
@@ -19,7 +19,7 @@ const NO_PROFILE: &str = "none";
 pub(super) async fn complete(
     mut args: CreateArgs,
     mut prompt: Prompt<'_>,
-) -> Result<NewTopic, Failure> {
+) -> Result<NewTopic, CommandError> {
     if args.name.is_none() {
         let name = prompt.required(None, "<NAME>", "Name of the topic", TopicName::parse);
         args.name = Some(name.await?);
@@ -46,12 +46,12 @@ pub(super) async fn complete(
     new_topic(args)
 }
 
-fn new_topic(args: CreateArgs) -> Result<NewTopic, Failure> {
+fn new_topic(args: CreateArgs) -> Result<NewTopic, CommandError> {
     let visibility = visibility(&args);
     let given = pairs(args.config)?;
     if visibility.is_some() && given.contains_key(VISIBILITY) {
         let message = "--public and --private cannot be combined with --config visibility";
-        return Err(Failure::usage(message));
+        return Err(CommandError::usage(message));
     }
     let profile = args.profile.map_or(&[][..], |profile| profile.config);
     let mut config: BTreeMap<_, _> = profile
@@ -63,7 +63,7 @@ fn new_topic(args: CreateArgs) -> Result<NewTopic, Failure> {
     config.extend(given);
     let name = args
         .name
-        .ok_or_else(|| Failure::usage("the name of the topic is missing"))?;
+        .ok_or_else(|| CommandError::usage("the name of the topic is missing"))?;
     Ok(NewTopic {
         name,
         partitions: args.partitions,
@@ -131,7 +131,7 @@ mod tests {
     async fn ask<const N: usize>(
         args: CreateArgs,
         answers: [&str; N],
-    ) -> (Result<NewTopic, Failure>, String) {
+    ) -> (Result<NewTopic, CommandError>, String) {
         let (mut output, captured) = Captured::new();
         let mut user = Scripted::new(answers);
         let topic = complete(args, Prompt::new(Some(&mut user), &mut output)).await;

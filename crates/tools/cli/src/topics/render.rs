@@ -10,7 +10,7 @@ use flotilla_client::{
 use serde::Serialize;
 
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, or_dash, time_text_in_seconds};
 
 #[derive(Serialize)]
@@ -66,7 +66,7 @@ pub(super) fn summaries(
     topics: &[TopicSummary],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             let mut table = Table::new(["TOPIC", "PARTITIONS", "REPLICATION", "ID"]);
@@ -92,7 +92,7 @@ pub(super) fn topics(
     logs: Logs<'_>,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             for (position, topic) in topics.iter().enumerate() {
@@ -117,7 +117,7 @@ pub(super) fn log_starts(
     log_starts: &[(PartitionIndex, Offset)],
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             let mut table = Table::new(["PARTITION", "LOG START"]);
@@ -136,7 +136,11 @@ pub(super) fn log_starts(
     }
 }
 
-fn describe(topic: &TopicDescription, logs: Logs<'_>, output: &mut Output) -> Result<(), Failure> {
+fn describe(
+    topic: &TopicDescription,
+    logs: Logs<'_>,
+    output: &mut Output,
+) -> Result<(), CommandError> {
     output.line(format_args!(
         "topic {} (id {}): {} partitions, replication factor {}",
         topic.name,

@@ -8,7 +8,7 @@ use clap::Args;
 use flotilla_client::admin::{FoundTraces, MessagePosition, MessageSearch, Searched};
 use flotilla_client::{Admin, TopicName};
 
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, time_text_in_seconds};
 use crate::values::parse_duration;
 use crate::{Exit, GlobalOptions, Io, Output};
@@ -35,7 +35,7 @@ pub(crate) async fn run(
     args: TraceArgs,
     global: &GlobalOptions,
     io: &mut Io,
-) -> Result<Exit, Failure> {
+) -> Result<Exit, CommandError> {
     let Io {
         output, interrupt, ..
     } = io;
@@ -45,7 +45,7 @@ pub(crate) async fn run(
         let position = MessagePosition::parse(&args.message).filter(|_| args.topic.is_none());
         if let Some(position) = position {
             let trace = admin.trace(&position).await;
-            let trace = trace.map_err(Failure::cluster(format!("trace {}", args.message)))?;
+            let trace = trace.map_err(CommandError::cluster(format!("trace {}", args.message)))?;
             render::traces(&[trace], None, global.output, output)?;
             return Ok(Exit::Done);
         }
@@ -72,7 +72,7 @@ async fn search(
     args: &TraceArgs,
     admin: &Admin,
     output: &mut Output,
-) -> Result<FoundTraces, Failure> {
+) -> Result<FoundTraces, CommandError> {
     let search = MessageSearch {
         message_id: args.message.clone(),
         topic: args.topic.clone(),
@@ -89,7 +89,7 @@ async fn search(
         }
     };
     let found = admin.trace_by_id(&search, progress).await;
-    found.map_err(Failure::cluster(format!(
+    found.map_err(CommandError::cluster(format!(
         "search for message {}",
         args.message
     )))

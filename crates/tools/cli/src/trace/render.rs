@@ -6,7 +6,7 @@ use flotilla_client::admin::{MessageTrace, Searched, TimelineEvent};
 use serde::Serialize;
 
 use crate::Output;
-use crate::failure::Failure;
+use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, one_line, or_dash};
 
 /// Without a search, `searched` is null. The HTTP port omits it.
@@ -21,7 +21,7 @@ pub(super) fn traces(
     searched: Option<&Searched>,
     format: OutputFormat,
     output: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if format == OutputFormat::Json {
         return output.json(&TracesJson {
             messages: messages.iter().map(MessageTraceBody::for_cli).collect(),
@@ -37,7 +37,7 @@ pub(super) fn traces(
     Ok(())
 }
 
-fn message(message: &MessageTrace, output: &mut Output) -> Result<(), Failure> {
+fn message(message: &MessageTrace, output: &mut Output) -> Result<(), CommandError> {
     let position = &message.position;
     let mut heading = format!("message {}/{}", position.source, position.offset);
     if let Some(stored) = &message.stored {
