@@ -1,14 +1,15 @@
 //! The client commands.
 
 use clap::Subcommand;
+use futures::FutureExt;
 use futures::future::BoxFuture;
 
 use crate::access::{self, AclCommand, AuthCommand, KeyCommand};
-use crate::backup;
 use crate::bench::{self, BenchCommand};
 use crate::certificates::{self, CertificateCommand};
 use crate::cluster::{self, ClusterCommand};
 use crate::connectors::{self, ConnectorCommand};
+use crate::context::Context;
 use crate::doctor::{self, BundleArgs};
 use crate::error::CommandError;
 use crate::generate::{self, GenerateCommand};
@@ -23,7 +24,7 @@ use crate::services::{self, ServiceCommand};
 use crate::subscriptions::{self, SubscriptionCommand};
 use crate::topics::{self, TopicCommand};
 use crate::trace::{self, TraceArgs};
-use crate::{Exit, GlobalOptions, Io};
+use crate::{Exit, GlobalOptions, Io, backup};
 
 /// A client command.
 #[derive(Clone, Debug, Subcommand)]
@@ -145,35 +146,43 @@ async fn dispatch(
     global: &GlobalOptions,
     io: &mut Io,
 ) -> Result<Exit, CommandError> {
-    match command {
-        ClientCommand::Topic(command) => topics::run(command, global, io).await,
-        ClientCommand::Schema(command) => schemas::run(command, global, io).await,
-        ClientCommand::Apply(args) => manifests::apply(args, global, io).await,
-        ClientCommand::Diff(args) => manifests::diff(args, global, io).await,
-        ClientCommand::Export(args) => manifests::export(args, global, io).await,
-        ClientCommand::Validate(args) => manifests::validate(args, global, io).await,
-        ClientCommand::Produce(args) => records::produce(*args, global, io).await,
-        ClientCommand::Consume(args) => records::consume(*args, global, io).await,
-        ClientCommand::Group(command) => groups::run(command, global, io).await,
-        ClientCommand::Service(command) => services::run(command, global, io).await,
-        ClientCommand::Subscription(command) => subscriptions::run(command, global, io).await,
-        ClientCommand::Connector(command) => connectors::run(command, global, io).await,
-        ClientCommand::Scheduled(command) => scheduled::run(command, global, io).await,
-        ClientCommand::Trace(args) => trace::run(args, global, io).await,
-        ClientCommand::Job(command) => jobs::run(command, global, io).await,
-        ClientCommand::Cluster(command) => cluster::run(command, global, io).await,
-        ClientCommand::Doctor => doctor::run(global, io).await,
-        ClientCommand::SupportBundle(args) => doctor::write_bundle(args, global, io).await,
-        ClientCommand::Backup(args) => backup::save(args, global, io).await,
-        ClientCommand::Restore(args) => backup::restore(args, global, io).await,
-        ClientCommand::Generate(command) => generate::run(command, global, io).await,
-        ClientCommand::Acl(command) => access::run_acl(command, global, io).await,
-        ClientCommand::Auth(command) => access::run_auth(command, global, io).await,
-        ClientCommand::Key(command) => access::run_keys(command, global, io).await,
-        ClientCommand::Cert(command) => certificates::run(command, global, io),
-        ClientCommand::Bench(command) => bench::run(command, global, io).await,
-        ClientCommand::Kbroker(command) => kbroker::run(command, global, io).await,
-    }
+    let context = Context {
+        global,
+        input: &mut io.input,
+        output: &mut io.output,
+        user: &mut io.user,
+    };
+    let work = match command {
+        ClientCommand::Topic(command) => topics::run(command, context).boxed(),
+        ClientCommand::Schema(command) => schemas::run(command, context).boxed(),
+        ClientCommand::Apply(args) => manifests::apply(args, context).boxed(),
+        ClientCommand::Diff(args) => manifests::diff(args, context).boxed(),
+        ClientCommand::Export(args) => manifests::export(args, context).boxed(),
+        ClientCommand::Validate(args) => manifests::validate(args, context).boxed(),
+        ClientCommand::Group(command) => groups::run(command, context).boxed(),
+        ClientCommand::Service(command) => services::run(command, context).boxed(),
+        ClientCommand::Subscription(command) => subscriptions::run(command, context).boxed(),
+        ClientCommand::Connector(command) => connectors::run(command, context).boxed(),
+        ClientCommand::Scheduled(command) => scheduled::run(command, context).boxed(),
+        ClientCommand::Trace(args) => trace::run(args, context).boxed(),
+        ClientCommand::Job(command) => jobs::run(command, context).boxed(),
+        ClientCommand::Cluster(command) => cluster::run(command, context).boxed(),
+        ClientCommand::Doctor => doctor::run(context).boxed(),
+        ClientCommand::SupportBundle(args) => doctor::write_bundle(args, context).boxed(),
+        ClientCommand::Backup(args) => backup::save(args, context).boxed(),
+        ClientCommand::Restore(args) => backup::restore(args, context).boxed(),
+        ClientCommand::Acl(command) => access::run_acl(command, context).boxed(),
+        ClientCommand::Auth(command) => access::run_auth(command, context).boxed(),
+        ClientCommand::Key(command) => access::run_keys(command, context).boxed(),
+        ClientCommand::Kbroker(command) => kbroker::run(command, context).boxed(),
+        // These commands handle interruptions themselves, or never wait.
+        ClientCommand::Produce(args) => return records::produce(*args, global, io).await,
+        ClientCommand::Consume(args) => return records::consume(*args, global, io).await,
+        ClientCommand::Generate(command) => return generate::run(command, global, io).await,
+        ClientCommand::Cert(command) => return certificates::run(command, global, io),
+        ClientCommand::Bench(command) => return bench::run(command, global, io).await,
+    };
+    io.interrupt.unless_raised(work).await
 }
 
 #[cfg(test)]

@@ -5,12 +5,13 @@
 use clap::Subcommand;
 use flotilla_config::TopicProfile;
 
+use crate::Exit;
 use crate::connectors::{self, ConnectorCommand};
+use crate::context::Context;
 use crate::error::CommandError;
 use crate::schemas::{self, SchemaCommand};
 use crate::subscriptions::{self, SubscriptionCommand};
 use crate::topics::{self, TopicCommand};
-use crate::{Exit, GlobalOptions, Io};
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum KbrokerCommand {
@@ -30,15 +31,14 @@ pub enum KbrokerCommand {
 
 pub(crate) async fn run(
     command: KbrokerCommand,
-    global: &GlobalOptions,
-    io: &mut Io,
+    context: Context<'_>,
 ) -> Result<Exit, CommandError> {
     match command {
         KbrokerCommand::Topic(command) => {
-            topics::run(command.with_profile(TopicProfile::KBROKER), global, io).await
+            topics::run(command.with_profile(TopicProfile::KBROKER), context).await
         }
-        KbrokerCommand::Schema(command) => schemas::run(command, global, io).await,
-        KbrokerCommand::Subscription(command) => subscriptions::run(command, global, io).await,
-        KbrokerCommand::Connector(command) => connectors::run(command, global, io).await,
+        KbrokerCommand::Schema(command) => schemas::run(command, context).await,
+        KbrokerCommand::Subscription(command) => subscriptions::run(command, context).await,
+        KbrokerCommand::Connector(command) => connectors::run(command, context).await,
     }
 }

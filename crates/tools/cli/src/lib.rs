@@ -16,6 +16,7 @@ mod cluster;
 mod command;
 mod completions;
 mod connectors;
+mod context;
 mod doctor;
 mod error;
 mod exit;

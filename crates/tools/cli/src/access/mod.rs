@@ -9,116 +9,102 @@ use flotilla_client::{AccessQuestion, Admin};
 use flotilla_encoding::read_text;
 use flotilla_identity::ApiKey;
 
-pub(crate) use arguments::{AclCommand, AuthCommand, KeyCommand};
-
 use self::arguments::{RuleArgs, TestArgs};
+use crate::context::Context;
 use crate::error::CommandError;
+use crate::output::OutputFormat;
 use crate::prompt::Prompt;
-use crate::{Exit, GlobalOptions, Io, Output};
+use crate::{Exit, Output};
+
+pub(crate) use arguments::{AclCommand, AuthCommand, KeyCommand};
 
 /// Upper limit of the input. A token is much smaller.
 const TOKEN_BYTES_MAX: u64 = 64 << 10;
 
 pub(crate) async fn run_acl(
     command: AclCommand,
-    global: &GlobalOptions,
-    io: &mut Io,
+    context: Context<'_>,
 ) -> Result<Exit, CommandError> {
-    let Io {
-        output, interrupt, ..
-    } = io;
-    let work = async {
-        let admin = global.admin().await?;
-        match command {
-            AclCommand::List => {
-                let rules = admin.list_access_rules().await;
-                let rules = rules.map_err(CommandError::cluster("list the access rules"))?;
-                render::rules(&rules, global.output, output)?;
-                Ok(Exit::Done)
-            }
-            AclCommand::Grant(rule) => {
-                change(&admin, texts(&rule), Vec::new(), (global, output)).await
-            }
-            AclCommand::Revoke(rule) => {
-                change(&admin, Vec::new(), texts(&rule), (global, output)).await
-            }
-            AclCommand::Test(args) => test(&admin, args, (global, output)).await,
+    let Context { global, output, .. } = context;
+    let admin = global.admin().await?;
+    match command {
+        AclCommand::List => {
+            let rules = admin.list_access_rules().await;
+            let rules = rules.map_err(CommandError::cluster("list the access rules"))?;
+            render::rules(&rules, global.output, output)?;
+            Ok(Exit::Done)
         }
-    };
-    interrupt.unless_raised(work).await
+        AclCommand::Grant(rule) => {
+            change(&admin, texts(&rule), Vec::new(), global.output, output).await
+        }
+        AclCommand::Revoke(rule) => {
+            change(&admin, Vec::new(), texts(&rule), global.output, output).await
+        }
+        AclCommand::Test(args) => test(&admin, args, global.output, output).await,
+    }
 }
 
 pub(crate) async fn run_auth(
     command: AuthCommand,
-    global: &GlobalOptions,
-    io: &mut Io,
+    context: Context<'_>,
 ) -> Result<Exit, CommandError> {
-    let Io {
-        output, interrupt, ..
-    } = io;
+    let Context { global, output, .. } = context;
     let AuthCommand::Explain = command;
-    let work = async {
-        let token = match global.token()? {
-            Some(token) => token,
-            None => read_token()?,
-        };
-        let admin = global.admin_as_nobody()?;
-        let explained = admin
-            .explain_token(token.trim())
-            .await
-            .map_err(CommandError::cluster("explain the token"))?;
-        render::explanation(&explained, global.output, output)?;
-        Ok(match explained.principal {
-            Some(_) => Exit::Done,
-            None => Exit::Denied,
-        })
+    let token = match global.token()? {
+        Some(token) => token,
+        None => read_token()?,
     };
-    interrupt.unless_raised(work).await
+    let admin = global.admin_as_nobody()?;
+    let explained = admin
+        .explain_token(token.trim())
+        .await
+        .map_err(CommandError::cluster("explain the token"))?;
+    render::explanation(&explained, global.output, output)?;
+    Ok(match explained.principal {
+        Some(_) => Exit::Done,
+        None => Exit::Denied,
+    })
 }
 
 pub(crate) async fn run_keys(
     command: KeyCommand,
-    global: &GlobalOptions,
-    io: &mut Io,
+    context: Context<'_>,
 ) -> Result<Exit, CommandError> {
-    let Io {
+    let Context {
+        global,
         output,
-        interrupt,
         user,
         ..
-    } = io;
+    } = context;
     if matches!(command, KeyCommand::Generate) {
         let (key, _) = ApiKey::generate();
         output.line(key.reveal())?;
         return Ok(Exit::Done);
     }
-    let work = async {
-        let admin = global.admin().await?;
-        match command {
-            KeyCommand::Create { name } => {
-                let key = admin.create_key(&name).await;
-                let key = key.map_err(CommandError::cluster(format!("create key {name}")))?;
-                render::key(&name, &key, global.output, output)?;
-            }
-            KeyCommand::List => {
-                let keys = admin.list_keys().await;
-                let keys = keys.map_err(CommandError::cluster("list the keys"))?;
-                render::keys(&keys, global.output, output)?;
-            }
-            KeyCommand::Delete { name, confirmation } => {
-                let question = format!("Delete key {name}? Programs that use it lose access (y/n)");
-                let prompt = Prompt::new(user.as_deref_mut(), output);
-                if !confirmation.is_given(&question, prompt).await? {
-                    return Ok(Exit::Failed);
-                }
-                let deleted = admin.delete_key(&name).await;
-                deleted.map_err(CommandError::cluster(format!("delete key {name}")))?;
-            }
-            KeyCommand::Generate => {}
+    let admin = global.admin().await?;
+    match command {
+        KeyCommand::Create { name } => {
+            let key = admin.create_key(&name).await;
+            let key = key.map_err(CommandError::cluster(format!("create key {name}")))?;
+            render::key(&name, &key, global.output, output)?;
         }
-        Ok(Exit::Done)
-    };
-    interrupt.unless_raised(work).await
+        KeyCommand::List => {
+            let keys = admin.list_keys().await;
+            let keys = keys.map_err(CommandError::cluster("list the keys"))?;
+            render::keys(&keys, global.output, output)?;
+        }
+        KeyCommand::Delete { name, confirmation } => {
+            let question = format!("Delete key {name}? Programs that use it lose access (y/n)");
+            let prompt = Prompt::new(user.as_deref_mut(), output);
+            if !confirmation.is_given(&question, prompt).await? {
+                return Ok(Exit::Failed);
+            }
+            let deleted = admin.delete_key(&name).await;
+            deleted.map_err(CommandError::cluster(format!("delete key {name}")))?;
+        }
+        KeyCommand::Generate => {}
+    }
+    Ok(Exit::Done)
 }
 
 /// One rule for each action.
@@ -138,20 +124,22 @@ async fn change(
     admin: &Admin,
     grant: Vec<String>,
     revoke: Vec<String>,
-    (global, output): (&GlobalOptions, &mut Output),
+    format: OutputFormat,
+    output: &mut Output,
 ) -> Result<Exit, CommandError> {
     let changed = admin
         .change_access_rules(grant, revoke)
         .await
         .map_err(CommandError::cluster("change the access rules"))?;
-    render::changed(changed, global.output, output)?;
+    render::changed(changed, format, output)?;
     Ok(Exit::Done)
 }
 
 async fn test(
     admin: &Admin,
     args: TestArgs,
-    (global, output): (&GlobalOptions, &mut Output),
+    format: OutputFormat,
+    output: &mut Output,
 ) -> Result<Exit, CommandError> {
     let (action, resource) = match (args.what.publish, args.what.consume, args.what.anything) {
         (Some(topic), _, _) => ("publish".to_owned(), format!("topic:{topic}")),
@@ -174,7 +162,7 @@ async fn test(
         .test_access(question.clone())
         .await
         .map_err(CommandError::cluster("test access"))?;
-    render::answer(&question, &answer, global.output, output)?;
+    render::answer(&question, &answer, format, output)?;
     Ok(if answer.allowed {
         Exit::Done
     } else {

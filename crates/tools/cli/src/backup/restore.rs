@@ -12,8 +12,9 @@ use flotilla_client::{
 use super::catalog::{Catalog, SavedTopic};
 use super::record_file::RecordReader;
 use super::{Progress, blocking};
+use crate::Exit;
+use crate::context::Context;
 use crate::error::CommandError;
-use crate::{Exit, GlobalOptions, Io};
 
 /// With this configuration, a topic keeps all records and schemas that it can once have accepted. The saved configuration is
 /// set last, so this one also marks a topic as incomplete.
@@ -44,68 +45,59 @@ pub struct RestoreArgs {
     check: bool,
 }
 
-pub(crate) async fn run(
-    args: RestoreArgs,
-    global: &GlobalOptions,
-    io: &mut Io,
-) -> Result<Exit, CommandError> {
-    let Io {
-        output, interrupt, ..
-    } = io;
-    let work = async {
-        let Catalog {
-            mut topics,
-            access_rules,
-            ..
-        } = Catalog::read(&args.directory)?;
-        if let Some(name) = args
-            .topics
-            .iter()
-            .find(|name| topics.iter().all(|topic| topic.name != name.as_str()))
-        {
-            return Err(CommandError::usage(format!(
-                "the backup has no topic {name}"
-            )));
-        }
-        topics.retain(|topic| {
-            args.topics.is_empty() || args.topics.iter().any(|name| topic.name == name.as_str())
-        });
-        let client = if args.check {
-            None
-        } else {
-            Some(global.connect().await?)
-        };
-        if let Some(client) = &client {
-            remove_existing(&client.admin(), &mut topics, args.skip_existing).await?;
-        }
-        let mut progress = Progress::new(output);
-        for topic in &topics {
-            read_topic(&args.directory, topic, &mut progress, None).await?;
-        }
-        let Some(client) = client else {
-            return progress
-                .finish("checked", global.output)
-                .map(|()| Exit::Done);
-        };
-        let mut progress = Progress::new(progress.output);
-        for topic in &topics {
-            restore_topic(&client, &args, topic, &mut progress).await?;
-        }
-        if args.topics.is_empty() && !access_rules.is_empty() {
-            client
-                .admin()
-                .change_access_rules(access_rules, Vec::new())
-                .await
-                .map_err(CommandError::cluster("restore the access rules"))?;
-        }
-        progress.output.note(
-            "subscriptions and connectors are not restored: topics.yaml in the backup has them",
-        );
-        progress
-            .finish("restored", global.output)
-            .map(|()| Exit::Done)
+pub(crate) async fn run(args: RestoreArgs, context: Context<'_>) -> Result<Exit, CommandError> {
+    let Context { global, output, .. } = context;
+    let Catalog {
+        mut topics,
+        access_rules,
+        ..
+    } = Catalog::read(&args.directory)?;
+    if let Some(name) = args
+        .topics
+        .iter()
+        .find(|name| topics.iter().all(|topic| topic.name != name.as_str()))
+    {
+        return Err(CommandError::usage(format!(
+            "the backup has no topic {name}"
+        )));
+    }
+    topics.retain(|topic| {
+        args.topics.is_empty() || args.topics.iter().any(|name| topic.name == name.as_str())
+    });
+    let client = if args.check {
+        None
+    } else {
+        Some(global.connect().await?)
     };
-    interrupt.unless_raised(work).await
+    if let Some(client) = &client {
+        remove_existing(&client.admin(), &mut topics, args.skip_existing).await?;
+    }
+    let mut progress = Progress::new(output);
+    for topic in &topics {
+        read_topic(&args.directory, topic, &mut progress, None).await?;
+    }
+    let Some(client) = client else {
+        return progress
+            .finish("checked", global.output)
+            .map(|()| Exit::Done);
+    };
+    let mut progress = Progress::new(progress.output);
+    for topic in &topics {
+        restore_topic(&client, &args, topic, &mut progress).await?;
+    }
+    if args.topics.is_empty() && !access_rules.is_empty() {
+        client
+            .admin()
+            .change_access_rules(access_rules, Vec::new())
+            .await
+            .map_err(CommandError::cluster("restore the access rules"))?;
+    }
+    progress
+        .output
+        .note("subscriptions and connectors are not restored: topics.yaml in the backup has them");
+    progress
+        .finish("restored", global.output)
+        .map(|()| Exit::Done)
 }
 
 fn loading() -> BTreeMap<String, String> {

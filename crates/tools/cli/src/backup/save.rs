@@ -15,8 +15,9 @@ use flotilla_client::{
 use super::catalog::{Catalog, FORMAT, SavedPartition, SavedTopic};
 use super::record_file::RecordWriter;
 use super::{Progress, blocking};
+use crate::context::Context;
 use crate::error::CommandError;
-use crate::{Exit, GlobalOptions, Io, manifests};
+use crate::{Exit, manifests};
 
 const POLL_MAX: usize = 4_096;
 
@@ -32,74 +33,65 @@ pub struct BackupArgs {
 /// The committed offset of each group.
 type Offsets = BTreeMap<String, Offset>;
 
-pub(crate) async fn run(
-    args: BackupArgs,
-    global: &GlobalOptions,
-    io: &mut Io,
-) -> Result<Exit, CommandError> {
-    let Io {
-        output, interrupt, ..
-    } = io;
-    let work = async {
-        let (client, began_at) = (global.connect().await?, global.now().to_rfc_3339());
-        let admin = client.admin();
-        // Offsets are read before records. After a restore, a group then repeats records and skips none.
-        let mut offsets = committed_offsets(&admin)
+pub(crate) async fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, CommandError> {
+    let Context { global, output, .. } = context;
+    let (client, began_at) = (global.connect().await?, global.now().to_rfc_3339());
+    let admin = client.admin();
+    // Offsets are read before records. After a restore, a group then repeats records and skips none.
+    let mut offsets = committed_offsets(&admin)
+        .await
+        .map_err(CommandError::cluster("read the offsets of the groups"))?;
+    let exported = admin
+        .export_manifest()
+        .await
+        .map_err(CommandError::cluster("read the configuration"))?;
+    let specs = choose(&exported.manifest.topics, &args.topics)?;
+    let access_rules = admin
+        .list_access_rules()
+        .await
+        .map_err(CommandError::cluster("read the access rules"))?;
+    begin(&args.directory, &exported)?;
+    let (mut progress, mut topics) = (Progress::new(output), Vec::new());
+    for (number, spec) in specs.into_iter().enumerate() {
+        let schemas = admin
+            .list_schemas(&spec.name)
             .await
-            .map_err(CommandError::cluster("read the offsets of the groups"))?;
-        let exported = admin
-            .export_manifest()
-            .await
-            .map_err(CommandError::cluster("read the configuration"))?;
-        let specs = choose(&exported.manifest.topics, &args.topics)?;
-        let access_rules = admin
-            .list_access_rules()
-            .await
-            .map_err(CommandError::cluster("read the access rules"))?;
-        begin(&args.directory, &exported)?;
-        let (mut progress, mut topics) = (Progress::new(output), Vec::new());
-        for (number, spec) in specs.into_iter().enumerate() {
-            let schemas = admin
-                .list_schemas(&spec.name)
-                .await
-                .map_err(CommandError::cluster(format!(
-                    "read the schemas of topic {}",
-                    spec.name
-                )))?;
-            let mut topic = SavedTopic {
-                name: spec.name.to_string(),
-                number,
-                replication_factor: spec.replication_factor,
-                config: spec.config.clone(),
-                schemas: schemas.into_iter().map(|version| version.schema).collect(),
-                partitions: Vec::new(),
-            };
-            for index in 0..spec.partitions.unwrap_or(1) {
-                let name = PartitionName::new(spec.name.clone(), PartitionIndex::new(index));
-                let (offsets, path) = (
-                    offsets.remove(&name).unwrap_or_default(),
-                    topic.file(&args.directory, index),
-                );
-                topic
-                    .partitions
-                    .push(save_partition(&client, (&name, &offsets), &path, &mut progress).await?);
-            }
-            topics.push(topic);
-            progress.topics += 1;
+            .map_err(CommandError::cluster(format!(
+                "read the schemas of topic {}",
+                spec.name
+            )))?;
+        let mut topic = SavedTopic {
+            name: spec.name.to_string(),
+            number,
+            replication_factor: spec.replication_factor,
+            config: spec.config.clone(),
+            schemas: schemas.into_iter().map(|version| version.schema).collect(),
+            partitions: Vec::new(),
+        };
+        for index in 0..spec.partitions.unwrap_or(1) {
+            let name = PartitionName::new(spec.name.clone(), PartitionIndex::new(index));
+            let (offsets, path) = (
+                offsets.remove(&name).unwrap_or_default(),
+                topic.file(&args.directory, index),
+            );
+            topic
+                .partitions
+                .push(save_partition(&client, &name, &offsets, &path, &mut progress).await?);
         }
-        Catalog {
-            format: FORMAT,
-            cluster_id: exported.cluster_id,
-            began_at,
-            topics,
-            access_rules,
-        }
-        .write(&args.directory)?;
-        progress.output.note("a backup has no scheduled messages, messages of services, progress of subscriptions and connectors, keys or secrets");
-        progress.finish("saved", global.output)?;
-        Ok(Exit::Done)
-    };
-    interrupt.unless_raised(work).await
+        topics.push(topic);
+        progress.topics += 1;
+    }
+    Catalog {
+        format: FORMAT,
+        cluster_id: exported.cluster_id,
+        began_at,
+        topics,
+        access_rules,
+    }
+    .write(&args.directory)?;
+    progress.output.note("a backup has no scheduled messages, messages of services, progress of subscriptions and connectors, keys or secrets");
+    progress.finish("saved", global.output)?;
+    Ok(Exit::Done)
 }
 
 fn choose<'a>(
@@ -153,7 +145,8 @@ async fn committed_offsets(admin: &Admin) -> Result<HashMap<PartitionName, Offse
 
 async fn save_partition(
     client: &Client,
-    (name, offsets): (&PartitionName, &Offsets),
+    name: &PartitionName,
+    offsets: &Offsets,
     path: &Path,
     progress: &mut Progress<'_>,
 ) -> Result<SavedPartition, CommandError> {

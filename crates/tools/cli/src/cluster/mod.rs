@@ -6,12 +6,13 @@ mod status;
 
 use clap::{Args, Subcommand};
 use flotilla_client::{Client, NodeId, PartitionIndex, PlacementGoal, TopicName};
-use placement::{AddNodeArgs, DrainArgs, RebalanceArgs, ReplaceArgs};
 
+use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::values::{parse_node, parse_partition};
-use crate::{Exit, GlobalOptions, Io, Output};
+use crate::{Exit, Output};
+use placement::{AddNodeArgs, DrainArgs, RebalanceArgs, ReplaceArgs};
 use status::Status;
 
 #[derive(Clone, Debug, Subcommand)]
@@ -55,47 +56,43 @@ pub struct TransferLeaderArgs {
 
 pub(crate) async fn run(
     command: ClusterCommand,
-    global: &GlobalOptions,
-    io: &mut Io,
+    context: Context<'_>,
 ) -> Result<Exit, CommandError> {
-    let Io {
+    let Context {
+        global,
         output,
-        interrupt,
         user,
         ..
-    } = io;
-    let work = async {
-        let client = global.connect().await?;
-        let (goal, change) = match command {
-            ClusterCommand::Status(args) => {
-                return status(args, &client, global.output, output).await;
+    } = context;
+    let client = global.connect().await?;
+    let (goal, change) = match command {
+        ClusterCommand::Status(args) => {
+            return status(args, &client, global.output, output).await;
+        }
+        ClusterCommand::TransferLeader(args) => {
+            return transfer_leader(args, &client, global.output, output).await;
+        }
+        ClusterCommand::AddNode(args) => (PlacementGoal::AddNode(args.node), args.change),
+        ClusterCommand::Drain(args) => {
+            if args.cancel {
+                (PlacementGoal::CancelDrain(args.node), args.change)
+            } else {
+                (PlacementGoal::DrainNode(args.node), args.change)
             }
-            ClusterCommand::TransferLeader(args) => {
-                return transfer_leader(args, &client, global.output, output).await;
-            }
-            ClusterCommand::AddNode(args) => (PlacementGoal::AddNode(args.node), args.change),
-            ClusterCommand::Drain(args) => {
-                if args.cancel {
-                    (PlacementGoal::CancelDrain(args.node), args.change)
-                } else {
-                    (PlacementGoal::DrainNode(args.node), args.change)
-                }
-            }
-            ClusterCommand::Replace(args) => {
-                let ReplaceArgs {
-                    node,
-                    with,
-                    force,
-                    change,
-                } = args;
-                (PlacementGoal::ReplaceNode { node, with, force }, change)
-            }
-            ClusterCommand::Rebalance(args) => (PlacementGoal::Rebalance, args.change),
-        };
-        let people = (output, user.as_deref_mut());
-        placement::change(goal, &change, &client.admin(), global.output, people).await
+        }
+        ClusterCommand::Replace(args) => {
+            let ReplaceArgs {
+                node,
+                with,
+                force,
+                change,
+            } = args;
+            (PlacementGoal::ReplaceNode { node, with, force }, change)
+        }
+        ClusterCommand::Rebalance(args) => (PlacementGoal::Rebalance, args.change),
     };
-    interrupt.unless_raised(work).await
+    let (admin, user) = (client.admin(), user.as_deref_mut());
+    placement::change(goal, &change, &admin, global.output, output, user).await
 }
 
 async fn status(

@@ -111,7 +111,8 @@ pub(super) async fn change(
     args: &ChangeArgs,
     admin: &Admin,
     format: OutputFormat,
-    (output, user): (&mut Output, Option<&mut (dyn Ask + 'static)>),
+    output: &mut Output,
+    user: Option<&mut (dyn Ask + 'static)>,
 ) -> Result<Exit, CommandError> {
     let look = PlacementOptions {
         dry_run: true,
@@ -127,7 +128,7 @@ pub(super) async fn change(
             // The plan comes before the question.
             output.flush()?;
         }
-        if !args.yes && !is_confirmed(goal, &plan, format, (&mut *output, user)).await? {
+        if !args.yes && !is_confirmed(goal, &plan, format, output, user).await? {
             output.note("nothing was changed");
             return Ok(Exit::Failed);
         }
@@ -170,7 +171,8 @@ async fn is_confirmed(
     goal: PlacementGoal,
     plan: &PlacementChange,
     format: OutputFormat,
-    (output, user): (&mut Output, Option<&mut (dyn Ask + 'static)>),
+    output: &mut Output,
+    user: Option<&mut (dyn Ask + 'static)>,
 ) -> Result<bool, CommandError> {
     let mut prompt = Prompt::new(user, output);
     if !prompt.has_user() {

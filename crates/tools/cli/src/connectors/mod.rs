@@ -12,110 +12,107 @@ use flotilla_client::admin::{
 };
 use flotilla_client::{Admin, WorkName};
 
-pub(crate) use arguments::ConnectorCommand;
-use arguments::{AlterArgs, CreateArgs, DeleteArgs};
-pub(crate) use variables::with_variables;
-
+use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::{Ask, prompt};
 use crate::topics::pairs;
-use crate::{Exit, GlobalOptions, Io, Output};
+use crate::{Exit, GlobalOptions, Output};
+use arguments::{AlterArgs, CreateArgs, DeleteArgs};
+
+pub(crate) use arguments::ConnectorCommand;
+pub(crate) use variables::with_variables;
 
 #[expect(clippy::too_many_lines, reason = "one arm for each command")]
 pub(crate) async fn run(
     command: ConnectorCommand,
-    global: &GlobalOptions,
-    io: &mut Io,
+    context: Context<'_>,
 ) -> Result<Exit, CommandError> {
-    let Io {
-        output,
-        interrupt,
-        user,
+    let Context {
+        global,
         input,
-        ..
-    } = io;
+        output,
+        user,
+    } = context;
     let format = global.output;
-    let work = async {
-        match command {
-            ConnectorCommand::Create(args) => {
-                create(*args, global, input, (user, output)).await?;
-            }
-            ConnectorCommand::List => {
-                let connectors = global.admin().await?.list_connectors().await;
-                let connectors = connectors.map_err(CommandError::cluster("list connectors"))?;
-                render::list(&connectors, format, output)?;
-            }
-            ConnectorCommand::Status(args) => {
-                let described = global.admin().await?.describe_connector(&args.name).await;
-                let doing = format!("describe connector {}", args.name);
-                render::connector(
-                    &described.map_err(CommandError::cluster(doing))?,
-                    format,
-                    output,
-                )?;
-            }
-            ConnectorCommand::Alter(args) => {
-                alter(args, &global.admin().await?, format, output).await?
-            }
-            ConnectorCommand::Pause(args) => {
-                set_paused(&args.name, true, &global.admin().await?, format, output).await?;
-            }
-            ConnectorCommand::Resume(args) => {
-                set_paused(&args.name, false, &global.admin().await?, format, output).await?;
-            }
-            ConnectorCommand::Restart(args) => {
-                request(
-                    &args.name,
-                    &ConnectorRequest::Restart,
-                    &global.admin().await?,
-                )
-                .await?;
-                render::done(&args.name, "restarting", format, output)?;
-            }
-            ConnectorCommand::Resnapshot(args) => {
-                let tables = ConnectorRequest::CopyAgain {
-                    tables: args.tables,
-                };
-                request(&args.name, &tables, &global.admin().await?).await?;
-                render::done(&args.name, "the tables are copied again", format, output)?;
-            }
-            ConnectorCommand::Doctor(args) => {
-                let findings = global.admin().await?.diagnose_connector(&args.name).await;
-                let findings = findings.map_err(CommandError::cluster(format!(
-                    "diagnose connector {}",
-                    args.name
-                )))?;
-                render::findings(&findings, format, output)?;
-                if findings
-                    .iter()
-                    .any(|finding| finding.level == FindingLevel::Error)
-                {
-                    return Ok(Exit::Failed);
-                }
-            }
-            ConnectorCommand::Delete(args) => {
-                let question = format!(
-                    "Delete connector {} and its replication slot (y/n)",
-                    args.name
-                );
-                let prompt = prompt(user, output, "");
-                if !args.confirmation.is_given(&question, prompt).await? {
-                    return Ok(Exit::Failed);
-                }
-                delete(&args, &global.admin().await?, format, output).await?;
+    match command {
+        ConnectorCommand::Create(args) => {
+            create(*args, global, input, user, output).await?;
+        }
+        ConnectorCommand::List => {
+            let connectors = global.admin().await?.list_connectors().await;
+            let connectors = connectors.map_err(CommandError::cluster("list connectors"))?;
+            render::list(&connectors, format, output)?;
+        }
+        ConnectorCommand::Status(args) => {
+            let described = global.admin().await?.describe_connector(&args.name).await;
+            let doing = format!("describe connector {}", args.name);
+            render::connector(
+                &described.map_err(CommandError::cluster(doing))?,
+                format,
+                output,
+            )?;
+        }
+        ConnectorCommand::Alter(args) => {
+            alter(args, &global.admin().await?, format, output).await?
+        }
+        ConnectorCommand::Pause(args) => {
+            set_paused(&args.name, true, &global.admin().await?, format, output).await?;
+        }
+        ConnectorCommand::Resume(args) => {
+            set_paused(&args.name, false, &global.admin().await?, format, output).await?;
+        }
+        ConnectorCommand::Restart(args) => {
+            request(
+                &args.name,
+                &ConnectorRequest::Restart,
+                &global.admin().await?,
+            )
+            .await?;
+            render::done(&args.name, "restarting", format, output)?;
+        }
+        ConnectorCommand::Resnapshot(args) => {
+            let tables = ConnectorRequest::CopyAgain {
+                tables: args.tables,
+            };
+            request(&args.name, &tables, &global.admin().await?).await?;
+            render::done(&args.name, "the tables are copied again", format, output)?;
+        }
+        ConnectorCommand::Doctor(args) => {
+            let findings = global.admin().await?.diagnose_connector(&args.name).await;
+            let findings = findings.map_err(CommandError::cluster(format!(
+                "diagnose connector {}",
+                args.name
+            )))?;
+            render::findings(&findings, format, output)?;
+            if findings
+                .iter()
+                .any(|finding| finding.level == FindingLevel::Error)
+            {
+                return Ok(Exit::Failed);
             }
         }
-        Ok(Exit::Done)
-    };
-    interrupt.unless_raised(work).await
+        ConnectorCommand::Delete(args) => {
+            let question = format!(
+                "Delete connector {} and its replication slot (y/n)",
+                args.name
+            );
+            let prompt = prompt(user, output, "");
+            if !args.confirmation.is_given(&question, prompt).await? {
+                return Ok(Exit::Failed);
+            }
+            delete(&args, &global.admin().await?, format, output).await?;
+        }
+    }
+    Ok(Exit::Done)
 }
 
 async fn create(
     args: CreateArgs,
     global: &GlobalOptions,
     input: &mut Box<dyn Read + Send>,
-    (user, output): (&mut Option<Box<dyn Ask>>, &mut Output),
+    user: &mut Option<Box<dyn Ask>>,
+    output: &mut Output,
 ) -> Result<(), CommandError> {
     let usage = "flotilla connector create <NAME> --database <URL> [OPTIONS]";
     let (is_dry_run, format) = (args.dry_run, global.output);

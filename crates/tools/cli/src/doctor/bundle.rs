@@ -13,8 +13,9 @@ use serde_json::{Value, json};
 
 use super::examine;
 use super::render::findings_json;
+use crate::Exit;
+use crate::context::Context;
 use crate::error::CommandError;
-use crate::{Exit, GlobalOptions, Io};
 
 #[derive(Args, Clone, Debug)]
 pub struct BundleArgs {
@@ -23,51 +24,42 @@ pub struct BundleArgs {
     file: Option<PathBuf>,
 }
 
-pub(crate) async fn write(
-    args: BundleArgs,
-    global: &GlobalOptions,
-    io: &mut Io,
-) -> Result<Exit, CommandError> {
-    let Io {
-        output, interrupt, ..
-    } = io;
-    let work = async {
-        let admin = global.admin().await?;
-        let examination = examine(&admin, admin.describe_nodes_with_metrics(), global).await?;
-        let survey = &examination.survey;
-        let topics = admin
-            .describe_topics(&[])
-            .await
-            .unwrap_or_default()
-            .into_iter();
-        let configs =
-            topics.filter_map(|(name, topic)| Some((name.to_string(), json!(topic.ok()?.config))));
-        let bundle = json!({
-            "taken_at": survey.taken_at.to_rfc_3339(),
-            "version": env!("CARGO_PKG_VERSION"),
-            "cluster_id": survey.cluster.cluster_id.to_string(),
-            "metadata_leader": survey.cluster.metadata_leader.map(|leader| leader.node.get()),
-            "findings": findings_json(&examination.findings()),
-            "nodes": examination.nodes.iter().flatten().map(node).collect::<Vec<_>>(),
-            "topic_configs": configs.collect::<serde_json::Map<_, _>>(),
-            "partitions": partitions(survey),
-        });
-        let path = args.file.unwrap_or_else(|| {
-            format!(
-                "flotilla-support-{}.json",
-                survey.taken_at.as_millis() / 1_000
-            )
-            .into()
-        });
-        let name = path.display().to_string();
-        let written = File::create_new(&path)
-            .and_then(|mut file| file.write_all(format!("{bundle:#}\n").as_bytes()));
-        written.map_err(CommandError::cannot_create(&path))?;
-        output.note("the file has names, addresses and error messages, but no records and no logs: read it before you share it");
-        output.result("file", &name, "written", global.output)?;
-        Ok(Exit::Done)
-    };
-    interrupt.unless_raised(work).await
+pub(crate) async fn write(args: BundleArgs, context: Context<'_>) -> Result<Exit, CommandError> {
+    let Context { global, output, .. } = context;
+    let admin = global.admin().await?;
+    let examination = examine(&admin, admin.describe_nodes_with_metrics(), global).await?;
+    let survey = &examination.survey;
+    let topics = admin
+        .describe_topics(&[])
+        .await
+        .unwrap_or_default()
+        .into_iter();
+    let configs =
+        topics.filter_map(|(name, topic)| Some((name.to_string(), json!(topic.ok()?.config))));
+    let bundle = json!({
+        "taken_at": survey.taken_at.to_rfc_3339(),
+        "version": env!("CARGO_PKG_VERSION"),
+        "cluster_id": survey.cluster.cluster_id.to_string(),
+        "metadata_leader": survey.cluster.metadata_leader.map(|leader| leader.node.get()),
+        "findings": findings_json(&examination.findings()),
+        "nodes": examination.nodes.iter().flatten().map(node).collect::<Vec<_>>(),
+        "topic_configs": configs.collect::<serde_json::Map<_, _>>(),
+        "partitions": partitions(survey),
+    });
+    let path = args.file.unwrap_or_else(|| {
+        format!(
+            "flotilla-support-{}.json",
+            survey.taken_at.as_millis() / 1_000
+        )
+        .into()
+    });
+    let name = path.display().to_string();
+    let written = File::create_new(&path)
+        .and_then(|mut file| file.write_all(format!("{bundle:#}\n").as_bytes()));
+    written.map_err(CommandError::cannot_create(&path))?;
+    output.note("the file has names, addresses and error messages, but no records and no logs: read it before you share it");
+    output.result("file", &name, "written", global.output)?;
+    Ok(Exit::Done)
 }
 
 fn node(report: &NodeReport) -> Value {

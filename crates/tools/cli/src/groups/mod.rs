@@ -6,42 +6,36 @@ mod reset;
 
 use flotilla_client::Admin;
 
-pub(crate) use arguments::GroupCommand;
-use arguments::{DeleteArgs, DescribeArgs};
-
+use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;
-use crate::{Exit, GlobalOptions, Io, Output};
+use crate::{Exit, Output};
+use arguments::{DeleteArgs, DescribeArgs};
 
-pub(crate) async fn run(
-    command: GroupCommand,
-    global: &GlobalOptions,
-    io: &mut Io,
-) -> Result<Exit, CommandError> {
-    let Io {
+pub(crate) use arguments::GroupCommand;
+
+pub(crate) async fn run(command: GroupCommand, context: Context<'_>) -> Result<Exit, CommandError> {
+    let Context {
+        global,
         output,
-        interrupt,
         user,
         ..
-    } = io;
-    let work = async {
-        let admin = global.connect().await?.admin();
-        match command {
-            GroupCommand::List => list(&admin, global.output, output).await,
-            GroupCommand::Describe(args) => describe(args, &admin, global.output, output).await,
-            GroupCommand::Delete(args) => {
-                let question = format!("Delete group {} with its offsets (y/n)", args.group);
-                let prompt = Prompt::new(user.as_deref_mut(), output);
-                if !args.confirmation.is_given(&question, prompt).await? {
-                    return Ok(Exit::Failed);
-                }
-                delete(args, &admin, global.output, output).await
+    } = context;
+    let admin = global.admin().await?;
+    match command {
+        GroupCommand::List => list(&admin, global.output, output).await,
+        GroupCommand::Describe(args) => describe(args, &admin, global.output, output).await,
+        GroupCommand::Delete(args) => {
+            let question = format!("Delete group {} with its offsets (y/n)", args.group);
+            let prompt = Prompt::new(user.as_deref_mut(), output);
+            if !args.confirmation.is_given(&question, prompt).await? {
+                return Ok(Exit::Failed);
             }
-            GroupCommand::Reset(args) => reset::reset(args, &admin, global, output).await,
+            delete(args, &admin, global.output, output).await
         }
-    };
-    interrupt.unless_raised(work).await
+        GroupCommand::Reset(args) => reset::reset(args, &admin, global, output).await,
+    }
 }
 
 async fn list(

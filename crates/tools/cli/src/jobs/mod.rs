@@ -5,27 +5,19 @@ mod render;
 
 use flotilla_client::Jobs;
 
-pub(crate) use arguments::JobCommand;
-
+use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
-use crate::{Exit, GlobalOptions, Io, Output};
+use crate::{Exit, Output};
 
-pub(crate) async fn run(
-    command: JobCommand,
-    global: &GlobalOptions,
-    io: &mut Io,
-) -> Result<Exit, CommandError> {
-    let Io {
-        output, interrupt, ..
-    } = io;
-    let work = async {
-        let jobs = global.connect().await?.jobs();
-        match command {
-            JobCommand::List => list(&jobs, global.output, output).await,
-        }
-    };
-    interrupt.unless_raised(work).await
+pub(crate) use arguments::JobCommand;
+
+pub(crate) async fn run(command: JobCommand, context: Context<'_>) -> Result<Exit, CommandError> {
+    let Context { global, output, .. } = context;
+    let jobs = global.connect().await?.jobs();
+    match command {
+        JobCommand::List => list(&jobs, global.output, output).await,
+    }
 }
 
 async fn list(

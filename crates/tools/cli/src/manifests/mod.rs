@@ -23,148 +23,126 @@ use flotilla_client::admin::WorkChange;
 use flotilla_client::{Admin, AppliedManifest, ApplyOptions, ErrorCode, Manifest, TopicChangeKind};
 use flotilla_types::ClusterId;
 
-pub use node::read_yaml;
-
-pub(crate) use arguments::{ApplyArgs, DiffArgs, ExportArgs, ValidateArgs};
-use plan::Counts;
-use topics_file::{Surroundings, TopicsFile};
-
-pub(crate) use export::write_yaml;
-
+use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::source::Source;
-use crate::{Exit, GlobalOptions, Io, Output, later_settings};
+use crate::{Exit, Output, later_settings};
+use plan::Counts;
+use topics_file::{Surroundings, TopicsFile};
+
+pub use node::read_yaml;
+
+pub(crate) use arguments::{ApplyArgs, DiffArgs, ExportArgs, ValidateArgs};
+
+pub(crate) use export::write_yaml;
 
 /// Maximum number of topics, of subscriptions and of connectors that a question names.
 const NAMES_SHOWN_MAX: usize = 5;
 
-pub(crate) async fn apply(
-    args: ApplyArgs,
-    global: &GlobalOptions,
-    io: &mut Io,
-) -> Result<Exit, CommandError> {
-    let Io {
+pub(crate) async fn apply(args: ApplyArgs, context: Context<'_>) -> Result<Exit, CommandError> {
+    let Context {
+        global,
         input,
         output,
-        interrupt,
         user,
-    } = io;
+    } = context;
     let format = global.output;
-    let work = async {
-        let mut file = read(&args.file, input, format, output).await?;
-        let admin = global.admin().await?;
-        let look = ApplyOptions {
-            if_etag: args.if_etag.clone(),
-            ..to_look(&file, args.prune)
-        };
-        let plan = ask_cluster(&mut file, &look, &args.file, &admin, output).await?;
-        if args.dry_run || !Counts::of(&plan).has_changes() {
-            show(&plan, !args.dry_run, format, output)?;
-            return Ok(Exit::Done);
-        }
-        if format == OutputFormat::Table {
-            plan::print(&plan, output)?;
-            // The plan comes before the question.
-            output.flush()?;
-        }
-        if Counts::of(&plan).deleted > 0 && !args.yes {
-            let mut prompt = Prompt::new(user.as_deref_mut(), output);
-            if !prompt.has_user() {
-                if format == OutputFormat::Json {
-                    output.json(&plan::to_json(&plan, false))?;
-                    output.flush()?;
-                }
-                let message = "nothing was changed: confirm the deletion with --yes";
-                return Err(CommandError::usage(message));
-            }
-            if !prompt.confirm(&deletion_question(&plan)).await? {
-                output.note("nothing was changed");
-                return Ok(Exit::Failed);
-            }
-        }
-        let change = ApplyOptions {
-            dry_run: false,
-            if_etag: Some(plan.etag),
-            ..look
-        };
-        let applied = ask_cluster(&mut file, &change, &args.file, &admin, output).await?;
-        match format {
-            OutputFormat::Table => plan::print_done(&applied, output)?,
-            OutputFormat::Json => output.json(&plan::to_json(&applied, true))?,
-        }
-        Ok(Exit::Done)
+    let mut file = read(&args.file, input, format, output).await?;
+    let admin = global.admin().await?;
+    let look = ApplyOptions {
+        if_etag: args.if_etag.clone(),
+        ..to_look(&file, args.prune)
     };
-    interrupt.unless_raised(work).await
+    let plan = ask_cluster(&mut file, &look, &args.file, &admin, output).await?;
+    if args.dry_run || !Counts::of(&plan).has_changes() {
+        show(&plan, !args.dry_run, format, output)?;
+        return Ok(Exit::Done);
+    }
+    if format == OutputFormat::Table {
+        plan::print(&plan, output)?;
+        // The plan comes before the question.
+        output.flush()?;
+    }
+    if Counts::of(&plan).deleted > 0 && !args.yes {
+        let mut prompt = Prompt::new(user.as_deref_mut(), output);
+        if !prompt.has_user() {
+            if format == OutputFormat::Json {
+                output.json(&plan::to_json(&plan, false))?;
+                output.flush()?;
+            }
+            let message = "nothing was changed: confirm the deletion with --yes";
+            return Err(CommandError::usage(message));
+        }
+        if !prompt.confirm(&deletion_question(&plan)).await? {
+            output.note("nothing was changed");
+            return Ok(Exit::Failed);
+        }
+    }
+    let change = ApplyOptions {
+        dry_run: false,
+        if_etag: Some(plan.etag),
+        ..look
+    };
+    let applied = ask_cluster(&mut file, &change, &args.file, &admin, output).await?;
+    match format {
+        OutputFormat::Table => plan::print_done(&applied, output)?,
+        OutputFormat::Json => output.json(&plan::to_json(&applied, true))?,
+    }
+    Ok(Exit::Done)
 }
 
-pub(crate) async fn diff(
-    args: DiffArgs,
-    global: &GlobalOptions,
-    io: &mut Io,
-) -> Result<Exit, CommandError> {
-    let Io {
+pub(crate) async fn diff(args: DiffArgs, context: Context<'_>) -> Result<Exit, CommandError> {
+    let Context {
+        global,
         input,
         output,
-        interrupt,
         ..
-    } = io;
-    let work = async {
-        let mut file = read(&args.file, input, global.output, output).await?;
-        let admin = global.admin().await?;
-        let look = to_look(&file, args.prune);
-        let plan = ask_cluster(&mut file, &look, &args.file, &admin, output).await?;
-        show(&plan, false, global.output, output)?;
-        Ok(if args.exit_code && Counts::of(&plan).has_changes() {
-            Exit::Different
-        } else {
-            Exit::Done
-        })
-    };
-    interrupt.unless_raised(work).await
+    } = context;
+    let mut file = read(&args.file, input, global.output, output).await?;
+    let admin = global.admin().await?;
+    let look = to_look(&file, args.prune);
+    let plan = ask_cluster(&mut file, &look, &args.file, &admin, output).await?;
+    show(&plan, false, global.output, output)?;
+    Ok(if args.exit_code && Counts::of(&plan).has_changes() {
+        Exit::Different
+    } else {
+        Exit::Done
+    })
 }
 
-pub(crate) async fn export(
-    args: ExportArgs,
-    global: &GlobalOptions,
-    io: &mut Io,
-) -> Result<Exit, CommandError> {
-    let Io {
-        output, interrupt, ..
-    } = io;
-    let work = async {
-        let admin = global.admin().await?;
-        let exported = admin
-            .export_manifest()
-            .await
-            .map_err(CommandError::cluster("export the topics"))?;
-        let text = export::write(&exported, global.output);
-        if export::has_secrets(&exported.manifest) {
-            output.note(export::SECRETS_NOTE);
-        }
-        let Some(path) = args.file else {
-            output.data(text.as_bytes())?;
-            return Ok(Exit::Done);
-        };
-        export::save(&path, &text, args.force)?;
-        let (manifest, path) = (&exported.manifest, path.display());
-        match global.output {
-            OutputFormat::Table => {
-                let contents = contents(manifest);
-                output.line(format_args!("exported {contents} to {path}"))?
-            }
-            OutputFormat::Json => output.json(&serde_json::json!({
-                "file": path.to_string(),
-                "topics": manifest.topics.len(),
-                "subscriptions": manifest.subscriptions.iter().flatten().count(),
-                "connectors": manifest.connectors.iter().flatten().count(),
-                "etag": exported.etag,
-            }))?,
-        }
-        Ok(Exit::Done)
+pub(crate) async fn export(args: ExportArgs, context: Context<'_>) -> Result<Exit, CommandError> {
+    let Context { global, output, .. } = context;
+    let admin = global.admin().await?;
+    let exported = admin
+        .export_manifest()
+        .await
+        .map_err(CommandError::cluster("export the topics"))?;
+    let text = export::write(&exported, global.output);
+    if export::has_secrets(&exported.manifest) {
+        output.note(export::SECRETS_NOTE);
+    }
+    let Some(path) = args.file else {
+        output.data(text.as_bytes())?;
+        return Ok(Exit::Done);
     };
-    interrupt.unless_raised(work).await
+    export::save(&path, &text, args.force)?;
+    let (manifest, path) = (&exported.manifest, path.display());
+    match global.output {
+        OutputFormat::Table => {
+            let contents = contents(manifest);
+            output.line(format_args!("exported {contents} to {path}"))?
+        }
+        OutputFormat::Json => output.json(&serde_json::json!({
+            "file": path.to_string(),
+            "topics": manifest.topics.len(),
+            "subscriptions": manifest.subscriptions.iter().flatten().count(),
+            "connectors": manifest.connectors.iter().flatten().count(),
+            "etag": exported.etag,
+        }))?,
+    }
+    Ok(Exit::Done)
 }
 
 /// Options for a dry run.
@@ -180,46 +158,42 @@ fn to_look(file: &TopicsFile, prune: bool) -> ApplyOptions {
 /// Checks the file without a cluster, and names the checks that need one.
 pub(crate) async fn validate(
     args: ValidateArgs,
-    global: &GlobalOptions,
-    io: &mut Io,
+    context: Context<'_>,
 ) -> Result<Exit, CommandError> {
-    let Io {
+    let Context {
+        global,
         input,
         output,
-        interrupt,
         ..
-    } = io;
-    let work = async {
-        let file = read(&args.file, input, global.output, output).await?;
-        let manifest = file.manifest;
-        let contents = contents(&manifest);
-        match global.output {
-            OutputFormat::Table => {
-                output.line(format_args!("{}: {contents} are valid", args.file))?;
-                output.note(
-                    "not checked: compatibility with existing schemas, and the number of nodes; \
+    } = context;
+    let file = read(&args.file, input, global.output, output).await?;
+    let manifest = file.manifest;
+    let contents = contents(&manifest);
+    match global.output {
+        OutputFormat::Table => {
+            output.line(format_args!("{}: {contents} are valid", args.file))?;
+            output.note(
+                "not checked: compatibility with existing schemas, and the number of nodes; \
                      `diff` checks them in the cluster",
-                );
-            }
-            OutputFormat::Json => {
-                let topics = manifest.topics.iter().map(|topic| topic.name.as_str());
-                let subscriptions = manifest.subscriptions.iter().flatten();
-                let subscriptions = subscriptions.map(|subscription| subscription.name.as_str());
-                let connectors = manifest.connectors.iter().flatten();
-                let connectors = connectors.map(|connector| connector.name.as_str());
-                output.json(&serde_json::json!({
-                    "file": args.file.to_string(),
-                    "valid": true,
-                    "topics": topics.collect::<Vec<_>>(),
-                    "subscriptions": subscriptions.collect::<Vec<_>>(),
-                    "connectors": connectors.collect::<Vec<_>>(),
-                    "not_checked": ["schema_compatibility", "placement"],
-                }))?;
-            }
+            );
         }
-        Ok(Exit::Done)
-    };
-    interrupt.unless_raised(work).await
+        OutputFormat::Json => {
+            let topics = manifest.topics.iter().map(|topic| topic.name.as_str());
+            let subscriptions = manifest.subscriptions.iter().flatten();
+            let subscriptions = subscriptions.map(|subscription| subscription.name.as_str());
+            let connectors = manifest.connectors.iter().flatten();
+            let connectors = connectors.map(|connector| connector.name.as_str());
+            output.json(&serde_json::json!({
+                "file": args.file.to_string(),
+                "valid": true,
+                "topics": topics.collect::<Vec<_>>(),
+                "subscriptions": subscriptions.collect::<Vec<_>>(),
+                "connectors": connectors.collect::<Vec<_>>(),
+                "not_checked": ["schema_compatibility", "placement"],
+            }))?;
+        }
+    }
+    Ok(Exit::Done)
 }
 
 /// Reads a topics file. All errors are reported, the last one as the returned failure.

@@ -5,35 +5,30 @@ mod render;
 
 use flotilla_client::{Client, ProducerRecord, Publication, TopicName};
 
-pub(crate) use arguments::ScheduledCommand;
+use crate::context::Context;
+use crate::error::CommandError;
+use crate::{Exit, GlobalOptions, Output};
 use arguments::{CancelArgs, PublishArgs};
 
-use crate::error::CommandError;
-use crate::{Exit, GlobalOptions, Io, Output};
+pub(crate) use arguments::ScheduledCommand;
 
 pub(crate) async fn run(
     command: ScheduledCommand,
-    global: &GlobalOptions,
-    io: &mut Io,
+    context: Context<'_>,
 ) -> Result<Exit, CommandError> {
-    let Io {
-        output, interrupt, ..
-    } = io;
-    let work = async {
-        let client = global.connect().await?;
-        match command {
-            ScheduledCommand::Publish(args) => publish(args, &client, global, output).await,
-            ScheduledCommand::List(args) => {
-                let admin = client.admin();
-                let listed = admin.list_scheduled(args.topic.as_ref(), args.limit).await;
-                let listed = listed.map_err(CommandError::cluster("list scheduled messages"))?;
-                render::list(&listed, global.output, output)?;
-                Ok(Exit::Done)
-            }
-            ScheduledCommand::Cancel(args) => cancel(args, &client, global, output).await,
+    let Context { global, output, .. } = context;
+    let client = global.connect().await?;
+    match command {
+        ScheduledCommand::Publish(args) => publish(args, &client, global, output).await,
+        ScheduledCommand::List(args) => {
+            let admin = client.admin();
+            let listed = admin.list_scheduled(args.topic.as_ref(), args.limit).await;
+            let listed = listed.map_err(CommandError::cluster("list scheduled messages"))?;
+            render::list(&listed, global.output, output)?;
+            Ok(Exit::Done)
         }
-    };
-    interrupt.unless_raised(work).await
+        ScheduledCommand::Cancel(args) => cancel(args, &client, global, output).await,
+    }
 }
 
 async fn publish(

@@ -8,14 +8,15 @@ use std::path::Path;
 use flotilla_client::{Admin, ApiError, ErrorCode, SchemaVersion, TopicName};
 use flotilla_schema::Schema;
 
-pub(crate) use arguments::SchemaCommand;
-use arguments::{GivenSchema, ListArgs};
-
+use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::source::Source;
-use crate::{Exit, GlobalOptions, Io, Output};
+use crate::{Exit, Output};
+use arguments::{GivenSchema, ListArgs};
+
+pub(crate) use arguments::SchemaCommand;
 
 const USAGE: &str = "flotilla schema create|update|check <TOPIC> --file <FILE> [OPTIONS]";
 const HAS_ONE: &str = "the topic already has a schema: `schema update` adds a new version";
@@ -24,35 +25,31 @@ const HAS_ANOTHER: &str = "another client has just added a version: see `schema 
 
 pub(crate) async fn run(
     command: SchemaCommand,
-    global: &GlobalOptions,
-    io: &mut Io,
+    context: Context<'_>,
 ) -> Result<Exit, CommandError> {
-    let Io {
+    let Context {
+        global,
         input,
         output,
-        interrupt,
         user,
-    } = io;
+    } = context;
     let format = global.output;
-    let work = async {
-        let prompt = Prompt::new(user.as_deref_mut(), output).with_usage(USAGE);
-        match command {
-            SchemaCommand::Create(given) => {
-                let (topic, schema) = complete(given, prompt, input).await?;
-                create(&topic, &schema, &global.admin().await?, format, output).await
-            }
-            SchemaCommand::Update(given) => {
-                let (topic, schema) = complete(given, prompt, input).await?;
-                update(&topic, &schema, &global.admin().await?, format, output).await
-            }
-            SchemaCommand::Check(given) => {
-                let (topic, schema) = complete(given, prompt, input).await?;
-                check(&topic, &schema, &global.admin().await?, format, output).await
-            }
-            SchemaCommand::List(args) => list(args, &global.admin().await?, format, output).await,
+    let prompt = Prompt::new(user.as_deref_mut(), output).with_usage(USAGE);
+    match command {
+        SchemaCommand::Create(given) => {
+            let (topic, schema) = complete(given, prompt, input).await?;
+            create(&topic, &schema, &global.admin().await?, format, output).await
         }
-    };
-    interrupt.unless_raised(work).await
+        SchemaCommand::Update(given) => {
+            let (topic, schema) = complete(given, prompt, input).await?;
+            update(&topic, &schema, &global.admin().await?, format, output).await
+        }
+        SchemaCommand::Check(given) => {
+            let (topic, schema) = complete(given, prompt, input).await?;
+            check(&topic, &schema, &global.admin().await?, format, output).await
+        }
+        SchemaCommand::List(args) => list(args, &global.admin().await?, format, output).await,
+    }
 }
 
 /// Prompts for missing arguments and reads the schema. An invalid schema is refused before connecting to the cluster.

@@ -8,52 +8,49 @@ use std::time::Duration;
 
 use flotilla_client::{Client, ErrorCode, ServiceHealth, ServiceQuery};
 
-pub(crate) use arguments::ServiceCommand;
-
 use self::arguments::{DeleteArgs, InfoArgs};
+use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::source::Source;
-use crate::{Exit, GlobalOptions, Io, Output};
+use crate::{Exit, Output};
+
+pub(crate) use arguments::ServiceCommand;
 
 const WAIT: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run(
     mut command: ServiceCommand,
-    global: &GlobalOptions,
-    io: &mut Io,
+    context: Context<'_>,
 ) -> Result<Exit, CommandError> {
-    let Io {
+    let Context {
+        global,
         input,
         output,
-        interrupt,
         ..
-    } = io;
-    let work = async {
-        let payload = match &mut command {
-            ServiceCommand::Send(args) => Some(&mut args.message.payload),
-            ServiceCommand::Call(args) => Some(&mut args.message.payload),
-            _ => None,
-        };
-        if let Some(payload) = payload.filter(|payload| *payload == "-") {
-            *payload = Source::Stdin.read(input).await?;
-        }
-        let (client, format) = (&global.connect().await?, global.output);
-        match command {
-            ServiceCommand::List(args) => list(client, args.watch, format, output).await,
-            ServiceCommand::Info(args) => info(client, args, format, output).await,
-            ServiceCommand::Health => health(client, format, output).await,
-            ServiceCommand::Send(args) => messages::send(client, args, format, output).await,
-            ServiceCommand::Call(args) => messages::call(client, args, format, output).await,
-            ServiceCommand::Graph(args) => messages::graph(client, &args, format, output).await,
-            ServiceCommand::Redrive(args) => {
-                messages::redrive(client, &args.service, format, output).await
-            }
-            ServiceCommand::Delete(args) => delete(client, &args, format, output).await,
-        }?;
-        Ok(Exit::Done)
+    } = context;
+    let payload = match &mut command {
+        ServiceCommand::Send(args) => Some(&mut args.message.payload),
+        ServiceCommand::Call(args) => Some(&mut args.message.payload),
+        _ => None,
     };
-    interrupt.unless_raised(work).await
+    if let Some(payload) = payload.filter(|payload| *payload == "-") {
+        *payload = Source::Stdin.read(input).await?;
+    }
+    let (client, format) = (&global.connect().await?, global.output);
+    match command {
+        ServiceCommand::List(args) => list(client, args.watch, format, output).await,
+        ServiceCommand::Info(args) => info(client, args, format, output).await,
+        ServiceCommand::Health => health(client, format, output).await,
+        ServiceCommand::Send(args) => messages::send(client, args, format, output).await,
+        ServiceCommand::Call(args) => messages::call(client, args, format, output).await,
+        ServiceCommand::Graph(args) => messages::graph(client, &args, format, output).await,
+        ServiceCommand::Redrive(args) => {
+            messages::redrive(client, &args.service, format, output).await
+        }
+        ServiceCommand::Delete(args) => delete(client, &args, format, output).await,
+    }?;
+    Ok(Exit::Done)
 }
 
 async fn list(

@@ -10,14 +10,15 @@ use std::time::Duration;
 use flotilla_client::admin::{RedriveOptions, SubscriptionDescription, SubscriptionRequest};
 use flotilla_client::{Admin, Offset, OffsetSpec, Timestamp, WorkName};
 
-pub(crate) use arguments::SubscriptionCommand;
-use arguments::{AlterArgs, DeleteArgs, RedriveArgs, RewindArgs};
-
+use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::{Prompt, prompt};
 use crate::topics::pairs;
-use crate::{Exit, GlobalOptions, Io, Output};
+use crate::{Exit, Output};
+use arguments::{AlterArgs, DeleteArgs, RedriveArgs, RewindArgs};
+
+pub(crate) use arguments::SubscriptionCommand;
 
 /// Interval at which the progress of a request is polled.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
@@ -26,103 +27,98 @@ const HOUR_MS: u64 = 3_600_000;
 #[expect(clippy::too_many_lines, reason = "one arm for each command")]
 pub(crate) async fn run(
     command: SubscriptionCommand,
-    global: &GlobalOptions,
-    io: &mut Io,
+    context: Context<'_>,
 ) -> Result<Exit, CommandError> {
-    let Io {
+    let Context {
+        global,
         output,
-        interrupt,
         user,
         ..
-    } = io;
-    let work = async {
-        let format = global.output;
-        match command {
-            SubscriptionCommand::Create(args) => {
-                let usage = "flotilla subscription create <NAME> --topic <TOPIC> --endpoint <URL> [OPTIONS]";
-                let new =
-                    create::complete(*args, prompt(user, output, usage), global.now()).await?;
-                let doing = format!("create subscription {}", new.name);
-                let created = global.admin().await?.create_subscription(new).await;
-                let created = created.map_err(CommandError::cluster(doing))?;
-                render::subscription(&created, format, output)
+    } = context;
+    let format = global.output;
+    match command {
+        SubscriptionCommand::Create(args) => {
+            let usage =
+                "flotilla subscription create <NAME> --topic <TOPIC> --endpoint <URL> [OPTIONS]";
+            let new = create::complete(*args, prompt(user, output, usage), global.now()).await?;
+            let doing = format!("create subscription {}", new.name);
+            let created = global.admin().await?.create_subscription(new).await;
+            let created = created.map_err(CommandError::cluster(doing))?;
+            render::subscription(&created, format, output)
+        }
+        SubscriptionCommand::List => {
+            let subscriptions = global.admin().await?.list_subscriptions().await;
+            let subscriptions =
+                subscriptions.map_err(CommandError::cluster("list subscriptions"))?;
+            render::list(&subscriptions, format, output)
+        }
+        SubscriptionCommand::Describe(args) => {
+            let name = named(
+                args.name,
+                prompt(user, output, "flotilla subscription describe <NAME>"),
+            )
+            .await?;
+            let described = describe(&global.admin().await?, &name).await?;
+            render::subscription(&described, format, output)
+        }
+        SubscriptionCommand::Lag(args) => {
+            let name = named(
+                args.name,
+                prompt(user, output, "flotilla subscription lag <NAME>"),
+            )
+            .await?;
+            let described = describe(&global.admin().await?, &name).await?;
+            render::lag(&described, format, output)
+        }
+        SubscriptionCommand::Alter(args) => {
+            alter(args, &global.admin().await?, format, output).await
+        }
+        SubscriptionCommand::Pause(args) => {
+            let name = named(
+                args.name,
+                prompt(user, output, "flotilla subscription pause <NAME>"),
+            )
+            .await?;
+            set_paused(&name, true, &global.admin().await?, format, output).await
+        }
+        SubscriptionCommand::Resume(args) => {
+            let name = named(
+                args.name,
+                prompt(user, output, "flotilla subscription resume <NAME>"),
+            )
+            .await?;
+            set_paused(&name, false, &global.admin().await?, format, output).await
+        }
+        SubscriptionCommand::Rewind(args) => {
+            let usage = "flotilla subscription rewind <NAME> <HOURS>";
+            let (name, request) = rewind(args, prompt(user, output, usage), global.now()).await?;
+            let number = request_of(&global.admin().await?, &name, &request).await?;
+            wait(&global.admin().await?, &name, number, output).await?;
+            render::requested(&name, "rewound", format, output)
+        }
+        SubscriptionCommand::Redrive(args) => {
+            let usage = "flotilla subscription redrive <NAME>";
+            let name = named(args.name.clone(), prompt(user, output, usage)).await?;
+            redrive(&name, &args, &global.admin().await?, format, output).await
+        }
+        SubscriptionCommand::Test(args) => {
+            let usage = "flotilla subscription test <NAME>";
+            let name = named(args.name, prompt(user, output, usage)).await?;
+            return test(&name, &global.admin().await?, format, output).await;
+        }
+        SubscriptionCommand::Delete(args) => {
+            let question = format!("Delete subscription {} (y/n)", args.name);
+            if !args
+                .confirmation
+                .is_given(&question, prompt(user, output, ""))
+                .await?
+            {
+                return Ok(Exit::Failed);
             }
-            SubscriptionCommand::List => {
-                let subscriptions = global.admin().await?.list_subscriptions().await;
-                let subscriptions =
-                    subscriptions.map_err(CommandError::cluster("list subscriptions"))?;
-                render::list(&subscriptions, format, output)
-            }
-            SubscriptionCommand::Describe(args) => {
-                let name = named(
-                    args.name,
-                    prompt(user, output, "flotilla subscription describe <NAME>"),
-                )
-                .await?;
-                let described = describe(&global.admin().await?, &name).await?;
-                render::subscription(&described, format, output)
-            }
-            SubscriptionCommand::Lag(args) => {
-                let name = named(
-                    args.name,
-                    prompt(user, output, "flotilla subscription lag <NAME>"),
-                )
-                .await?;
-                let described = describe(&global.admin().await?, &name).await?;
-                render::lag(&described, format, output)
-            }
-            SubscriptionCommand::Alter(args) => {
-                alter(args, &global.admin().await?, format, output).await
-            }
-            SubscriptionCommand::Pause(args) => {
-                let name = named(
-                    args.name,
-                    prompt(user, output, "flotilla subscription pause <NAME>"),
-                )
-                .await?;
-                set_paused(&name, true, &global.admin().await?, format, output).await
-            }
-            SubscriptionCommand::Resume(args) => {
-                let name = named(
-                    args.name,
-                    prompt(user, output, "flotilla subscription resume <NAME>"),
-                )
-                .await?;
-                set_paused(&name, false, &global.admin().await?, format, output).await
-            }
-            SubscriptionCommand::Rewind(args) => {
-                let usage = "flotilla subscription rewind <NAME> <HOURS>";
-                let (name, request) =
-                    rewind(args, prompt(user, output, usage), global.now()).await?;
-                let number = request_of(&global.admin().await?, &name, &request).await?;
-                wait(&global.admin().await?, &name, number, output).await?;
-                render::requested(&name, "rewound", format, output)
-            }
-            SubscriptionCommand::Redrive(args) => {
-                let usage = "flotilla subscription redrive <NAME>";
-                let name = named(args.name.clone(), prompt(user, output, usage)).await?;
-                redrive(&name, &args, &global.admin().await?, format, output).await
-            }
-            SubscriptionCommand::Test(args) => {
-                let usage = "flotilla subscription test <NAME>";
-                let name = named(args.name, prompt(user, output, usage)).await?;
-                return test(&name, &global.admin().await?, format, output).await;
-            }
-            SubscriptionCommand::Delete(args) => {
-                let question = format!("Delete subscription {} (y/n)", args.name);
-                if !args
-                    .confirmation
-                    .is_given(&question, prompt(user, output, ""))
-                    .await?
-                {
-                    return Ok(Exit::Failed);
-                }
-                delete(args, &global.admin().await?, format, output).await
-            }
-        }?;
-        Ok(Exit::Done)
-    };
-    interrupt.unless_raised(work).await
+            delete(args, &global.admin().await?, format, output).await
+        }
+    }?;
+    Ok(Exit::Done)
 }
 
 async fn named(given: Option<WorkName>, mut prompt: Prompt<'_>) -> Result<WorkName, CommandError> {

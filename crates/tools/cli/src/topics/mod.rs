@@ -9,60 +9,54 @@ use std::collections::BTreeMap;
 use flotilla_client::{Admin, ErrorCode, NewTopic, TopicDescription, TopicName};
 use flotilla_config::CleanupPolicy;
 
-pub(crate) use arguments::TopicCommand;
-use arguments::{AlterArgs, Before, DeleteArgs, DeleteRecordsArgs, DescribeArgs};
-
+use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::values::KeyValue;
-use crate::{Exit, GlobalOptions, Io, Output, later_settings};
+use crate::{Exit, Output, later_settings};
+use arguments::{AlterArgs, Before, DeleteArgs, DeleteRecordsArgs, DescribeArgs};
 
-pub(crate) async fn run(
-    command: TopicCommand,
-    global: &GlobalOptions,
-    io: &mut Io,
-) -> Result<Exit, CommandError> {
-    let Io {
+pub(crate) use arguments::TopicCommand;
+
+pub(crate) async fn run(command: TopicCommand, context: Context<'_>) -> Result<Exit, CommandError> {
+    let Context {
+        global,
         output,
-        interrupt,
         user,
         ..
-    } = io;
-    let work = async {
-        let format = global.output;
-        match command {
-            TopicCommand::Create(args) => {
-                let may_exist = args.if_not_exists;
-                let prompt = Prompt::new(user.as_deref_mut(), output);
-                let prompt = prompt.with_usage("flotilla topic create <NAME> [OPTIONS]");
-                let wanted = new_topic::complete(args, prompt).await?;
-                create(wanted, may_exist, &global.admin().await?, format, output).await
-            }
-            TopicCommand::List => list(&global.admin().await?, format, output).await,
-            TopicCommand::Describe(args) => {
-                describe(args, &global.admin().await?, format, output).await
-            }
-            TopicCommand::Alter(args) => alter(args, &global.admin().await?, format, output).await,
-            TopicCommand::Delete(args) => {
-                let question = format!("Delete topic {} with all its records (y/n)", args.name);
-                let prompt = Prompt::new(user.as_deref_mut(), output);
-                if !args.confirmation.is_given(&question, prompt).await? {
-                    return Ok(Exit::Failed);
-                }
-                delete(args, &global.admin().await?, format, output).await
-            }
-            TopicCommand::DeleteRecords(args) => {
-                let question = format!("Permanently delete records of topic {} (y/n)", args.name);
-                let prompt = Prompt::new(user.as_deref_mut(), output);
-                if !args.confirmation.is_given(&question, prompt).await? {
-                    return Ok(Exit::Failed);
-                }
-                delete_records(args, &global.admin().await?, format, output).await
-            }
+    } = context;
+    let format = global.output;
+    match command {
+        TopicCommand::Create(args) => {
+            let may_exist = args.if_not_exists;
+            let prompt = Prompt::new(user.as_deref_mut(), output);
+            let prompt = prompt.with_usage("flotilla topic create <NAME> [OPTIONS]");
+            let wanted = new_topic::complete(args, prompt).await?;
+            create(wanted, may_exist, &global.admin().await?, format, output).await
         }
-    };
-    interrupt.unless_raised(work).await
+        TopicCommand::List => list(&global.admin().await?, format, output).await,
+        TopicCommand::Describe(args) => {
+            describe(args, &global.admin().await?, format, output).await
+        }
+        TopicCommand::Alter(args) => alter(args, &global.admin().await?, format, output).await,
+        TopicCommand::Delete(args) => {
+            let question = format!("Delete topic {} with all its records (y/n)", args.name);
+            let prompt = Prompt::new(user.as_deref_mut(), output);
+            if !args.confirmation.is_given(&question, prompt).await? {
+                return Ok(Exit::Failed);
+            }
+            delete(args, &global.admin().await?, format, output).await
+        }
+        TopicCommand::DeleteRecords(args) => {
+            let question = format!("Permanently delete records of topic {} (y/n)", args.name);
+            let prompt = Prompt::new(user.as_deref_mut(), output);
+            if !args.confirmation.is_given(&question, prompt).await? {
+                return Ok(Exit::Failed);
+            }
+            delete_records(args, &global.admin().await?, format, output).await
+        }
+    }
 }
 
 async fn create(

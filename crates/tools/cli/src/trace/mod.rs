@@ -8,10 +8,11 @@ use clap::Args;
 use flotilla_client::admin::{FoundTraces, MessagePosition, MessageSearch, Searched};
 use flotilla_client::{Admin, TopicName};
 
+use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::{OutputFormat, time_text_in_seconds};
 use crate::values::parse_duration;
-use crate::{Exit, GlobalOptions, Io, Output};
+use crate::{Exit, Output};
 
 /// Searches of a terminal user can be ended with Ctrl-C.
 const SEARCH_LIMIT: Duration = Duration::from_secs(60 * 60);
@@ -31,41 +32,32 @@ pub struct TraceArgs {
     since: Duration,
 }
 
-pub(crate) async fn run(
-    args: TraceArgs,
-    global: &GlobalOptions,
-    io: &mut Io,
-) -> Result<Exit, CommandError> {
-    let Io {
-        output, interrupt, ..
-    } = io;
-    let work = async {
-        let admin = global.admin().await?;
-        // With a topic, any text is a message id.
-        let position = MessagePosition::parse(&args.message).filter(|_| args.topic.is_none());
-        if let Some(position) = position {
-            let trace = admin.trace(&position).await;
-            let trace = trace.map_err(CommandError::cluster(format!("trace {}", args.message)))?;
-            render::traces(&[trace], None, global.output, output)?;
-            return Ok(Exit::Done);
-        }
-        let found = search(&args, &admin, output).await?;
-        output.clear_progress();
-        if found.messages.is_empty() {
-            output.note(not_found(&args, &found.searched));
-        } else if !found.searched.failed.is_empty() {
-            output.note(not_searched(&found.searched));
-        }
-        let searched = Some(&found.searched);
-        if !found.messages.is_empty() || global.output == OutputFormat::Json {
-            render::traces(&found.messages, searched, global.output, output)?;
-        }
-        Ok(match found.messages.is_empty() {
-            true => Exit::NotFound,
-            false => Exit::Done,
-        })
-    };
-    interrupt.unless_raised(work).await
+pub(crate) async fn run(args: TraceArgs, context: Context<'_>) -> Result<Exit, CommandError> {
+    let Context { global, output, .. } = context;
+    let admin = global.admin().await?;
+    // With a topic, any text is a message id.
+    let position = MessagePosition::parse(&args.message).filter(|_| args.topic.is_none());
+    if let Some(position) = position {
+        let trace = admin.trace(&position).await;
+        let trace = trace.map_err(CommandError::cluster(format!("trace {}", args.message)))?;
+        render::traces(&[trace], None, global.output, output)?;
+        return Ok(Exit::Done);
+    }
+    let found = search(&args, &admin, output).await?;
+    output.clear_progress();
+    if found.messages.is_empty() {
+        output.note(not_found(&args, &found.searched));
+    } else if !found.searched.failed.is_empty() {
+        output.note(not_searched(&found.searched));
+    }
+    let searched = Some(&found.searched);
+    if !found.messages.is_empty() || global.output == OutputFormat::Json {
+        render::traces(&found.messages, searched, global.output, output)?;
+    }
+    Ok(match found.messages.is_empty() {
+        true => Exit::NotFound,
+        false => Exit::Done,
+    })
 }
 
 async fn search(
