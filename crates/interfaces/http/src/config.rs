@@ -15,18 +15,18 @@ pub struct HttpConfig {
     pub body_bytes_max: usize,
     /// Maximum size of the bodies of all requests in progress, in bytes. Further requests are refused with 503.
     pub bodies_bytes_max: usize,
-    /// Time limit for receiving a request body. After that, the request is refused with 408.
+    /// Timeout for receiving a request body. After that, the request is refused with 408.
     pub body_limit: Duration,
-    /// Time limit for receiving the headers of a request.
+    /// Timeout for receiving the headers of a request.
     pub header_timeout: Duration,
     /// Time after which a connection without a request is closed.
     pub idle_limit: Duration,
-    /// Time limit for a client that does not read its response. After that, the connection is closed.
+    /// Timeout for a client that does not read its response. After that, the connection is closed.
     pub write_stall_limit: Duration,
     /// Maximum number of connections. Further connections are refused with 503.
     pub connections_max: usize,
     /// Maximum number of open live tails. Further ones are refused with 503.
     pub tails_max: usize,
-    /// Time limit for requests in progress when the server stops.
+    /// Timeout for requests in progress when the server stops.
     pub drain_limit: Duration,
 }

@@ -45,7 +45,7 @@ const BUILT: [(&str, &str, &[u8]); 4] = [
     ),
 ];
 
-/// What the console needs to know before its user has signed in.
+/// The settings that the console needs before its user has signed in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsoleConfig {
     pub has_authentication: bool,
@@ -101,7 +101,7 @@ pub(crate) fn routes(config: &ConsoleConfig) -> Router {
         policy: policy(oidc),
     };
     Router::new()
-        .route("/", any(lead_browsers))
+        .route("/", any(redirect_browsers))
         .route("/console", get(serve))
         .route("/console/", get(serve))
         .route("/console/{*path}", get(serve))
@@ -144,8 +144,8 @@ async fn serve(State(console): State<Arc<Console>>, uri: Uri, request: HeaderMap
     }
 }
 
-/// Leads people who enter the address of a node to the console. For programs, there is no such route.
-async fn lead_browsers(request: Request) -> Response {
+/// Redirects people who enter the address of a node to the console. For programs, there is no such route.
+async fn redirect_browsers(request: Request) -> Response {
     if request.method().is_safe() && has(request.headers(), ACCEPT, "text/html") {
         return Redirect::temporary("/console").into_response();
     }

@@ -16,13 +16,13 @@ use crate::routes::records::record::{NewRecord, RecordBody};
 
 /// Parses the records of a JSON array.
 pub fn read_array(body: &[u8]) -> Result<Vec<Result<Publication, String>>, String> {
-    let records = split_array(body).map_err(told)?;
+    let records = split_array(body).map_err(to_json)?;
     Ok(records.into_iter().map(read_one).collect())
 }
 
 /// Parses the records of NDJSON.
 pub fn read_lines(body: &[u8]) -> Result<Vec<Result<Publication, String>>, String> {
-    let records = split_lines(body).map_err(told)?;
+    let records = split_lines(body).map_err(to_json)?;
     Ok(records.into_iter().map(read_one).collect())
 }
 
@@ -45,7 +45,7 @@ pub fn read_headers(fields: &[(&[u8], &[u8])], payload: Bytes) -> Result<Publica
         }
     }
     let read = publish::read_publication(topic(), &headers, payload);
-    read.map(|(_, publication)| publication).map_err(told)
+    read.map(|(_, publication)| publication).map_err(to_json)
 }
 
 /// Parses the query of `GET /v1/topics/{topic}/records`.
@@ -53,12 +53,12 @@ pub fn read_query(query: &str) -> Result<FetchOptions, String> {
     let uri = Uri::try_from(format!("/?{query}")).map_err(|error| error.to_string())?;
     let query = Query::<FetchQuery>::try_from_uri(&uri);
     let Query(query) = query.map_err(|rejection| rejection.body_text())?;
-    query.options(topic()).map_err(told)
+    query.options(topic()).map_err(to_json)
 }
 
 /// Parses a time to milliseconds since 1970.
 pub fn read_time(text: &str) -> Result<i64, String> {
-    let time = extract::read_time(text).map_err(told)?;
+    let time = extract::read_time(text).map_err(to_json)?;
     Ok(time.as_millis())
 }
 
@@ -74,13 +74,13 @@ fn read_one(text: &[u8]) -> Result<Publication, String> {
         read_record(text).and_then(|record| NewRecord::into_publication(record, topic()));
     publication
         .map(|(_, publication)| publication)
-        .map_err(told)
+        .map_err(to_json)
 }
 
 fn topic() -> TopicName {
     TopicName::parse("orders").expect("invariant: a plain word is a name")
 }
 
-fn told(problem: Problem) -> String {
+fn to_json(problem: Problem) -> String {
     problem.into_json()
 }

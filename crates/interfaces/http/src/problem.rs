@@ -197,7 +197,7 @@ impl Problem {
     }
 
     /// Marks that a part of the request was applied before the error.
-    pub(crate) fn after_a_part(mut self) -> Self {
+    pub(crate) fn partly_applied(mut self) -> Self {
         self.body.definite = false;
         self
     }
@@ -236,8 +236,8 @@ impl From<ClientError> for Problem {
 }
 
 impl From<AuthenticationError> for Problem {
-    fn from(refusal: AuthenticationError) -> Self {
-        match refusal {
+    fn from(error: AuthenticationError) -> Self {
+        match error {
             AuthenticationError::Starting => Self::new(
                 ProblemCode::NodeStarting,
                 "the node opens its data and joins its cluster: /health shows the progress",

@@ -130,12 +130,12 @@ pub fn run(command: ClientCommand, global: GlobalOptions, mut io: Io) -> BoxFutu
         let ended = ended.and_then(|exit| io.output.flush().map(|()| exit));
         match ended {
             Ok(exit) => exit,
-            Err(failure) if failure.is_broken_pipe() => Exit::Done,
-            Err(failure) => {
-                io.output.report(&failure, global.output);
-                // Output before the failure must still be written. A second failure is not reported.
+            Err(error) if error.is_broken_pipe() => Exit::Done,
+            Err(error) => {
+                io.output.report(&error, global.output);
+                // Output before the error must still be written. A second error is not reported.
                 let _ = io.output.flush();
-                failure.exit()
+                error.exit()
             }
         }
     })
@@ -204,12 +204,12 @@ mod tests {
     }
 
     #[test]
-    fn the_command_line_is_sound() {
+    fn command_definitions_pass_clap_assertions() {
         Line::command().debug_assert();
     }
 
     #[test]
-    fn common_lines_are_understood() {
+    fn common_command_lines_parse() {
         for line in [
             "flotilla topic create a --partitions 12 --replication-factor 3 --config a=b --config c=d",
             "flotilla topic create",
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn senseless_lines_end_with_the_exit_code_of_usage() {
+    fn invalid_command_lines_exit_with_usage_code() {
         for line in [
             "flotilla topic create a/b",
             "flotilla topic create a --public --private",

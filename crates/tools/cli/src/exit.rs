@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_taken_or_out_of_reach_can_be_told_apart() {
+    fn error_codes_map_to_distinct_exit_codes() {
         assert_eq!(Exit::of(ErrorCode::UnknownTopic).code(), 4);
         assert_eq!(Exit::of(ErrorCode::TopicExists).code(), 5);
         assert_eq!(Exit::of(ErrorCode::Timeout).code(), 3);

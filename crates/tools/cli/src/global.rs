@@ -112,12 +112,12 @@ pub struct GlobalOptions {
 
 impl GlobalOptions {
     pub(crate) async fn connect(&self) -> Result<Client, CommandError> {
-        let doing = format!("connect to {}", self.nodes().join(","));
+        let operation = format!("connect to {}", self.nodes().join(","));
         let mut config = self.client_config()?;
         config.credentials = self.credentials()?;
         Client::connect(config)
             .await
-            .map_err(CommandError::cluster(doing))
+            .map_err(CommandError::cluster(operation))
     }
 
     pub(crate) async fn admin(&self) -> Result<Admin, CommandError> {
@@ -125,7 +125,7 @@ impl GlobalOptions {
     }
 
     /// An admin client without credentials, for checking a token.
-    pub(crate) fn admin_as_nobody(&self) -> Result<Admin, CommandError> {
+    pub(crate) fn anonymous_admin(&self) -> Result<Admin, CommandError> {
         let client =
             Client::unconnected(self.client_config()?).map_err(CommandError::cluster("connect"))?;
         Ok(client.admin())
@@ -258,7 +258,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_can_be_left_out() {
+    fn missing_port_gets_the_default() {
         for (node, expected) in [
             ("a", "a:7400"),
             ("a:1", "a:1"),

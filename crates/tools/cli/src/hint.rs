@@ -4,7 +4,7 @@ use flotilla_types::ErrorCode;
 
 /// The hint for a connection that failed because of TLS. Only the text of the error identifies the cause.
 pub(crate) fn about_encryption(message: &str) -> Option<&'static str> {
-    const SAID: [(&str, &str); 4] = [
+    const PATTERNS: [(&str, &str); 4] = [
         (
             "speaks TLS",
             "the nodes require TLS: give --ca-file with their certificate authorities, or --tls to trust those \
@@ -24,8 +24,8 @@ pub(crate) fn about_encryption(message: &str) -> Option<&'static str> {
             "the nodes require a client certificate: give --certificate-file and --key-file",
         ),
     ];
-    let said = SAID.iter().find(|(words, _)| message.contains(words));
-    said.map(|(_, hint)| *hint)
+    let found = PATTERNS.iter().find(|(words, _)| message.contains(words));
+    found.map(|(_, hint)| *hint)
 }
 
 #[expect(clippy::too_many_lines, reason = "one arm for each code")]

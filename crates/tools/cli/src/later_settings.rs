@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use flotilla_client::{ClientError, ErrorCode};
 use flotilla_config::TopicProfile;
 
-/// What the user is told when it was done.
+/// The note for the user when a setting was left out.
 pub(crate) const NOTE: &str = "schema_references=false of the profile is left out, because a node does not know this setting yet: set it after \
                                the upgrade";
 
-/// Leaves them out of the configurations that a node has refused. Says whether there were any.
+/// Leaves them out of the configurations that a node has refused. Returns whether there were any.
 pub(crate) fn leave_out<'a>(
     error: &ClientError,
     configs: impl IntoIterator<Item = &'a mut BTreeMap<String, String>>,

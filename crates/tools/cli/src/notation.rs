@@ -6,7 +6,7 @@ pub type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 /// The largest integer below which every integer is exact as a floating-point number.
 const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
 
-/// Why a text cannot be expanded.
+/// Why a string cannot be expanded.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ExpansionError {
     #[error("the environment variable {name} is not set: set it, or write ${{{name}:-default}}")]
@@ -62,7 +62,7 @@ pub fn expand_home(path: &str, variables: Variables<'_>) -> Result<String, Expan
 }
 
 /// Reads a whole number such as `604800000`. Also accepts `6.048e+08` and `604800000.0`, the notation of Helm and
-/// spreadsheets. `None` for any other text.
+/// spreadsheets. `None` for any other string.
 pub fn whole_number(text: &str) -> Option<i64> {
     let is_number =
         |byte: u8| byte.is_ascii_digit() || matches!(byte, b'.' | b'e' | b'E' | b'+' | b'-');
@@ -149,12 +149,12 @@ mod tests {
     }
 
     #[test]
-    fn what_a_variable_says_is_not_expanded_again() {
+    fn variable_values_are_not_expanded_again() {
         assert_eq!(expanded("${ODD}").unwrap(), "${COUNT}\nname: x");
     }
 
     #[test]
-    fn a_variable_that_is_not_set_is_named() {
+    fn error_names_the_unset_variable() {
         let error = expanded("${NONE}").unwrap_err().to_string();
         assert_eq!(
             error,

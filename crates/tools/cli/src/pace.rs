@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_time_is_no_panic() {
+    fn overflowing_due_time_does_not_panic() {
         let pace = Pace::new(Instant::now(), parse_rate("0.000000001").unwrap());
         assert!(pace.due(u64::MAX) > pace.due(0));
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::error::CommandError;
 use crate::limits::TOPICS_FILE_BYTES_MAX;
 
-/// The source of a text.
+/// The source of a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     /// Given as `-`.
@@ -51,7 +51,7 @@ impl Source {
         };
         reading
             .await
-            .unwrap_or_else(|gone| std::panic::resume_unwind(gone.into_panic()))
+            .unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
     }
 }
 
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_directory_and_bytes_that_are_no_text_are_refused() {
+    async fn directories_and_binary_input_are_refused() {
         let directory = Source::parse("/").unwrap();
         let error = read(&directory, b"").await.unwrap_err();
         assert!(error.message().contains("directory"), "{error}");
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_is_not_there_is_named() {
+    async fn error_names_the_missing_file() {
         let missing = Source::parse("/no/such/file").unwrap();
         let error = read(&missing, b"").await.unwrap_err();
         assert!(error.message().contains("/no/such/file"), "{error}");

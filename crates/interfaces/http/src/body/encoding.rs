@@ -19,7 +19,7 @@ pub(crate) enum ContentCoding {
 }
 
 /// Decompresses a body incrementally.
-pub(crate) type Unpacking<'a> = Box<dyn Read + Send + 'a>;
+pub(crate) type Decompressor<'a> = Box<dyn Read + Send + 'a>;
 
 impl ContentCoding {
     /// The encoding of the body. `None` if it is not compressed.
@@ -47,17 +47,17 @@ impl ContentCoding {
         }
     }
 
-    pub(crate) fn unpack(self, packed: &[u8]) -> io::Result<Unpacking<'_>> {
+    pub(crate) fn decompress(self, compressed: &[u8]) -> io::Result<Decompressor<'_>> {
         Ok(match self {
-            Self::Gzip => Box::new(MultiGzDecoder::new(packed)),
+            Self::Gzip => Box::new(MultiGzDecoder::new(compressed)),
             Self::Deflate => Box::new(Deflated {
                 // The standard requires the zlib format. Some clients send raw deflate data.
-                state: Decompress::new(is_zlib(packed)),
-                packed,
-                is_whole: false,
+                state: Decompress::new(is_zlib(compressed)),
+                compressed,
+                is_complete: false,
             }),
             Self::Zstd => {
-                let mut decoder = zstd::Decoder::with_buffer(packed)?;
+                let mut decoder = zstd::Decoder::with_buffer(compressed)?;
                 decoder.window_log_max(ZSTD_WINDOW_LOG_MAX)?;
                 Box::new(decoder)
             }
@@ -68,23 +68,25 @@ impl ContentCoding {
 /// Decompresses deflate data. The reader of the library does not report a truncated body as an error.
 struct Deflated<'a> {
     state: Decompress,
-    packed: &'a [u8],
-    is_whole: bool,
+    compressed: &'a [u8],
+    is_complete: bool,
 }
 
 impl Read for Deflated<'_> {
-    fn read(&mut self, unpacked: &mut [u8]) -> io::Result<usize> {
-        if self.is_whole || unpacked.is_empty() {
+    fn read(&mut self, decompressed: &mut [u8]) -> io::Result<usize> {
+        if self.is_complete || decompressed.is_empty() {
             return Ok(0);
         }
         let (taken, given) = (self.state.total_in(), self.state.total_out());
         let flush = FlushDecompress::None;
-        let status = self.state.decompress(self.packed, unpacked, flush)?;
+        let status = self
+            .state
+            .decompress(self.compressed, decompressed, flush)?;
         let taken = (self.state.total_in() - taken) as usize;
         let given = (self.state.total_out() - given) as usize;
-        self.packed = self.packed.get(taken..).unwrap_or_default();
-        self.is_whole = status == Status::StreamEnd;
-        if given == 0 && !self.is_whole {
+        self.compressed = self.compressed.get(taken..).unwrap_or_default();
+        self.is_complete = status == Status::StreamEnd;
+        if given == 0 && !self.is_complete {
             Err(io::ErrorKind::UnexpectedEof.into())
         } else {
             Ok(given)
@@ -93,8 +95,8 @@ impl Read for Deflated<'_> {
 }
 
 /// In the zlib format, the first two bytes contain the method, 8, and are a multiple of 31 (RFC 1950, section 2.2).
-fn is_zlib(packed: &[u8]) -> bool {
-    match packed {
+fn is_zlib(compressed: &[u8]) -> bool {
+    match compressed {
         [first, second, ..] => {
             first & 0x0f == 8 && u16::from_be_bytes([*first, *second]).is_multiple_of(31)
         }
@@ -119,14 +121,16 @@ mod tests {
         ContentCoding::of(&HeaderMap::from_iter([(header::CONTENT_ENCODING, value)]))
     }
 
-    fn unpacked(coding: ContentCoding, packed: &[u8]) -> io::Result<Vec<u8>> {
-        let mut unpacked = Vec::new();
-        coding.unpack(packed)?.read_to_end(&mut unpacked)?;
-        Ok(unpacked)
+    fn decompressed(coding: ContentCoding, compressed: &[u8]) -> io::Result<Vec<u8>> {
+        let mut decompressed = Vec::new();
+        coding
+            .decompress(compressed)?
+            .read_to_end(&mut decompressed)?;
+        Ok(decompressed)
     }
 
     #[test]
-    fn a_coding_is_known_however_it_is_written() {
+    fn content_encoding_accepts_aliases_and_any_case() {
         assert_eq!(coding("GZip").unwrap(), Some(ContentCoding::Gzip));
         assert_eq!(coding("x-gzip").unwrap(), Some(ContentCoding::Gzip));
         assert_eq!(coding("identity, zstd").unwrap(), Some(ContentCoding::Zstd));
@@ -137,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn every_coding_gives_back_what_was_packed() {
+    fn content_encodings_round_trip() {
         let level = Compression::default();
         let mut gzip = GzEncoder::new(Vec::new(), level);
         gzip.write_all(TEXT).unwrap();
@@ -146,20 +150,24 @@ mod tests {
         zlib.write_all(TEXT).unwrap();
         let mut bare = DeflateEncoder::new(Vec::new(), level);
         bare.write_all(TEXT).unwrap();
-        for (coding, packed) in [
+        for (coding, compressed) in [
             (ContentCoding::Gzip, gzip.clone()),
             (ContentCoding::Deflate, zlib.finish().unwrap()),
             (ContentCoding::Deflate, bare.finish().unwrap()),
             (ContentCoding::Zstd, zstd::encode_all(TEXT, 0).unwrap()),
         ] {
-            assert_eq!(unpacked(coding, &packed).unwrap(), TEXT, "{coding:?}");
-            let cut = &packed[..packed.len() - 1];
-            assert!(unpacked(coding, cut).is_err(), "{coding:?} cut short");
+            assert_eq!(
+                decompressed(coding, &compressed).unwrap(),
+                TEXT,
+                "{coding:?}"
+            );
+            let cut = &compressed[..compressed.len() - 1];
+            assert!(decompressed(coding, cut).is_err(), "{coding:?} cut short");
         }
-        // What was appended to a compressed file belongs to it.
+        // A gzip body can have several members.
         let twice = [&*gzip, &*gzip].concat();
         assert_eq!(
-            unpacked(ContentCoding::Gzip, &twice).unwrap(),
+            decompressed(ContentCoding::Gzip, &twice).unwrap(),
             TEXT.repeat(2)
         );
     }

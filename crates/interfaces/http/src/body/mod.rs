@@ -15,9 +15,9 @@ use flotilla_client::ErrorCode;
 use futures::StreamExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::yield_now;
-use tokio::time::timeout;
+use tokio::time;
 
-use self::encoding::{ContentCoding, Unpacking};
+use self::encoding::{ContentCoding, Decompressor};
 use crate::problem::{Problem, ProblemCode};
 
 /// Amount of shared memory that is reserved at a time.
@@ -26,23 +26,23 @@ const STEP: usize = 64 << 10;
 /// Reads the bodies of all requests.
 #[derive(Clone, Debug)]
 pub(crate) struct Bodies {
-    limit: Duration,
-    room: Arc<Semaphore>,
+    timeout: Duration,
+    memory: Arc<Semaphore>,
 }
 
 /// A body, with its reserved memory.
 #[derive(Debug)]
 pub(crate) struct ReadBody {
     pub(crate) bytes: Bytes,
-    _room: OwnedSemaphorePermit,
+    _memory: OwnedSemaphorePermit,
 }
 
 impl Bodies {
-    /// `limit` is the time limit for one body, `bytes_max` the maximum size of all bodies together.
-    pub(crate) fn new(limit: Duration, bytes_max: usize) -> Self {
+    /// `timeout` applies to one body. `bytes_max` is the maximum size of all bodies together.
+    pub(crate) fn new(timeout: Duration, bytes_max: usize) -> Self {
         Self {
-            limit,
-            room: Arc::new(Semaphore::new(bytes_max.min(Semaphore::MAX_PERMITS))),
+            timeout,
+            memory: Arc::new(Semaphore::new(bytes_max.min(Semaphore::MAX_PERMITS))),
         }
     }
 
@@ -52,47 +52,47 @@ impl Bodies {
         &self,
         headers: &HeaderMap,
         body: Body,
-        (max, reason): (usize, &str),
+        max: usize,
+        reason: &str,
     ) -> Result<ReadBody, Problem> {
         let coding = ContentCoding::of(headers)?;
         let declared = declared_length(headers);
         if let Some(length) = declared.filter(|length| *length > max) {
             return Err(too_large(format!("{length} bytes: {reason}")));
         }
-        let reading = self.collect(
-            body.into_data_stream(),
-            declared.unwrap_or(0),
-            (max, reason),
-        );
-        let read = timeout(self.limit, reading).await.map_err(|_| {
-            let detail = format!("the time limit is {} ms", self.limit.as_millis());
+        let reading = self.collect(body.into_data_stream(), declared.unwrap_or(0), max, reason);
+        let read = time::timeout(self.timeout, reading).await.map_err(|_| {
+            let detail = format!("the time limit is {} ms", self.timeout.as_millis());
             Problem::new(ProblemCode::BodyTimeout, detail)
         })??;
         let Some(coding) = coding else {
             return Ok(read);
         };
-        match coding.unpack(&read.bytes) {
-            Ok(unpacking) => self.unpack(unpacking, (max, reason)).await,
-            Err(error) => Err(damaged(&error)),
+        match coding.decompress(&read.bytes) {
+            Ok(decompressor) => self.decompress(decompressor, max, reason).await,
+            Err(error) => Err(corrupt(&error)),
         }
     }
 
     /// Decompresses a body. Stops at the size limit, because a small body can decompress to more than the available
     /// memory.
-    async fn unpack(
+    async fn decompress(
         &self,
-        mut packed: Unpacking<'_>,
-        (max, reason): (usize, &str),
+        mut compressed: Decompressor<'_>,
+        max: usize,
+        reason: &str,
     ) -> Result<ReadBody, Problem> {
-        let mut room = self.reserve(1)?;
+        let mut memory = self.reserve(1)?;
         let mut read = Vec::new();
         let mut step = vec![0; STEP];
         loop {
-            let length = packed.read(&mut step).map_err(|error| damaged(&error))?;
+            let length = compressed
+                .read(&mut step)
+                .map_err(|error| corrupt(&error))?;
             if length == 0 {
                 return Ok(ReadBody {
                     bytes: read.into(),
-                    _room: room,
+                    _memory: memory,
                 });
             }
             if read.len() + length > max {
@@ -100,8 +100,8 @@ impl Bodies {
                     "the decompressed body has more than {max} bytes: {reason}"
                 )));
             }
-            if read.len() + length > room.num_permits() {
-                room.merge(self.reserve(length.max(STEP))?);
+            if read.len() + length > memory.num_permits() {
+                memory.merge(self.reserve(length.max(STEP))?);
             }
             read.extend_from_slice(step.get(..length).unwrap_or_default());
             // Lets other tasks run.
@@ -113,10 +113,11 @@ impl Bodies {
         &self,
         chunks: BodyDataStream,
         declared: usize,
-        (max, reason): (usize, &str),
+        max: usize,
+        reason: &str,
     ) -> Result<ReadBody, Problem> {
         let mut chunks = pin!(chunks);
-        let mut room = self.reserve(declared.max(1))?;
+        let mut memory = self.reserve(declared.max(1))?;
         let mut read = BytesMut::new();
         let mut first = None;
         while let Some(chunk) = chunks.next().await {
@@ -125,8 +126,8 @@ impl Bodies {
             if length > max {
                 return Err(too_large(format!("more than {max} bytes: {reason}")));
             }
-            if length > room.num_permits() {
-                room.merge(self.reserve((length - room.num_permits()).max(STEP))?);
+            if length > memory.num_permits() {
+                memory.merge(self.reserve((length - memory.num_permits()).max(STEP))?);
             }
             // Most bodies arrive in one piece, which is not copied.
             match first.take() {
@@ -142,14 +143,14 @@ impl Bodies {
         }
         Ok(ReadBody {
             bytes: first.unwrap_or_else(|| read.freeze()),
-            _room: room,
+            _memory: memory,
         })
     }
 
     fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Problem> {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        let room = Arc::clone(&self.room).try_acquire_many_owned(bytes);
-        room.map_err(|_| {
+        let memory = Arc::clone(&self.memory).try_acquire_many_owned(bytes);
+        memory.map_err(|_| {
             let detail = "the request bodies in progress use all available memory (http.bodies_bytes_max): \
                           try again later";
             Problem::of_code(ErrorCode::Overloaded, detail.to_owned())
@@ -163,7 +164,7 @@ pub(crate) fn declared_length(headers: &HeaderMap) -> Option<usize> {
     length.to_str().ok()?.parse().ok()
 }
 
-fn damaged(error: &std::io::Error) -> Problem {
+fn corrupt(error: &std::io::Error) -> Problem {
     Problem::invalid(format!(
         "cannot decompress the body according to Content-Encoding: {error}"
     ))

@@ -74,7 +74,7 @@ pub(super) async fn create(
     let name = name_in(&file)?;
     let admin = caller.client.admin();
     let created = create_from(&admin, &name, &file).await?;
-    Ok(answer(StatusCode::CREATED, &created))
+    Ok(respond(StatusCode::CREATED, &created))
 }
 
 async fn create_from(
@@ -95,7 +95,7 @@ async fn create_from(
         ..ConnectorChange::default()
     };
     let paused = admin.alter_connector(name, pause).await;
-    paused.map_err(|error| Problem::from(error).after_a_part())
+    paused.map_err(|error| Problem::from(error).partly_applied())
 }
 
 pub(super) async fn describe(
@@ -131,10 +131,10 @@ pub(super) async fn replace(
         ..ConnectorChange::default()
     };
     match admin.alter_connector(&name, change).await {
-        Ok(changed) => Ok(answer(StatusCode::OK, &changed)),
+        Ok(changed) => Ok(respond(StatusCode::OK, &changed)),
         Err(error) if error.code() == ErrorCode::UnknownConnector => {
             let created = create_from(&admin, &name, &file).await?;
-            Ok(answer(StatusCode::CREATED, &created))
+            Ok(respond(StatusCode::CREATED, &created))
         }
         Err(error) => Err(invalid_config(error, &name, &file.properties.set)),
     }
@@ -155,7 +155,7 @@ pub(super) async fn change(
         ..ConnectorChange::default()
     };
     match admin.alter_connector(&name, change.clone()).await {
-        Ok(changed) => Ok(answer(StatusCode::OK, &changed)),
+        Ok(changed) => Ok(respond(StatusCode::OK, &changed)),
         Err(error) => Err(invalid_change(&admin, &name, change, error).await),
     }
 }
@@ -188,13 +188,13 @@ pub(super) async fn delete(
     Ok(StatusCode::NO_CONTENT)
 }
 
-fn answer(status: StatusCode, connector: &ConnectorDescription) -> Response {
+fn respond(status: StatusCode, connector: &ConnectorDescription) -> Response {
     let mut response = (status, Json(InfoBody::from(connector))).into_response();
     let headers = response.headers_mut();
     if status == StatusCode::CREATED {
-        let place = HeaderValue::try_from(format!("/connectors/{}", connector.name))
+        let location = HeaderValue::try_from(format!("/connectors/{}", connector.name))
             .expect("invariant: a name has no characters that headers have not");
-        headers.insert(header::LOCATION, place);
+        headers.insert(header::LOCATION, location);
     }
     warnings::report(connector, headers);
     response

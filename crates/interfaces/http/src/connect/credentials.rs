@@ -5,7 +5,7 @@ use axum::http::{HeaderValue, header};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-/// What a client needs to know to send Basic credentials.
+/// The challenge that asks a client for Basic credentials.
 pub(super) const CHALLENGE: HeaderValue = HeaderValue::from_static("Basic realm=\"flotilla\"");
 
 /// Uses the password of Basic credentials as the token or the API key. The user name has no meaning.
@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_password_is_the_token() {
+    fn basic_password_becomes_bearer_token() {
         let read = |text| bearer(&HeaderValue::from_static(text));
         let token = HeaderValue::from_static("Bearer key:part");
         // ops:key:part

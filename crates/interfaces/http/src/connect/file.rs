@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_is_checked() {
+    fn connector_name_is_validated() {
         let file = |text: &str| ConnectorFile::parse(text.as_bytes()).unwrap();
         let shop = file(r#"{"name": "shop"}"#);
         assert_eq!(name_in(&shop).unwrap().as_str(), "shop");

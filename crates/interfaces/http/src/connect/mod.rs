@@ -39,7 +39,7 @@ const TASK: u32 = 0;
 
 pub(super) fn routes(state: &HttpState, status: Arc<dyn NodeStatus>) -> Router {
     let origins = Arc::new(state.config.allowed_origins.clone());
-    let about_the_node = Router::new()
+    let node_routes = Router::new()
         .route("/", get(worker::describe))
         .route("/health", get(worker::health))
         .with_state(status);
@@ -53,7 +53,7 @@ pub(super) fn routes(state: &HttpState, status: Arc<dyn NodeStatus>) -> Router {
     });
     routes
         .with_state(state.clone())
-        .merge(about_the_node)
+        .merge(node_routes)
         .fallback(errors::route_not_found)
         .method_not_allowed_fallback(method_not_allowed)
         // Handlers read bodies themselves, with separate limits.

@@ -82,7 +82,7 @@ impl DefinitionBody {
 }
 
 impl PropertyBody {
-    fn new((order, report): (usize, PropertyReport)) -> Self {
+    fn new(order: usize, report: PropertyReport) -> Self {
         let hide = |value: String| match is_secret(&report.name) && !value.is_empty() {
             true => HIDDEN.to_owned(),
             false => value,
@@ -141,7 +141,7 @@ pub(super) async fn validate(
         configs: reports
             .into_iter()
             .enumerate()
-            .map(PropertyBody::new)
+            .map(|(order, report)| PropertyBody::new(order, report))
             .collect(),
     }))
 }
@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_plugin_has_the_names_that_kafka_connect_gives_it() {
+    fn plugin_accepts_kafka_connect_aliases() {
         for name in [CLASS, "PostgresConnector", "Postgres"] {
             assert!(refuse_other_plugin(name).is_ok(), "{name}");
         }

@@ -1,6 +1,6 @@
 //! `/connectors/{name}/topics`: the topics of a connector.
 //!
-//! Nobody keeps a list of them. The result contains all existing topics whose names the connector can give.
+//! No list of them is stored. The result contains all existing topics whose names the connector can give.
 
 use std::collections::BTreeMap;
 

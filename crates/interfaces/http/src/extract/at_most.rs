@@ -49,10 +49,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_item_too_many_is_the_last_one_read() {
+    fn parsing_stops_at_first_excess_item() {
         let read = |text| serde_json::from_str::<AtMost<u8, 2>>(text);
         assert_eq!(read("[1,2]").unwrap().0, [1, 2]);
-        // What follows is no JSON, and nobody gets that far.
+        // The rest is invalid JSON, which the parser does not reach.
         let error = read("[1,2,3,?").unwrap_err().to_string();
         assert!(
             error.starts_with("invalid length 3, expected an array of at most 2 items"),

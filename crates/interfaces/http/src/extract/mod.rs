@@ -26,7 +26,7 @@ pub(crate) use self::page::PageQuery;
 pub(crate) use self::values::{read_number, read_time, topic_name, work_name};
 
 /// The default `Content-Type` of curl. It is treated as missing.
-const UNSAID: &str = "application/x-www-form-urlencoded";
+const CURL_DEFAULT_TYPE: &str = "application/x-www-form-urlencoded";
 
 /// The authenticated caller.
 pub(crate) struct Caller(pub(crate) Arc<CallerClient>);
@@ -59,15 +59,15 @@ fn token(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
 }
 
 impl Caller {
-    pub(crate) async fn enter(
+    pub(crate) async fn authenticate(
         state: &HttpState,
-        shown: CallerCredentials<'_>,
+        credentials: CallerCredentials<'_>,
     ) -> Result<Self, Problem> {
-        let has_token = shown.token.is_some();
-        match state.callers.enter(shown).await {
+        let has_token = credentials.token.is_some();
+        match state.callers.enter(credentials).await {
             Ok(caller) => Ok(Self(caller)),
-            Err(refusal) if has_token => Err(refusal.into()),
-            Err(refusal) => Err(Problem::from(refusal).without_token()),
+            Err(error) if has_token => Err(error.into()),
+            Err(error) => Err(Problem::from(error).without_token()),
         }
     }
 }
@@ -77,11 +77,11 @@ impl FromRequestParts<HttpState> for Caller {
 
     async fn from_request_parts(parts: &mut Parts, state: &HttpState) -> Result<Self, Problem> {
         let certificate = parts.extensions.get::<RemoteCertificate>();
-        let shown = CallerCredentials {
+        let credentials = CallerCredentials {
             token: token(&parts.headers)?,
             certificate: certificate.and_then(RemoteCertificate::identity),
         };
-        Self::enter(state, shown).await
+        Self::authenticate(state, credentials).await
     }
 }
 
@@ -153,11 +153,11 @@ pub(crate) async fn read_json(request: Request, state: &HttpState) -> Result<Rea
             "send JSON with Content-Type: application/json",
         ));
     }
-    let max = (
+    let (max, reason) = (
         state.config.body_bytes_max,
         "http.body_bytes_max of the node",
     );
-    state.bodies.read(&parts.headers, body, max).await
+    state.bodies.read(&parts.headers, body, max, reason).await
 }
 
 /// Reads a JSON object. Arrays are refused, because serde would accept them as the values of the fields.
@@ -182,5 +182,5 @@ pub(crate) fn media_type(headers: &HeaderMap) -> Option<String> {
     let text = String::from_utf8_lossy(value.as_bytes());
     let kind = text.split(';').next().unwrap_or_default();
     let kind = kind.trim().to_ascii_lowercase();
-    (kind != UNSAID).then_some(kind)
+    (kind != CURL_DEFAULT_TYPE).then_some(kind)
 }

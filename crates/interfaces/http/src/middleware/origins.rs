@@ -47,7 +47,7 @@ impl AllowedOrigins {
     }
 
     /// The value of `Access-Control-Allow-Origin`, if the origin is allowed.
-    fn answer_to(&self, origin: &HeaderValue) -> Option<HeaderValue> {
+    fn header_for(&self, origin: &HeaderValue) -> Option<HeaderValue> {
         if self.is_all() {
             return Some(HeaderValue::from_static(ALL));
         }
@@ -63,22 +63,24 @@ impl AllowedOrigins {
 /// Reads `scheme://host` or `scheme://host:port`. The default port of the scheme is removed.
 fn parse_origin(text: &str) -> Option<String> {
     let text = text.trim_end_matches('/').to_ascii_lowercase();
-    let (scheme, place) = text.split_once("://")?;
+    let (scheme, host_and_port) = text.split_once("://")?;
     let usual_port = match scheme {
         "http" => ":80",
         "https" => ":443",
         _ => "",
     };
-    let place = place.strip_suffix(usual_port).unwrap_or(place);
-    let is_place = !place.is_empty()
-        && place
+    let host_and_port = host_and_port
+        .strip_suffix(usual_port)
+        .unwrap_or(host_and_port);
+    let is_host = !host_and_port.is_empty()
+        && host_and_port
             .bytes()
             .all(|byte| byte.is_ascii_graphic() && !b"/?#@*,".contains(&byte));
     let is_scheme = !scheme.is_empty()
         && scheme
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte));
-    (is_scheme && is_place).then(|| format!("{scheme}://{place}"))
+    (is_scheme && is_host).then(|| format!("{scheme}://{host_and_port}"))
 }
 
 /// Accepts requests from programs, from pages of the node's own address, and from pages of allowed origins.
@@ -90,15 +92,15 @@ pub(crate) async fn check_origin(
     let Some(origin) = request.headers().get(header::ORIGIN).cloned() else {
         return next.run(request).await;
     };
-    let answer = allowed.answer_to(&origin);
+    let allow_origin = allowed.header_for(&origin);
     let headers = request.headers();
-    let asked_for = headers.get(header::ACCESS_CONTROL_REQUEST_METHOD);
-    let mut response = if request.method() == Method::OPTIONS && asked_for.is_some() {
-        match &answer {
+    let requested_method = headers.get(header::ACCESS_CONTROL_REQUEST_METHOD);
+    let mut response = if request.method() == Method::OPTIONS && requested_method.is_some() {
+        match &allow_origin {
             Some(_) => preflight(headers),
             None => refuse(&origin),
         }
-    } else if answer.is_some() || request.method().is_safe() || is_own(&request, &origin) {
+    } else if allow_origin.is_some() || request.method().is_safe() || is_own(&request, &origin) {
         next.run(request).await
     } else {
         refuse(&origin)
@@ -107,20 +109,20 @@ pub(crate) async fn check_origin(
     if !allowed.is_all() {
         headers.append(header::VARY, HeaderValue::from_static("Origin"));
     }
-    if let Some(answer) = answer {
-        headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, answer);
+    if let Some(allow_origin) = allow_origin {
+        headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, allow_origin);
         headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, EXPOSED);
     }
     response
 }
 
 /// The response to a preflight request.
-fn preflight(asked: &HeaderMap) -> Response {
+fn preflight(request: &HeaderMap) -> Response {
     let mut response = StatusCode::NO_CONTENT.into_response();
     let headers = response.headers_mut();
     headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, METHODS);
     headers.insert(header::ACCESS_CONTROL_MAX_AGE, MAX_AGE);
-    if let Some(names) = asked.get(header::ACCESS_CONTROL_REQUEST_HEADERS) {
+    if let Some(names) = request.get(header::ACCESS_CONTROL_REQUEST_HEADERS) {
         headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, names.clone());
     }
     response
@@ -140,7 +142,7 @@ fn is_own(request: &Request, origin: &HeaderValue) -> bool {
         return site == "same-origin" || site == "none";
     }
     let origin = String::from_utf8_lossy(origin.as_bytes());
-    let Some((_, place)) = origin.split_once("://") else {
+    let Some((_, host_and_port)) = origin.split_once("://") else {
         return false;
     };
     let hosts = [header::HOST, X_FORWARDED_HOST];
@@ -151,7 +153,7 @@ fn is_own(request: &Request, origin: &HeaderValue) -> bool {
     let authority = request.uri().authority().map(|name| name.as_str().into());
     hosts
         .chain(authority)
-        .any(|host| host.eq_ignore_ascii_case(place))
+        .any(|host| host.eq_ignore_ascii_case(host_and_port))
 }
 
 #[cfg(test)]
@@ -159,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn origins_are_read_as_people_write_them() {
+    fn origins_are_normalized_and_validated() {
         let read = |text| AllowedOrigins::parse(text).map(|origins| origins.0.join(" "));
         assert_eq!(
             read("https://Shop.example.com/, http://localhost:3000,https://a:443").unwrap(),

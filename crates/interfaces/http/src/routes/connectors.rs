@@ -146,9 +146,9 @@ pub(crate) async fn create(
     if body.dry_run {
         return Ok(created.into_response());
     }
-    let place = HeaderValue::try_from(format!("/v1/connectors/{name}"))
+    let location = HeaderValue::try_from(format!("/v1/connectors/{name}"))
         .expect("invariant: a name has no characters that headers have not");
-    Ok((StatusCode::CREATED, [(header::LOCATION, place)], created).into_response())
+    Ok((StatusCode::CREATED, [(header::LOCATION, location)], created).into_response())
 }
 
 /// Describe a connector: configuration, state and lag.

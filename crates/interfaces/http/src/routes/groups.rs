@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn offsets_are_objects_and_not_too_many() {
+    fn offsets_must_be_objects_within_the_limit() {
         let offset = r#"{"topic":"orders","partition":0,"offset":1}"#;
         let read = |offsets: Vec<&str>| {
             let body = format!(r#"{{"offsets":[{}]}}"#, offsets.join(","));

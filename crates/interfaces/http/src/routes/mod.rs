@@ -77,7 +77,7 @@ pub(crate) fn router(state: &HttpState, status: Arc<dyn NodeStatus>, text: Metri
     let document = document.expect("invariant: the document can be written as JSON");
     let document: Arc<str> = document.into();
     let origins = Arc::new(state.config.allowed_origins.clone());
-    let about_the_node = Router::new()
+    let node_routes = Router::new()
         .route("/readyz", get(readyz))
         .route("/health", get(health))
         .with_state(status);
@@ -85,7 +85,7 @@ pub(crate) fn router(state: &HttpState, status: Arc<dyn NodeStatus>, text: Metri
         .route("/livez", get(livez))
         .route("/metrics", get(metrics))
         .with_state(text)
-        .merge(about_the_node)
+        .merge(node_routes)
         .merge(console::routes(&state.config.console))
         .route("/openapi.json", get(move || ready(openapi(&document))))
         .merge(routes.with_state(state.clone()))

@@ -79,7 +79,7 @@ pub(crate) async fn schedule(
 ) -> Result<Json<NewScheduledBody>, Problem> {
     let topic = topic_name(&topic)?;
     let (minutes, at) = (text(&headers, &MINUTES)?, text(&headers, &AT)?);
-    let body = read_payload(&state, &caller, &topic, (&headers, body)).await?;
+    let body = read_payload(&state, &caller, &topic, &headers, body).await?;
     let (id, publication) = read_publication(topic, &headers, body.bytes)?;
     let client = &caller.client;
     let scheduled = match (minutes, at) {

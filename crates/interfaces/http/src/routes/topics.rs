@@ -166,10 +166,10 @@ pub(crate) async fn create(
         ..NewTopic::new(name)
     };
     let created = caller.client.admin().create_topic(topic).await?;
-    let place = HeaderValue::try_from(format!("/v1/topics/{}", created.name))
+    let location = HeaderValue::try_from(format!("/v1/topics/{}", created.name))
         .expect("invariant: a name has no characters that headers have not");
     let body = Json(TopicBody::from(created));
-    Ok((StatusCode::CREATED, [(header::LOCATION, place)], body).into_response())
+    Ok((StatusCode::CREATED, [(header::LOCATION, location)], body).into_response())
 }
 
 /// Describe a topic.
@@ -243,7 +243,7 @@ pub(crate) async fn change(
         let added = admin.add_partitions(&topic, partitions).await;
         described = added.map_err(|error| {
             if changes_config {
-                Problem::from(error).after_a_part()
+                Problem::from(error).partly_applied()
             } else {
                 Problem::from(error)
             }

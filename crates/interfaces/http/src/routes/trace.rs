@@ -15,7 +15,7 @@ use crate::problem::{Problem, ProblemBody};
 const HOURS_DEFAULT: u32 = 24;
 const HOURS_MAX: u32 = 24 * 366;
 /// A search that takes longer returns what it has found.
-const SEARCH_LIMIT: Duration = Duration::from_secs(20);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Messages with their history.
 #[derive(Debug, Serialize, ToSchema)]
@@ -70,7 +70,7 @@ pub(crate) async fn by_id(
         message_id,
         topic: query.topic.as_deref().map(topic_name).transpose()?,
         age_max: Duration::from_secs(u64::from(hours) * 60 * 60),
-        time_limit: SEARCH_LIMIT,
+        time_limit: SEARCH_TIMEOUT,
     };
     let found = caller.client.admin().trace_by_id(&search, |_| {}).await?;
     Ok(Json(TracesBody {

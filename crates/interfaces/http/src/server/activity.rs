@@ -1,7 +1,7 @@
 //! Tracks the activity of a connection, so that idle connections and incomplete requests can be detected.
 //!
 //! ```text
-//!   Idle ── first byte ──► Arriving ── complete headers ──► Answering ── last response received ──► Idle
+//!   Idle ── first byte ──► Arriving ── complete headers ──► Responding ── last response received ──► Idle
 //! ```
 //!
 //! HTTP/2 has no phase `Arriving`, because frames also arrive for other reasons.
@@ -24,17 +24,17 @@ enum Phase {
     Idle(Instant),
     Arriving(Instant),
     /// The number of requests in progress.
-    Answering(usize),
+    Responding(usize),
 }
 
-/// The time limits of the phases.
+/// The timeouts of the phases.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ActivityLimits {
+pub(crate) struct ActivityTimeouts {
     pub(crate) idle: Duration,
     pub(crate) arriving: Duration,
 }
 
-/// The phase that exceeded its time limit.
+/// The phase that exceeded its timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Overdue {
     Idle,
@@ -42,7 +42,7 @@ pub(crate) enum Overdue {
 }
 
 /// A request in progress, until this value is dropped.
-pub(crate) struct UnderWay(Activity);
+pub(crate) struct InProgress(Activity);
 
 impl Activity {
     pub(crate) fn new() -> Self {
@@ -57,13 +57,13 @@ impl Activity {
         }
     }
 
-    pub(crate) fn begin(&self) -> UnderWay {
+    pub(crate) fn begin(&self) -> InProgress {
         let mut phase = self.0.lock();
         *phase = match *phase {
-            Phase::Answering(count) => Phase::Answering(count + 1),
-            Phase::Idle(_) | Phase::Arriving(_) => Phase::Answering(1),
+            Phase::Responding(count) => Phase::Responding(count + 1),
+            Phase::Idle(_) | Phase::Arriving(_) => Phase::Responding(1),
         };
-        UnderWay(self.clone())
+        InProgress(self.clone())
     }
 
     /// Whether a request is incomplete and therefore not yet processed.
@@ -71,12 +71,12 @@ impl Activity {
         matches!(*self.0.lock(), Phase::Arriving(_))
     }
 
-    /// Ready when a phase exceeds its time limit. The task of the connection must poll it, because a change of the
+    /// Ready when a phase exceeds its timeout. The task of the connection must poll it, because a change of the
     /// phase does not wake other tasks.
-    pub(crate) async fn overdue(&self, limits: ActivityLimits) -> Overdue {
-        let mut timer = pin!(sleep_until(Instant::now() + limits.idle));
+    pub(crate) async fn overdue(&self, timeouts: ActivityTimeouts) -> Overdue {
+        let mut timer = pin!(sleep_until(Instant::now() + timeouts.idle));
         poll_fn(|context| {
-            while let Some((end, overdue)) = self.end(limits) {
+            while let Some((end, overdue)) = self.end(timeouts) {
                 // The timer is shared by many short phases and only reset after it has elapsed.
                 if end < timer.deadline() || timer.is_elapsed() {
                     timer.as_mut().reset(end);
@@ -93,20 +93,20 @@ impl Activity {
         .await
     }
 
-    fn end(&self, limits: ActivityLimits) -> Option<(Instant, Overdue)> {
+    fn end(&self, timeouts: ActivityTimeouts) -> Option<(Instant, Overdue)> {
         match *self.0.lock() {
-            Phase::Idle(since) => Some((since + limits.idle, Overdue::Idle)),
-            Phase::Arriving(since) => Some((since + limits.arriving, Overdue::Arriving)),
-            Phase::Answering(_) => None,
+            Phase::Idle(since) => Some((since + timeouts.idle, Overdue::Idle)),
+            Phase::Arriving(since) => Some((since + timeouts.arriving, Overdue::Arriving)),
+            Phase::Responding(_) => None,
         }
     }
 }
 
-impl Drop for UnderWay {
+impl Drop for InProgress {
     fn drop(&mut self) {
         let mut phase = self.0.0.lock();
         *phase = match *phase {
-            Phase::Answering(count) if count > 1 => Phase::Answering(count - 1),
+            Phase::Responding(count) if count > 1 => Phase::Responding(count - 1),
             _ => Phase::Idle(Instant::now()),
         };
     }
@@ -119,38 +119,38 @@ mod tests {
 
     use super::*;
 
-    const LIMITS: ActivityLimits = ActivityLimits {
+    const TIMEOUTS: ActivityTimeouts = ActivityTimeouts {
         idle: Duration::from_secs(75),
         arriving: Duration::from_secs(15),
     };
     const SECOND: Duration = Duration::from_secs(1);
 
     #[tokio::test(start_paused = true)]
-    async fn an_idle_connection_may_last_longer_than_a_head() {
+    async fn idle_timeout_is_separate_from_header_timeout() {
         let activity = Activity::new();
-        let mut overdue = pin!(activity.overdue(LIMITS));
+        let mut overdue = pin!(activity.overdue(TIMEOUTS));
         for _ in 0..3 {
-            advance(LIMITS.idle - SECOND).await;
+            advance(TIMEOUTS.idle - SECOND).await;
             assert_eq!(overdue.as_mut().now_or_never(), None);
             activity.on_read();
             let (first, second) = (activity.begin(), activity.begin());
             drop(first);
-            advance(LIMITS.idle * 2).await;
+            advance(TIMEOUTS.idle * 2).await;
             assert_eq!(overdue.as_mut().now_or_never(), None, "one is under way");
             drop(second);
         }
         assert_eq!(overdue.as_mut().now_or_never(), None);
         activity.on_read();
         assert_eq!(overdue.as_mut().now_or_never(), None);
-        advance(LIMITS.arriving + SECOND).await;
+        advance(TIMEOUTS.arriving + SECOND).await;
         assert_eq!(overdue.now_or_never(), Some(Overdue::Arriving));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_on_which_nothing_happens_is_overdue_in_the_end() {
+    async fn idle_connection_times_out() {
         let begun = Instant::now();
-        let overdue = Activity::new().overdue(LIMITS).await;
+        let overdue = Activity::new().overdue(TIMEOUTS).await;
         assert_eq!(overdue, Overdue::Idle);
-        assert!(begun.elapsed() >= LIMITS.idle);
+        assert!(begun.elapsed() >= TIMEOUTS.idle);
     }
 }

@@ -21,8 +21,8 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tower::{Layer, ServiceExt};
 
-use super::activity::{Activity, ActivityLimits, Overdue};
-use super::response_body::AnswerBody;
+use super::activity::{Activity, ActivityTimeouts, Overdue};
+use super::response_body::ResponseBody;
 use super::stall::StallGuard;
 use super::streams::Streams;
 use crate::config::HttpConfig;
@@ -75,7 +75,7 @@ impl ConnectionServer {
         let activity = Activity::new();
         let service = self.service(&connection, &activity, None);
         let stream = StallGuard::new(connection, self.config.write_stall_limit);
-        let stream = TokioIo::new(stream.telling(activity.clone()));
+        let stream = TokioIo::new(stream.reporting_to(activity.clone()));
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new())
             .header_read_timeout(None)
@@ -86,11 +86,11 @@ impl ConnectionServer {
 
     async fn serve_http_2(&self, connection: Connection) {
         let activity = Activity::new();
-        let places = Some(Arc::clone(&self.streams));
-        let service = self.service(&connection, &activity, places);
-        let stall_limit = self.config.write_stall_limit;
-        let stream = TokioIo::new(StallGuard::new(connection, stall_limit));
-        let streams = Streams::new(stall_limit);
+        let permits = Some(Arc::clone(&self.streams));
+        let service = self.service(&connection, &activity, permits);
+        let stall_timeout = self.config.write_stall_limit;
+        let stream = TokioIo::new(StallGuard::new(connection, stall_timeout));
+        let streams = Streams::new(stall_timeout);
         let mut http = http2::Builder::new(streams.clone());
         http.timer(TokioTimer::new())
             .max_concurrent_streams(STREAMS_MAX)
@@ -98,8 +98,8 @@ impl ConnectionServer {
             .max_send_buf_size(SEND_BYTES_MAX)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            .keep_alive_interval(stall_limit)
-            .keep_alive_timeout(stall_limit);
+            .keep_alive_interval(stall_timeout)
+            .keep_alive_timeout(stall_timeout);
         let serving = http.serve_connection(stream, service_fn(service));
         self.watch(serving, &activity).await;
         streams.abort();
@@ -110,32 +110,32 @@ impl ConnectionServer {
         &self,
         connection: &Connection,
         activity: &Activity,
-        places: Option<Arc<Semaphore>>,
-    ) -> impl Fn(Request<Incoming>) -> BoxFuture<'static, Result<Response<AnswerBody>, Infallible>> + use<>
-    {
+        permits: Option<Arc<Semaphore>>,
+    ) -> impl Fn(Request<Incoming>) -> BoxFuture<'static, Result<Response<ResponseBody>, Infallible>>
+    + use<> {
         let certificate = Extension(connection.remote().clone());
         let routes = certificate.layer(self.routes.clone());
         let activity = activity.clone();
         move |request| {
-            let under_way = activity.begin();
-            let place = places.clone().map(Semaphore::try_acquire_owned);
+            let in_progress = activity.begin();
+            let permit = permits.clone().map(Semaphore::try_acquire_owned);
             let routes = routes.clone();
             Box::pin(async move {
-                let (answer, place) = match place.transpose() {
-                    Ok(place) => (routes.oneshot(request.map(Body::new)).await?, place),
+                let (response, permit) = match permit.transpose() {
+                    Ok(permit) => (routes.oneshot(request.map(Body::new)).await?, permit),
                     Err(_) => (too_many_requests().into_response(), None),
                 };
-                Ok(answer.map(|body| AnswerBody::new(body, under_way, place)))
+                Ok(response.map(|body| ResponseBody::new(body, in_progress, permit)))
             })
         }
     }
 
-    /// Runs a connection until it ends, exceeds a time limit, or the node stops.
+    /// Runs a connection until it ends, exceeds a timeout, or the node stops.
     async fn watch<C: GracefulConnection>(&self, connection: C, activity: &Activity)
     where
         C::Error: std::error::Error,
     {
-        let limits = ActivityLimits {
+        let timeouts = ActivityTimeouts {
             idle: self.config.idle_limit,
             arriving: self.config.header_timeout,
         };
@@ -149,7 +149,7 @@ impl ConnectionServer {
                 return;
             }
             () = self.stop.cancelled() => None,
-            overdue = activity.overdue(limits) => Some(overdue),
+            overdue = activity.overdue(timeouts) => Some(overdue),
         };
         // An incomplete request was not processed, so the client can send it again.
         if overdue == Some(Overdue::Arriving) || activity.is_arriving() {

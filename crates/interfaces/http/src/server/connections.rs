@@ -22,7 +22,8 @@ const REFUSED: &str = "flotilla_http_connections_refused_total";
 pub(crate) async fn serve(
     config: HttpConfig,
     routes: Router,
-    (listener, security): (TcpListener, Security),
+    listener: TcpListener,
+    security: Security,
     stop: CancellationToken,
 ) {
     describe_gauge!(OPEN, "Open connections to the HTTP port");
@@ -49,7 +50,7 @@ pub(crate) async fn serve(
 /// The open connections. Dropping this value closes them immediately.
 struct Connections {
     server: ConnectionServer,
-    drain_limit: Duration,
+    drain_timeout: Duration,
     /// Closes the connections gracefully.
     stop: CancellationToken,
     tasks: JoinSet<()>,
@@ -59,7 +60,7 @@ impl Connections {
     fn new(config: HttpConfig, routes: Router) -> Self {
         let stop = CancellationToken::new();
         Self {
-            drain_limit: config.drain_limit,
+            drain_timeout: config.drain_limit,
             server: ConnectionServer::new(config, routes, stop.clone()),
             stop,
             tasks: JoinSet::new(),
@@ -74,7 +75,7 @@ impl Connections {
     async fn drain(mut self) {
         self.stop.cancel();
         let finished = async { while self.tasks.join_next().await.is_some() {} };
-        if timeout(self.drain_limit, finished).await.is_err() {
+        if timeout(self.drain_timeout, finished).await.is_err() {
             tracing::warn!(
                 "closed HTTP connections with requests in progress after node.drain_limit_ms"
             );
@@ -93,13 +94,13 @@ fn refusals(connections_max: usize) -> RefusalMessages {
         "this port speaks TLS: write https instead of http",
     );
     RefusalMessages {
-        too_many: answer("503 Service Unavailable\r\nretry-after: 1", &too_many),
-        plaintext: answer("400 Bad Request", &plaintext.into_json()),
+        too_many: raw_response("503 Service Unavailable\r\nretry-after: 1", &too_many),
+        plaintext: raw_response("400 Bad Request", &plaintext.into_json()),
     }
 }
 
 /// A complete response, after which the connection is closed.
-fn answer(status: &str, body: &str) -> Arc<[u8]> {
+fn raw_response(status: &str, body: &str) -> Arc<[u8]> {
     let length = body.len();
     format!(
         "HTTP/1.1 {status}\r\ncontent-type: application/problem+json\r\n\

@@ -65,7 +65,12 @@ impl HttpServer {
         security: Security,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
-        let listener = (listener, security);
-        Box::pin(connections::serve(self.config, self.routes, listener, stop))
+        Box::pin(connections::serve(
+            self.config,
+            self.routes,
+            listener,
+            security,
+            stop,
+        ))
     }
 }

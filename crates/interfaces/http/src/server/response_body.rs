@@ -7,40 +7,40 @@ use axum::body::{Body, Bytes};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::activity::UnderWay;
+use super::activity::InProgress;
 use super::streams::Unread;
 
 /// Maximum size of data that is passed to an HTTP/2 stream at a time. Further data remains here until the client can
 /// receive it.
 const PIECE_BYTES_MAX: usize = 64 << 10;
 
-pub(crate) struct AnswerBody {
+pub(crate) struct ResponseBody {
     body: Body,
     /// The remaining data of the last frame.
     rest: Bytes,
     /// Set for HTTP/2 streams.
     unread: Option<Unread>,
-    _under_way: UnderWay,
-    _place: Option<OwnedSemaphorePermit>,
+    _in_progress: InProgress,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
-impl AnswerBody {
+impl ResponseBody {
     pub(crate) fn new(
         body: Body,
-        under_way: UnderWay,
-        place: Option<OwnedSemaphorePermit>,
+        in_progress: InProgress,
+        permit: Option<OwnedSemaphorePermit>,
     ) -> Self {
         Self {
             body,
             rest: Bytes::new(),
             unread: Unread::of_this_stream(),
-            _under_way: under_way,
-            _place: place,
+            _in_progress: in_progress,
+            _permit: permit,
         }
     }
 }
 
-impl HttpBody for AnswerBody {
+impl HttpBody for ResponseBody {
     type Data = Bytes;
     type Error = axum::Error;
 

@@ -1,4 +1,4 @@
-//! A stream with a time limit for peers that do not read.
+//! A stream with a timeout for peers that do not read.
 
 use std::io;
 use std::pin::Pin;
@@ -10,10 +10,10 @@ use tokio::time::{Sleep, sleep};
 
 use super::activity::Activity;
 
-/// Writes fail if the peer has not received any data for the duration of the limit.
+/// Writes fail if the peer has not received any data within the timeout.
 pub(crate) struct StallGuard<S> {
     stream: S,
-    limit: Duration,
+    timeout: Duration,
     /// Informed when data is received.
     activity: Option<Activity>,
     /// The timer of the current stall.
@@ -21,17 +21,17 @@ pub(crate) struct StallGuard<S> {
 }
 
 impl<S> StallGuard<S> {
-    pub(crate) fn new(stream: S, limit: Duration) -> Self {
+    pub(crate) fn new(stream: S, timeout: Duration) -> Self {
         Self {
             stream,
-            limit,
+            timeout,
             activity: None,
             stalled: None,
         }
     }
 
     /// Reports received data to `activity`. All received data must belong to requests.
-    pub(crate) fn telling(self, activity: Activity) -> Self {
+    pub(crate) fn reporting_to(self, activity: Activity) -> Self {
         Self {
             activity: Some(activity),
             ..self
@@ -47,8 +47,8 @@ impl<S> StallGuard<S> {
             self.stalled = None;
             return polled;
         }
-        let limit = self.limit;
-        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(limit)));
+        let timeout = self.timeout;
+        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(timeout)));
         ready!(stalled.as_mut().poll(context));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
@@ -111,25 +111,25 @@ mod tests {
 
     use super::*;
 
-    const LIMIT: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_that_reads_nothing_is_given_up() {
+    async fn write_times_out_if_peer_does_not_read() {
         let (ours, _theirs) = duplex(8);
-        let mut ours = StallGuard::new(ours, LIMIT);
+        let mut ours = StallGuard::new(ours, TIMEOUT);
         let error = ours.write_all(&[0; 9]).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_slow_peer_that_goes_on_reading_is_not() {
+    async fn write_succeeds_if_peer_reads_slowly() {
         let (ours, mut theirs) = duplex(8);
-        let mut ours = StallGuard::new(ours, LIMIT);
+        let mut ours = StallGuard::new(ours, TIMEOUT);
         let reading = async {
             let mut byte = [0; 1];
             for _ in 0..16 {
-                // The peer takes its time: a little less than it may.
-                tokio::time::sleep(LIMIT - Duration::from_secs(1)).await;
+                // The peer waits a little less than the timeout.
+                tokio::time::sleep(TIMEOUT - Duration::from_secs(1)).await;
                 theirs.read_exact(&mut byte).await.unwrap();
             }
         };

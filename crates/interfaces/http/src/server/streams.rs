@@ -20,8 +20,8 @@ tokio::task_local! {
 #[derive(Clone)]
 pub(crate) struct Streams {
     tasks: Arc<Mutex<JoinSet<()>>>,
-    /// Time limit for a client that does not read a part of a response.
-    stall_limit: Duration,
+    /// Timeout for a client that does not read a part of a response.
+    stall_timeout: Duration,
 }
 
 /// The time since which a part of the response is waiting for the client.
@@ -29,10 +29,10 @@ pub(crate) struct Streams {
 pub(crate) struct Unread(Arc<Mutex<Option<Instant>>>);
 
 impl Streams {
-    pub(crate) fn new(stall_limit: Duration) -> Self {
+    pub(crate) fn new(stall_timeout: Duration) -> Self {
         Self {
             tasks: Arc::default(),
-            stall_limit,
+            stall_timeout,
         }
     }
 
@@ -45,7 +45,7 @@ impl Streams {
 impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Streams {
     fn execute(&self, stream: F) {
         let unread = Unread::default();
-        let stream = until_stalled(stream, unread.clone(), self.stall_limit);
+        let stream = until_stalled(stream, unread.clone(), self.stall_timeout);
         let mut tasks = self.tasks.lock();
         while tasks.try_join_next().is_some() {}
         tasks.spawn(UNREAD.scope(unread, stream));
@@ -53,9 +53,9 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Streams {
 }
 
 /// Dropping a stream resets it.
-async fn until_stalled(stream: impl Future<Output = ()>, unread: Unread, limit: Duration) {
+async fn until_stalled(stream: impl Future<Output = ()>, unread: Unread, timeout: Duration) {
     let mut stream = pin!(stream);
-    let mut timer = pin!(sleep(limit));
+    let mut timer = pin!(sleep(timeout));
     poll_fn(|context| {
         if stream.as_mut().poll(context).is_ready() {
             return Poll::Ready(());
@@ -63,8 +63,8 @@ async fn until_stalled(stream: impl Future<Output = ()>, unread: Unread, limit: 
         let Some(since) = *unread.0.lock() else {
             return Poll::Pending;
         };
-        if timer.deadline() != since + limit {
-            timer.as_mut().reset(since + limit);
+        if timer.deadline() != since + timeout {
+            timer.as_mut().reset(since + timeout);
         }
         timer.as_mut().poll(context)
     })
@@ -77,7 +77,7 @@ impl Unread {
         UNREAD.try_with(Self::clone).ok()
     }
 
-    /// A part of the response was passed on. The next part is requested when the client has received it.
+    /// A part of the response was forwarded. The next part is requested when the client has received it.
     pub(crate) fn begin(&self) {
         *self.0.lock() = Some(Instant::now());
     }
@@ -93,17 +93,17 @@ mod tests {
 
     use super::*;
 
-    const LIMIT: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     #[tokio::test(start_paused = true)]
-    async fn only_an_unread_answer_ends_a_stream() {
+    async fn stream_times_out_only_with_unread_response() {
         let begun = Instant::now();
         let unread = Unread::default();
-        let mut waiting = pin!(until_stalled(pending(), unread.clone(), LIMIT));
-        let long = tokio::time::timeout(LIMIT * 3, waiting.as_mut()).await;
+        let mut waiting = pin!(until_stalled(pending(), unread.clone(), TIMEOUT));
+        let long = tokio::time::timeout(TIMEOUT * 3, waiting.as_mut()).await;
         assert!(long.is_err(), "it waits for a record, not for the client");
         unread.begin();
         waiting.await;
-        assert_eq!(begun.elapsed().as_secs(), (LIMIT * 4).as_secs());
+        assert_eq!(begun.elapsed().as_secs(), (TIMEOUT * 4).as_secs());
     }
 }

@@ -4,11 +4,11 @@ use std::sync::atomic::Ordering;
 
 use serde_json::{Value, json};
 
-use crate::port::{Answer, Port, client_of_the_empty_cluster};
+use crate::port::{Port, RawResponse, client_of_the_empty_cluster};
 
 const PLUGIN: &str = "/connector-plugins/io.debezium.connector.postgresql.PostgresConnector";
 
-impl Answer {
+impl RawResponse {
     /// The response is an error in the format of Kafka Connect.
     #[track_caller]
     fn assert_connect_error(&self, status: u16, message: &str) {
@@ -22,7 +22,7 @@ impl Answer {
 }
 
 impl Port {
-    async fn send_json(&self, method: &str, path: &str, body: &Value) -> Answer {
+    async fn send_json(&self, method: &str, path: &str, body: &Value) -> RawResponse {
         let body = body.to_string();
         let length = body.len();
         self.send(&format!(
@@ -33,7 +33,7 @@ impl Port {
 }
 
 #[tokio::test]
-async fn the_worker_is_known_before_the_node_is_ready() {
+async fn worker_info_is_served_before_node_is_ready() {
     let port = Port::open_connect().await;
     let worker = port.get("/").await;
     assert_eq!(worker.status, 200);
@@ -54,7 +54,7 @@ async fn the_worker_is_known_before_the_node_is_ready() {
 }
 
 #[tokio::test]
-async fn every_refusal_has_the_format_of_kafka_connect() {
+async fn errors_have_the_format_of_kafka_connect() {
     let port = Port::open_connect().await;
     port.callers.open(client_of_the_empty_cluster().await);
     for (method, path, status, message) in [
@@ -94,23 +94,23 @@ async fn every_refusal_has_the_format_of_kafka_connect() {
         ),
         ("POST", "/connectors", 400, "the configuration is empty"),
     ] {
-        let answer = port.ask(method, path, "").await;
-        answer.assert_connect_error(status, message);
+        let response = port.request(method, path, "").await;
+        response.assert_connect_error(status, message);
     }
     let foreign = "origin: https://evil.example.com\r\n";
-    let answer = port.ask("POST", "/connectors", foreign).await;
-    answer.assert_connect_error(403, "http.allowed_origins");
-    let answer = port
-        .ask("POST", "/connectors", "content-length: 1001\r\n")
+    let response = port.request("POST", "/connectors", foreign).await;
+    response.assert_connect_error(403, "http.allowed_origins");
+    let response = port
+        .request("POST", "/connectors", "content-length: 1001\r\n")
         .await;
-    answer.assert_connect_error(413, "http.body_bytes_max");
+    response.assert_connect_error(413, "http.body_bytes_max");
     let text = "content-type: text/plain\r\n";
-    let answer = port.ask("POST", "/connectors", text).await;
-    answer.assert_connect_error(415, "application/json");
+    let response = port.request("POST", "/connectors", text).await;
+    response.assert_connect_error(415, "application/json");
 }
 
 #[tokio::test]
-async fn a_new_connector_needs_a_name_that_is_allowed() {
+async fn new_connector_requires_valid_name() {
     let port = Port::open_connect().await;
     port.callers.open(client_of_the_empty_cluster().await);
     let config = json!({"database.hostname": "db"});
@@ -121,8 +121,8 @@ async fn a_new_connector_needs_a_name_that_is_allowed() {
         (Value::Null, "the connector has no name"),
     ] {
         let body = json!({"name": name, "config": config});
-        let answer = port.send_json("POST", "/connectors/", &body).await;
-        answer.assert_connect_error(400, message);
+        let response = port.send_json("POST", "/connectors/", &body).await;
+        response.assert_connect_error(400, message);
     }
     let put = port
         .send_json("PUT", "/connectors/my%20shop/config", &config)
@@ -144,9 +144,9 @@ async fn the_password_of_basic_credentials_is_the_token() {
     port.callers.open(client_of_the_empty_cluster().await);
     // ops:secret
     let basic = "authorization: Basic b3BzOnNlY3JldA==\r\n";
-    let answer = port.ask("GET", "/connector-plugins", basic).await;
-    answer.assert_connect_error(401, "the token expired 5 s ago");
-    assert!(answer.has_header("www-authenticate: Basic realm=\"flotilla\""));
+    let response = port.request("GET", "/connector-plugins", basic).await;
+    response.assert_connect_error(401, "the token expired 5 s ago");
+    assert!(response.has_header("www-authenticate: Basic realm=\"flotilla\""));
 }
 
 #[tokio::test]

@@ -10,32 +10,32 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flotilla_http::{AllowedOrigins, HttpConfig};
-use port::{CONFIG, PATIENCE, Port, client_of_the_empty_cluster, read_answer, until};
+use port::{CONFIG, Port, TIMEOUT, client_of_the_empty_cluster, read_response, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 #[tokio::test]
-async fn a_node_that_is_starting_lives_but_is_not_ready() {
+async fn starting_node_is_live_but_not_ready() {
     let port = Port::open(CONFIG).await;
     port.node.starting.store(true, Ordering::Relaxed);
     assert_eq!(port.get("/livez").await.status, 200);
-    let answer = port.get("/readyz").await;
-    assert_eq!(answer.status, 503);
-    assert_eq!(answer.json()["reasons"][0], "recovering");
+    let response = port.get("/readyz").await;
+    assert_eq!(response.status, 503);
+    assert_eq!(response.json()["reasons"][0], "recovering");
 
     port.node.starting.store(false, Ordering::Relaxed);
-    let answer = port.get("/readyz").await;
-    assert_eq!(answer.status, 200);
-    assert_eq!(answer.json()["status"], "ready");
+    let response = port.get("/readyz").await;
+    assert_eq!(response.status, 200);
+    assert_eq!(response.json()["status"], "ready");
 }
 
 #[tokio::test]
-async fn health_names_the_node_and_what_is_wrong_with_it() {
+async fn health_reports_node_and_failed_checks() {
     let port = Port::open(CONFIG).await;
-    let answer = port.get("/health").await;
-    assert_eq!(answer.status, 200, "a degraded node still serves");
-    let body = answer.json();
+    let response = port.get("/health").await;
+    assert_eq!(response.status, 200, "a degraded node still serves");
+    let body = response.json();
     assert_eq!(body["status"], "degraded");
     assert_eq!(body["ready"], true);
     assert_eq!(body["node"], 2);
@@ -47,22 +47,22 @@ async fn health_names_the_node_and_what_is_wrong_with_it() {
     assert_eq!(body["checks"][0]["detail"], "1 of 2");
 
     port.node.failed.store(true, Ordering::Relaxed);
-    let answer = port.get("/health").await;
-    assert_eq!(answer.status, 503);
-    assert_eq!(answer.json()["status"], "unhealthy");
+    let response = port.get("/health").await;
+    assert_eq!(response.status, 503);
+    assert_eq!(response.json()["status"], "unhealthy");
 }
 
 #[tokio::test]
 async fn metrics_are_in_the_format_of_prometheus() {
     let port = Port::open(CONFIG).await;
-    let answer = port.get("/metrics").await;
-    assert_eq!(answer.status, 200);
-    assert!(answer.has_header("content-type: text/plain; version=0.0.4; charset=utf-8"));
-    assert_eq!(answer.body, "flotilla_up 1\n");
+    let response = port.get("/metrics").await;
+    assert_eq!(response.status, 200);
+    assert!(response.has_header("content-type: text/plain; version=0.0.4; charset=utf-8"));
+    assert_eq!(response.body, "flotilla_up 1\n");
 }
 
 #[tokio::test]
-async fn refusals_are_problems_with_a_stable_code() {
+async fn errors_are_problem_details_with_stable_code() {
     let port = Port::open(CONFIG).await;
     let missing = port.get("/no/such/thing").await;
     missing.assert_problem(404, "ROUTE_NOT_FOUND");
@@ -74,7 +74,7 @@ async fn refusals_are_problems_with_a_stable_code() {
 }
 
 #[tokio::test]
-async fn a_method_that_a_path_does_not_take_is_told_those_that_it_takes() {
+async fn unsupported_method_gets_405_with_allow_header() {
     let port = Port::open(CONFIG).await;
     for (method, path, allowed) in [
         ("DELETE", "/health", "GET,HEAD"),
@@ -90,19 +90,23 @@ async fn a_method_that_a_path_does_not_take_is_told_those_that_it_takes() {
         ("POST", "/v1/groups/billing", "DELETE,GET,HEAD"),
         ("GET", "/v1/groups/billing/offsets", "PUT"),
     ] {
-        let answer = port.ask(method, path, "").await;
-        let mut allow: Vec<_> = answer.header("allow").unwrap().split(',').collect();
+        let response = port.request(method, path, "").await;
+        let mut allow: Vec<_> = response.header("allow").unwrap().split(',').collect();
         allow.sort_unstable();
         assert_eq!(allow.join(","), allowed, "{method} {path}");
-        assert_eq!(answer.status, 405);
+        assert_eq!(response.status, 405);
         match method {
-            "HEAD" => assert_eq!(answer.body, ""),
-            _ => answer.assert_problem(405, "METHOD_NOT_ALLOWED"),
+            "HEAD" => assert_eq!(response.body, ""),
+            _ => response.assert_problem(405, "METHOD_NOT_ALLOWED"),
         }
     }
     for path in ["/livez", "/readyz", "/health", "/metrics", "/openapi.json"] {
-        let answer = port.ask("HEAD", path, "").await;
-        assert_eq!((answer.status, answer.body.as_str()), (200, ""), "{path}");
+        let response = port.request("HEAD", path, "").await;
+        assert_eq!(
+            (response.status, response.body.as_str()),
+            (200, ""),
+            "{path}"
+        );
     }
 }
 
@@ -183,49 +187,51 @@ const OPERATIONS: &[&str] = &[
 ];
 
 #[tokio::test]
-async fn every_path_is_in_the_document_that_describes_them() {
+async fn openapi_document_lists_all_operations() {
     let port = Port::open(CONFIG).await;
-    let answer = port.get("/openapi.json").await;
-    assert_eq!(answer.status, 200);
-    let document = answer.json();
+    let response = port.get("/openapi.json").await;
+    assert_eq!(response.status, 200);
+    let document = response.json();
     assert_eq!(document["info"]["version"], env!("CARGO_PKG_VERSION"));
-    let told = operations(&document);
-    assert_eq!(told, OPERATIONS);
+    let documented = operations(&document);
+    assert_eq!(documented, OPERATIONS);
     let paths = document["paths"].as_object().unwrap();
     let operations = paths.values().flat_map(|methods| {
         let methods = methods.as_object().unwrap().values();
         methods.map(|operation| operation["operationId"].as_str().unwrap())
     });
     let names: BTreeSet<_> = operations.collect();
-    assert_eq!(names.len(), told.len(), "each has a name of its own");
-    for operation in told {
+    assert_eq!(names.len(), documented.len(), "each has a name of its own");
+    for operation in documented {
         let (method, path) = operation.split_once(' ').unwrap();
         let path = path.replace(['{', '}'], "");
-        let answer = port.ask(&method.to_uppercase(), &path, "").await;
-        answer.assert_problem(503, "NODE_STARTING");
+        let response = port.request(&method.to_uppercase(), &path, "").await;
+        response.assert_problem(503, "NODE_STARTING");
     }
 }
 
 #[tokio::test]
-async fn a_node_that_is_starting_says_when_to_come_back() {
+async fn starting_node_responds_with_retry_after() {
     let port = Port::open(CONFIG).await;
     let publish = ["POST", "/publish/orders"];
     let read = ["GET", "/v1/topics/orders/records"];
     for [method, path] in [publish, read] {
-        let answer = port.ask(method, path, "authorization: Bearer x\r\n").await;
-        answer.assert_problem(503, "NODE_STARTING");
-        assert_eq!(answer.header("retry-after"), Some("1"));
-        assert_eq!(answer.json()["retryable"], true);
-        assert_eq!(answer.json()["definite"], true);
+        let response = port
+            .request(method, path, "authorization: Bearer x\r\n")
+            .await;
+        response.assert_problem(503, "NODE_STARTING");
+        assert_eq!(response.header("retry-after"), Some("1"));
+        assert_eq!(response.json()["retryable"], true);
+        assert_eq!(response.json()["definite"], true);
     }
 }
 
 #[tokio::test]
-async fn whoever_is_not_known_is_challenged_and_not_quoted() {
+async fn invalid_credentials_get_challenge_and_are_not_echoed() {
     const TOKEN: &str = "eyJhbGciOi.secret-of-the-caller";
     let port = Port::open(CONFIG).await;
     port.callers.open(client_of_the_empty_cluster().await);
-    for shown in [
+    for credentials in [
         format!("Basic {TOKEN}"),
         format!("Bearer {TOKEN}"),
         format!("bearer   {TOKEN}"),
@@ -235,32 +241,36 @@ async fn whoever_is_not_known_is_challenged_and_not_quoted() {
         String::new(),
     ] {
         for path in ["/v1/topics", "/v1/topics/orders/records", "/v1/groups"] {
-            let answer = port
-                .ask("GET", path, &format!("authorization: {shown}\r\n"))
+            let response = port
+                .request("GET", path, &format!("authorization: {credentials}\r\n"))
                 .await;
-            answer.assert_problem(401, "UNAUTHENTICATED");
+            response.assert_problem(401, "UNAUTHENTICATED");
             // RFC 6750, section 3.1: an error is named if there was a token.
-            let expected = if shown.to_ascii_lowercase().starts_with("bearer ") {
+            let expected = if credentials.to_ascii_lowercase().starts_with("bearer ") {
                 "Bearer realm=\"flotilla\", error=\"invalid_token\""
             } else {
                 "Bearer realm=\"flotilla\""
             };
-            assert_eq!(answer.header("www-authenticate"), Some(expected), "{shown}");
-            let said = format!("{}{}", answer.head, answer.body);
-            assert!(!said.contains("secret-of-the-caller"), "{said}");
+            assert_eq!(
+                response.header("www-authenticate"),
+                Some(expected),
+                "{credentials}"
+            );
+            let text = format!("{}{}", response.head, response.body);
+            assert!(!text.contains("secret-of-the-caller"), "{text}");
         }
     }
-    let answer = port
-        .ask(
+    let response = port
+        .request(
             "GET",
             "/v1/topics",
             &format!("authorization: Bearer {TOKEN}\r\n"),
         )
         .await;
-    assert_eq!(answer.json()["detail"], "the token expired 5 s ago");
-    // Whoever is let in is told what is wrong with the rest.
-    let answer = port.get("/v1/topics/orders/records?limit=0").await;
-    answer.assert_problem(400, "INVALID_ARGUMENT");
+    assert_eq!(response.json()["detail"], "the token expired 5 s ago");
+    // An accepted caller gets the error in the rest of the request.
+    let response = port.get("/v1/topics/orders/records?limit=0").await;
+    response.assert_problem(400, "INVALID_ARGUMENT");
 }
 
 #[tokio::test]
@@ -268,9 +278,9 @@ async fn a_body_over_the_limit_is_refused_before_it_is_sent() {
     let port = Port::open(CONFIG).await;
     port.callers.open(client_of_the_empty_cluster().await);
     for path in ["/v1/topics", "/v1/topics/orders/records"] {
-        let answer = port.ask("POST", path, "content-length: 1001\r\n").await;
-        answer.assert_problem(413, "BODY_TOO_LARGE");
-        assert!(answer.has_header("connection: close"));
+        let response = port.request("POST", path, "content-length: 1001\r\n").await;
+        response.assert_problem(413, "BODY_TOO_LARGE");
+        assert!(response.has_header("connection: close"));
     }
 }
 
@@ -282,15 +292,15 @@ async fn a_body_that_takes_too_long_is_refused() {
     };
     let port = Port::open(config).await;
     port.callers.open(client_of_the_empty_cluster().await);
-    let answer = port
-        .ask("POST", "/v1/topics", "content-length: 5\r\n")
+    let response = port
+        .request("POST", "/v1/topics", "content-length: 5\r\n")
         .await;
-    answer.assert_problem(408, "BODY_TIMEOUT");
-    assert_eq!(answer.json()["retryable"], true);
+    response.assert_problem(408, "BODY_TIMEOUT");
+    assert_eq!(response.json()["retryable"], true);
 }
 
 #[tokio::test]
-async fn bodies_that_together_are_too_much_are_refused() {
+async fn bodies_over_the_shared_memory_limit_are_refused() {
     let config = HttpConfig {
         bodies_bytes_max: 1_000,
         ..CONFIG
@@ -302,18 +312,18 @@ async fn bodies_that_together_are_too_much_are_refused() {
         "POST /v1/topics HTTP/1.1\r\nhost: n\r\nconnection: close\r\ncontent-length: 900\r\n\r\n";
     first.write_all(head.as_bytes()).await.unwrap();
     until("the first body has taken its room", async || {
-        let answer = port.send(&head.replace("900", "101")).await;
-        (answer.status == 503).then(|| answer.assert_problem(503, "OVERLOADED"))
+        let response = port.send(&head.replace("900", "101")).await;
+        (response.status == 503).then(|| response.assert_problem(503, "OVERLOADED"))
     })
     .await;
     first.write_all(&[b' '; 900]).await.unwrap();
-    assert_eq!(read_answer(&mut first).await.status, 400, "it is no JSON");
-    let answer = port.send(&format!("{head}{}", " ".repeat(900))).await;
-    assert_eq!(answer.status, 400, "there is room again");
+    assert_eq!(read_response(&mut first).await.status, 400, "it is no JSON");
+    let response = port.send(&format!("{head}{}", " ".repeat(900))).await;
+    assert_eq!(response.status, 400, "there is room again");
 }
 
 #[tokio::test]
-async fn a_connection_that_never_finishes_its_head_is_closed() {
+async fn incomplete_headers_time_out() {
     let config = HttpConfig {
         header_timeout: Duration::from_millis(100),
         ..CONFIG
@@ -325,56 +335,56 @@ async fn a_connection_that_never_finishes_its_head_is_closed() {
         .await
         .unwrap();
     let mut rest = Vec::new();
-    let closed = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await;
+    let closed = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut rest)).await;
     assert!(closed.is_ok(), "the connection is still open");
     assert_eq!(port.get("/livez").await.status, 200);
 }
 
 #[tokio::test]
-async fn an_idle_connection_stays_open_longer_than_a_head_may_take() {
+async fn idle_connection_outlasts_header_timeout() {
     let config = HttpConfig {
         header_timeout: Duration::from_millis(50),
         idle_limit: Duration::from_millis(500),
         ..CONFIG
     };
-    let idle_limit = config.idle_limit;
+    let idle_timeout = config.idle_limit;
     let port = Port::open(config).await;
     let mut stream = port.connect().await;
     let request = b"GET /livez HTTP/1.1\r\nhost: node\r\n\r\n";
     stream.write_all(request).await.unwrap();
-    let mut answer = [0; 12];
-    stream.read_exact(&mut answer).await.unwrap();
-    assert_eq!(&answer, b"HTTP/1.1 200");
-    let answered = Instant::now();
+    let mut response = [0; 12];
+    stream.read_exact(&mut response).await.unwrap();
+    assert_eq!(&response, b"HTTP/1.1 200");
+    let responded_at = Instant::now();
     let mut rest = Vec::new();
-    let closed = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await;
+    let closed = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut rest)).await;
     assert!(closed.is_ok(), "the connection is still open");
-    // The node began to count a moment before the answer was here.
+    // The node began to count a moment before the response arrived.
     assert!(
-        answered.elapsed() > idle_limit / 2,
+        responded_at.elapsed() > idle_timeout / 2,
         "{:?}",
-        answered.elapsed()
+        responded_at.elapsed()
     );
 }
 
 #[tokio::test]
-async fn a_page_of_another_origin_does_nothing_unless_it_may() {
+async fn cross_origin_requests_require_allowed_origin() {
     let allowed_origins = AllowedOrigins::parse("https://shop.example.com").unwrap();
     let port = Port::open(HttpConfig {
         allowed_origins,
         ..CONFIG
     })
     .await;
-    let post = async |headers: &str| port.ask("POST", "/publish/orders", headers).await;
+    let post = async |headers: &str| port.request("POST", "/publish/orders", headers).await;
     for headers in [
         "origin: https://evil.example.com\r\n",
         "origin: null\r\n",
         "origin: https://evil.example.com\r\nsec-fetch-site: same-site\r\n",
     ] {
-        let answer = post(headers).await;
-        answer.assert_problem(403, "ORIGIN_NOT_ALLOWED");
-        assert_eq!(answer.header("access-control-allow-origin"), None);
-        assert_eq!(answer.header("www-authenticate"), None);
+        let response = post(headers).await;
+        response.assert_problem(403, "ORIGIN_NOT_ALLOWED");
+        assert_eq!(response.header("access-control-allow-origin"), None);
+        assert_eq!(response.header("www-authenticate"), None);
     }
     for headers in [
         "",
@@ -382,52 +392,52 @@ async fn a_page_of_another_origin_does_nothing_unless_it_may() {
         "origin: http://proxy:8080\r\nx-forwarded-host: proxy:8080\r\n",
         "origin: https://proxy\r\nsec-fetch-site: same-origin\r\n",
     ] {
-        // It came as far as a node that starts can take it.
+        // The request passed the check of its origin.
         post(headers).await.assert_problem(503, "NODE_STARTING");
     }
     let shop = "origin: https://shop.example.com\r\n";
-    let answer = post(shop).await;
-    answer.assert_problem(503, "NODE_STARTING");
-    let allowed = answer.header("access-control-allow-origin");
+    let response = post(shop).await;
+    response.assert_problem(503, "NODE_STARTING");
+    let allowed = response.header("access-control-allow-origin");
     assert_eq!(allowed, Some("https://shop.example.com"));
     let asking = "access-control-request-method: POST\r\naccess-control-request-headers: idempotency-key\r\n";
     let preflight = async |origin: &str| {
         let headers = format!("{origin}{asking}");
-        port.ask("OPTIONS", "/publish/orders", &headers).await
+        port.request("OPTIONS", "/publish/orders", &headers).await
     };
-    let answer = preflight(shop).await;
-    assert_eq!(answer.status, 204, "{}", answer.head);
-    let allowed = answer.header("access-control-allow-headers");
+    let response = preflight(shop).await;
+    assert_eq!(response.status, 204, "{}", response.head);
+    let allowed = response.header("access-control-allow-headers");
     assert_eq!(allowed, Some("idempotency-key"));
     let refused = preflight("origin: https://evil.example.com\r\n").await;
     refused.assert_problem(403, "ORIGIN_NOT_ALLOWED");
 }
 
 #[tokio::test]
-async fn a_browser_that_follows_comes_back_after_what_passes() {
+async fn event_source_reconnects_after_retryable_error() {
     let port = Port::open(CONFIG).await;
     let path = "/v1/topics/orders/tail";
     let event_source = "accept: text/event-stream\r\n";
-    let answer = port.ask("GET", path, event_source).await;
-    assert_eq!(answer.status, 200, "{}", answer.head);
-    assert!(answer.has_header("content-type: text/event-stream"));
-    assert!(answer.body.contains("retry: 1000"), "{}", answer.body);
-    assert!(answer.body.contains("NODE_STARTING"), "{}", answer.body);
-    let answer = port.get(path).await;
-    answer.assert_problem(503, "NODE_STARTING");
+    let response = port.request("GET", path, event_source).await;
+    assert_eq!(response.status, 200, "{}", response.head);
+    assert!(response.has_header("content-type: text/event-stream"));
+    assert!(response.body.contains("retry: 1000"), "{}", response.body);
+    assert!(response.body.contains("NODE_STARTING"), "{}", response.body);
+    let response = port.get(path).await;
+    response.assert_problem(503, "NODE_STARTING");
 
     port.callers.open(client_of_the_empty_cluster().await);
     let with_token = format!("{path}?access_token=secret");
-    let answer = port.ask("GET", &with_token, event_source).await;
-    answer.assert_problem(401, "UNAUTHENTICATED");
-    assert!(!answer.body.contains("secret"), "{}", answer.body);
+    let response = port.request("GET", &with_token, event_source).await;
+    response.assert_problem(401, "UNAUTHENTICATED");
+    assert!(!response.body.contains("secret"), "{}", response.body);
     let twice = format!("{event_source}authorization: Bearer other\r\n");
-    let answer = port.ask("GET", &with_token, &twice).await;
-    answer.assert_problem(400, "INVALID_ARGUMENT");
+    let response = port.request("GET", &with_token, &twice).await;
+    response.assert_problem(400, "INVALID_ARGUMENT");
 }
 
 #[tokio::test]
-async fn one_connection_too_many_is_told_so_and_a_free_place_is_taken() {
+async fn connection_over_limit_gets_503_until_one_closes() {
     let port = Port::open(HttpConfig {
         connections_max: 1,
         ..CONFIG
@@ -445,8 +455,8 @@ async fn one_connection_too_many_is_told_so_and_a_free_place_is_taken() {
         let length = refused.header("content-length").unwrap();
         assert_eq!(length, refused.body.len().to_string());
     }
-    // Whoever says nothing is told as well.
-    let refused = read_answer(&mut port.connect().await).await;
+    // A client that sends nothing gets the same response.
+    let refused = read_response(&mut port.connect().await).await;
     refused.assert_problem(503, "OVERLOADED");
     drop(first);
     until("the place is free", async || {
@@ -456,25 +466,25 @@ async fn one_connection_too_many_is_told_so_and_a_free_place_is_taken() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_read_its_answer_is_cut_off() {
+async fn client_that_does_not_read_is_disconnected() {
     let config = HttpConfig {
         connections_max: 1,
         write_stall_limit: Duration::from_millis(200),
         ..CONFIG
     };
-    // More than any socket takes in by itself.
+    // More than the buffers of a socket hold.
     let port = Port::open_with(config, "x".repeat(64 << 20)).await;
-    let mut deaf = port.connect().await;
+    let mut stalled = port.connect().await;
     let request = b"GET /metrics HTTP/1.1\r\nhost: n\r\n\r\n";
-    deaf.write_all(request).await.unwrap();
-    deaf.read_exact(&mut [0]).await.unwrap();
+    stalled.write_all(request).await.unwrap();
+    stalled.read_exact(&mut [0]).await.unwrap();
     port.get("/livez").await.assert_problem(503, "OVERLOADED");
     until("its place is free", async || {
         (port.get("/livez").await.status == 200).then_some(())
     })
     .await;
     let mut rest = Vec::new();
-    let read = tokio::time::timeout(PATIENCE, deaf.read_to_end(&mut rest)).await;
+    let read = tokio::time::timeout(TIMEOUT, stalled.read_to_end(&mut rest)).await;
     let _ = read.expect("it is still open");
     assert!(rest.len() < 64 << 20, "it got everything");
 }
@@ -490,31 +500,31 @@ async fn stopping_closes_idle_connections_and_the_port() {
     idle.read_exact(&mut first_byte).await.unwrap();
 
     port.stop.cancel();
-    tokio::time::timeout(PATIENCE, port.serving)
+    tokio::time::timeout(TIMEOUT, port.serving)
         .await
         .expect("it goes on serving")
         .unwrap();
     let mut rest = Vec::new();
-    let closed = tokio::time::timeout(PATIENCE, idle.read_to_end(&mut rest)).await;
+    let closed = tokio::time::timeout(TIMEOUT, idle.read_to_end(&mut rest)).await;
     assert!(closed.is_ok(), "the idle connection is still open");
     assert!(TcpStream::connect(&port.address).await.is_err());
 }
 
 #[tokio::test]
-async fn a_request_that_is_under_way_is_answered_before_the_port_is_closed() {
+async fn shutdown_completes_requests_in_progress() {
     let port = Port::open(CONFIG).await;
     port.callers.open(client_of_the_empty_cluster().await);
     let mut half = port.connect().await;
     let head =
         b"POST /v1/topics HTTP/1.1\r\nhost: n\r\nexpect: 100-continue\r\ncontent-length: 2\r\n\r\n";
     half.write_all(head).await.unwrap();
-    // The body is waited for.
+    // The server waits for the body.
     let mut expected = [0; 25];
     half.read_exact(&mut expected).await.unwrap();
     assert_eq!(&expected, b"HTTP/1.1 100 Continue\r\n\r\n");
 
     port.stop.cancel();
-    until("nobody is let in any more", async || {
+    until("the port refuses connections", async || {
         TcpStream::connect(&port.address)
             .await
             .is_err()
@@ -522,8 +532,8 @@ async fn a_request_that_is_under_way_is_answered_before_the_port_is_closed() {
     })
     .await;
     half.write_all(b"[]").await.unwrap();
-    let answer = read_answer(&mut half).await;
-    answer.assert_problem(400, "INVALID_ARGUMENT");
-    let stopped = tokio::time::timeout(PATIENCE, port.serving).await;
+    let response = read_response(&mut half).await;
+    response.assert_problem(400, "INVALID_ARGUMENT");
+    let stopped = tokio::time::timeout(TIMEOUT, port.serving).await;
     stopped.expect("it goes on serving").unwrap();
 }

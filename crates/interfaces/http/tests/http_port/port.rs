@@ -28,7 +28,7 @@ use tonic::{Request, Response, Status};
 use tower::util::BoxCloneSyncService;
 
 /// Longer than anything here takes on a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
 pub(crate) struct FakeNode {
@@ -69,9 +69,9 @@ struct AnonymousOnly;
 impl Authenticator for AnonymousOnly {
     fn identify<'a>(
         &'a self,
-        shown: CallerCredentials<'a>,
+        credentials: CallerCredentials<'a>,
     ) -> BoxFuture<'a, Result<Principal, ClientError>> {
-        let identified = match shown.token {
+        let identified = match credentials.token {
             None => Ok(Principal::anonymous()),
             Some(_) => {
                 let message = "the token expired 5 s ago";
@@ -105,7 +105,7 @@ impl Metadata for EmptyCluster {
         &self,
         _: Request<v1::AllocateProducerIdRequest>,
     ) -> Result<Response<v1::AllocateProducerIdResponse>, Status> {
-        Err(Status::unimplemented("nobody gets as far as to produce"))
+        Err(Status::unimplemented("no test produces"))
     }
 }
 
@@ -128,13 +128,13 @@ pub(crate) struct Port {
     pub(crate) serving: JoinHandle<()>,
 }
 
-pub(crate) struct Answer {
+pub(crate) struct RawResponse {
     pub(crate) status: u16,
     pub(crate) head: String,
     pub(crate) body: String,
 }
 
-impl Answer {
+impl RawResponse {
     pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap()
     }
@@ -145,7 +145,7 @@ impl Answer {
         found.next().map(|(_, value)| value)
     }
 
-    /// The answer is a problem with this status and code.
+    /// The response is a problem with this status and code.
     #[track_caller]
     pub(crate) fn assert_problem(&self, status: u16, code: &str) {
         assert_eq!(self.status, status, "{}", self.head);
@@ -179,7 +179,7 @@ pub(crate) const CONFIG: HttpConfig = HttpConfig {
 };
 
 impl Port {
-    /// The doors are closed, as those of a node that is starting.
+    /// It accepts no callers, like a node that is starting.
     pub(crate) async fn open(config: HttpConfig) -> Self {
         Self::open_with(config, "flotilla_up 1\n".to_owned()).await
     }
@@ -221,47 +221,47 @@ impl Port {
         TcpStream::connect(&self.address).await.unwrap()
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer {
-        self.ask("GET", path, "").await
+    pub(crate) async fn get(&self, path: &str) -> RawResponse {
+        self.request("GET", path, "").await
     }
 
     /// A request without a body; `headers` are lines that end with CRLF.
-    pub(crate) async fn ask(&self, method: &str, path: &str, headers: &str) -> Answer {
+    pub(crate) async fn request(&self, method: &str, path: &str, headers: &str) -> RawResponse {
         self.send(&format!(
             "{method} {path} HTTP/1.1\r\nhost: node\r\nconnection: close\r\n{headers}\r\n"
         ))
         .await
     }
 
-    pub(crate) async fn send(&self, request: &str) -> Answer {
+    pub(crate) async fn send(&self, request: &str) -> RawResponse {
         let mut stream = self.connect().await;
         stream.write_all(request.as_bytes()).await.unwrap();
-        read_answer(&mut stream).await
+        read_response(&mut stream).await
     }
 }
 
-pub(crate) async fn read_answer(stream: &mut TcpStream) -> Answer {
+pub(crate) async fn read_response(stream: &mut TcpStream) -> RawResponse {
     let mut text = String::new();
-    let read = tokio::time::timeout(PATIENCE, stream.read_to_string(&mut text)).await;
+    let read = tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut text)).await;
     read.expect("the connection was not closed").unwrap();
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
     let status = head.split(' ').nth(1).and_then(|code| code.parse().ok());
-    Answer {
+    RawResponse {
         status: status.unwrap_or_else(|| panic!("no status in {head:?}")),
         head: head.to_owned(),
         body: body.to_owned(),
     }
 }
 
-/// Asks again and again until the answer is there.
-pub(crate) async fn until<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
-    let asking = async {
+/// Polls until there is a result.
+pub(crate) async fn until<T>(what: &str, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
+    let polling = async {
         loop {
-            if let Some(answer) = ask().await {
-                return answer;
+            if let Some(response) = poll().await {
+                return response;
             }
         }
     };
-    let answer = tokio::time::timeout(PATIENCE, asking).await;
-    answer.unwrap_or_else(|_| panic!("waited in vain until {what}"))
+    let response = tokio::time::timeout(TIMEOUT, polling).await;
+    response.unwrap_or_else(|_| panic!("timed out waiting until {what}"))
 }

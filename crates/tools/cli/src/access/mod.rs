@@ -54,7 +54,7 @@ pub(crate) async fn run_auth(
         Some(token) => token,
         None => read_token()?,
     };
-    let admin = global.admin_as_nobody()?;
+    let admin = global.anonymous_admin()?;
     let explained = admin
         .explain_token(token.trim())
         .await
@@ -158,12 +158,12 @@ async fn test(
         action,
         resource,
     };
-    let answer = admin
+    let result = admin
         .test_access(question.clone())
         .await
         .map_err(CommandError::cluster("test access"))?;
-    render::answer(&question, &answer, format, output)?;
-    Ok(if answer.allowed {
+    render::access(&question, &result, format, output)?;
+    Ok(if result.allowed {
         Exit::Done
     } else {
         Exit::Denied

@@ -39,25 +39,25 @@ pub(super) fn changed(
     }
 }
 
-pub(super) fn answer(
+pub(super) fn access(
     question: &AccessQuestion,
-    answer: &AccessAnswer,
+    result: &AccessAnswer,
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
-            let may = if answer.allowed { "may" } else { "may not" };
+            let may = if result.allowed { "may" } else { "may not" };
             output.line(format!(
                 "{} {may} {} {}: {}",
-                answer.principal,
+                result.principal,
                 question.action,
                 question.resource,
-                answer.rule.as_ref().unwrap_or(&answer.reason)
+                result.rule.as_ref().unwrap_or(&result.reason)
             ))
         }
         OutputFormat::Json => {
-            let mut body = json!(AccessAnswerBody::from(answer));
+            let mut body = json!(AccessAnswerBody::from(result));
             body["action"] = json!(question.action);
             body["resource"] = json!(question.resource);
             output.json(&body)

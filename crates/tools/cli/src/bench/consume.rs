@@ -48,13 +48,13 @@ pub(super) async fn run(
     };
     report.print(global.output, &mut io.output)?;
     if let Some(error) = total.error {
-        let doing = format!("read topic {}", args.load.topic);
-        return Err(CommandError::cluster(doing)(error));
+        let operation = format!("read topic {}", args.load.topic);
+        return Err(CommandError::cluster(operation)(error));
     }
     if was_interrupted {
         return Ok(Exit::Interrupted);
     }
-    match total.complaint(wanted) {
+    match total.violation(wanted) {
         None => Ok(Exit::Done),
         Some(message) => Err(CommandError::Check { message }),
     }
@@ -140,13 +140,13 @@ async fn offsets(
     topic: &TopicName,
     spec: OffsetSpec,
 ) -> Result<Offsets, CommandError> {
-    let doing = || CommandError::cluster(format!("look up offsets of topic {topic}"));
+    let operation = || CommandError::cluster(format!("look up offsets of topic {topic}"));
     let listed = admin
         .list_offsets(topic, &[], spec)
         .await
-        .map_err(doing())?;
+        .map_err(operation())?;
     let offsets = listed.into_iter().map(|listed| {
-        let offset = listed.offset.map_err(doing())?;
+        let offset = listed.offset.map_err(operation())?;
         Ok((listed.partition, offset))
     });
     offsets.collect()
@@ -248,7 +248,7 @@ impl Reading {
     }
 
     /// The error in the records that were read, if there is one.
-    fn complaint(&self, wanted: u64) -> Option<String> {
+    fn violation(&self, wanted: u64) -> Option<String> {
         if self.records != wanted {
             let records = self.records;
             return Some(format!("read {records} records instead of {wanted}"));
@@ -295,23 +295,23 @@ mod tests {
     }
 
     #[test]
-    fn records_without_a_gap_are_what_was_wanted() {
+    fn consecutive_records_pass_the_check() {
         let reading = read(&[(0, 10), (1, 10), (0, 11)], Some(5));
-        assert_eq!(reading.complaint(3), None);
+        assert_eq!(reading.violation(3), None);
         assert_eq!(reading.bytes, 15);
     }
 
     #[test]
     fn gaps_repetitions_and_missing_records_are_noticed() {
-        assert!(read(&[(0, 10), (0, 12)], None).complaint(2).is_some());
-        assert!(read(&[(0, 10), (0, 10)], None).complaint(2).is_some());
-        assert!(read(&[(0, 11)], None).complaint(1).is_some());
-        assert!(read(&[(0, 10)], None).complaint(2).is_some());
-        assert!(read(&[(0, 10)], Some(4)).complaint(1).is_some());
+        assert!(read(&[(0, 10), (0, 12)], None).violation(2).is_some());
+        assert!(read(&[(0, 10), (0, 10)], None).violation(2).is_some());
+        assert!(read(&[(0, 11)], None).violation(1).is_some());
+        assert!(read(&[(0, 10)], None).violation(2).is_some());
+        assert!(read(&[(0, 10)], Some(4)).violation(1).is_some());
     }
 
     #[test]
-    fn no_more_is_taken_than_is_left() {
+    fn take_is_capped_at_the_remainder() {
         let left = AtomicU64::new(5);
         assert_eq!((take(&left, 3), take(&left, 3), take(&left, 3)), (3, 2, 0));
     }

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_measured_is_no_zero() {
+    fn empty_histogram_has_no_percentiles() {
         assert_eq!(Latencies::new().percentiles(), None);
     }
 }

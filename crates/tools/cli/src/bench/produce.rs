@@ -31,11 +31,11 @@ pub(super) async fn run(
 
     let acknowledged = load.acknowledged;
     if let Some(error) = load.first_error {
-        let failure = CommandError::cluster(format!("write to topic {}", args.load.topic))(error);
+        let error = CommandError::cluster(format!("write to topic {}", args.load.topic))(error);
         if acknowledged == 0 {
-            return Err(failure);
+            return Err(error);
         }
-        io.output.report(&failure, global.output);
+        io.output.report(&error, global.output);
         return Ok(Exit::Partial);
     }
     Ok(if was_interrupted {

@@ -170,22 +170,22 @@ mod tests {
     }
 
     #[test]
-    fn the_json_has_the_promised_fields_at_the_top() {
+    fn json_report_has_documented_top_level_fields() {
         let (mut output, captured) = Captured::new();
         report().print(OutputFormat::Json, &mut output).unwrap();
-        let told: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
-        assert_eq!(told["records_per_second"], 2_000.0);
-        assert_eq!(told["bytes_per_second"], 4_000_000.0);
-        assert_eq!(told["latency_ms"]["p999"], 21.0);
-        assert_eq!(told["latency_ms"]["max"], 300.0);
+        let printed: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
+        assert_eq!(printed["records_per_second"], 2_000.0);
+        assert_eq!(printed["bytes_per_second"], 4_000_000.0);
+        assert_eq!(printed["latency_ms"]["p999"], 21.0);
+        assert_eq!(printed["latency_ms"]["max"], 300.0);
         assert_eq!(
-            told["latency_of"],
+            printed["latency_of"],
             "send_to_acknowledgement_in_closed_window"
         );
     }
 
     #[test]
-    fn the_table_says_what_a_latency_is() {
+    fn table_report_defines_the_latency() {
         let (mut output, captured) = Captured::new();
         report().print(OutputFormat::Table, &mut output).unwrap();
         assert_eq!(
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn no_time_is_no_throughput() {
+    fn zero_duration_gives_zero_throughput() {
         let throughput = Throughput::new(0, 0, Duration::ZERO);
         assert_eq!(throughput.records_per_second, 0.0);
     }

@@ -57,8 +57,8 @@ pub struct DevArgs {
 }
 
 /// A certificate that was created or already exists.
-struct Made {
-    whom: String,
+struct IssuedFiles {
+    subject: String,
     certificate: PathBuf,
     key: PathBuf,
     is_new: bool,
@@ -82,21 +82,21 @@ pub(crate) fn run(
         hosts: hosts(&args.hosts),
     });
     let clients = args.clients.iter().cloned().map(IssuedFor::Client);
-    let made = nodes.chain(clients).map(|whom| {
-        let files = authority.files(&whom);
+    let issued = nodes.chain(clients).map(|subject| {
+        let files = authority.files(&subject);
         let is_new = args.renew || !files.certificate.exists() || !files.key.exists();
         if is_new {
-            authority.issue(&whom).map_err(failed)?;
+            authority.issue(&subject).map_err(failed)?;
         }
-        Ok(Made {
-            whom: describe(&whom),
+        Ok(IssuedFiles {
+            subject: describe(&subject),
             certificate: files.certificate,
             key: files.key,
             is_new,
         })
     });
-    let made: Vec<_> = made.collect::<Result<_, CommandError>>()?;
-    print(&authority, &made, global.output, &mut io.output)?;
+    let issued: Vec<_> = issued.collect::<Result<_, CommandError>>()?;
+    print(&authority, &issued, global.output, &mut io.output)?;
     Ok(Exit::Done)
 }
 
@@ -105,8 +105,8 @@ fn hosts(given: &[String]) -> Vec<String> {
     loopback.chain(given.iter().cloned()).collect()
 }
 
-fn describe(whom: &IssuedFor) -> String {
-    match whom {
+fn describe(subject: &IssuedFor) -> String {
+    match subject {
         IssuedFor::Node { node, .. } => format!("node {node}"),
         IssuedFor::Client(name) => format!("certificate:{name}"),
     }
@@ -114,7 +114,7 @@ fn describe(whom: &IssuedFor) -> String {
 
 fn print(
     authority: &DevAuthority,
-    made: &[Made],
+    issued: &[IssuedFiles],
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), CommandError> {
@@ -122,11 +122,11 @@ fn print(
     match format {
         OutputFormat::Table => {
             let mut table = Table::new(["FOR", "CERTIFICATE", "KEY", ""]);
-            for one in made {
+            for one in issued {
                 let is_new = if one.is_new { "new" } else { "unchanged" };
                 let (certificate, key) = (one.certificate.display(), one.key.display());
                 table.row([
-                    one.whom.clone(),
+                    one.subject.clone(),
                     certificate.to_string(),
                     key.to_string(),
                     is_new.to_owned(),
@@ -136,9 +136,9 @@ fn print(
             output.line(table)
         }
         OutputFormat::Json => {
-            let certificates = made.iter().map(|one| {
+            let certificates = issued.iter().map(|one| {
                 json!({
-                    "for": one.whom,
+                    "for": one.subject,
                     "certificate_file": one.certificate.display().to_string(),
                     "key_file": one.key.display().to_string(),
                     "new": one.is_new,

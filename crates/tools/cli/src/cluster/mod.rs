@@ -125,11 +125,11 @@ async fn transfer_leader(
         to,
     } = args;
     let admin = client.admin();
-    let doing = format!("make node {to} the leader of {topic}/{partition}");
+    let operation = format!("make node {to} the leader of {topic}/{partition}");
     let leader = admin
         .transfer_leader(&topic, partition, to)
         .await
-        .map_err(CommandError::cluster(doing))?;
+        .map_err(CommandError::cluster(operation))?;
     match format {
         OutputFormat::Table => output.line(format_args!(
             "node {} leads {topic}/{partition} in epoch {}",

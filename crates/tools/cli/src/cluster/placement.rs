@@ -20,7 +20,7 @@ use crate::values::parse_node;
 use crate::{Exit, Output};
 
 /// Interval at which `--wait` checks the remaining moves.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Args, Clone, Debug)]
 pub struct AddNodeArgs {
@@ -114,11 +114,11 @@ pub(super) async fn change(
     output: &mut Output,
     user: Option<&mut (dyn Ask + 'static)>,
 ) -> Result<Exit, CommandError> {
-    let look = PlacementOptions {
+    let preview = PlacementOptions {
         dry_run: true,
         ..PlacementOptions::default()
     };
-    let plan = ask_cluster(goal, look, admin).await?;
+    let plan = request_change(goal, preview, admin).await?;
     let changes_nothing = plan.duties.is_empty() && plan.moves.is_empty();
     if args.dry_run || changes_nothing {
         show(&plan, !args.dry_run, format, output)?;
@@ -136,7 +136,7 @@ pub(super) async fn change(
             dry_run: false,
             if_placement_version: Some(plan.placement_version),
         };
-        let changed = ask_cluster(goal, change, admin).await?;
+        let changed = request_change(goal, change, admin).await?;
         match format {
             OutputFormat::Table => output.line("the cluster has started these changes")?,
             OutputFormat::Json => output.json(&to_json(&changed, true))?,
@@ -151,12 +151,12 @@ pub(super) async fn change(
     Ok(Exit::Done)
 }
 
-async fn ask_cluster(
+async fn request_change(
     goal: PlacementGoal,
     options: PlacementOptions,
     admin: &Admin,
 ) -> Result<PlacementChange, CommandError> {
-    let doing = match goal {
+    let operation = match goal {
         PlacementGoal::AddNode(node) => format!("add node {node}"),
         PlacementGoal::DrainNode(node) => format!("drain node {node}"),
         PlacementGoal::CancelDrain(node) => format!("cancel the drain of node {node}"),
@@ -164,7 +164,7 @@ async fn ask_cluster(
         PlacementGoal::Rebalance => "rebalance replicas and leaders".to_owned(),
     };
     let changed = admin.change_placement(goal, options).await;
-    changed.map_err(CommandError::cluster(doing))
+    changed.map_err(CommandError::cluster(operation))
 }
 
 async fn is_confirmed(
@@ -209,7 +209,7 @@ async fn wait_until_settled(admin: &Admin, output: &mut Output) -> Result<(), Co
         } else if std::mem::take(&mut is_first) {
             output.note(progress);
         }
-        sleep(LOOK_INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_says_what_is_copied_and_where_to() {
+    fn plan_lists_duties_and_moves() {
         let (mut output, captured) = Captured::new();
         show(&plan(), false, OutputFormat::Table, &mut output).unwrap();
         assert_eq!(
@@ -361,15 +361,15 @@ mod tests {
     }
 
     #[test]
-    fn json_tells_partitions_from_coordinators() {
+    fn json_distinguishes_partitions_from_coordinators() {
         let (mut output, captured) = Captured::new();
         show(&plan(), true, OutputFormat::Json, &mut output).unwrap();
-        let told: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
-        assert_eq!(told["applied"], true);
-        assert_eq!(told["duties"][0]["after"], "active");
-        assert_eq!(told["moves"][0]["topic"], "orders");
-        assert_eq!(told["moves"][0]["to"][0], 4);
-        assert_eq!(told["moves"][1]["coordinator"], 3);
-        assert_eq!(told["moves"][1].get("topic"), None);
+        let printed: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
+        assert_eq!(printed["applied"], true);
+        assert_eq!(printed["duties"][0]["after"], "active");
+        assert_eq!(printed["moves"][0]["topic"], "orders");
+        assert_eq!(printed["moves"][0]["to"][0], 4);
+        assert_eq!(printed["moves"][1]["coordinator"], 3);
+        assert_eq!(printed["moves"][1].get("topic"), None);
     }
 }

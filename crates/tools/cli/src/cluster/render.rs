@@ -124,22 +124,22 @@ fn write_tables(status: &Status<'_>, output: &mut Output) -> Result<(), CommandE
         ]);
     }
     output.line(nodes)?;
-    let mut troubled = Table::new(["PARTITION", "LEADER", "REPLICAS BEHIND"]);
+    let mut unhealthy = Table::new(["PARTITION", "LEADER", "REPLICAS BEHIND"]);
     for partition in &status.leaderless {
         let name = format!("{}/{}", partition.topic, partition.index);
-        troubled.row([name, "none".to_owned(), "-".to_owned()]);
+        unhealthy.row([name, "none".to_owned(), "-".to_owned()]);
     }
     for UnderReplicated { partition, behind } in &status.under_replicated {
         let name = format!("{}/{}", partition.topic, partition.index);
         let leader = partition.leader.map(|leader| leader.node.to_string());
         let behind: Vec<_> = behind.iter().map(describe_behind).collect();
-        troubled.row([name, leader.unwrap_or_default(), behind.join(", ")]);
+        unhealthy.row([name, leader.unwrap_or_default(), behind.join(", ")]);
     }
-    if troubled.is_empty() {
+    if unhealthy.is_empty() {
         return Ok(());
     }
     output.line("")?;
-    output.line(troubled)
+    output.line(unhealthy)
 }
 
 /// The number of arriving and leaving replicas, including those of coordinators.
@@ -217,11 +217,11 @@ fn partition_json(partition: &PartitionDescription) -> PartitionJson<'_> {
     }
 }
 
-fn under_replicated_json<'a>(troubled: &UnderReplicated<'a>) -> UnderReplicatedJson<'a> {
-    let behind = troubled.behind.iter();
+fn under_replicated_json<'a>(unhealthy: &UnderReplicated<'a>) -> UnderReplicatedJson<'a> {
+    let behind = unhealthy.behind.iter();
     UnderReplicatedJson {
-        topic: troubled.partition.topic.as_str(),
-        partition: troubled.partition.index.get(),
+        topic: unhealthy.partition.topic.as_str(),
+        partition: unhealthy.partition.index.get(),
         behind: behind
             .map(|behind| ReplicaBody {
                 node: behind.node.get(),
@@ -238,7 +238,7 @@ mod tests {
     use crate::output::Captured;
 
     #[test]
-    fn what_is_not_well_is_listed_below_the_nodes() {
+    fn unhealthy_partitions_are_listed_below_nodes() {
         let mut cluster = cluster(
             &[3],
             &[(Some(1), [Some(0), Some(11), Some(5)]), (None, [None; 3])],
@@ -264,13 +264,13 @@ mod tests {
     }
 
     #[test]
-    fn json_says_what_is_unknown_with_null() {
+    fn unknown_values_are_null_in_json() {
         let cluster = cluster(&[], &[(None, [None; 3])]);
         let (mut output, captured) = Captured::new();
         status(&Status::of(&cluster, 10), OutputFormat::Json, &mut output).unwrap();
-        let told: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
-        assert_eq!(told["is_well"], false);
-        assert_eq!(told["partitions"][0]["leader"], serde_json::Value::Null);
-        assert_eq!(told["partitions_without_leader"][0]["topic"], "orders");
+        let printed: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
+        assert_eq!(printed["is_well"], false);
+        assert_eq!(printed["partitions"][0]["leader"], serde_json::Value::Null);
+        assert_eq!(printed["partitions_without_leader"][0]["topic"], "orders");
     }
 }

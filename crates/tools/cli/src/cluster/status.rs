@@ -105,7 +105,7 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// Three nodes, of which `dead` do not answer; `orders` with partitions of three replicas each.
+    /// Three nodes, of which `dead` do not respond; `orders` with partitions of three replicas each.
     pub(in crate::cluster) fn cluster(
         dead: &[u64],
         partitions: &[(Option<u64>, [Option<u64>; 3])],
@@ -155,7 +155,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_healthy_cluster_is_well() {
+    fn healthy_cluster_passes_the_check() {
         let cluster = cluster(&[], &[(Some(1), [None, Some(0), Some(1_000)])]);
         let status = Status::of(&cluster, 1_000);
         assert!(status.is_well());
@@ -196,7 +196,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_partition_without_a_leader_is_listed_as_such_and_only_once() {
+    fn leaderless_partition_is_not_also_under_replicated() {
         let cluster = cluster(&[], &[(None, [None; 3]), (Some(2), [Some(0); 3])]);
         let status = Status::of(&cluster, 1_000);
         assert_eq!(status.leaderless.len(), 1);

@@ -1,4 +1,4 @@
-//! The new connector of `connector create`, from a file, from options or from answers at the terminal.
+//! The new connector of `connector create`, from a file, from options or from replies at the terminal.
 
 use std::io::Read;
 
@@ -36,7 +36,7 @@ pub(super) async fn complete(
         None => (None, false, Properties::new()),
     };
     if args.file.is_none() && args.name.is_none() && prompt.has_user() {
-        let parse = |answer: &str| match answer.to_lowercase().as_str() {
+        let parse = |reply: &str| match reply.to_lowercase().as_str() {
             "cdc" => Ok(()),
             _ => Err("enter cdc: it is the only kind of connector"),
         };
@@ -94,7 +94,7 @@ async fn ask_for_database(
     has_tables: bool,
 ) -> Result<(), CommandError> {
     let question = "Database, as in postgres://user:password@host:5432/name";
-    let parse = |answer: &str| match answer {
+    let parse = |reply: &str| match reply {
         "" => Err("enter the URL of the database"),
         url => Ok(url.to_owned()),
     };
@@ -106,7 +106,7 @@ async fn ask_for_database(
         return Ok(());
     }
     let question = "Tables to capture, as in public.orders,public.items, or all";
-    let parse = |answer: &str| Ok::<_, String>(answer.trim().to_owned());
+    let parse = |reply: &str| Ok::<_, String>(reply.trim().to_owned());
     let tables = prompt.ask(question, Some("all"), parse).await?;
     if tables != "all" {
         properties.insert(TABLES.to_owned(), tables);

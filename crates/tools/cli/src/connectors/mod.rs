@@ -46,9 +46,9 @@ pub(crate) async fn run(
         }
         ConnectorCommand::Status(args) => {
             let described = global.admin().await?.describe_connector(&args.name).await;
-            let doing = format!("describe connector {}", args.name);
+            let operation = format!("describe connector {}", args.name);
             render::connector(
-                &described.map_err(CommandError::cluster(doing))?,
+                &described.map_err(CommandError::cluster(operation))?,
                 format,
                 output,
             )?;
@@ -120,8 +120,8 @@ async fn create(
     let name = &new.name;
     let admin = global.admin().await?;
     let created = admin.create_connector(name, new.properties, is_dry_run);
-    let doing = format!("create connector {name}");
-    let mut created = created.await.map_err(CommandError::cluster(doing))?;
+    let operation = format!("create connector {name}");
+    let mut created = created.await.map_err(CommandError::cluster(operation))?;
     if is_dry_run {
         render::warnings(&created, output);
         return render::done(name, "the configuration is valid", format, output);
@@ -168,13 +168,15 @@ async fn change_paused(
     is_paused: bool,
     admin: &Admin,
 ) -> Result<ConnectorDescription, CommandError> {
-    let doing = if is_paused { "pause" } else { "resume" };
+    let operation = if is_paused { "pause" } else { "resume" };
     let change = ConnectorChange {
         paused: Some(is_paused),
         ..ConnectorChange::default()
     };
     let altered = admin.alter_connector(name, change).await;
-    altered.map_err(CommandError::cluster(format!("{doing} connector {name}")))
+    altered.map_err(CommandError::cluster(format!(
+        "{operation} connector {name}"
+    )))
 }
 
 async fn request(
@@ -183,8 +185,8 @@ async fn request(
     admin: &Admin,
 ) -> Result<(), CommandError> {
     let number = admin.request_connector(name, request).await;
-    let doing = format!("send a request to connector {name}");
-    number.map(drop).map_err(CommandError::cluster(doing))
+    let operation = format!("send a request to connector {name}");
+    number.map(drop).map_err(CommandError::cluster(operation))
 }
 
 async fn delete(

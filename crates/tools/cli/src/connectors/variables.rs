@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nodes_insert_what_is_not_known_here() {
+    fn unknown_placeholders_are_left_for_the_nodes() {
         let variables = |name: &str| (name == "HOST").then(|| "db".to_owned());
         for (written, expected) in [
             ("${HOST:-localhost}", "db"),

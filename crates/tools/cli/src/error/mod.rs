@@ -16,10 +16,10 @@ pub(crate) use self::input::InputError;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CommandError {
     /// The cluster refused the request or could not be reached.
-    #[error("cannot {doing}")]
+    #[error("cannot {operation}")]
     Cluster {
         /// In the infinitive: `create topic orders`.
-        doing: String,
+        operation: String,
         #[source]
         source: Box<ClientError>,
         /// A more specific hint than that of the error code.
@@ -65,10 +65,10 @@ pub(crate) enum CommandError {
 
 impl CommandError {
     /// For `map_err`: adds the operation that failed.
-    pub(crate) fn cluster(doing: impl Into<String>) -> impl FnOnce(ClientError) -> Self {
-        let doing = doing.into();
+    pub(crate) fn cluster(operation: impl Into<String>) -> impl FnOnce(ClientError) -> Self {
+        let operation = operation.into();
         move |source| Self::Cluster {
-            doing,
+            operation,
             source: Box::new(source),
             hint: None,
         }
@@ -76,14 +76,14 @@ impl CommandError {
 
     /// Like [`Self::cluster`], with a hint for errors with this code.
     pub(crate) fn cluster_with_hint(
-        doing: impl Into<String>,
+        operation: impl Into<String>,
         code: ErrorCode,
         hint: &'static str,
     ) -> impl FnOnce(ClientError) -> Self {
-        let doing = doing.into();
+        let operation = operation.into();
         move |source| Self::Cluster {
             hint: (source.code() == code).then_some(hint),
-            doing,
+            operation,
             source: Box::new(source),
         }
     }
@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broken_pipe_is_told_from_other_write_errors() {
+    fn broken_pipe_is_distinguished_from_other_write_errors() {
         assert!(CommandError::Write(io::ErrorKind::BrokenPipe.into()).is_broken_pipe());
         assert!(!CommandError::Write(io::ErrorKind::StorageFull.into()).is_broken_pipe());
     }

@@ -53,7 +53,7 @@ pub struct ResetArgs {
     #[arg(
         long,
         value_name = "PLACE",
-        value_parser = parse_place,
+        value_parser = parse_position,
         allow_hyphen_values = true
     )]
     pub(super) to: Start,
@@ -66,7 +66,7 @@ pub struct ResetArgs {
 }
 
 /// Accepts the same values as `consume --from`, and `earliest` and `latest`.
-fn parse_place(text: &str) -> Result<Start, String> {
+fn parse_position(text: &str) -> Result<Start, String> {
     match text {
         "earliest" => Ok(Start::Earliest),
         "latest" => Ok(Start::Latest),
@@ -85,11 +85,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_a_word_an_offset_or_a_time() {
-        assert_eq!(parse_place("earliest"), Ok(Start::Earliest));
-        assert_eq!(parse_place("latest"), Ok(Start::Latest));
-        assert_eq!(parse_place("17"), Ok(Start::Offset(Offset::new(17))));
-        assert_eq!(parse_place("-1h"), Ok(Start::Ago { millis: 3_600_000 }));
-        assert!(parse_place("first").unwrap_err().contains("earliest"));
+    fn position_is_a_keyword_an_offset_or_a_time() {
+        assert_eq!(parse_position("earliest"), Ok(Start::Earliest));
+        assert_eq!(parse_position("latest"), Ok(Start::Latest));
+        assert_eq!(parse_position("17"), Ok(Start::Offset(Offset::new(17))));
+        assert_eq!(parse_position("-1h"), Ok(Start::Ago { millis: 3_600_000 }));
+        assert!(parse_position("first").unwrap_err().contains("earliest"));
     }
 }

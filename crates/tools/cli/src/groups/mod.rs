@@ -55,15 +55,15 @@ async fn describe(
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
-    let doing = format!("describe group {}", args.group);
+    let operation = format!("describe group {}", args.group);
     let group = admin
         .describe_group(&args.group)
         .await
-        .map_err(CommandError::cluster(doing.clone()))?;
+        .map_err(CommandError::cluster(operation.clone()))?;
     let lags = admin
         .lag_of(&group)
         .await
-        .map_err(CommandError::cluster(doing))?;
+        .map_err(CommandError::cluster(operation))?;
     render::group(&group, &lags, format, output)?;
     Ok(Exit::Done)
 }

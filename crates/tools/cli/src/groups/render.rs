@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_shows_its_members_and_how_far_it_is_behind() {
+    fn group_table_shows_members_and_lag() {
         let (described, lags) = billing();
         let (mut output, captured) = Captured::new();
         group(&described, &lags, OutputFormat::Table, &mut output).unwrap();
@@ -376,21 +376,24 @@ mod tests {
     }
 
     #[test]
-    fn json_says_what_is_unknown_with_null() {
+    fn unknown_values_are_null_in_json() {
         let (described, lags) = billing();
         let (mut output, captured) = Captured::new();
         group(&described, &lags, OutputFormat::Json, &mut output).unwrap();
-        let told: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
-        assert_eq!(told["members"][0]["pattern"], "ord.*");
-        assert_eq!(told["members"][0]["partitions"][1]["partition"], 2);
-        assert_eq!(told["members"][0]["revoked"][0]["generation"], 3);
-        assert_eq!(told["partitions"][0]["lag_seconds"], 1.54);
-        assert_eq!(told["partitions"][0]["owner"], "m1");
-        assert_eq!(told["partitions"][1]["committed"], serde_json::Value::Null);
+        let printed: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
+        assert_eq!(printed["members"][0]["pattern"], "ord.*");
+        assert_eq!(printed["members"][0]["partitions"][1]["partition"], 2);
+        assert_eq!(printed["members"][0]["revoked"][0]["generation"], 3);
+        assert_eq!(printed["partitions"][0]["lag_seconds"], 1.54);
+        assert_eq!(printed["partitions"][0]["owner"], "m1");
+        assert_eq!(
+            printed["partitions"][1]["committed"],
+            serde_json::Value::Null
+        );
     }
 
     #[test]
-    fn a_list_has_one_line_a_group() {
+    fn list_has_one_line_per_group() {
         let groups = [GroupSummary {
             group: GroupId::parse("billing").unwrap(),
             members: 2,
@@ -413,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_says_what_is_skipped_and_what_is_repeated() {
+    fn plan_counts_skipped_and_repeated_records() {
         let args = reset_args("reset billing --topic orders --to latest --dry-run");
         let (mut output, captured) = Captured::new();
         plan(&args, &steps(), OutputFormat::Table, &mut output).unwrap();
@@ -427,9 +430,9 @@ mod tests {
         );
         let (mut output, captured) = Captured::new();
         plan(&args, &steps(), OutputFormat::Json, &mut output).unwrap();
-        let told: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
-        assert_eq!(told["dry_run"], true);
-        assert_eq!(told["partitions"][1]["repeated"], 7);
-        assert_eq!(told["partitions"][2]["from"], serde_json::Value::Null);
+        let printed: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
+        assert_eq!(printed["dry_run"], true);
+        assert_eq!(printed["partitions"][1]["repeated"], 7);
+        assert_eq!(printed["partitions"][2]["from"], serde_json::Value::Null);
     }
 }

@@ -41,11 +41,11 @@ pub(super) async fn reset(
     global: &GlobalOptions,
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
-    let doing = format!("reset group {}", args.group);
+    let operation = format!("reset group {}", args.group);
     let spec = args.to.to_spec(global.now());
     let steps = plan(&args, spec, admin)
         .await
-        .map_err(CommandError::cluster(doing.clone()))?;
+        .map_err(CommandError::cluster(operation.clone()))?;
     render::plan(&args, &steps, global.output, output)?;
     if args.dry_run {
         return Ok(Exit::Done);
@@ -69,22 +69,22 @@ pub(super) async fn reset(
     let outcomes = admin
         .commit_offsets(&args.group, &offsets)
         .await
-        .map_err(CommandError::cluster(doing))?;
+        .map_err(CommandError::cluster(operation))?;
     let count = outcomes.len();
-    let failures = outcomes.into_iter().filter_map(|(name, outcome)| {
-        let doing = format!("reset group {} in {name}", args.group);
-        outcome.err().map(CommandError::cluster(doing))
+    let errors = outcomes.into_iter().filter_map(|(name, outcome)| {
+        let operation = format!("reset group {} in {name}", args.group);
+        outcome.err().map(CommandError::cluster(operation))
     });
-    let mut failures: Vec<_> = failures.collect();
-    if failures.len() == count
-        && let Some(last) = failures.pop()
+    let mut errors: Vec<_> = errors.collect();
+    if errors.len() == count
+        && let Some(last) = errors.pop()
     {
         return Err(last);
     }
-    for failure in &failures {
-        output.report(failure, global.output);
+    for error in &errors {
+        output.report(error, global.output);
     }
-    Ok(if failures.is_empty() {
+    Ok(if errors.is_empty() {
         Exit::Done
     } else {
         Exit::Partial

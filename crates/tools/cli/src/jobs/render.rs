@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_has_one_line_a_job() {
+    fn list_has_one_line_per_job() {
         let all = [
             job("clean-up", 7, None),
             job("export", 12, Some("exporter")),
@@ -112,14 +112,14 @@ mod tests {
     }
 
     #[test]
-    fn json_says_that_nobody_owns_a_job_with_null() {
+    fn job_without_owner_has_null_owner_in_json() {
         let all = [job("clean-up", 7, None), job("export", 12, Some("x"))];
         let (mut output, captured) = Captured::new();
         jobs(&all, OutputFormat::Json, &mut output).unwrap();
-        let told: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
-        assert_eq!(told["jobs"][0]["owner"], serde_json::Value::Null);
-        assert_eq!(told["jobs"][1]["token"], 12);
-        assert_eq!(told["jobs"][1]["owner"]["id"], "4f2a");
-        assert_eq!(told["jobs"][1]["owner"]["session_timeout_ms"], 10_000);
+        let printed: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
+        assert_eq!(printed["jobs"][0]["owner"], serde_json::Value::Null);
+        assert_eq!(printed["jobs"][1]["token"], 12);
+        assert_eq!(printed["jobs"][1]["owner"]["id"], "4f2a");
+        assert_eq!(printed["jobs"][1]["owner"]["session_timeout_ms"], 10_000);
     }
 }

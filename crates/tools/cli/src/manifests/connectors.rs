@@ -19,7 +19,7 @@ use flotilla_cdc_config::{
 use flotilla_client::WorkName;
 use flotilla_client::admin::ConnectorSpec;
 
-use super::diagnostics::{Diagnostics, Place};
+use super::diagnostics::{Diagnostics, Position};
 use super::list::{self, Named};
 use super::node::{Node, Value};
 use super::section::{Section, add_unknown};
@@ -40,7 +40,7 @@ pub(super) fn read(
     node: Node,
     variables: Variables<'_>,
     diagnostics: &mut Diagnostics,
-) -> (Vec<ConnectorSpec>, Vec<(Place, PropertyMessage)>) {
+) -> (Vec<ConnectorSpec>, Vec<(Position, PropertyMessage)>) {
     let mut warnings = Vec::new();
     let connectors = list::read(node, "connector", diagnostics, |section, diagnostics| {
         read_one(section, variables, diagnostics, &mut warnings)
@@ -52,23 +52,23 @@ fn read_one(
     mut section: Section,
     variables: Variables<'_>,
     diagnostics: &mut Diagnostics,
-    warnings: &mut Vec<(Place, PropertyMessage)>,
+    warnings: &mut Vec<(Position, PropertyMessage)>,
 ) -> Option<Named<ConnectorSpec>> {
-    let start = section.place;
+    let start = section.position;
     // The description is only for readers of the file.
     let _ = section.take_text(DESCRIPTION, |_| Ok::<_, String>(()), diagnostics);
     let paused = read_paused(&mut section, diagnostics);
     let node = Node {
-        place: start,
+        position: start,
         value: Value::Map(section.into_entries()),
     };
-    let places = places(&node, diagnostics);
-    let place_of = |key: &str| places.get(key).copied().unwrap_or(start);
+    let positions = positions(&node, diagnostics);
+    let position_of = |key: &str| positions.get(key).copied().unwrap_or(start);
     let file = serde_json::to_value(&node).unwrap_or_default();
     let file = match ConnectorFile::read(file) {
         Ok(file) => file,
         Err(ConnectorFileError::Properties(errors)) => {
-            add_errors(errors, &places, start, diagnostics);
+            add_errors(errors, &positions, start, diagnostics);
             return None;
         }
         Err(error) => {
@@ -80,24 +80,26 @@ fn read_one(
         diagnostics.add(start, "the connector has no name");
         return None;
     };
-    let place = place_of(NAME);
+    let position = position_of(NAME);
     let name = expand_variables(&name, variables).map_err(|error| error.to_string());
     let name = name.and_then(|name| WorkName::parse(&name).map_err(|error| error.to_string()));
-    let name = name.map_err(|error| diagnostics.add(place, error)).ok()?;
+    let name = name
+        .map_err(|error| diagnostics.add(position, error))
+        .ok()?;
     let properties = with_variables(file.properties.set, variables);
     match ConnectorSettings::parse(name.as_str(), &properties) {
         Ok(parsed) => {
             let found = parsed.warnings.into_iter();
-            warnings.extend(found.map(|warning| (place_of(&warning.property), warning)));
+            warnings.extend(found.map(|warning| (position_of(&warning.property), warning)));
         }
         Err(errors) => {
-            add_errors(errors, &places, place, diagnostics);
+            add_errors(errors, &positions, position, diagnostics);
             return None;
         }
     }
     Some(Named {
         name: name.to_string(),
-        place,
+        position,
         item: ConnectorSpec {
             name,
             properties,
@@ -110,28 +112,28 @@ fn read_paused(section: &mut Section, diagnostics: &mut Diagnostics) -> Option<b
     let node = section.take(PAUSED, diagnostics)?;
     let Value::Bool(is_paused) = node.value else {
         let message = format!("{PAUSED} must be true or false, not {}", node.kind());
-        diagnostics.add(node.place, message);
+        diagnostics.add(node.position, message);
         return None;
     };
     Some(is_paused)
 }
 
 /// The positions of all keys of a connector, and of its properties. Reports unknown keys beside `config`.
-fn places(connector: &Node, diagnostics: &mut Diagnostics) -> BTreeMap<String, Place> {
-    let mut places = BTreeMap::new();
+fn positions(connector: &Node, diagnostics: &mut Diagnostics) -> BTreeMap<String, Position> {
+    let mut positions = BTreeMap::new();
     let Value::Map(entries) = &connector.value else {
-        return places;
+        return positions;
     };
     let config = entries.iter().find(|(key, _)| key.name == CONFIG);
     for (key, node) in entries {
-        places.insert(key.name.clone(), node.place);
+        positions.insert(key.name.clone(), node.position);
         let mut known = KNOWN_KEYS.iter().chain(&RESPONSE_KEYS);
         if config.is_none() || known.any(|known| *known == key.name) {
             continue;
         }
         if key.name == INITIAL_STATE {
             let message = format!("{INITIAL_STATE} has no effect here: write `{PAUSED}: true`");
-            diagnostics.add(key.place, message);
+            diagnostics.add(key.position, message);
         } else {
             add_unknown(key, KNOWN_KEYS.into_iter(), diagnostics);
         }
@@ -145,24 +147,24 @@ fn places(connector: &Node, diagnostics: &mut Diagnostics) -> BTreeMap<String, P
     )) = config
     {
         for (key, node) in properties {
-            places.entry(key.name.clone()).or_insert(node.place);
+            positions.entry(key.name.clone()).or_insert(node.position);
         }
     }
-    places
+    positions
 }
 
 /// Reports errors at the properties that they are about. The others, such as missing properties, are reported together,
 /// because only one error of each position is shown.
 fn add_errors(
     errors: PropertyErrors,
-    places: &BTreeMap<String, Place>,
-    start: Place,
+    positions: &BTreeMap<String, Position>,
+    start: Position,
     diagnostics: &mut Diagnostics,
 ) {
     let mut others = Vec::new();
     for error in errors.0 {
-        match places.get(&error.property) {
-            Some(place) => diagnostics.add(*place, error),
+        match positions.get(&error.property) {
+            Some(position) => diagnostics.add(*position, error),
             None => others.push(error),
         }
     }
@@ -183,12 +185,12 @@ mod tests {
         };
         let mut diagnostics = Diagnostics::default();
         let (connectors, warnings) = read(Node::parse(text).unwrap(), &variables, &mut diagnostics);
-        let failures = diagnostics.into_errors("f");
-        if !failures.is_empty() {
-            return Err(failures.iter().map(|failure| failure.message()).collect());
+        let errors = diagnostics.into_errors("f");
+        if !errors.is_empty() {
+            return Err(errors.iter().map(|error| error.message()).collect());
         }
         let warnings = warnings.iter();
-        let warnings = warnings.map(|(place, warning)| format!("{}: {warning}", place.line));
+        let warnings = warnings.map(|(position, warning)| format!("{}: {warning}", position.line));
         Ok((connectors, warnings.collect()))
     }
 
@@ -227,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn properties_can_stand_beside_the_name() {
+    fn properties_are_accepted_without_config_key() {
         let text = "- name: shop\n  paused: true\n  database.url: postgres://app@db/shop\n";
         let (connectors, _) = read_text(text).unwrap();
         assert_eq!(connectors[0].paused, Some(true));
@@ -237,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_wrong_is_reported_with_its_place() {
+    fn all_errors_are_reported_with_positions() {
         let text = "- name: a
   config:
     database.url: postgres://app@db/shop
@@ -277,8 +279,8 @@ mod tests {
             "f:23:11: paused must be true or false, not a number",
         ];
         assert_eq!(diagnostics.len(), expected.len(), "{diagnostics:#?}");
-        for (fault, expected) in diagnostics.iter().zip(expected) {
-            assert!(fault.starts_with(expected), "{fault} is not {expected}");
+        for (error, expected) in diagnostics.iter().zip(expected) {
+            assert!(error.starts_with(expected), "{error} is not {expected}");
         }
     }
 }

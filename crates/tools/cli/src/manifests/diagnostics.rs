@@ -6,12 +6,12 @@ use crate::error::CommandError;
 
 /// A position in a file. Line and column start at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct Position {
     pub(super) line: u64,
     pub(super) column: u64,
 }
 
-impl Place {
+impl Position {
     /// A message about this position of the file `name`.
     pub(super) fn describe(self, name: &str, message: impl fmt::Display) -> String {
         let Self { line, column } = self;
@@ -22,12 +22,12 @@ impl Place {
 /// All errors in a file, so that the user can correct them together.
 #[derive(Debug, Default)]
 pub(super) struct Diagnostics {
-    found: Vec<(Place, String)>,
+    found: Vec<(Position, String)>,
 }
 
 impl Diagnostics {
-    pub(super) fn add(&mut self, place: Place, message: impl fmt::Display) {
-        self.found.push((place, message.to_string()));
+    pub(super) fn add(&mut self, position: Position, message: impl fmt::Display) {
+        self.found.push((position, message.to_string()));
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -37,8 +37,8 @@ impl Diagnostics {
     /// The first error, with its line.
     pub(super) fn into_first(self) -> String {
         let first = self.found.into_iter().next();
-        first.map_or_else(String::new, |(place, message)| {
-            format!("line {}: {message}", place.line)
+        first.map_or_else(String::new, |(position, message)| {
+            format!("line {}: {message}", position.line)
         })
     }
 
@@ -46,11 +46,11 @@ impl Diagnostics {
     /// included, because the others result from it.
     pub(super) fn into_errors(mut self, name: &str) -> Vec<CommandError> {
         self.found
-            .sort_by_key(|(place, _)| (place.line, place.column));
-        self.found.dedup_by_key(|(place, _)| *place);
+            .sort_by_key(|(position, _)| (position.line, position.column));
+        self.found.dedup_by_key(|(position, _)| *position);
         let found = self.found.into_iter();
         found
-            .map(|(place, message)| CommandError::file(place.describe(name, message)))
+            .map(|(position, message)| CommandError::file(position.describe(name, message)))
             .collect()
     }
 }

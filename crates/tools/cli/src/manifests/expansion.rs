@@ -16,7 +16,7 @@ pub(super) fn expand(node: &mut Node, variables: Variables<'_>, diagnostics: &mu
     match &mut node.value {
         Value::Text(text) => match expand_variables(text, variables) {
             Ok(expanded) => *text = expanded,
-            Err(error) => diagnostics.add(node.place, error),
+            Err(error) => diagnostics.add(node.position, error),
         },
         Value::List(items) => {
             for item in items {
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn schemas_are_left_alone() {
+    fn schemas_are_not_expanded() {
         let text = "name: ${COUNT}\nschema:\n  pattern: ${COUNT}\n";
         let mut node = Node::parse(text).unwrap();
         let mut diagnostics = Diagnostics::default();

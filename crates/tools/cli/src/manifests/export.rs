@@ -198,7 +198,7 @@ mod tests {
     use flotilla_client::{TopicName, WorkName};
 
     use super::*;
-    use crate::manifests::topics_file::{Surroundings, TopicsFile};
+    use crate::manifests::topics_file::{FileContext, TopicsFile};
 
     const SCHEMA: &str = "{\"type\":\"object\",\"maximum\":1.50,\"title\":\"a: \u{2028}#${X}\"}";
 
@@ -261,16 +261,16 @@ mod tests {
     }
 
     fn read(text: &str) -> TopicsFile {
-        let around = Surroundings {
+        let context = FileContext {
             name: "f",
             directory: Path::new(""),
             variables: &|_| None,
         };
-        TopicsFile::parse(text, &around).unwrap()
+        TopicsFile::parse(text, &context).unwrap()
     }
 
     #[test]
-    fn an_exported_file_reads_as_what_was_exported() {
+    fn exported_file_round_trips() {
         for format in [OutputFormat::Table, OutputFormat::Json] {
             let text = write(&exported(), format);
             let file = read(&text);
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn odd_values_are_quoted() {
+    fn ambiguous_values_are_quoted() {
         assert_eq!(scalar("-1"), "-1");
         assert_eq!(scalar("backward"), "backward");
         assert_eq!(scalar("null"), "\"null\"");

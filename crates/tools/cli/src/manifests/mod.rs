@@ -30,7 +30,7 @@ use crate::prompt::Prompt;
 use crate::source::Source;
 use crate::{Exit, Output, later_settings};
 use plan::Counts;
-use topics_file::{Surroundings, TopicsFile};
+use topics_file::{FileContext, TopicsFile};
 
 pub use node::read_yaml;
 
@@ -51,11 +51,11 @@ pub(crate) async fn apply(args: ApplyArgs, context: Context<'_>) -> Result<Exit,
     let format = global.output;
     let mut file = read(&args.file, input, format, output).await?;
     let admin = global.admin().await?;
-    let look = ApplyOptions {
+    let preview = ApplyOptions {
         if_etag: args.if_etag.clone(),
-        ..to_look(&file, args.prune)
+        ..dry_run_options(&file, args.prune)
     };
-    let plan = ask_cluster(&mut file, &look, &args.file, &admin, output).await?;
+    let plan = request_change(&mut file, &preview, &args.file, &admin, output).await?;
     if args.dry_run || !Counts::of(&plan).has_changes() {
         show(&plan, !args.dry_run, format, output)?;
         return Ok(Exit::Done);
@@ -83,9 +83,9 @@ pub(crate) async fn apply(args: ApplyArgs, context: Context<'_>) -> Result<Exit,
     let change = ApplyOptions {
         dry_run: false,
         if_etag: Some(plan.etag),
-        ..look
+        ..preview
     };
-    let applied = ask_cluster(&mut file, &change, &args.file, &admin, output).await?;
+    let applied = request_change(&mut file, &change, &args.file, &admin, output).await?;
     match format {
         OutputFormat::Table => plan::print_done(&applied, output)?,
         OutputFormat::Json => output.json(&plan::to_json(&applied, true))?,
@@ -102,8 +102,8 @@ pub(crate) async fn diff(args: DiffArgs, context: Context<'_>) -> Result<Exit, C
     } = context;
     let mut file = read(&args.file, input, global.output, output).await?;
     let admin = global.admin().await?;
-    let look = to_look(&file, args.prune);
-    let plan = ask_cluster(&mut file, &look, &args.file, &admin, output).await?;
+    let preview = dry_run_options(&file, args.prune);
+    let plan = request_change(&mut file, &preview, &args.file, &admin, output).await?;
     show(&plan, false, global.output, output)?;
     Ok(if args.exit_code && Counts::of(&plan).has_changes() {
         Exit::Different
@@ -146,7 +146,7 @@ pub(crate) async fn export(args: ExportArgs, context: Context<'_>) -> Result<Exi
 }
 
 /// Options for a dry run.
-fn to_look(file: &TopicsFile, prune: bool) -> ApplyOptions {
+fn dry_run_options(file: &TopicsFile, prune: bool) -> ApplyOptions {
     ApplyOptions {
         prune,
         dry_run: true,
@@ -196,7 +196,7 @@ pub(crate) async fn validate(
     Ok(Exit::Done)
 }
 
-/// Reads a topics file. All errors are reported, the last one as the returned failure.
+/// Reads a topics file. All errors are reported, the last one as the returned error.
 async fn read(
     source: &Source,
     input: &mut Box<dyn Read + Send>,
@@ -204,15 +204,15 @@ async fn read(
     output: &mut Output,
 ) -> Result<TopicsFile, CommandError> {
     let text = source.read(input).await?;
-    let around = Surroundings {
+    let context = FileContext {
         name: &source.to_string(),
         directory: source.directory(),
         variables: &|name| std::env::var(name).ok(),
     };
-    let file = TopicsFile::parse(&text, &around).map_err(|mut failures| {
-        let last = failures.pop();
-        for failure in &failures {
-            output.report(failure, format);
+    let file = TopicsFile::parse(&text, &context).map_err(|mut errors| {
+        let last = errors.pop();
+        for error in &errors {
+            output.report(error, format);
         }
         last.expect("invariant: a file is refused for a reason")
     })?;
@@ -222,14 +222,14 @@ async fn read(
     Ok(file)
 }
 
-async fn ask_cluster(
+async fn request_change(
     file: &mut TopicsFile,
     options: &ApplyOptions,
     source: &Source,
     admin: &Admin,
     output: &mut Output,
 ) -> Result<AppliedManifest, CommandError> {
-    let doing = if options.dry_run {
+    let operation = if options.dry_run {
         format!("compare the topics with {source}")
     } else {
         format!("apply {source}")
@@ -246,7 +246,7 @@ async fn ask_cluster(
         }
     }
     applied.map_err(CommandError::cluster_with_hint(
-        doing,
+        operation,
         ErrorCode::ClusterMismatch,
         "the topics file is for another cluster: check --bootstrap and the key cluster of the file",
     ))

@@ -7,7 +7,7 @@ use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
 use serde_json::Number;
 use serde_saphyr::{Location, Spanned, UserMessageFormatter};
 
-use super::diagnostics::{Diagnostics, Place};
+use super::diagnostics::{Diagnostics, Position};
 use crate::notation::{whole, whole_number};
 
 /// Greater than the depth limit of schemas, and small enough for the stack.
@@ -22,7 +22,7 @@ pub fn read_yaml(text: &str) -> Result<serde_json::Value, String> {
 /// One value with its position.
 #[derive(Clone, Debug)]
 pub(super) struct Node {
-    pub(super) place: Place,
+    pub(super) position: Position,
     pub(super) value: Value,
 }
 
@@ -39,7 +39,7 @@ pub(super) enum Value {
 
 #[derive(Clone, Debug)]
 pub(super) struct Key {
-    pub(super) place: Place,
+    pub(super) position: Position,
     pub(super) name: String,
 }
 
@@ -55,8 +55,8 @@ impl Node {
         };
         serde_saphyr::from_str_with_options(text, options).map_err(|error| {
             let mut diagnostics = Diagnostics::default();
-            let place = error.location().map_or(START, place_of);
-            diagnostics.add(place, explain(&error));
+            let position = error.location().map_or(START, position_of);
+            diagnostics.add(position, explain(&error));
             diagnostics
         })
     }
@@ -101,7 +101,7 @@ impl Node {
     }
 }
 
-const START: Place = Place { line: 1, column: 1 };
+const START: Position = Position { line: 1, column: 1 };
 
 /// The error message, without the names of functions and options of the parser.
 fn explain(error: &serde_saphyr::Error) -> String {
@@ -122,8 +122,8 @@ fn explain(error: &serde_saphyr::Error) -> String {
     }
 }
 
-fn place_of(location: Location) -> Place {
-    Place {
+fn position_of(location: Location) -> Position {
+    Position {
         line: location.line(),
         column: location.column(),
     }
@@ -133,7 +133,7 @@ impl<'de> Deserialize<'de> for Node {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let spanned = Spanned::<Value>::deserialize(deserializer)?;
         Ok(Self {
-            place: place_of(spanned.referenced),
+            position: position_of(spanned.referenced),
             value: spanned.value,
         })
     }
@@ -192,7 +192,7 @@ impl<'de> Visitor<'de> for ValueVisitor {
         let mut map = Vec::new();
         while let Some(key) = entries.next_key::<Spanned<String>>()? {
             let key = Key {
-                place: place_of(key.referenced),
+                position: position_of(key.referenced),
                 name: key.value,
             };
             map.push((key, entries.next_value()?));
@@ -235,9 +235,9 @@ mod tests {
         serde_json::to_string(&Node::parse(text).unwrap()).unwrap()
     }
 
-    fn fault(text: &str) -> String {
-        let failures = Node::parse(text).unwrap_err().into_errors("f");
-        failures[0].message()
+    fn error(text: &str) -> String {
+        let errors = Node::parse(text).unwrap_err().into_errors("f");
+        errors[0].message()
     }
 
     #[test]
@@ -249,34 +249,34 @@ mod tests {
     }
 
     #[test]
-    fn every_value_knows_its_place() {
+    fn values_have_positions() {
         let Value::Map(entries) = Node::parse("a: 1\nbb:\n  - x\n").unwrap().value else {
             panic!("it is a mapping");
         };
         let (key, node) = &entries[1];
-        assert_eq!(key.place, Place { line: 2, column: 1 });
+        assert_eq!(key.position, Position { line: 2, column: 1 });
         let Value::List(items) = &node.value else {
             panic!("it is a list");
         };
-        assert_eq!(items[0].place, Place { line: 3, column: 5 });
+        assert_eq!(items[0].position, Position { line: 3, column: 5 });
     }
 
     #[test]
-    fn a_fault_of_the_language_has_a_place() {
+    fn syntax_errors_have_positions() {
         assert!(
-            fault("a: 1\nb: [1\n").starts_with("f:"),
+            error("a: 1\nb: [1\n").starts_with("f:"),
             "{}",
-            fault("a: [1")
+            error("a: [1")
         );
-        let twice = fault("a: 1\na: 2\n");
+        let twice = error("a: 1\na: 2\n");
         assert!(twice.starts_with("f:2:1: "), "{twice}");
         assert!(twice.ends_with("duplicate key a"), "{twice}");
-        let documents = fault("a: 1\n---\na: 2\n");
+        let documents = error("a: 1\n---\na: 2\n");
         assert!(documents.contains("a second document"), "{documents}");
     }
 
     #[test]
-    fn depth_has_a_bound() {
+    fn nesting_depth_is_limited() {
         assert!(Node::parse(&"- ".repeat(DEPTH_MAX - 1)).is_ok());
         for deep in ["- ".repeat(100_000), "[".repeat(100_000)] {
             assert!(Node::parse(&deep).is_err());
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn aliases_do_not_multiply_without_end() {
+    fn alias_expansion_is_limited() {
         let mut bomb = "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n".to_owned();
         for level in 1..9 {
             let below = format!("*a{}, ", level - 1).repeat(10);

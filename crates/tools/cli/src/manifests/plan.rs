@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_says_what_becomes_of_every_topic() {
+    fn plan_lists_the_change_of_each_topic() {
         let (mut output, captured) = Captured::new();
         print(&plan(), &mut output).unwrap();
         print_done(&plan(), &mut output).unwrap();
@@ -241,18 +241,18 @@ mod tests {
     }
 
     #[test]
-    fn a_program_gets_the_same_as_an_object() {
-        let told = to_json(&plan(), false);
-        assert_eq!(told["applied"], false);
-        assert_eq!(told["changes"][1]["kind"], "update");
+    fn json_plan_has_changes_and_counts() {
+        let printed = to_json(&plan(), false);
+        assert_eq!(printed["applied"], false);
+        assert_eq!(printed["changes"][1]["kind"], "update");
         let schema = json!({ "name": "schema", "before": "version 1", "after": "version 2" });
-        assert_eq!(told["changes"][1]["fields"][1], schema);
+        assert_eq!(printed["changes"][1]["fields"][1], schema);
         assert_eq!(
-            (&told["deleted"], &told["unchanged"]),
+            (&printed["deleted"], &printed["unchanged"]),
             (&json!(1), &json!(4))
         );
         assert_eq!(
-            (&told["protected"], &told["etag"]),
+            (&printed["protected"], &printed["etag"]),
             (&json!(["d"]), &json!("9"))
         );
     }

@@ -1,6 +1,6 @@
 //! A mapping whose known keys are removed one by one. The remaining keys are unknown.
 
-use super::diagnostics::{Diagnostics, Place};
+use super::diagnostics::{Diagnostics, Position};
 use super::node::{Key, Node, Value};
 
 /// Prefix of keys that are ignored. They can define anchors, as in Compose files.
@@ -10,7 +10,7 @@ const SIMILARITY_MIN: f64 = 0.7;
 
 /// A mapping of the file.
 pub(super) struct Section {
-    pub(super) place: Place,
+    pub(super) position: Position,
     entries: Vec<(Key, Node)>,
 }
 
@@ -18,14 +18,17 @@ impl Section {
     /// `None` if the node is not a mapping, which is also reported.
     pub(super) fn open(node: Node, what: &str, diagnostics: &mut Diagnostics) -> Option<Self> {
         let kind = node.kind();
-        let place = node.place;
+        let position = node.position;
         match node.value {
             Value::Map(mut entries) => {
                 entries.retain(|(key, _)| !key.name.starts_with(EXTENSION));
-                Some(Self { place, entries })
+                Some(Self { position, entries })
             }
             _ => {
-                diagnostics.add(place, format_args!("{what} must be a mapping, not {kind}"));
+                diagnostics.add(
+                    position,
+                    format_args!("{what} must be a mapping, not {kind}"),
+                );
                 None
             }
         }
@@ -36,7 +39,7 @@ impl Section {
         let at = self.entries.iter().position(|(key, _)| key.name == name)?;
         let (key, node) = self.entries.remove(at);
         if matches!(node.value, Value::Null) {
-            diagnostics.add(key.place, format_args!("{name} has no value"));
+            diagnostics.add(key.position, format_args!("{name} has no value"));
             return None;
         }
         Some(node)
@@ -60,18 +63,18 @@ impl Section {
             let found = found(&node);
             let message =
                 format_args!("{name} must be a number from {first} to {last}, not {found}");
-            diagnostics.add(node.place, message);
+            diagnostics.add(node.position, message);
         }
         number
     }
 
-    /// A text value, parsed by `parse`, with its position.
+    /// A string value, parsed by `parse`, with its position.
     pub(super) fn take_text<T, E: std::fmt::Display>(
         &mut self,
         name: &str,
         parse: impl FnOnce(&str) -> Result<T, E>,
         diagnostics: &mut Diagnostics,
-    ) -> Option<(T, Place)> {
+    ) -> Option<(T, Position)> {
         let node = self.take(name, diagnostics)?;
         let Some(text) = node.as_text() else {
             let kind = node.kind();
@@ -80,15 +83,15 @@ impl Section {
                 None => "",
             };
             diagnostics.add(
-                node.place,
+                node.position,
                 format_args!("{name} must be text, not {kind}{help}"),
             );
             return None;
         };
         match parse(text) {
-            Ok(value) => Some((value, node.place)),
+            Ok(value) => Some((value, node.position)),
             Err(error) => {
-                diagnostics.add(node.place, error);
+                diagnostics.add(node.position, error);
                 None
             }
         }
@@ -124,7 +127,7 @@ pub(super) fn add_unknown<'a>(
     let suggestion =
         nearest.map_or_else(String::new, |(_, name)| format!("; did you mean {name}?"));
     let message = format!("unknown key {}{suggestion}", key.name);
-    diagnostics.add(key.place, message);
+    diagnostics.add(key.position, message);
 }
 
 /// A value as error messages show it.

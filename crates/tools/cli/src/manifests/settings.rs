@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_config::{TopicConfig, TopicProfile};
 
-use super::diagnostics::{Diagnostics, Place};
+use super::diagnostics::{Diagnostics, Position};
 use super::node::{Key, Node};
 use super::section::{Section, add_unknown, found};
 use crate::notation::whole_number;
@@ -47,7 +47,7 @@ impl Settings {
             .map_or_else(Vec::new, Section::into_entries);
         let spellings = spellings();
         let known = known.iter().copied().chain([PROFILE, CONFIG]);
-        let mut written = BTreeMap::<_, (String, Place)>::new();
+        let mut written = BTreeMap::<_, (String, Position)>::new();
         for (key, node) in config.into_iter().chain(section.into_entries()) {
             let Some(spelling) = spellings.iter().find(|spelling| spelling.name == key.name) else {
                 let known = known.clone();
@@ -55,16 +55,16 @@ impl Settings {
                 add_unknown(&key, known.chain(spelled), diagnostics);
                 continue;
             };
-            if let Some((other, place)) = written.get(spelling.key) {
-                let line = place.line;
+            if let Some((other, position)) = written.get(spelling.key) {
+                let line = position.line;
                 let message = format!(
                     "{} and {other} in line {line} are the same setting: remove one",
                     key.name
                 );
-                diagnostics.add(key.place, message);
+                diagnostics.add(key.position, message);
                 continue;
             }
-            written.insert(spelling.key, (key.name.clone(), key.place));
+            written.insert(spelling.key, (key.name.clone(), key.position));
             if let Some(value) = spelling.read(&key, &node, diagnostics) {
                 values.insert(spelling.key, value);
             }
@@ -119,7 +119,7 @@ impl Spelling {
         let Some(written) = node.to_scalar() else {
             let kind = node.kind();
             diagnostics.add(
-                key.place,
+                key.position,
                 format_args!("{} must be a single value, not {kind}", self.name),
             );
             return None;
@@ -129,7 +129,7 @@ impl Spelling {
             Err(expected) => {
                 let (name, found) = (self.name, found(node));
                 diagnostics.add(
-                    node.place,
+                    node.position,
                     format_args!("{name} cannot be {found}: {expected}"),
                 );
                 return None;
@@ -138,7 +138,7 @@ impl Spelling {
         match TopicConfig::default().set(self.key, &value) {
             Ok(()) => Some(value),
             Err(error) => {
-                diagnostics.add(node.place, error);
+                diagnostics.add(node.position, error);
                 None
             }
         }
@@ -177,8 +177,8 @@ mod tests {
         let mut diagnostics = Diagnostics::default();
         let section = Section::open(Node::parse(text).unwrap(), "topic", &mut diagnostics).unwrap();
         let settings = Settings::read(section, &["name"], &mut diagnostics);
-        let mut failures = diagnostics.into_errors("f").into_iter();
-        failures
+        let mut errors = diagnostics.into_errors("f").into_iter();
+        errors
             .next()
             .map_or(Ok(settings), |first| Err(first.message()))
     }
@@ -226,12 +226,12 @@ mod tests {
     }
 
     #[test]
-    fn what_equals_the_default_is_not_sent() {
+    fn default_values_are_not_sent() {
         assert_eq!(config("retention: 7d\nvisibility: private"), pairs([]));
     }
 
     #[test]
-    fn explicit_configuration_wins_over_a_profile() {
+    fn explicit_configuration_overrides_profile() {
         assert_eq!(
             config("profile: kbroker\nretention: 1d"),
             pairs([
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nearer_settings_win() {
+    fn topic_settings_override_defaults() {
         let topic = read("max_record_bytes: 1KiB").unwrap();
         let defaults = read("profile: kbroker\nvisibility: public").unwrap();
         assert_eq!(
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn one_key_is_not_written_in_two_ways() {
+    fn two_spellings_of_one_key_are_rejected() {
         let error = read("retention: 7d\nretention_ms: 1000").unwrap_err();
         assert_eq!(
             error,
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_keys_and_wrong_values_are_told_with_their_place() {
+    fn unknown_keys_and_invalid_values_are_reported_with_positions() {
         for (text, expected) in [
             (
                 "retentoin: 7d",

@@ -42,10 +42,10 @@ fn read_one(
     mut section: Section,
     diagnostics: &mut Diagnostics,
 ) -> Option<Named<SubscriptionSpec>> {
-    let place = section.place;
+    let position = section.position;
     for key in [NAME, TOPIC, ENDPOINT] {
         if !section.has(key) {
-            diagnostics.add(place, format_args!("the subscription has no {key}"));
+            diagnostics.add(position, format_args!("the subscription has no {key}"));
         }
     }
     let name = section.take_text(NAME, WorkName::parse, diagnostics);
@@ -53,7 +53,7 @@ fn read_one(
     // The description is only for readers of the file.
     let _ = section.take_text(DESCRIPTION, |_| Ok::<_, String>(()), diagnostics);
     let config = read_config(section, diagnostics);
-    let ((name, name_place), (topic, _)) = (name?, topic?);
+    let ((name, name_position), (topic, _)) = (name?, topic?);
     let entries = config.iter().map(|(key, value)| (*key, value.as_str()));
     let config = match SubscriptionConfig::parse(entries) {
         Ok(complete) => {
@@ -62,13 +62,13 @@ fn read_one(
             complete.changed_entries().into_iter().chain(paused)
         }
         Err(error) => {
-            diagnostics.add(place, error);
+            diagnostics.add(position, error);
             return None;
         }
     };
     Some(Named {
         name: name.to_string(),
-        place: name_place,
+        position: name_position,
         item: SubscriptionSpec {
             name,
             topic,
@@ -94,7 +94,7 @@ fn read_config(section: Section, diagnostics: &mut Diagnostics) -> BTreeMap<&'st
         };
         if config.insert(known, value).is_some() {
             let message = format!("{} is set twice, with and without {MILLIS}", short(known));
-            diagnostics.add(key.place, message);
+            diagnostics.add(key.position, message);
         }
     }
     config
@@ -117,7 +117,7 @@ fn read_value(
     let Some(written) = written else {
         let (name, kind) = (&key.name, node.kind());
         let message = format!("{name} must be a single value, not {kind}");
-        diagnostics.add(key.place, message);
+        diagnostics.add(key.position, message);
         return None;
     };
     let value = if SubscriptionConfig::is_secret(known) {
@@ -133,7 +133,7 @@ fn read_value(
         Err(expected) => {
             let (name, found) = (&key.name, found(node));
             diagnostics.add(
-                node.place,
+                node.position,
                 format_args!("{name} cannot be {found}: {expected}"),
             );
             return None;
@@ -142,7 +142,7 @@ fn read_value(
     match SubscriptionConfig::default().set(known, &value) {
         Ok(()) => Some(value),
         Err(error) => {
-            diagnostics.add(node.place, error);
+            diagnostics.add(node.position, error);
             None
         }
     }
@@ -167,11 +167,11 @@ mod tests {
     fn read_text(lines: &str) -> Result<Vec<SubscriptionSpec>, Vec<String>> {
         let mut diagnostics = Diagnostics::default();
         let subscriptions = read(Node::parse(lines).unwrap(), &mut diagnostics);
-        let failures = diagnostics.into_errors("f");
-        if failures.is_empty() {
+        let errors = diagnostics.into_errors("f");
+        if errors.is_empty() {
             return Ok(subscriptions);
         }
-        Err(failures.iter().map(|failure| failure.message()).collect())
+        Err(errors.iter().map(|error| error.message()).collect())
     }
 
     fn config(lines: &str) -> BTreeMap<String, String> {
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_have_units_as_those_of_topics() {
+    fn durations_accept_units() {
         assert_eq!(
             config("backoff_min: 50ms, backoff_max_ms: 200, attempt_timeout: 5s, max_attempts: 4"),
             pairs([
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_wrong_is_reported_with_its_place() {
+    fn all_errors_are_reported_with_positions() {
         let text = "- name: a
   topic: b
 - name: a
@@ -251,7 +251,7 @@ mod tests {
             "f:22:9: duplicate subscription e: the first one is in line 19",
         ];
         for expected in expected {
-            let is_there = diagnostics.iter().any(|fault| fault.starts_with(expected));
+            let is_there = diagnostics.iter().any(|error| error.starts_with(expected));
             assert!(is_there, "{expected} is not in {diagnostics:#?}");
         }
     }

@@ -23,7 +23,7 @@ use flotilla_schema::Schema;
 use flotilla_types::ClusterId;
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 
-use super::diagnostics::{Diagnostics, Place};
+use super::diagnostics::{Diagnostics, Position};
 use super::expansion;
 use super::list::{self, Named};
 use super::node::{Node, Value};
@@ -70,7 +70,7 @@ pub(super) struct TopicsFile {
 }
 
 /// The context of a topics file.
-pub(super) struct Surroundings<'a> {
+pub(super) struct FileContext<'a> {
     /// The name of the file in error messages.
     pub(super) name: &'a str,
     /// The directory for relative paths in `schema_file`.
@@ -88,25 +88,25 @@ struct Defaults {
 
 impl TopicsFile {
     /// Reads a file, or returns all errors in it.
-    pub(super) fn parse(text: &str, around: &Surroundings<'_>) -> Result<Self, Vec<CommandError>> {
+    pub(super) fn parse(text: &str, context: &FileContext<'_>) -> Result<Self, Vec<CommandError>> {
         let mut diagnostics = Diagnostics::default();
         let file = match Node::parse(text) {
-            Ok(node) => read_file(node, around, &mut diagnostics),
-            Err(found) => return Err(found.into_errors(around.name)),
+            Ok(node) => read_file(node, context, &mut diagnostics),
+            Err(found) => return Err(found.into_errors(context.name)),
         };
         match file {
             Some(file) if diagnostics.is_empty() => Ok(file),
-            _ => Err(diagnostics.into_errors(around.name)),
+            _ => Err(diagnostics.into_errors(context.name)),
         }
     }
 }
 
 fn read_file(
     mut node: Node,
-    around: &Surroundings<'_>,
+    context: &FileContext<'_>,
     diagnostics: &mut Diagnostics,
 ) -> Option<TopicsFile> {
-    expansion::expand(&mut node, around.variables, diagnostics);
+    expansion::expand(&mut node, context.variables, diagnostics);
     let mut section = Section::open(node, "a topics file", diagnostics)?;
     let cluster = section.take_text(CLUSTER, parse_cluster, diagnostics);
     let defaults = section
@@ -115,26 +115,26 @@ fn read_file(
     let defaults = defaults.map_or_else(Defaults::default, |section| {
         read_defaults(section, diagnostics)
     });
-    let place = section.place;
+    let position = section.position;
     let topics = section.take(TOPICS, diagnostics);
     let subscriptions = section.take(SUBSCRIPTIONS, diagnostics);
     let subscriptions = subscriptions.map(|node| subscriptions::read(node, diagnostics));
     let connectors = section.take(CONNECTORS, diagnostics);
-    let connectors = connectors.map(|node| connectors::read(node, around.variables, diagnostics));
+    let connectors = connectors.map(|node| connectors::read(node, context.variables, diagnostics));
     section.close(FILE_KEYS.into_iter(), diagnostics);
     let Some(topics) = topics else {
         diagnostics.add(
-            place,
+            position,
             "the list of topics is missing: write `topics: []` if there are none",
         );
         return None;
     };
     let topics = list::read(topics, "topic", diagnostics, |section, diagnostics| {
-        read_topic(section, &defaults, around, diagnostics)
+        read_topic(section, &defaults, context, diagnostics)
     });
     let (connectors, warnings) = connectors.unzip();
     let warnings = warnings.unwrap_or_default().into_iter();
-    let warnings = warnings.map(|(place, warning)| place.describe(around.name, warning));
+    let warnings = warnings.map(|(position, warning)| position.describe(context.name, warning));
     Some(TopicsFile {
         cluster: cluster.map(|(cluster, _)| cluster),
         manifest: Manifest {
@@ -162,25 +162,25 @@ fn read_defaults(mut section: Section, diagnostics: &mut Diagnostics) -> Default
 fn read_topic(
     mut section: Section,
     defaults: &Defaults,
-    around: &Surroundings<'_>,
+    context: &FileContext<'_>,
     diagnostics: &mut Diagnostics,
 ) -> Option<Named<TopicSpec>> {
-    let place = section.place;
+    let position = section.position;
     let has_name = section.has(NAME);
     let name = section.take_text(NAME, TopicName::parse, diagnostics);
     if !has_name {
-        diagnostics.add(place, "the topic has no name");
+        diagnostics.add(position, "the topic has no name");
     }
     // The description is only for readers of the file.
     let _ = section.take_text(DESCRIPTION, |_| Ok::<_, String>(()), diagnostics);
     let partitions = section.take_u32(PARTITIONS, PARTITIONS_RANGE, diagnostics);
     let replication_factor = section.take_u32(REPLICATION_FACTOR, REPLICATION_RANGE, diagnostics);
-    let schema = read_schema(&mut section, around, diagnostics);
+    let schema = read_schema(&mut section, context, diagnostics);
     let settings = Settings::read(section, &TOPIC_KEYS, diagnostics);
-    let (name, place) = name?;
+    let (name, position) = name?;
     Some(Named {
         name: name.to_string(),
-        place,
+        position,
         item: TopicSpec {
             name,
             partitions: partitions.or(defaults.partitions),
@@ -194,7 +194,7 @@ fn read_topic(
 /// The JSON Schema, inline or from another file.
 fn read_schema(
     section: &mut Section,
-    around: &Surroundings<'_>,
+    context: &FileContext<'_>,
     diagnostics: &mut Diagnostics,
 ) -> Option<String> {
     let inline = section.take(SCHEMA, diagnostics);
@@ -203,30 +203,30 @@ fn read_schema(
         |path| Ok::<_, String>(path.to_owned()),
         diagnostics,
     );
-    let (text, place) = match (inline, file) {
+    let (text, position) = match (inline, file) {
         (None, None) => return None,
-        (Some(_), Some((_, place))) => {
+        (Some(_), Some((_, position))) => {
             let message = format!("{SCHEMA_FILE} and {SCHEMA} cannot be combined: use one of them");
-            diagnostics.add(place, message);
+            diagnostics.add(position, message);
             return None;
         }
         (Some(node), None) => {
-            if let Some(place) = null_type(&node) {
+            if let Some(position) = null_type(&node) {
                 diagnostics.add(
-                    place,
+                    position,
                     "write \"null\" in quotes: without quotes, YAML does not read it as the name of a type",
                 );
                 return None;
             }
-            (schema_text(&node), node.place)
+            (schema_text(&node), node.position)
         }
-        (None, Some((path, place))) => {
-            let path = expand_home(&path, around.variables).map_err(|error| error.to_string());
+        (None, Some((path, position))) => {
+            let path = expand_home(&path, context.variables).map_err(|error| error.to_string());
             let read = path.and_then(|path| {
-                let read = source::read_file(&around.directory.join(path));
-                read.map_err(|failure| failure.message())
+                let read = source::read_file(&context.directory.join(path));
+                read.map_err(|error| error.message())
             });
-            (read, place)
+            (read, position)
         }
     };
     let checked = text.and_then(|text| match Schema::parse(&text) {
@@ -234,7 +234,7 @@ fn read_schema(
         Err(error) => Err(error.to_string()),
     });
     checked
-        .map_err(|message| diagnostics.add(place, message))
+        .map_err(|message| diagnostics.add(position, message))
         .ok()
 }
 
@@ -247,15 +247,15 @@ fn schema_text(node: &Node) -> Result<String, String> {
 }
 
 /// The position of a schema type that is the YAML value `null` instead of the string.
-fn null_type(schema: &Node) -> Option<Place> {
+fn null_type(schema: &Node) -> Option<Position> {
     /// Keys whose values are arbitrary JSON and not schemas.
     const DATA: [&str; 4] = ["const", "default", "enum", "examples"];
     match &schema.value {
         Value::Map(entries) => entries.iter().find_map(|(key, node)| match &node.value {
-            Value::Null if key.name == "type" => Some(node.place),
+            Value::Null if key.name == "type" => Some(node.position),
             Value::List(items) if key.name == "type" => {
                 let null = items.iter().find(|item| matches!(item.value, Value::Null));
-                null.map(|null| null.place)
+                null.map(|null| null.position)
             }
             _ if DATA.contains(&key.name.as_str()) => None,
             _ => null_type(node),

@@ -1,8 +1,8 @@
-//! What a topics file may say, and how it is told what is wrong with it.
+//! Valid topics files, and the errors of invalid ones.
 
 use std::path::Path;
 
-use super::topics_file::{Surroundings, TopicsFile};
+use super::topics_file::{FileContext, TopicsFile};
 use crate::Exit;
 
 const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
@@ -18,14 +18,14 @@ fn variables(name: &str) -> Option<String> {
 }
 
 fn read_in(directory: &Path, text: &str) -> Result<TopicsFile, Vec<String>> {
-    let around = Surroundings {
+    let context = FileContext {
         name: "f",
         directory,
         variables: &variables,
     };
-    TopicsFile::parse(text, &around).map_err(|failures| {
-        assert!(failures.iter().all(|failure| failure.exit() == Exit::Usage));
-        failures.iter().map(|failure| failure.message()).collect()
+    TopicsFile::parse(text, &context).map_err(|errors| {
+        assert!(errors.iter().all(|error| error.exit() == Exit::Usage));
+        errors.iter().map(|error| error.message()).collect()
     })
 }
 
@@ -33,13 +33,13 @@ fn read(text: &str) -> Result<TopicsFile, Vec<String>> {
     read_in(Path::new(""), text)
 }
 
-/// A file with one topic that says `lines`.
+/// A file with one topic that has these lines.
 fn topic(lines: &str) -> String {
     format!("topics:\n  - name: a\n    {lines}\n")
 }
 
 #[test]
-fn a_file_says_everything_about_topics() {
+fn file_sets_all_topic_fields() {
     let text = format!(
         "cluster: {CLUSTER}
 defaults:
@@ -89,7 +89,7 @@ topics:
 }
 
 #[test]
-fn json_is_read_as_well() {
+fn json_files_are_accepted() {
     let text = r#"{"topics": [{"name": "a", "partitions": 2, "schema": "{\"maximum\": 1.50}"}]}"#;
     let file = read(text).unwrap();
     assert_eq!(file.manifest.topics[0].partitions, Some(2));
@@ -102,7 +102,7 @@ fn json_is_read_as_well() {
 }
 
 #[test]
-fn a_schema_may_lie_beside_the_file() {
+fn schema_file_is_relative_to_the_topics_file() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("a.json"), "{\"type\": \"object\"}\n").unwrap();
     std::fs::write(directory.path().join("b.json"), "{\"type\": ").unwrap();
@@ -134,7 +134,7 @@ fn a_variable_cannot_add_topics() {
 }
 
 #[test]
-fn everything_wrong_is_told_at_once_with_its_place() {
+fn all_errors_are_reported_with_positions() {
     let text = "cluster: here
 topic: []
 topics:
@@ -159,13 +159,13 @@ topics:
         "f:10:5: a topic must be a mapping, not text",
     ];
     assert_eq!(diagnostics.len(), expected.len(), "{diagnostics:#?}");
-    for (fault, expected) in diagnostics.iter().zip(expected) {
-        assert!(fault.starts_with(expected), "{fault} is not {expected}");
+    for (error, expected) in diagnostics.iter().zip(expected) {
+        assert!(error.starts_with(expected), "{error} is not {expected}");
     }
 }
 
 #[test]
-fn sections_that_are_not_served_yet_are_unknown() {
+fn unsupported_sections_are_unknown_keys() {
     let diagnostics = read("topics: []\naccess: []\n").unwrap_err();
     assert!(
         diagnostics[0].contains("unknown key access"),
@@ -174,7 +174,7 @@ fn sections_that_are_not_served_yet_are_unknown() {
 }
 
 #[test]
-fn a_file_without_subscriptions_and_connectors_says_nothing_about_them() {
+fn missing_sections_differ_from_empty_lists() {
     let topics_only = read("topics: []").unwrap().manifest;
     assert_eq!(
         (topics_only.subscriptions, topics_only.connectors),
@@ -188,7 +188,7 @@ fn a_file_without_subscriptions_and_connectors_says_nothing_about_them() {
 }
 
 #[test]
-fn a_list_of_topics_must_be_there() {
+fn topics_list_is_required() {
     assert_eq!(read("topics: []").unwrap().manifest.topics, []);
     for text in ["", "{}", "topics:\n", "- name: a\n", "topics: a\n"] {
         assert!(read(text).is_err(), "{text:?}");
@@ -196,13 +196,13 @@ fn a_list_of_topics_must_be_there() {
 }
 
 #[test]
-fn a_key_without_a_value_is_a_mistake() {
+fn key_without_value_is_rejected() {
     let diagnostics = read(&topic("schema:")).unwrap_err();
     assert_eq!(diagnostics, ["f:3:5: schema has no value"]);
 }
 
 #[test]
-fn a_name_that_looks_like_a_number_wants_quotes() {
+fn numeric_name_requires_quotes() {
     let diagnostics = read("topics:\n  - name: 1e3\n").unwrap_err();
     assert_eq!(
         diagnostics,
@@ -223,7 +223,7 @@ fn schemas_are_checked_without_a_cluster() {
 }
 
 #[test]
-fn a_type_null_without_quotes_is_told_at_its_line() {
+fn unquoted_null_type_is_reported_with_position() {
     let text = "topics:
   - name: a
     schema:
@@ -241,7 +241,7 @@ fn a_type_null_without_quotes_is_told_at_its_line() {
 }
 
 #[test]
-fn keys_for_anchors_say_nothing_about_topics() {
+fn extension_keys_are_ignored() {
     let text = "x-common: &common {partitions: 6}
 topics:
   - {name: a, <<: *common, x-team: billing}
@@ -257,7 +257,7 @@ fn numbers_may_have_an_exponent_and_are_whole() {
 }
 
 #[test]
-fn more_topics_than_a_manifest_holds_are_refused() {
+fn topic_count_is_limited() {
     let lines = |count: usize| {
         let topics = (0..count).map(|index| format!("  - name: t{index}\n"));
         format!("topics:\n{}", topics.collect::<String>())

@@ -115,7 +115,7 @@ impl Output {
         let _ = writeln!(self.notes, "{text}");
     }
 
-    /// Writes a question. The user enters the answer on the same line.
+    /// Writes a question. The user enters the reply on the same line.
     pub(crate) fn question(&mut self, text: impl Display) {
         self.clear_progress();
         let _ = write!(self.notes, "{text}");
@@ -123,8 +123,8 @@ impl Output {
         self.question_is_open = true;
     }
 
-    /// Notes that the user has entered an answer, which also ended the line.
-    pub(crate) fn answered(&mut self) {
+    /// Notes that the user has entered a reply, which also ended the line.
+    pub(crate) fn close_question(&mut self) {
         self.question_is_open = false;
     }
 

@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn people_get_the_message_the_code_and_a_hint() {
+    fn text_error_has_message_code_and_hint() {
         let (mut output, captured) = Captured::new();
         output.report(&refused(), OutputFormat::Table);
         assert_eq!(
@@ -76,13 +76,13 @@ mod tests {
     }
 
     #[test]
-    fn programs_get_an_object_on_stderr() {
+    fn json_error_is_an_object_on_stderr() {
         let (mut output, captured) = Captured::new();
         output.report(&refused(), OutputFormat::Json);
-        let told: serde_json::Value = serde_json::from_str(&captured.notes()).unwrap();
-        assert_eq!(told["error"]["code"], "TOPIC_EXISTS");
-        assert_eq!(told["error"]["definite"], true);
-        assert_eq!(told["error"]["retryable"], false);
+        let printed: serde_json::Value = serde_json::from_str(&captured.notes()).unwrap();
+        assert_eq!(printed["error"]["code"], "TOPIC_EXISTS");
+        assert_eq!(printed["error"]["definite"], true);
+        assert_eq!(printed["error"]["retryable"], false);
         assert_eq!(captured.data(), "");
     }
 }

@@ -1,14 +1,14 @@
-//! Reads the answers of a user.
+//! Reads the replies of a user.
 
 use std::io::{self, IsTerminal};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-/// A source of answers, one line at a time.
+/// A source of replies, one line at a time.
 pub(crate) trait Ask: Send {
     /// The next line without its line end; `None` at the end of the input.
-    fn answer(&mut self) -> BoxFuture<'_, io::Result<Option<String>>>;
+    fn read_line(&mut self) -> BoxFuture<'_, io::Result<Option<String>>>;
 }
 
 /// The user at the terminal.
@@ -24,14 +24,14 @@ impl Terminal {
 
 impl Ask for Terminal {
     /// The line is read on a separate thread. The thread continues to wait if the future is dropped.
-    fn answer(&mut self) -> BoxFuture<'_, io::Result<Option<String>>> {
+    fn read_line(&mut self) -> BoxFuture<'_, io::Result<Option<String>>> {
         let reading = tokio::task::spawn_blocking(|| {
             let mut line = String::new();
             let length = io::stdin().read_line(&mut line)?;
             Ok((length > 0).then(|| line.trim_end_matches(['\n', '\r']).to_owned()))
         });
         reading
-            .map(|read| read.unwrap_or_else(|gone| std::panic::resume_unwind(gone.into_panic())))
+            .map(|read| read.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic())))
             .boxed()
     }
 }
@@ -45,17 +45,17 @@ mod scripted {
 
     use super::*;
 
-    /// Answers that were written down before.
+    /// Prepared replies.
     pub(crate) struct Scripted(VecDeque<String>);
 
     impl Scripted {
-        pub(crate) fn new<const N: usize>(answers: [&str; N]) -> Self {
-            Self(answers.map(str::to_owned).into())
+        pub(crate) fn new<const N: usize>(replies: [&str; N]) -> Self {
+            Self(replies.map(str::to_owned).into())
         }
     }
 
     impl Ask for Scripted {
-        fn answer(&mut self) -> BoxFuture<'_, io::Result<Option<String>>> {
+        fn read_line(&mut self) -> BoxFuture<'_, io::Result<Option<String>>> {
             futures::future::ready(Ok(self.0.pop_front())).boxed()
         }
     }

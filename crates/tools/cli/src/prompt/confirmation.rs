@@ -37,9 +37,9 @@ mod tests {
     use crate::output::Captured;
     use crate::prompt::{Ask, Scripted};
 
-    async fn outcome(yes: bool, answer: Option<&str>) -> (bool, String) {
+    async fn outcome(yes: bool, reply: Option<&str>) -> (bool, String) {
         let (mut output, captured) = Captured::new();
-        let mut user = answer.map(|answer| Scripted::new([answer]));
+        let mut user = reply.map(|reply| Scripted::new([reply]));
         let user = user.as_mut().map(|user| user as &mut (dyn Ask + 'static));
         let prompt = Prompt::new(user, &mut output);
         let given = Confirmation { yes }.is_given("Delete topic a (y/n)", prompt);
@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_user_at_a_terminal_is_asked_and_nobody_else() {
+    async fn confirmation_is_requested_only_on_a_terminal() {
         let (is_given, notes) = outcome(false, Some("y")).await;
         assert!(is_given && notes.starts_with("Delete topic a (y/n) [n]: "));
         let (is_given, notes) = outcome(false, Some("")).await;

@@ -17,8 +17,8 @@ pub(crate) use confirmation::Confirmation;
 use crate::Output;
 use crate::error::CommandError;
 
-/// Maximum number of attempts to answer a question.
-const ANSWERS_MAX: usize = 3;
+/// Maximum number of attempts to reply to a question.
+const ATTEMPTS_MAX: usize = 3;
 
 /// Asks questions if there is a user.
 pub(crate) struct Prompt<'a> {
@@ -59,7 +59,7 @@ impl<'a> Prompt<'a> {
         self.user.is_some()
     }
 
-    /// The value from the command line, or else the answer of the user.
+    /// The value from the command line, or else the reply of the user.
     ///
     /// `argument` is the name in the usage line. Without a user, the error names it as missing.
     pub(crate) async fn required<T, E: Display>(
@@ -79,31 +79,31 @@ impl<'a> Prompt<'a> {
         }
     }
 
-    /// The answer of the user. An empty answer means `default`.
+    /// The reply of the user. An empty reply means `default`.
     pub(crate) async fn ask<T, E: Display>(
         &mut self,
         question: &str,
         default: Option<&str>,
         parse: impl Fn(&str) -> Result<T, E>,
     ) -> Result<T, CommandError> {
-        for _ in 0..ANSWERS_MAX {
-            let answer = self.answer(question, default).await?;
-            let answer = match (answer.trim(), default) {
+        for _ in 0..ATTEMPTS_MAX {
+            let reply = self.read_reply(question, default).await?;
+            let reply = match (reply.trim(), default) {
                 ("", Some(default)) => default,
-                (answer, _) => answer,
+                (reply, _) => reply,
             };
-            match parse(answer) {
+            match parse(reply) {
                 Ok(value) => return Ok(value),
                 Err(error) => self.output.note(error),
             }
         }
-        let message = format!("{question}: no valid answer after {ANSWERS_MAX} attempts");
+        let message = format!("{question}: no valid answer after {ATTEMPTS_MAX} attempts");
         Err(CommandError::usage(message))
     }
 
-    /// Whether the user confirms. An empty answer means no.
+    /// Whether the user confirms. An empty reply means no.
     pub(crate) async fn confirm(&mut self, question: &str) -> Result<bool, CommandError> {
-        let parse = |answer: &str| match answer.to_lowercase().as_str() {
+        let parse = |reply: &str| match reply.to_lowercase().as_str() {
             "y" | "yes" => Ok(true),
             "n" | "no" => Ok(false),
             _ => Err("enter y or n"),
@@ -111,7 +111,7 @@ impl<'a> Prompt<'a> {
         self.ask(question, Some("n"), parse).await
     }
 
-    async fn answer(
+    async fn read_reply(
         &mut self,
         question: &str,
         default: Option<&str>,
@@ -126,14 +126,17 @@ impl<'a> Prompt<'a> {
                 .question(format_args!("{question} [{default}]: ")),
             None => self.output.question(format_args!("{question}: ")),
         }
-        let answer = user.answer().await.map_err(|source| CommandError::Read {
-            name: "the answer".to_owned(),
-            source,
-        })?;
-        match answer {
-            Some(answer) => {
-                self.output.answered();
-                Ok(answer)
+        let reply = user
+            .read_line()
+            .await
+            .map_err(|source| CommandError::Read {
+                name: "the answer".to_owned(),
+                source,
+            })?;
+        match reply {
+            Some(reply) => {
+                self.output.close_question();
+                Ok(reply)
             }
             None => Err(CommandError::usage(format!(
                 "{question}: the input ended without an answer"
@@ -153,7 +156,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_given_is_not_asked_for() {
+    async fn given_arguments_are_not_prompted_for() {
         let (mut output, captured) = Captured::new();
         let mut user = Scripted::new([]);
         let mut prompt = Prompt::new(Some(&mut user), &mut output);
@@ -163,18 +166,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_senseless_answer_is_asked_for_again() {
+    async fn invalid_reply_repeats_the_question() {
         let (mut output, captured) = Captured::new();
         let mut user = Scripted::new(["x", " 5 "]);
         let mut prompt = Prompt::new(Some(&mut user), &mut output);
-        let answer = prompt.required(None, "N", "How many", number).await;
-        assert_eq!(answer.unwrap(), 5);
+        let reply = prompt.required(None, "N", "How many", number).await;
+        assert_eq!(reply.unwrap(), 5);
         assert_eq!(captured.notes(), "How many: a number is wanted\nHow many: ");
         assert_eq!(captured.data(), "");
     }
 
     #[tokio::test]
-    async fn three_senseless_answers_are_enough() {
+    async fn prompt_fails_after_three_invalid_replies() {
         let (mut output, _) = Captured::new();
         let mut user = Scripted::new(["x", "y", "z", "5"]);
         let mut prompt = Prompt::new(Some(&mut user), &mut output);
@@ -183,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_empty_answer_is_the_default_and_no_more_answers_are_an_error() {
+    async fn empty_reply_selects_default_and_end_of_input_fails() {
         let (mut output, captured) = Captured::new();
         let mut user = Scripted::new([""]);
         let mut prompt = Prompt::new(Some(&mut user), &mut output);
@@ -208,15 +211,11 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_yes_confirms() {
-        for (answer, expected) in [("y", true), ("YES", true), ("", false), ("no", false)] {
+        for (reply, expected) in [("y", true), ("YES", true), ("", false), ("no", false)] {
             let (mut output, _) = Captured::new();
-            let mut user = Scripted::new([answer]);
+            let mut user = Scripted::new([reply]);
             let mut prompt = Prompt::new(Some(&mut user), &mut output);
-            assert_eq!(
-                prompt.confirm("Delete").await.unwrap(),
-                expected,
-                "{answer}"
-            );
+            assert_eq!(prompt.confirm("Delete").await.unwrap(), expected, "{reply}");
         }
     }
 }

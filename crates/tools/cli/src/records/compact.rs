@@ -24,7 +24,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_white_space_between_tokens_goes() {
+    fn only_white_space_between_tokens_is_removed() {
         let json = r#" { "a b" : [ 1.0 , 12345678901234567890123 ] , "c\" \\" : " x " } "#;
         let expected = r#"{"a b":[1.0,12345678901234567890123],"c\" \\":" x "}"#;
         assert_eq!(compact(json), expected);

@@ -31,14 +31,14 @@ pub(crate) async fn consume(
     let [topic] = args.topics.as_slice() else {
         return Err(CommandError::usage("several topics require --group"));
     };
-    let doing = format!("read topic {topic}");
-    let preparing = prepare(&args, topic, global, &doing);
+    let operation = format!("read topic {topic}");
+    let preparing = prepare(&args, topic, global, &operation);
     let mut consumer = io.interrupt.unless_raised(preparing).await?;
     let printed = print_records(&mut consumer, &style, args.count, io).await;
     match printed {
         Ok(exit) => Ok(exit),
-        Err(ConsumeError::Cluster(error)) => Err(CommandError::cluster(doing)(error)),
-        Err(ConsumeError::Local(failure)) => Err(failure),
+        Err(ConsumeError::Cluster(error)) => Err(CommandError::cluster(operation)(error)),
+        Err(ConsumeError::Local(error)) => Err(error),
     }
 }
 
@@ -118,7 +118,7 @@ async fn prepare(
     args: &ConsumeArgs,
     topic: &TopicName,
     global: &GlobalOptions,
-    doing: &str,
+    operation: &str,
 ) -> Result<Consumer, CommandError> {
     let client = global.connect().await?;
     let config = ConsumerConfig {
@@ -132,11 +132,11 @@ async fn prepare(
     };
     let mut consumer = client
         .consumer(config)
-        .map_err(CommandError::cluster(doing))?;
+        .map_err(CommandError::cluster(operation))?;
     let start = args.from.to_spec(global.now());
     if args.partitions.is_empty() {
         let assigned = consumer.assign_topic(topic, start).await;
-        assigned.map_err(CommandError::cluster(doing))?;
+        assigned.map_err(CommandError::cluster(operation))?;
         return Ok(consumer);
     }
     for partition in args.partitions.iter().copied().collect::<BTreeSet<_>>() {
@@ -231,7 +231,7 @@ mod tests {
     use crate::Interrupt;
     use crate::output::Captured;
 
-    /// Hands out what it is given, and then waits if the consumer would.
+    /// Returns the given results. After them, it waits if `follows` is set.
     struct Script {
         polls: VecDeque<Result<Vec<ConsumerRecord>, ClientError>>,
         follows: bool,
@@ -291,14 +291,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_prints_all_there_is_and_stops() {
+    async fn consume_prints_all_records_and_stops() {
         let (exit, printed) = print(script(false), None, never()).await;
         assert!(matches!(exit, Ok(Exit::Done)));
         assert_eq!(printed, "0 1 2 3 4 ");
     }
 
     #[tokio::test]
-    async fn it_stops_after_the_count_even_if_more_would_come() {
+    async fn consume_stops_after_count() {
         let (exit, printed) = print(script(true), Some(4), never()).await;
         assert!(matches!(exit, Ok(Exit::Done)));
         assert_eq!(printed, "0 1 2 3 ");
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_interruption_ends_it_and_an_error_keeps_what_was_printed() {
+    async fn interruption_ends_consume_and_error_keeps_printed_records() {
         let now = Interrupt::new(stream::iter([()]));
         let (exit, _) = print(script(true), None, now).await;
         assert!(matches!(exit, Ok(Exit::Interrupted)));
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn json_is_one_object_a_line() {
+    fn json_has_one_object_per_line() {
         let mut page = Vec::new();
         Style::Json.print(&record(), &mut page);
         Style::Json.print(&record(), &mut page);

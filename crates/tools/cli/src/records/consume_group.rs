@@ -21,12 +21,12 @@ pub(super) async fn consume_group(
     global: &GlobalOptions,
     io: &mut Io,
 ) -> Result<Exit, CommandError> {
-    let doing = format!("read as a member of group {group}");
+    let operation = format!("read as a member of group {group}");
     let config = group_config(args, group, global)?;
     let joining = async {
         let client = global.connect().await?;
         let consumer = client.group_consumer(config);
-        consumer.map_err(CommandError::cluster(doing.clone()))
+        consumer.map_err(CommandError::cluster(operation.clone()))
     };
     let mut consumer = io.interrupt.unless_raised(joining).await?;
     let printed = print_records(&mut consumer, style, args.count, io).await;
@@ -35,8 +35,8 @@ pub(super) async fn consume_group(
     let ended = io.interrupt.unless_raised(ending).await;
     let exit = match printed {
         Ok(exit) => exit,
-        Err(ConsumeError::Cluster(error)) => return Err(CommandError::cluster(doing)(error)),
-        Err(ConsumeError::Local(failure)) => return Err(failure),
+        Err(ConsumeError::Cluster(error)) => return Err(CommandError::cluster(operation)(error)),
+        Err(ConsumeError::Local(error)) => return Err(error),
     };
     ended.map(|()| exit)
 }
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_or_a_pattern_are_shared() {
+    fn group_subscribes_to_topics_or_pattern() {
         let named = config("consume a b --group g --from end").unwrap();
         assert!(matches!(named.subscription, Subscription::Topics(topics) if topics.len() == 2));
         assert_eq!(named.start, OffsetSpec::Latest);
@@ -118,8 +118,8 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_is_no_place_for_a_group_to_begin() {
-        let failure = config("consume a --group g --from 17").unwrap_err();
-        assert_eq!(failure.exit(), Exit::Usage);
+    fn group_cannot_start_at_an_offset() {
+        let error = config("consume a --group g --from 17").unwrap_err();
+        assert_eq!(error.exit(), Exit::Usage);
     }
 }

@@ -21,7 +21,7 @@ pub(super) enum Fed<D> {
         delivery: D,
     },
     /// The line is not a valid record.
-    Malformed { line: u64, fault: InputError },
+    Malformed { line: u64, error: InputError },
     /// The producer refused the record.
     Rejected { line: u64, error: ClientError },
     /// Reading the input failed.
@@ -65,9 +65,9 @@ impl<S: Sink> Feeder<S> {
             };
             let Some((permit, fed)) = fed else { break };
             sent_count += u64::from(matches!(fed, Fed::Sent { .. }));
-            let goes_on = self.goes_on_after(&fed);
+            let continues = self.continues_after(&fed);
             permit.send(fed);
-            if !goes_on {
+            if !continues {
                 break;
             }
         }
@@ -79,15 +79,15 @@ impl<S: Sink> Feeder<S> {
         loop {
             let Line { number, bytes } = match self.lines.next().await {
                 Ok(line) => line?,
-                Err(failure) => return Some(Fed::Broken(failure)),
+                Err(error) => return Some(Fed::Broken(error)),
             };
             match self.reader.read(bytes) {
                 Ok(Some(record)) => return Some(self.send(number, record).await),
                 Ok(None) => {}
-                Err(fault) => {
+                Err(error) => {
                     return Some(Fed::Malformed {
                         line: number,
-                        fault,
+                        error,
                     });
                 }
             }
@@ -106,11 +106,11 @@ impl<S: Sink> Feeder<S> {
         }
     }
 
-    fn goes_on_after(&self, fed: &Fed<S::Delivery>) -> bool {
+    fn continues_after(&self, fed: &Fed<S::Delivery>) -> bool {
         match fed {
             Fed::Sent { .. } => true,
             Fed::Malformed { .. } => self.on_error == OnError::Skip,
-            Fed::Rejected { error, .. } => goes_on_after(error, self.on_error),
+            Fed::Rejected { error, .. } => continues_after(error, self.on_error),
             Fed::Broken(_) => false,
         }
     }
@@ -118,7 +118,7 @@ impl<S: Sink> Feeder<S> {
 
 /// Only errors of a single record can be skipped. An error of the topic or the cluster would affect all following
 /// records.
-pub(super) fn goes_on_after(error: &ClientError, on_error: OnError) -> bool {
+pub(super) fn continues_after(error: &ClientError, on_error: OnError) -> bool {
     let code = error.code();
     let is_about_the_record = code.concerns_a_record() || code == ErrorCode::UnknownPartition;
     on_error == OnError::Skip && is_about_the_record

@@ -129,12 +129,12 @@ mod tests {
             (record.key, record.value),
             (Some("".into()), Some("".into()))
         );
-        let fault = reader.read("k:v".into()).unwrap_err();
-        assert!(matches!(fault, InputError::NoSeparator { .. }));
+        let error = reader.read("k:v".into()).unwrap_err();
+        assert!(matches!(error, InputError::NoSeparator { .. }));
     }
 
     #[test]
-    fn a_json_line_can_say_everything_of_a_record() {
+    fn json_line_sets_all_record_fields() {
         let record = read_json(
             r#"{"key": "k\n", "value": {"n": 12345678901234567890.10, "s": "a b"},
                 "headers": [{"key": "h", "value": "1"}, {"key": "h", "value_base64": "/w=="},
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_null_value_is_a_tombstone_and_a_missing_one_a_mistake() {
+    fn null_value_is_tombstone_and_missing_value_is_rejected() {
         let tombstone = read_json(r#"{"key": "k", "value": null}"#).unwrap();
         assert_eq!(tombstone.value, None);
         assert!(matches!(
@@ -179,10 +179,10 @@ mod tests {
     }
 
     #[test]
-    fn numbers_and_times_may_be_spelled_as_other_programs_do() {
+    fn numbers_and_times_accept_common_notations() {
         let timestamp = |text: &str| -> Result<Option<i64>, String> {
             let line = format!(r#"{{"value": "", "timestamp": {text}, "partition": "2"}}"#);
-            let record = read_json(&line).map_err(|fault| fault.to_string())?;
+            let record = read_json(&line).map_err(|error| error.to_string())?;
             assert_eq!(record.partition, Some(PartitionIndex::new(2)));
             Ok(record.timestamp.map(|time| time.as_millis()))
         };
@@ -209,13 +209,13 @@ mod tests {
     }
 
     #[test]
-    fn blank_lines_between_json_objects_are_nothing() {
+    fn blank_lines_between_json_objects_are_skipped() {
         let reader = reader(InputFormat::Jsonl, None);
         assert_eq!(reader.read(" \t".into()).unwrap(), None);
     }
 
     #[test]
-    fn lines_that_are_no_records_say_why() {
+    fn invalid_lines_report_the_reason() {
         for (line, reason) in [
             ("{", "not a JSON object"),
             ("[]", "one JSON object in each line"),
@@ -239,8 +239,8 @@ mod tests {
             ),
             ("{\"value\": \"\u{0}\"}", "not a JSON object"),
         ] {
-            let fault = read_json(line).unwrap_err();
-            assert!(fault.to_string().contains(reason), "{line}: {fault}");
+            let error = read_json(line).unwrap_err();
+            assert!(error.to_string().contains(reason), "{line}: {error}");
         }
         let reader = reader(InputFormat::Jsonl, None);
         assert!(

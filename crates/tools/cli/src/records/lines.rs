@@ -183,8 +183,8 @@ mod tests {
         let endless = Cursor::new(b"first\n").chain(io::repeat(b'x'));
         let mut lines = Lines::start(Box::new(endless), "input").unwrap();
         assert_eq!(lines.next().await.unwrap().unwrap().number, 1);
-        let failure = lines.next().await.unwrap_err();
-        assert!(matches!(failure, CommandError::Input { line: 2, .. }));
+        let error = lines.next().await.unwrap_err();
+        assert!(matches!(error, CommandError::Input { line: 2, .. }));
     }
 
     #[tokio::test]
@@ -192,7 +192,7 @@ mod tests {
         let broken = Broken(Cursor::new(b"a\nb"));
         let mut lines = Lines::start(Box::new(broken), "pipe").unwrap();
         assert_eq!(lines.next().await.unwrap().unwrap().number, 1);
-        let failure = lines.next().await.unwrap_err();
-        assert_eq!(failure.message(), "cannot read pipe: timed out");
+        let error = lines.next().await.unwrap_err();
+        assert_eq!(error.message(), "cannot read pipe: timed out");
     }
 }

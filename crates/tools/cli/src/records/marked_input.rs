@@ -57,8 +57,8 @@ impl MarkedInput {
             }
             Encoding::Utf16(decoder) => {
                 let mut text = Vec::with_capacity(bytes.len());
-                let is_sound = decoder.decode(bytes, &mut text);
-                if is_sound && (!bytes.is_empty() || decoder.is_at_end()) {
+                let is_valid = decoder.decode(bytes, &mut text);
+                if is_valid && (!bytes.is_empty() || decoder.is_at_end()) {
                     Ok(text)
                 } else {
                     let message = "the input has a UTF-16 byte-order mark but is not valid UTF-16: \
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_are_no_part_of_the_input_however_it_comes_in() {
+    fn byte_order_marks_are_removed_for_any_chunk_size() {
         let units = "\u{feff}a😀\r\n".encode_utf16();
         let utf_16: Vec<u8> = units.flat_map(u16::to_le_bytes).collect();
         for chunk_bytes in 1..9 {

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn every_verb_prints_its_part() {
+    fn each_placeholder_prints_its_field() {
         assert_eq!(
             printed(r"%t/%p@%o %T [%h] %k=%v 100%%\t\\\0\n"),
             b"orders/3@17 1700000000000 [trace=\xff,none=] k=v 100%\t\\\0\n"
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_record_lacks_is_empty() {
+    fn missing_fields_print_as_empty() {
         let tombstone = ConsumerRecord {
             key: None,
             value: None,
@@ -152,13 +152,13 @@ mod tests {
     }
 
     #[test]
-    fn text_outside_ascii_stays() {
+    fn non_ascii_text_is_preserved() {
         assert_eq!(printed("→%p"), "→3".as_bytes());
         assert_eq!(printed(""), b"");
     }
 
     #[test]
-    fn unknown_verbs_and_loose_ends_are_refused() {
+    fn unknown_and_incomplete_placeholders_are_refused() {
         for wrong in ["%x", "%", r"\x", r"\", "%v %"] {
             assert!(PrintFormat::parse(wrong).is_err(), "{wrong}");
         }

@@ -71,11 +71,11 @@ fn open(args: &ProduceArgs, io: &mut Io) -> Result<Lines, CommandError> {
 /// Reads the description of the topic, so that a wrong name is an error before the first line is read.
 async fn prepare(args: &ProduceArgs, global: &GlobalOptions) -> Result<Producer, CommandError> {
     let client = global.connect().await?;
-    let doing = format!("write to topic {}", args.topic);
+    let operation = format!("write to topic {}", args.topic);
     let described = client.admin().describe_topic(&args.topic).await;
-    described.map_err(CommandError::cluster(doing.clone()))?;
+    described.map_err(CommandError::cluster(operation.clone()))?;
     let producer = client.producer(args.batching.to_config());
-    producer.map_err(CommandError::cluster(doing))
+    producer.map_err(CommandError::cluster(operation))
 }
 
 /// Sends all lines and waits for the results.

@@ -75,7 +75,7 @@ impl Batching {
     pub(crate) fn to_config(&self) -> ProducerConfig {
         let default = ProducerConfig::default();
         let delivery_timeout = self.delivery_timeout.unwrap_or(default.delivery_timeout);
-        // The timeout of one attempt must not exceed the time limit for all attempts.
+        // The timeout of one attempt must not exceed the timeout of all attempts.
         let attempt = delivery_timeout.max(Duration::from_millis(1));
         ProducerConfig {
             compression: self.compression,

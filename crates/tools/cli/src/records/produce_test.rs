@@ -16,7 +16,7 @@ struct Line {
     global: GlobalOptions,
 }
 
-/// What came of producing an input to a [`FakeSink`].
+/// The result of producing an input to a [`FakeSink`].
 struct Run {
     sink: FakeSink,
     tally: Tally,
@@ -122,7 +122,7 @@ async fn json_output_ends_with_a_summary_on_stdout() {
 }
 
 #[tokio::test]
-async fn a_malformed_line_stops_and_what_came_before_counts() {
+async fn malformed_line_stops_input_and_earlier_records_count() {
     let input = "{\"value\":\"a\"}\nnonsense\n{\"value\":\"b\"}\n";
     let run = produce(&["--format", "jsonl"], input).await;
     assert_eq!((run.tally.acknowledged, run.tally.malformed), (1, 1));
@@ -138,7 +138,7 @@ async fn a_malformed_first_line_is_a_plain_failure() {
 }
 
 #[tokio::test]
-async fn lines_that_are_no_records_or_too_large_can_be_skipped() {
+async fn invalid_and_oversized_lines_can_be_skipped() {
     let input = "1:a\nno separator\n2:reject:BATCH_TOO_LARGE\n3:fail:RECORD_INVALID\n4:b\n";
     let run = produce(&["--key-separator", ":", "--on-error", "skip"], input).await;
     let tally = &run.tally;
@@ -151,14 +151,14 @@ async fn lines_that_are_no_records_or_too_large_can_be_skipped() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_with_the_topic_is_not_skipped() {
+async fn topic_errors_are_not_skipped() {
     let run = produce(&["--on-error", "skip"], "reject:UNKNOWN_TOPIC\na\n").await;
     assert_eq!((run.tally.acknowledged, run.tally.failed), (0, 1));
     assert_eq!(run.tally.exit(), Exit::NotFound);
 }
 
 #[tokio::test]
-async fn an_outcome_that_nobody_knows_is_counted_as_such() {
+async fn indefinite_errors_count_as_unknown() {
     let run = produce(&[], "a\nfail:TIMEOUT\n").await;
     assert_eq!((run.tally.acknowledged, run.tally.unknown), (1, 1));
     assert_eq!(run.tally.exit(), Exit::Partial);
@@ -170,7 +170,7 @@ async fn an_outcome_that_nobody_knows_is_counted_as_such() {
 }
 
 #[tokio::test]
-async fn each_line_that_is_skipped_is_told_and_the_hint_once() {
+async fn skipped_lines_are_reported_with_one_hint() {
     let given = ["--format", "jsonl", "--on-error", "skip"];
     let run = produce(&given, &"nonsense\n".repeat(500)).await;
     assert_eq!(run.tally.malformed, 500);
@@ -181,7 +181,7 @@ async fn each_line_that_is_skipped_is_told_and_the_hint_once() {
 }
 
 #[tokio::test]
-async fn many_failures_at_once_are_told_only_in_part() {
+async fn number_of_reported_errors_is_limited() {
     let run = produce(&[], &"fail:RECORD_INVALID\n".repeat(500)).await;
     assert_eq!(run.tally.exit(), Exit::Failed);
     assert!(run.captured.notes().matches("error:").count() <= 10);
@@ -198,7 +198,7 @@ async fn an_interruption_ends_reading_and_waits_for_acknowledgements() {
 }
 
 #[tokio::test]
-async fn a_second_interruption_gives_up_and_says_what_is_unknown() {
+async fn second_interruption_stops_waiting_and_counts_unknown_records() {
     let run = produce_with(&[], Cursor::new("a\nhang\nb\n"), after(3, 2)).await;
     assert_eq!(run.tally.exit(), Exit::Interrupted);
     assert_eq!((run.tally.acknowledged, run.tally.unknown), (2, 1));

@@ -121,7 +121,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_text_get_a_field_of_their_own() {
+    fn binary_data_gets_a_base64_field() {
         assert_eq!(
             serde_json::to_string(&RecordJson::from(&record())).unwrap(),
             "{\"topic\":\"orders\",\"partition\":3,\"offset\":17,\"timestamp\":1700000000000,\
@@ -131,7 +131,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_is_printed_can_be_produced_again() {
+    fn printed_record_can_be_produced_again() {
         let reader = RecordReader {
             topic: TopicName::parse("copy").unwrap(),
             format: InputFormat::Jsonl,

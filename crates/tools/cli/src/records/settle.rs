@@ -6,14 +6,14 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::feed::{Fed, goes_on_after};
+use super::feed::{Fed, continues_after};
 use super::produce_arguments::OnError;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::{Exit, Io, Output};
 
-/// Maximum number of reported failures. Further failures are only counted. With `--on-error skip`, all are reported.
-const FAILURES_TOLD_MAX: u64 = 10;
+/// Maximum number of reported errors. Further errors are only counted. With `--on-error skip`, all are reported.
+const ERRORS_REPORTED_MAX: u64 = 10;
 /// Maximum number of records that are processed between two checks for interruptions.
 const BURST_MAX: usize = 1_024;
 
@@ -32,8 +32,8 @@ pub(super) struct Tally {
     pub(super) interruptions: u32,
     /// Reading the input or printing offsets failed.
     pub(super) broken: u64,
-    /// The exit code of the first failure, which applies if no record was acknowledged.
-    first_failure: Option<Exit>,
+    /// The exit code of the first error, which applies if no record was acknowledged.
+    first_error: Option<Exit>,
 }
 
 /// Receives the results from a [`Feeder`](super::feed::Feeder) in the order of the input.
@@ -67,7 +67,7 @@ enum Settled {
 
 impl Tally {
     pub(super) fn exit(&self) -> Exit {
-        match self.first_failure {
+        match self.first_error {
             _ if self.interruptions > 0 => Exit::Interrupted,
             None => Exit::Done,
             Some(_) if self.acknowledged > 0 => Exit::Partial,
@@ -75,7 +75,7 @@ impl Tally {
         }
     }
 
-    fn failures(&self) -> u64 {
+    fn errors(&self) -> u64 {
         self.malformed + self.failed + self.unknown + self.broken
     }
 }
@@ -161,7 +161,7 @@ where
                 }
                 Fed::Malformed {
                     line,
-                    fault: source,
+                    error: source,
                 } => return Some(Settled::Malformed(CommandError::Input { line, source })),
                 Fed::Rejected { line, error } => {
                     return Some(Settled::Delivered {
@@ -170,7 +170,7 @@ where
                         result: Err(error),
                     });
                 }
-                Fed::Broken(failure) => return Some(Settled::Broken(failure)),
+                Fed::Broken(error) => return Some(Settled::Broken(error)),
             }
         }
     }
@@ -184,12 +184,12 @@ where
             } => {
                 self.tally.acknowledged += 1;
                 self.tally.acknowledged_bytes += payload_bytes;
-                if let Err(failure) = self.print(line, delivered, output) {
+                if let Err(error) = self.print(line, delivered, output) {
                     // Printing ends, but the results of all sent records are still awaited.
                     self.print_offsets = false;
                     self.stop.cancel();
                     self.tally.broken += 1;
-                    self.tell(&failure, output);
+                    self.report(&error, output);
                 }
             }
             Settled::Delivered {
@@ -197,7 +197,7 @@ where
                 result: Err(error),
                 ..
             } => {
-                if !goes_on_after(&error, self.on_error) {
+                if !continues_after(&error, self.on_error) {
                     self.stop.cancel();
                 }
                 if error.is_definite() {
@@ -205,16 +205,16 @@ where
                 } else {
                     self.tally.unknown += 1
                 }
-                let failure = CommandError::cluster(format!("write line {line}"))(error);
-                self.tell(&failure, output);
+                let error = CommandError::cluster(format!("write line {line}"))(error);
+                self.report(&error, output);
             }
-            Settled::Malformed(failure) => {
+            Settled::Malformed(error) => {
                 self.tally.malformed += 1;
-                self.tell(&failure, output);
+                self.report(&error, output);
             }
-            Settled::Broken(failure) => {
+            Settled::Broken(error) => {
                 self.tally.broken += 1;
-                self.tell(&failure, output);
+                self.report(&error, output);
             }
         }
     }
@@ -240,17 +240,15 @@ where
         }
     }
 
-    fn tell(&mut self, failure: &CommandError, output: &mut Output) {
-        let is_first = self.tally.first_failure.is_none();
-        self.tally
-            .first_failure
-            .get_or_insert_with(|| failure.exit());
-        match self.tally.failures() {
+    fn report(&mut self, error: &CommandError, output: &mut Output) {
+        let is_first = self.tally.first_error.is_none();
+        self.tally.first_error.get_or_insert_with(|| error.exit());
+        match self.tally.errors() {
             _ if self.on_error == OnError::Skip && !is_first => {
-                output.report_without_hint(failure, self.format);
+                output.report_without_hint(error, self.format);
             }
-            ..=FAILURES_TOLD_MAX => output.report(failure, self.format),
-            told if told == FAILURES_TOLD_MAX + 1 => {
+            ..=ERRORS_REPORTED_MAX => output.report(error, self.format),
+            count if count == ERRORS_REPORTED_MAX + 1 => {
                 output.note("further failures are counted but not reported");
             }
             _ => {}

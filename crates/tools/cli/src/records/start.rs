@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_words_offsets_or_times() {
+    fn start_is_a_keyword_an_offset_or_a_time() {
         assert_eq!(Start::parse("start"), Ok(Start::Earliest));
         assert_eq!(Start::parse("end"), Ok(Start::Latest));
         assert_eq!(Start::parse("0"), Ok(Start::Offset(Offset::ZERO)));
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn invalid_start_positions_are_refused() {
         for wrong in [
             "",
             "first",
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_ago_counts_from_now() {
+    fn relative_time_counts_from_now() {
         let now = Timestamp::from_millis(1_000_000);
         let start = Start::parse("-10m").unwrap();
         let spec = OffsetSpec::Timestamp(Timestamp::from_millis(400_000));

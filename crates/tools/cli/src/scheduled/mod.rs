@@ -38,7 +38,7 @@ async fn publish(
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
     let topic: TopicName = args.topic;
-    let doing = format!("schedule a message for topic {topic}");
+    let operation = format!("schedule a message for topic {topic}");
     let mut record = ProducerRecord::new(topic, args.value);
     record.key = args.key.map(Into::into);
     let publication = Publication::new(record);
@@ -47,7 +47,7 @@ async fn publish(
         (None, Some(at)) => client.publish_at(publication, at).await,
         (None, None) => unreachable!("invariant: one of them is required"),
     };
-    let scheduled = scheduled.map_err(CommandError::cluster(doing))?;
+    let scheduled = scheduled.map_err(CommandError::cluster(operation))?;
     render::message(&scheduled.message, global.output, output)?;
     Ok(Exit::Done)
 }

@@ -87,11 +87,12 @@ async fn create(
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
-    let doing = format!("create a schema of topic {topic}");
+    let operation = format!("create a schema of topic {topic}");
     let registered = admin.register_schema(topic, schema, Some(0)).await;
     let conflict = ErrorCode::VersionConflict;
-    let registered =
-        registered.map_err(CommandError::cluster_with_hint(doing, conflict, HAS_ONE))?;
+    let registered = registered.map_err(CommandError::cluster_with_hint(
+        operation, conflict, HAS_ONE,
+    ))?;
     render::registered(topic, registered, format, output)?;
     Ok(Exit::Done)
 }
@@ -103,22 +104,22 @@ async fn update(
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
-    let doing = format!("update the schema of topic {topic}");
+    let operation = format!("update the schema of topic {topic}");
     let versions = admin
         .list_schemas(topic)
         .await
-        .map_err(CommandError::cluster(doing.clone()))?;
+        .map_err(CommandError::cluster(operation.clone()))?;
     let Some(latest) = versions.last() else {
         let message = format!("topic {topic} has no schema");
         let error = ApiError::new(ErrorCode::UnknownSchema, message).into();
         let unknown = ErrorCode::UnknownSchema;
-        return Err(CommandError::cluster_with_hint(doing, unknown, HAS_NONE)(
-            error,
-        ));
+        return Err(CommandError::cluster_with_hint(
+            operation, unknown, HAS_NONE,
+        )(error));
     };
     let registered = admin.register_schema(topic, schema, Some(latest.version));
     let conflict = ErrorCode::VersionConflict;
-    let failed = CommandError::cluster_with_hint(doing, conflict, HAS_ANOTHER);
+    let failed = CommandError::cluster_with_hint(operation, conflict, HAS_ANOTHER);
     let registered = registered.await.map_err(failed)?;
     render::registered(topic, registered, format, output)?;
     Ok(Exit::Done)
@@ -132,8 +133,8 @@ async fn check(
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
     let checked = admin.check_schema(topic, schema).await;
-    let doing = format!("use this schema for topic {topic}");
-    let checked = checked.map_err(CommandError::cluster(doing))?;
+    let operation = format!("use this schema for topic {topic}");
+    let checked = checked.map_err(CommandError::cluster(operation))?;
     render::checked(topic, checked, format, output)?;
     Ok(Exit::Done)
 }
@@ -145,16 +146,16 @@ async fn list(
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
     let topic = args.topic;
-    let doing = format!("list the schemas of topic {topic}");
+    let operation = format!("list the schemas of topic {topic}");
     let versions = admin
         .list_schemas(&topic)
         .await
-        .map_err(CommandError::cluster(doing.clone()))?;
+        .map_err(CommandError::cluster(operation.clone()))?;
     let Some(number) = args.version else {
         render::versions(&topic, &versions, format, output)?;
         return Ok(Exit::Done);
     };
-    let version = find(&topic, &versions, number).map_err(CommandError::cluster(doing))?;
+    let version = find(&topic, &versions, number).map_err(CommandError::cluster(operation))?;
     render::schema(&topic, version, format, output)?;
     Ok(Exit::Done)
 }
@@ -211,13 +212,13 @@ mod tests {
         let (mut output, _) = Captured::new();
         let prompt = Prompt::new(None, &mut output);
         let completed = complete(missing(), prompt, &mut (Box::new(std::io::empty()) as _)).await;
-        let failure = completed.unwrap_err();
-        assert_eq!(failure.exit(), Exit::Usage);
-        assert!(failure.message().contains("<TOPIC>"), "{failure}");
+        let error = completed.unwrap_err();
+        assert_eq!(error.exit(), Exit::Usage);
+        assert!(error.message().contains("<TOPIC>"), "{error}");
     }
 
     #[tokio::test]
-    async fn what_a_schema_says_in_vain_is_told_and_no_reason_to_refuse_it() {
+    async fn unknown_keyword_causes_only_a_warning() {
         let (mut output, captured) = Captured::new();
         let prompt = Prompt::new(None, &mut output);
         let given = GivenSchema {
@@ -235,7 +236,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_schema_is_refused_with_the_name_of_the_file() {
+    async fn invalid_schema_is_refused_with_file_name() {
         let (mut output, _) = Captured::new();
         let prompt = Prompt::new(None, &mut output);
         let given = GivenSchema {
@@ -244,8 +245,8 @@ mod tests {
         };
         let input = "{\"$ref\": \"other\"}".as_bytes();
         let completed = complete(given, prompt, &mut (Box::new(input) as _)).await;
-        let failure = completed.unwrap_err();
-        assert_eq!(failure.exit(), Exit::Usage);
-        assert!(failure.message().starts_with("stdin: "), "{failure}");
+        let error = completed.unwrap_err();
+        assert_eq!(error.exit(), Exit::Usage);
+        assert!(error.message().starts_with("stdin: "), "{error}");
     }
 }

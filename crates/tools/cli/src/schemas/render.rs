@@ -154,12 +154,15 @@ mod tests {
     }
 
     #[test]
-    fn a_program_gets_the_schemas_as_they_were_written() {
+    fn json_keeps_digits_and_key_order_of_schemas() {
         let (mut output, captured) = Captured::new();
         versions(&orders(), &two(), OutputFormat::Json, &mut output).unwrap();
-        let told = captured.data();
-        assert_eq!(told.lines().count(), 1);
-        assert!(told.contains(r#""schema":{"b":1.50,"a":{}}"#), "{told}");
+        let printed = captured.data();
+        assert_eq!(printed.lines().count(), 1);
+        assert!(
+            printed.contains(r#""schema":{"b":1.50,"a":{}}"#),
+            "{printed}"
+        );
     }
 
     #[test]
@@ -170,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schema_that_changes_nothing_is_told_from_a_new_version() {
+    fn identical_schema_is_distinguished_from_new_version() {
         let (mut output, captured) = Captured::new();
         for created in [true, false] {
             let known = RegisteredSchema {
@@ -179,9 +182,9 @@ mod tests {
             };
             registered(&orders(), known, OutputFormat::Table, &mut output).unwrap();
         }
-        let told = captured.data();
-        let lines: Vec<_> = told.lines().collect();
+        let printed = captured.data();
+        let lines: Vec<_> = printed.lines().collect();
         assert_eq!(lines[0], "created version 2 of the schema of topic orders");
-        assert!(lines[1].contains("is identical to version"), "{told}");
+        assert!(lines[1].contains("is identical to version"), "{printed}");
     }
 }

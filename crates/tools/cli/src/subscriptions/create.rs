@@ -1,4 +1,4 @@
-//! The new subscription of `subscription create`, from its arguments or from answers at the terminal.
+//! The new subscription of `subscription create`, from its arguments or from replies at the terminal.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

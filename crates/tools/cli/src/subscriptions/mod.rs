@@ -21,7 +21,7 @@ use arguments::{AlterArgs, DeleteArgs, RedriveArgs, RewindArgs};
 pub(crate) use arguments::SubscriptionCommand;
 
 /// Interval at which the progress of a request is polled.
-const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const HOUR_MS: u64 = 3_600_000;
 
 #[expect(clippy::too_many_lines, reason = "one arm for each command")]
@@ -41,9 +41,9 @@ pub(crate) async fn run(
             let usage =
                 "flotilla subscription create <NAME> --topic <TOPIC> --endpoint <URL> [OPTIONS]";
             let new = create::complete(*args, prompt(user, output, usage), global.now()).await?;
-            let doing = format!("create subscription {}", new.name);
+            let operation = format!("create subscription {}", new.name);
             let created = global.admin().await?.create_subscription(new).await;
-            let created = created.map_err(CommandError::cluster(doing))?;
+            let created = created.map_err(CommandError::cluster(operation))?;
             render::subscription(&created, format, output)
         }
         SubscriptionCommand::List => {
@@ -159,14 +159,14 @@ async fn set_paused(
     output: &mut Output,
 ) -> Result<(), CommandError> {
     let set = BTreeMap::from([("paused".to_owned(), is_paused.to_string())]);
-    let (doing, done) = if is_paused {
+    let (operation, done) = if is_paused {
         ("pause", "paused")
     } else {
         ("resume", "resumed")
     };
     let altered = admin.alter_subscription(name, set, Vec::new()).await;
     altered.map_err(CommandError::cluster(format!(
-        "{doing} subscription {name}"
+        "{operation} subscription {name}"
     )))?;
     render::requested(name, done, format, output)
 }
@@ -214,7 +214,7 @@ async fn request_of(
     )))
 }
 
-/// Waits until the request is carried out, and shows its progress.
+/// Waits until the request is handled, and shows its progress.
 async fn wait(
     admin: &Admin,
     name: &WorkName,
@@ -237,7 +237,7 @@ async fn wait(
                 None => {}
             }
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -256,8 +256,8 @@ async fn redrive(
     };
     if args.dry_run {
         let messages = admin.dry_run_redrive(name, options).await;
-        let doing = format!("count the dead letters of subscription {name}");
-        let messages = messages.map_err(CommandError::cluster(doing))?;
+        let operation = format!("count the dead letters of subscription {name}");
+        let messages = messages.map_err(CommandError::cluster(operation))?;
         return render::dry_run(name, messages, format, output);
     }
     let number = request_of(admin, name, &SubscriptionRequest::Redrive(options)).await?;

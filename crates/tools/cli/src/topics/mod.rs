@@ -117,20 +117,20 @@ async fn describe(
 ) -> Result<Exit, CommandError> {
     let described = admin.describe_topics(&args.names).await;
     let mut found = Vec::new();
-    let mut failures = Vec::new();
+    let mut errors = Vec::new();
     for (name, topic) in described.map_err(CommandError::cluster("describe topics"))? {
         match topic {
             Ok(topic) => found.push(topic),
-            Err(error) => failures.push(CommandError::cluster(format!("describe topic {name}"))(
+            Err(error) => errors.push(CommandError::cluster(format!("describe topic {name}"))(
                 error,
             )),
         }
     }
     if found.is_empty()
-        && let Some(last) = failures.pop()
+        && let Some(last) = errors.pop()
     {
-        for failure in failures {
-            output.report(&failure, format);
+        for error in errors {
+            output.report(&error, format);
         }
         return Err(last);
     }
@@ -145,10 +145,10 @@ async fn describe(
     };
     let logs = Some((&cluster.partitions[..], &compactions[..]));
     render::topics(&found, logs, format, output)?;
-    for failure in &failures {
-        output.report(failure, format);
+    for error in &errors {
+        output.report(error, format);
     }
-    Ok(if failures.is_empty() {
+    Ok(if errors.is_empty() {
         Exit::Done
     } else {
         Exit::Partial
@@ -175,12 +175,12 @@ async fn alter(
         );
     }
     if let Some(partitions) = args.partitions {
-        let doing = format!("increase topic {name} to {partitions} partitions");
+        let operation = format!("increase topic {name} to {partitions} partitions");
         match (admin.add_partitions(&name, partitions).await, configures) {
             (Ok(topic), _) => altered = Some(topic),
-            (Err(error), false) => return Err(CommandError::cluster(doing)(error)),
+            (Err(error), false) => return Err(CommandError::cluster(operation)(error)),
             (Err(error), true) => {
-                output.report(&CommandError::cluster(doing)(error), format);
+                output.report(&CommandError::cluster(operation)(error), format);
                 output.note(format_args!(
                     "the configuration of topic {name} was changed, the number of partitions was not"
                 ));
@@ -241,24 +241,24 @@ async fn delete_records(
         }
     };
     let mut log_starts = Vec::new();
-    let mut failures = Vec::new();
+    let mut errors = Vec::new();
     for partition in partitions {
-        let doing = format!("delete records of {name}/{partition}");
+        let operation = format!("delete records of {name}/{partition}");
         match admin.delete_records(&name, partition, before).await {
             Ok(log_start) => log_starts.push((partition, log_start)),
-            Err(error) => failures.push(CommandError::cluster(doing)(error)),
+            Err(error) => errors.push(CommandError::cluster(operation)(error)),
         }
     }
     if log_starts.is_empty()
-        && let Some(last) = failures.pop()
+        && let Some(last) = errors.pop()
     {
         return Err(last);
     }
     render::log_starts(&name, &log_starts, format, output)?;
-    for failure in &failures {
-        output.report(failure, format);
+    for error in &errors {
+        output.report(error, format);
     }
-    Ok(if failures.is_empty() {
+    Ok(if errors.is_empty() {
         Exit::Done
     } else {
         Exit::Partial

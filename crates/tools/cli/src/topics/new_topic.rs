@@ -1,4 +1,4 @@
-//! The new topic of `topic create`, from its arguments or from answers at the terminal.
+//! The new topic of `topic create`, from its arguments or from replies at the terminal.
 
 use std::collections::BTreeMap;
 
@@ -130,10 +130,10 @@ mod tests {
 
     async fn ask<const N: usize>(
         args: CreateArgs,
-        answers: [&str; N],
+        replies: [&str; N],
     ) -> (Result<NewTopic, CommandError>, String) {
         let (mut output, captured) = Captured::new();
-        let mut user = Scripted::new(answers);
+        let mut user = Scripted::new(replies);
         let topic = complete(args, Prompt::new(Some(&mut user), &mut output)).await;
         (topic, captured.notes())
     }
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_a_name_everything_is_asked_for() {
+    async fn missing_name_prompts_for_all_values() {
         let (topic, _) = ask(arguments(None), ["orders", "public", "6", "kbroker"]).await;
         let topic = topic.unwrap();
         assert_eq!((topic.name.as_str(), topic.partitions), ("orders", Some(6)));
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn empty_answers_are_the_defaults() {
+    async fn empty_replies_select_defaults() {
         let (topic, notes) = ask(arguments(None), ["orders", "", "", ""]).await;
         let topic = topic.unwrap();
         assert_eq!(topic.partitions, Some(1));
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_given_is_not_asked_for() {
+    async fn given_arguments_are_not_prompted_for() {
         let args = CreateArgs {
             public: true,
             partitions: Some(2),
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn configuration_wins_over_the_profile() {
+    async fn configuration_overrides_profile() {
         let args = CreateArgs {
             profile: Some(TopicProfile::KBROKER),
             config: vec![parse_key_value("max_record_bytes=1000").unwrap()],
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_visibility_is_said_once() {
+    async fn visibility_cannot_be_given_twice() {
         let args = CreateArgs {
             public: true,
             config: vec![parse_key_value("visibility=private").unwrap()],

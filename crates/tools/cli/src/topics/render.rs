@@ -332,15 +332,15 @@ mod tests {
     fn a_partition_without_a_leader_is_null_in_json() {
         let (mut output, captured) = Captured::new();
         topics(&[orders()], None, OutputFormat::Json, &mut output).unwrap();
-        let told: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
-        let partitions = &told["topics"][0]["partitions"];
+        let printed: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
+        let partitions = &printed["topics"][0]["partitions"];
         assert_eq!(partitions[0]["leader"], 2);
         assert_eq!(partitions[1]["leader"], serde_json::Value::Null);
         assert_eq!(partitions[1]["replicas"], serde_json::json!([2, 3]));
     }
 
     #[test]
-    fn logs_are_shown_where_their_leaders_were_asked() {
+    fn offsets_are_shown_for_described_partitions() {
         let log = PartitionDescription {
             topic: TopicName::parse("orders").unwrap(),
             index: PartitionIndex::new(0),
@@ -366,8 +366,8 @@ mod tests {
             std::slice::from_ref(&compaction),
         ));
         topics(&[orders()], logs, OutputFormat::Table, &mut output).unwrap();
-        let told = captured.data();
-        let lines: Vec<Vec<_>> = told
+        let printed = captured.data();
+        let lines: Vec<Vec<_>> = printed
             .lines()
             .skip(3)
             .map(|line| line.split_whitespace().collect())

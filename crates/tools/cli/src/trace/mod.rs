@@ -15,7 +15,7 @@ use crate::values::parse_duration;
 use crate::{Exit, Output};
 
 /// Searches of a terminal user can be ended with Ctrl-C.
-const SEARCH_LIMIT: Duration = Duration::from_secs(60 * 60);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
 #[derive(Args, Clone, Debug)]
 pub struct TraceArgs {
@@ -69,7 +69,7 @@ async fn search(
         message_id: args.message.clone(),
         topic: args.topic.clone(),
         age_max: args.since,
-        time_limit: SEARCH_LIMIT,
+        time_limit: SEARCH_TIMEOUT,
     };
     let shows_progress = output.can_show_progress(false);
     let progress = |searched: &Searched| {

@@ -124,7 +124,7 @@ impl Reading<'_> {
     }
 
     /// Waits until a partition has a record at or after its position.
-    async fn wait(&self, limit: Duration) -> Result<(), Problem> {
+    async fn wait(&self, wait: Duration) -> Result<(), Problem> {
         let mut consumer = self.caller.client.consumer(ConsumerConfig {
             prefetch_bytes: WAITING_BYTES,
             fetch_bytes: WAITING_BYTES,
@@ -133,7 +133,7 @@ impl Reading<'_> {
         for (partition, offset) in &self.positions.0 {
             consumer.assign(&self.topic, *partition, OffsetSpec::Offset(*offset));
         }
-        match timeout(limit, consumer.poll(1)).await {
+        match timeout(wait, consumer.poll(1)).await {
             Ok(polled) => polled.map(drop).map_err(Problem::from),
             Err(_) => Ok(()),
         }

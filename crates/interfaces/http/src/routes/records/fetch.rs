@@ -104,12 +104,12 @@ pub(crate) async fn fetch(
 ) -> Result<Json<FetchedBody>, Problem> {
     let topic = topic_name(&topic)?;
     let closing = state.callers.closing();
-    let place = query.take_place();
+    let positions = query.take_positions();
     let is_of_one = query.partition.is_some() || query.offset.as_deref().is_some_and(is_offset);
     // Invalid parameters are refused before any request to the cluster.
     let options = query.options(topic.clone())?;
-    if place.is_some() || (!is_of_one && caller.client.partition_count(&topic).await? > 1) {
-        let fetched = all_partitions::fetch(closing, &caller, options, place);
+    if positions.is_some() || (!is_of_one && caller.client.partition_count(&topic).await? > 1) {
+        let fetched = all_partitions::fetch(closing, &caller, options, positions);
         let (fetched, next) = fetched.await?;
         return Ok(Json(FetchedBody::new(&topic, FIRST, fetched, Some(next))));
     }
@@ -142,7 +142,7 @@ impl FetchedBody {
     }
 }
 
-/// Fetches records. Waits for a first record until the time limit or until the node stops.
+/// Fetches records. Waits for a first record until the timeout or until the node stops.
 async fn fetch_until(
     closing: &CancellationToken,
     caller: &CallerClient,
@@ -166,12 +166,12 @@ async fn fetch_until(
 
 impl FetchQuery {
     /// Removes and returns the position in all partitions, if `offset` is one.
-    fn take_place(&mut self) -> Option<Positions> {
-        let is_place = |text: &String| self.partition.is_none() && text.contains('-');
-        let place = self.offset.as_ref().filter(|text| is_place(text))?;
-        let place = Positions::parse(place)?;
+    fn take_positions(&mut self) -> Option<Positions> {
+        let is_positions = |text: &String| self.partition.is_none() && text.contains('-');
+        let positions = self.offset.as_ref().filter(|text| is_positions(text))?;
+        let positions = Positions::parse(positions)?;
         self.offset = None;
-        Some(place)
+        Some(positions)
     }
 
     pub(crate) fn options(self, topic: TopicName) -> Result<FetchOptions, Problem> {
@@ -179,7 +179,7 @@ impl FetchQuery {
             (Some(_), Some(_)) => {
                 return Err(Problem::invalid("offset and time cannot be combined"));
             }
-            (Some(text), None) => read_place(&text)?,
+            (Some(text), None) => read_offset_spec(&text)?,
             (None, Some(text)) => OffsetSpec::Timestamp(read_time(&text)?),
             (None, None) => OffsetSpec::Earliest,
         };
@@ -204,7 +204,7 @@ impl FetchQuery {
 }
 
 /// Reads an offset, `earliest` or `latest`.
-pub(crate) fn read_place(text: &str) -> Result<OffsetSpec, Problem> {
+pub(crate) fn read_offset_spec(text: &str) -> Result<OffsetSpec, Problem> {
     match text {
         "earliest" => Ok(OffsetSpec::Earliest),
         "latest" => Ok(OffsetSpec::Latest),
@@ -222,9 +222,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_an_offset_or_a_word() {
+    fn offset_spec_is_a_number_earliest_or_latest() {
         let last = Offset::new(u64::MAX);
-        let read = |text: &str| read_place(text).ok();
+        let read = |text: &str| read_offset_spec(text).ok();
         assert_eq!(read("18446744073709551615"), Some(OffsetSpec::Offset(last)));
         assert_eq!(read("latest"), Some(OffsetSpec::Latest));
         for wrong in [

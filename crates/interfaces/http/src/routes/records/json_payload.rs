@@ -27,7 +27,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payload_keeps_its_digits_its_order_and_its_repetitions() {
+    fn payload_keeps_digits_key_order_and_duplicate_keys() {
         let json =
             r#" { "b c" : [ 1.0 , 12345678901234567890123 ] , "a\" \\" : " x " , "b c" : 1e2 } "#;
         let expected = r#"{"b c":[1.0,12345678901234567890123],"a\" \\":" x ","b c":1e2}"#;
@@ -36,7 +36,7 @@ mod tests {
     }
 
     #[test]
-    fn what_hardly_anybody_could_read_is_no_payload() {
+    fn deep_nesting_and_invalid_scalars_are_rejected() {
         let nested = |depth| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
         assert!(payload(&nested(127)).is_ok());
         for depth in [128, 1_000_000] {

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn positions_are_the_same_after_they_were_written() {
+    fn positions_round_trip() {
         let positions = [(0, 17), (3, u64::MAX)]
             .map(|(partition, offset)| (PartitionIndex::new(partition), Offset::new(offset)));
         let positions = Positions(positions.into());

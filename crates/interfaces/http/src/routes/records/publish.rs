@@ -109,7 +109,7 @@ pub(crate) async fn publish(
     body: Body,
 ) -> Result<Json<PublishedBody>, Problem> {
     let topic = topic_name(&topic)?;
-    let body = read_payload(&state, &caller, &topic, (&headers, body)).await?;
+    let body = read_payload(&state, &caller, &topic, &headers, body).await?;
     let (id, publication) = read_publication(topic.clone(), &headers, body.bytes.clone())?;
     let published = caller.publisher.publish(publication).await?;
     if published.duplicate && headers.contains_key(IDEMPOTENCY_KEY) {
@@ -179,18 +179,19 @@ pub(crate) async fn read_payload(
     state: &HttpState,
     caller: &CallerClient,
     topic: &TopicName,
-    (headers, body): (&HeaderMap, Body),
+    headers: &HeaderMap,
+    body: Body,
 ) -> Result<ReadBody, Problem> {
-    let is_packed = headers.contains_key(header::CONTENT_ENCODING);
+    let is_compressed = headers.contains_key(header::CONTENT_ENCODING);
     let is_small = declared_length(headers).is_some_and(|length| length <= SMALL_BYTES_MAX);
-    let max = if is_small && !is_packed {
+    let max = if is_small && !is_compressed {
         SMALL_BYTES_MAX
     } else {
         record_bytes_max(caller, topic).await?
     };
     let reason =
         format!("the limit for records of {topic} is {max} bytes (max_record_bytes of the topic)");
-    state.bodies.read(headers, body, (max, &reason)).await
+    state.bodies.read(headers, body, max, &reason).await
 }
 
 /// The maximum size of a record in the topic.

@@ -83,18 +83,18 @@ pub(crate) async fn publish_many(
             return Err(Problem::new(ProblemCode::UnsupportedMediaType, detail));
         }
     };
-    let max = (
+    let (max, reason) = (
         state.config.body_bytes_max,
         "http.body_bytes_max of the node",
     );
-    let body = state.bodies.read(&headers, body, max).await?;
+    let body = state.bodies.read(&headers, body, max, reason).await?;
     let records = if is_ndjson {
         split_lines(&body.bytes)?
     } else {
         split_array(&body.bytes)?
     };
     let outcomes = publish_in_order(&caller, &topic, records).await;
-    Ok(answer(outcomes, is_ndjson))
+    Ok(respond(outcomes, is_ndjson))
 }
 
 /// The response of a read request.
@@ -174,7 +174,7 @@ async fn submit(
     Ok((id, caller.publisher.submit(publication).await?))
 }
 
-fn answer(outcomes: Vec<OutcomeBody>, is_ndjson: bool) -> Response {
+fn respond(outcomes: Vec<OutcomeBody>, is_ndjson: bool) -> Response {
     let is_published = |outcome: &&OutcomeBody| matches!(outcome, OutcomeBody::Published(_));
     let published = outcomes.iter().filter(is_published).count();
     let status = if published == outcomes.len() {
@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_has_some_records_and_not_too_many() {
+    fn record_count_is_validated() {
         let array = |count| format!("[{}]", vec!["0"; count].join(","));
         let count =
             |records: Result<Vec<&[u8]>, Problem>| records.ok().map(|records| records.len());

@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_has_as_many_headers_as_can_be_stored() {
+    fn header_count_is_limited() {
         let record = |headers| {
             format!(
                 r#"{{"value":0,"headers":[{}]}}"#,
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_can_be_published_again() {
+    fn fetched_record_can_be_published_again() {
         let header = |key: &str, value: Option<&'static [u8]>| Header {
             key: key.to_owned(),
             value: value.map(Bytes::from_static),
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn a_written_time_can_be_read_again() {
+    fn timestamps_round_trip() {
         let last = 253_402_300_799_999;
         for millis in [0, -1, last] {
             let time = Timestamp::from_millis(millis).to_rfc_3339().unwrap();

@@ -17,7 +17,7 @@ use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
 use utoipa::IntoParams;
 
-use super::fetch::read_place;
+use super::fetch::read_offset_spec;
 use super::positions::Positions;
 use super::record::RecordBody;
 use crate::extract::{Caller, InPath, InQuery, topic_name};
@@ -79,17 +79,17 @@ pub(crate) async fn tail(
     InQuery(query): InQuery<TailQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    match Tail::open(&state, credentials, (&topic, query), &headers).await {
-        Ok(tail) => Ok(answer(tail.events())),
+    match Tail::open(&state, credentials, &topic, query, &headers).await {
+        Ok(tail) => Ok(respond(tail.events())),
         Err(problem) if is_event_source(&headers) && problem.is_retryable() => {
             let later = Event::default().retry(RETRY).comment(problem.into_json());
-            Ok(answer(stream::iter([Ok(later)])))
+            Ok(respond(stream::iter([Ok(later)])))
         }
         Err(problem) => Err(problem),
     }
 }
 
-fn answer(events: impl Stream<Item = Result<Event, Infallible>> + Send + 'static) -> Response {
+fn respond(events: impl Stream<Item = Result<Event, Infallible>> + Send + 'static) -> Response {
     let events = Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE));
     let mut response = events.into_response();
     let headers = response.headers_mut();
@@ -107,27 +107,28 @@ fn is_event_source(headers: &HeaderMap) -> bool {
 struct Tail {
     consumer: Consumer,
     positions: Positions,
-    visit: Visit,
+    tail_caller: TailCaller,
 }
 
 /// The caller of a tail, with a permit for it.
-struct Visit {
+struct TailCaller {
     callers: Callers,
     credentials: OwnedCredentials,
-    _turn: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Tail {
     async fn open(
         state: &HttpState,
         credentials: OwnedCredentials,
-        (topic, query): (&str, TailQuery),
+        topic: &str,
+        query: TailQuery,
         headers: &HeaderMap,
     ) -> Result<Self, Problem> {
         let credentials = with_token(credentials, query.access_token.as_deref())?;
-        let Caller(caller) = Caller::enter(state, credentials.borrowed()).await?;
+        let Caller(caller) = Caller::authenticate(state, credentials.borrowed()).await?;
         let topic = topic_name(topic)?;
-        let turn = state.tails.clone().try_acquire_owned().map_err(|_| {
+        let permit = state.tails.clone().try_acquire_owned().map_err(|_| {
             let detail = format!(
                 "this node has {} live tails, which is the limit: try another node, or try again later",
                 state.config.tails_max
@@ -147,10 +148,10 @@ impl Tail {
         Ok(Self {
             consumer,
             positions,
-            visit: Visit {
+            tail_caller: TailCaller {
                 callers: state.callers.clone(),
                 credentials,
-                _turn: turn,
+                _permit: permit,
             },
         })
     }
@@ -180,14 +181,14 @@ impl Tail {
 
     /// The next record. Authenticates the caller again, because its credentials can expire. `None` when the node stops.
     async fn next_record(&mut self) -> Result<Option<ConsumerRecord>, Problem> {
-        let closing = self.visit.callers.closing().clone();
+        let closing = self.tail_caller.callers.closing().clone();
         let Some(records) = closing.run_until_cancelled(self.consumer.poll(1)).await else {
             return Ok(None);
         };
         let mut records = records?;
-        self.visit
+        self.tail_caller
             .callers
-            .enter(self.visit.credentials.borrowed())
+            .enter(self.tail_caller.credentials.borrowed())
             .await?;
         Ok(records.pop())
     }
@@ -209,7 +210,7 @@ async fn begin(
     query: &TailQuery,
     headers: &HeaderMap,
 ) -> Result<Positions, Problem> {
-    let from = read_place(query.from.as_deref().unwrap_or("latest"))?;
+    let from = read_offset_spec(query.from.as_deref().unwrap_or("latest"))?;
     if matches!(from, OffsetSpec::Offset(_)) && query.partition.is_none() {
         return Err(Problem::invalid(
             "an offset applies to one partition only: give partition",

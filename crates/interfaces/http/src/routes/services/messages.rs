@@ -91,13 +91,13 @@ pub(crate) struct ServiceErrorBody {
 pub(crate) async fn send(
     State(state): State<HttpState>,
     Caller(caller): Caller,
-    InPath(names): InPath<(String, String)>,
+    InPath((service, message_type)): InPath<(String, String)>,
     InQuery(query): InQuery<MessageQuery>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<SentBody>, Problem> {
     let id = query.id.clone().unwrap_or_else(new_message_id);
-    let (message, _body) = read(&state, names, query, (&headers, body)).await?;
+    let (message, _body) = read(&state, &service, message_type, query, &headers, body).await?;
     let stored = caller
         .client
         .service_messages()
@@ -132,13 +132,13 @@ pub(crate) async fn send(
 pub(crate) async fn call(
     State(state): State<HttpState>,
     Caller(caller): Caller,
-    InPath(names): InPath<(String, String)>,
+    InPath((service, message_type)): InPath<(String, String)>,
     InQuery(query): InQuery<MessageQuery>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
     let timeout = Duration::from_millis(query.timeout_ms.unwrap_or(SERVICE_CALL_MS_DEFAULT).into());
-    let (request, _body) = read(&state, names, query, (&headers, body)).await?;
+    let (request, _body) = read(&state, &service, message_type, query, &headers, body).await?;
     let reply = caller
         .client
         .service_messages()
@@ -191,16 +191,18 @@ pub(crate) async fn graph(
 /// The body counts against the memory for requests until it is dropped.
 async fn read(
     state: &HttpState,
-    (service, message_type): (String, String),
+    service: &str,
+    message_type: String,
     query: MessageQuery,
-    (headers, body): (&HeaderMap, Body),
+    headers: &HeaderMap,
+    body: Body,
 ) -> Result<(ServiceMessage, ReadBody), Problem> {
-    let to = service_type(&service)?;
-    let limit = (
-        RECORD_BYTES_DEFAULT,
-        "a message for a service can have 1 MiB",
-    );
-    let body = state.bodies.read(headers, body, limit).await?;
+    let to = service_type(service)?;
+    let reason = "a message for a service can have 1 MiB";
+    let body = state
+        .bodies
+        .read(headers, body, RECORD_BYTES_DEFAULT, reason)
+        .await?;
     let mut message = ServiceMessage::new(to, message_type, body.bytes.clone());
     message.from = query.from.as_deref().map(service_type).transpose()?;
     message.recipient =

@@ -243,10 +243,10 @@ pub(crate) async fn register(
 )]
 pub(crate) async fn renew(
     Caller(caller): Caller,
-    InPath(names): InPath<(String, String)>,
+    InPath((service, id)): InPath<(String, String)>,
     InBody(body): InBody<RenewalBody>,
 ) -> Result<StatusCode, Problem> {
-    let lease = lease(&names, body.registration_id)?;
+    let lease = lease(&service, &id, body.registration_id)?;
     caller
         .client
         .services()
@@ -273,18 +273,15 @@ pub(crate) async fn renew(
 )]
 pub(crate) async fn deregister(
     Caller(caller): Caller,
-    InPath(names): InPath<(String, String)>,
+    InPath((service, id)): InPath<(String, String)>,
     InQuery(query): InQuery<RegistrationQuery>,
 ) -> Result<StatusCode, Problem> {
-    let lease = lease(&names, query.registration_id)?;
+    let lease = lease(&service, &id, query.registration_id)?;
     caller.client.services().release_lease(&lease).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-fn lease(
-    (service, id): &(String, String),
-    registration_id: String,
-) -> Result<InstanceLease, Problem> {
+fn lease(service: &str, id: &str, registration_id: String) -> Result<InstanceLease, Problem> {
     Ok(InstanceLease {
         service: service_type(service)?,
         id: InstanceId::parse(id).map_err(Problem::of_name)?,

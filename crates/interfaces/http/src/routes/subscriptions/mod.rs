@@ -217,10 +217,10 @@ pub(crate) async fn create(
 ) -> Result<Response, Problem> {
     let new = body.read()?;
     let created = caller.client.admin().create_subscription(new).await?;
-    let place = HeaderValue::try_from(format!("/v1/subscriptions/{}", created.name))
+    let location = HeaderValue::try_from(format!("/v1/subscriptions/{}", created.name))
         .expect("invariant: a name has no characters that headers have not");
     let body = Json(SubscriptionBody::from(&created));
-    Ok((StatusCode::CREATED, [(header::LOCATION, place)], body).into_response())
+    Ok((StatusCode::CREATED, [(header::LOCATION, location)], body).into_response())
 }
 
 /// Describe a subscription: configuration, state, lag and last attempts.

@@ -10,10 +10,10 @@ use super::scan::{Scan, Source};
 use crate::problem::Problem;
 
 /// No further window is read after this time, or while the scans hold this many bytes.
-const WORK_LIMIT: Duration = Duration::from_millis(500);
+const WORK_TIMEOUT: Duration = Duration::from_millis(500);
 const HELD_BYTES_MAX: usize = 16 << 20;
 /// Records that were found are returned after this time.
-const RESPONSE_LIMIT: Duration = Duration::from_millis(150);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(150);
 const CONCURRENT_MAX: usize = 16;
 
 /// The next records. A record is returned only when every other partition has been searched up to its time.
@@ -38,13 +38,13 @@ pub(super) async fn find(
             records.push(record);
             continue;
         }
-        let time_limit = if records.is_empty() {
-            WORK_LIMIT
+        let timeout = if records.is_empty() {
+            WORK_TIMEOUT
         } else {
-            RESPONSE_LIMIT
+            RESPONSE_TIMEOUT
         };
         let held_bytes: usize = scans.iter().map(Scan::held_bytes).sum();
-        if began.elapsed() >= time_limit || held_bytes >= HELD_BYTES_MAX {
+        if began.elapsed() >= timeout || held_bytes >= HELD_BYTES_MAX {
             break;
         }
         scans[next]

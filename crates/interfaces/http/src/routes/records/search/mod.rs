@@ -105,7 +105,7 @@ pub(crate) async fn search(
     let remaining = |scans: &[Scan]| scans.iter().map(Scan::remaining).sum::<u64>();
     let before = remaining(&scans);
     // The semaphore is never closed.
-    let _turn = state.searches.acquire().await;
+    let _permit = state.searches.acquire().await;
     let records = merge::find(&source, &mut scans).await?;
     let positions = scans.iter().map(|scan| (scan.partition, scan.position()));
     let remaining = remaining(&scans);
