@@ -7,11 +7,11 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use chrono::DateTime;
 use flotilla_client::{Header, PartitionIndex, ProducerRecord, Timestamp};
+use flotilla_json::without_spaces;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use super::compact::compact;
 use super::start::SECONDS;
 use crate::error::InputError;
 use crate::notation::whole_number;
@@ -159,7 +159,7 @@ fn read_json_bytes(json: &str) -> Result<Option<Bytes>, InputError> {
         let text: String = serde_json::from_str(json)?;
         return Ok(Some(text.into()));
     }
-    Ok(Some(compact(json).into()))
+    Ok(Some(without_spaces(json).into()))
 }
 
 impl<'de: 'a, 'a> Deserialize<'de> for HeaderMap<'a> {

@@ -1,6 +1,5 @@
 //! `produce` and `consume`.
 
-mod compact;
 mod consume;
 mod consume_arguments;
 mod consume_group;
