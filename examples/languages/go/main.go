@@ -96,7 +96,7 @@ func explain(err error) {
 		case *errdetails.ErrorInfo:
 			fmt.Printf("%s, %s: %s\n", failed.Code(), detail.Reason, failed.Message())
 		case *flotilla.ErrorDetail:
-			fmt.Printf("surely nothing happened: %t; may succeed later: %t\n", detail.Definite, detail.Retryable)
+			fmt.Printf("definite: %t, retryable: %t\n", detail.Definite, detail.Retryable)
 		}
 	}
 }

@@ -59,7 +59,7 @@ function explain(error) {
       console.log(`${grpc.status[error.code]}, ${reason}: ${error.details}`);
     } else if (type.endsWith('/flotilla.v1.ErrorDetail')) {
       const { definite, retryable } = errors.lookupType('flotilla.v1.ErrorDetail').decode(value);
-      console.log(`surely nothing happened: ${definite}; may succeed later: ${retryable}`);
+      console.log(`definite: ${definite}, retryable: ${retryable}`);
     }
   }
 }

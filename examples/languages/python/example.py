@@ -26,7 +26,7 @@ def read(topic: str) -> None:
     if isinstance(answer, ProblemBody):
         # The meaning of a code never changes. The other fields say whether the request can be repeated.
         print(f"{answer.status}, {answer.code}: {answer.detail}")
-        print(f"surely nothing happened: {answer.definite}; may succeed later: {answer.retryable}".lower())
+        print(f"definite: {answer.definite}, retryable: {answer.retryable}".lower())
         return
     for record in answer.records:
         print(f"{record.offset} {record.key}: {record.value}")

@@ -104,7 +104,7 @@ public class Example {
                 System.out.printf("%s, %s: %s%n", failed.getCode(), reason, failed.getDescription());
             } else if (any.is(ErrorDetail.class)) {
                 ErrorDetail detail = any.unpack(ErrorDetail.class);
-                System.out.printf("surely nothing happened: %b; may succeed later: %b%n",
+                System.out.printf("definite: %b, retryable: %b%n",
                         detail.getDefinite(), detail.getRetryable());
             }
         }
