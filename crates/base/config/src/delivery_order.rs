@@ -3,7 +3,7 @@
 /// The order in which a subscription delivers messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DeliveryOrder {
-    /// A message that is being retried holds up no other.
+    /// A message that is being retried does not delay the others.
     #[default]
     None,
     /// Messages with the same key are delivered one after the other.

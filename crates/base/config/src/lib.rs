@@ -3,6 +3,7 @@
 //! This crate does no I/O. The settings of a node are in `crates/tools/server`.
 
 mod delivery_order;
+mod key_table;
 pub mod limits;
 mod message_format;
 mod retry_policy;

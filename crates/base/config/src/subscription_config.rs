@@ -2,21 +2,14 @@
 
 use std::time::Duration;
 
-use flotilla_types::limits::FILTER_BYTES_MAX;
-
-use crate::limits::{
-    DELIVERY_ATTEMPTS_MAX, DELIVERY_TIMEOUT_MS_MAX, PAUSE_AFTER_MS_MAX, RETRY_DELAY_MS_MAX,
-    SECRETS_PER_SUBSCRIPTION_MAX, SUBSCRIPTION_IN_FLIGHT_MAX,
-};
-use crate::subscription_values::{
-    OFF, delay, endpoint, list, millis, number, or_off, pem, secret, words,
-};
+use crate::key_table::{BOOLEAN, key_table, names};
+use crate::subscription_values as values;
 use crate::{DeliveryOrder, MessageFormat, RetryPolicy, SubscriptionSecret};
 
 /// Configuration of one push subscription, apart from its topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubscriptionConfig {
-    /// `attempt_timeout_ms`: how long the endpoint may take to answer. Milliseconds, 1 to 600,000; default 30,000.
+    /// `attempt_timeout_ms`: how long the endpoint may take to respond. Milliseconds, 1 to 600,000; default 30,000.
     pub attempt_timeout: Duration,
     /// `backoff_max_ms`: the longest pause before a retry. Milliseconds, up to 7 days; default 300,000.
     pub backoff_max: Duration,
@@ -109,90 +102,38 @@ pub enum SubscriptionConfigError {
     Backoff { min_ms: u128, max_ms: u128 },
 }
 
-const ATTEMPT_TIMEOUT_MS: &str = "attempt_timeout_ms";
-const BACKOFF_MAX_MS: &str = "backoff_max_ms";
-const BACKOFF_MIN_MS: &str = "backoff_min_ms";
-const BEARER_TOKEN: &str = "bearer_token";
-const ENDPOINT: &str = "endpoint";
-const FILTER: &str = "filter";
-const FORMAT: &str = "format";
-const MAX_ATTEMPTS: &str = "max_attempts";
-const MAX_IN_FLIGHT: &str = "max_in_flight";
-const MAX_PER_SECOND: &str = "max_per_second";
-const MAX_REDRIVES: &str = "max_redrives";
-const OAUTH_CLIENT_ID: &str = "oauth_client_id";
-const OAUTH_CLIENT_SECRET: &str = "oauth_client_secret";
-const OAUTH_SCOPE: &str = "oauth_scope";
-const OAUTH_TOKEN_URL: &str = "oauth_token_url";
-const ORDERING: &str = "ordering";
-const PAUSE_AFTER_MS: &str = "pause_after_ms";
-const PAUSED: &str = "paused";
-const RETRY_DELAYS_MS: &str = "retry_delays_ms";
 const RETRY_POLICY: &str = "retry_policy";
-const SIGNING_SECRETS: &str = "signing_secrets";
-const TLS_CA: &str = "tls_ca";
-const TLS_CERTIFICATE: &str = "tls_certificate";
-const TLS_KEY: &str = "tls_key";
-const OAUTH_CLIENT_ID_DEFAULT: &str = "kbroker-outbox";
 
-impl Default for SubscriptionConfig {
-    fn default() -> Self {
-        Self {
-            attempt_timeout: Duration::from_secs(30),
-            backoff_max: Duration::from_secs(300),
-            backoff_min: Duration::from_secs(1),
-            bearer_token: None,
-            endpoint: String::new(),
-            filter: None,
-            format: MessageFormat::default(),
-            max_attempts: 10,
-            max_in_flight: 64,
-            max_per_second: None,
-            max_redrives: 10,
-            oauth_client_id: OAUTH_CLIENT_ID_DEFAULT.to_owned(),
-            oauth_client_secret: None,
-            oauth_scope: None,
-            oauth_token_url: None,
-            ordering: DeliveryOrder::None,
-            pause_after: Some(Duration::from_secs(5 * 24 * 60 * 60)),
-            is_paused: false,
-            retry_delays: Vec::new(),
-            retry_policy: RetryPolicy::default(),
-            signing_secrets: Vec::new(),
-            tls_ca: None,
-            tls_certificate: None,
-            tls_key: None,
-        }
-    }
+key_table! {
+    SubscriptionConfig:
+    "attempt_timeout_ms" => attempt_timeout = Duration::from_secs(30), values::ATTEMPT_TIMEOUT;
+    "backoff_max_ms" => backoff_max = Duration::from_secs(300), values::BACKOFF;
+    "backoff_min_ms" => backoff_min = Duration::from_secs(1), values::BACKOFF;
+    "bearer_token" => bearer_token = None, values::SECRET_OR_OFF;
+    "endpoint" => endpoint = String::new(), values::URL;
+    "filter" => filter = None, values::FILTER_OR_OFF;
+    "format" => format = MessageFormat::default(), values::FORMAT;
+    "max_attempts" => max_attempts = 10, values::ATTEMPT_COUNT;
+    "max_in_flight" => max_in_flight = 64, values::IN_FLIGHT_COUNT;
+    "max_per_second" => max_per_second = None, values::RATE_OR_OFF;
+    "max_redrives" => max_redrives = 10, values::ATTEMPT_COUNT;
+    "oauth_client_id" => oauth_client_id = "kbroker-outbox".to_owned(), values::WORDS;
+    "oauth_client_secret" => oauth_client_secret = None, values::SECRET_OR_OFF;
+    "oauth_scope" => oauth_scope = None, values::WORDS_OR_OFF;
+    "oauth_token_url" => oauth_token_url = None, values::URL_OR_OFF;
+    "ordering" => ordering = DeliveryOrder::None, values::ORDERING;
+    "pause_after_ms" => pause_after = Some(Duration::from_secs(5 * 24 * 60 * 60)), values::PAUSE_AFTER_OR_OFF;
+    "paused" => is_paused = false, BOOLEAN;
+    "retry_delays_ms" => retry_delays = Vec::new(), values::RETRY_DELAYS;
+    RETRY_POLICY => retry_policy = RetryPolicy::default(), values::POLICY;
+    "signing_secrets" => signing_secrets = Vec::new(), values::SECRETS;
+    "tls_ca" => tls_ca = None, values::PEM_OR_OFF;
+    "tls_certificate" => tls_certificate = None, values::PEM_OR_OFF;
+    "tls_key" => tls_key = None, values::PEM_OR_OFF;
 }
 
 impl SubscriptionConfig {
-    pub const KEYS: [&'static str; 24] = [
-        ATTEMPT_TIMEOUT_MS,
-        BACKOFF_MAX_MS,
-        BACKOFF_MIN_MS,
-        BEARER_TOKEN,
-        ENDPOINT,
-        FILTER,
-        FORMAT,
-        MAX_ATTEMPTS,
-        MAX_IN_FLIGHT,
-        MAX_PER_SECOND,
-        MAX_REDRIVES,
-        OAUTH_CLIENT_ID,
-        OAUTH_CLIENT_SECRET,
-        OAUTH_SCOPE,
-        OAUTH_TOKEN_URL,
-        ORDERING,
-        PAUSE_AFTER_MS,
-        PAUSED,
-        RETRY_DELAYS_MS,
-        RETRY_POLICY,
-        SIGNING_SECRETS,
-        TLS_CA,
-        TLS_CERTIFICATE,
-        TLS_KEY,
-    ];
+    pub const KEYS: [&'static str; 24] = names(TABLE);
 
     /// Reads a whole configuration. Keys that are missing have their defaults.
     pub fn parse<'a>(
@@ -282,206 +223,53 @@ impl SubscriptionConfig {
     }
 
     /// Sets one key from its text. [`RetryPolicy`] also sets the keys for retries.
-    #[expect(clippy::too_many_lines, reason = "one arm for each key")]
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), SubscriptionConfigError> {
-        let or = |key, expected| {
-            move || SubscriptionConfigError::Value {
+        let Some(row) = TABLE.iter().find(|row| row.name == key) else {
+            let key = key.to_owned();
+            return Err(SubscriptionConfigError::UnknownKey { key });
+        };
+        let (key, expected) = (row.name, row.expected);
+        (row.set)(self, value).ok_or_else(|| {
+            if row.is_secret {
+                return SubscriptionConfigError::Secret { key, expected };
+            }
+            SubscriptionConfigError::Value {
                 key,
                 value: value.to_owned(),
                 expected,
             }
-        };
-        match key {
-            ATTEMPT_TIMEOUT_MS => {
-                self.attempt_timeout = millis(value, DELIVERY_TIMEOUT_MS_MAX)
-                    .ok_or_else(or(ATTEMPT_TIMEOUT_MS, "milliseconds from 1 to 600000"))?;
-            }
-            BACKOFF_MAX_MS => {
-                self.backoff_max = millis(value, RETRY_DELAY_MS_MAX)
-                    .ok_or_else(or(BACKOFF_MAX_MS, "milliseconds from 1 to 604800000"))?;
-            }
-            BACKOFF_MIN_MS => {
-                self.backoff_min = millis(value, RETRY_DELAY_MS_MAX)
-                    .ok_or_else(or(BACKOFF_MIN_MS, "milliseconds from 1 to 604800000"))?;
-            }
-            BEARER_TOKEN => {
-                self.bearer_token = secret(BEARER_TOKEN, value)?;
-            }
-            ENDPOINT => {
-                self.endpoint = endpoint(value).ok_or_else(or(
-                    ENDPOINT,
-                    "a URL that begins with http:// or https://, without a user name",
-                ))?;
-            }
-            FILTER => {
-                let is_short = |text: &str| (1..=FILTER_BYTES_MAX).contains(&text.len());
-                let filter = or_off(value.trim(), |text| {
-                    is_short(text).then(|| Some(text.to_owned()))
-                });
-                self.filter =
-                    filter.ok_or_else(or(FILTER, "an expression with up to 2000 bytes, or off"))?;
-            }
-            FORMAT => {
-                let format = MessageFormat::parse(value);
-                self.format = format.ok_or_else(or(FORMAT, "plain or cloudevents"))?;
-            }
-            MAX_ATTEMPTS => {
-                self.max_attempts = number(value, DELIVERY_ATTEMPTS_MAX)
-                    .ok_or_else(or(MAX_ATTEMPTS, "a number from 1 to 1000"))?;
-            }
-            MAX_IN_FLIGHT => {
-                self.max_in_flight = number(value, SUBSCRIPTION_IN_FLIGHT_MAX)
-                    .ok_or_else(or(MAX_IN_FLIGHT, "a number from 1 to 1024"))?;
-            }
-            MAX_PER_SECOND => {
-                let rate = or_off(value, |text| number(text, u32::MAX).map(Some));
-                self.max_per_second =
-                    rate.ok_or_else(or(MAX_PER_SECOND, "a number from 1, or off"))?;
-            }
-            MAX_REDRIVES => {
-                self.max_redrives = number(value, DELIVERY_ATTEMPTS_MAX)
-                    .ok_or_else(or(MAX_REDRIVES, "a number from 1 to 1000"))?;
-            }
-            OAUTH_CLIENT_ID => {
-                self.oauth_client_id = words(value)
-                    .ok_or_else(or(OAUTH_CLIENT_ID, "up to 255 printable characters"))?;
-            }
-            OAUTH_CLIENT_SECRET => {
-                self.oauth_client_secret = secret(OAUTH_CLIENT_SECRET, value)?;
-            }
-            OAUTH_SCOPE => {
-                self.oauth_scope = or_off(value, |text| words(text).map(Some))
-                    .ok_or_else(or(OAUTH_SCOPE, "up to 255 printable characters, or off"))?;
-            }
-            OAUTH_TOKEN_URL => {
-                self.oauth_token_url =
-                    or_off(value, |text| endpoint(text).map(Some)).ok_or_else(or(
-                        OAUTH_TOKEN_URL,
-                        "a URL that begins with http:// or https://, without a user name, or off",
-                    ))?;
-            }
-            ORDERING => {
-                self.ordering = DeliveryOrder::parse(value)
-                    .ok_or_else(or(ORDERING, "none, key or partition"))?;
-            }
-            PAUSE_AFTER_MS => {
-                let time = or_off(value, |text| millis(text, PAUSE_AFTER_MS_MAX).map(Some));
-                self.pause_after = time.ok_or_else(or(
-                    PAUSE_AFTER_MS,
-                    "milliseconds from 1 to 2592000000, or off",
-                ))?;
-            }
-            PAUSED => {
-                let paused = value.parse().ok();
-                self.is_paused = paused.ok_or_else(or(PAUSED, "true or false"))?;
-            }
-            RETRY_DELAYS_MS => {
-                let delays = or_off(value, |text| {
-                    list(text, DELIVERY_ATTEMPTS_MAX as usize - 1, delay)
-                });
-                self.retry_delays = delays.ok_or_else(or(
-                    RETRY_DELAYS_MS,
-                    "milliseconds up to 604800000 with commas between, or off",
-                ))?;
-            }
-            RETRY_POLICY => {
-                let policy = RetryPolicy::parse(value)
-                    .ok_or_else(or(RETRY_POLICY, "kbroker or standard-webhooks"))?;
-                self.set_retry_policy(policy);
-            }
-            SIGNING_SECRETS => {
-                let secrets = or_off(value, |text| {
-                    list(
-                        text,
-                        SECRETS_PER_SUBSCRIPTION_MAX,
-                        SubscriptionSecret::parse,
-                    )
-                });
-                self.signing_secrets = secrets.ok_or(SubscriptionConfigError::Secret {
-                    key: SIGNING_SECRETS,
-                    expected: "up to 4 of file:NAME, env:FLOTILLA_SECRET_NAME or secrets such as whsec_..., with commas \
-                               between, or off",
-                })?;
-            }
-            TLS_CA => self.tls_ca = pem(TLS_CA, value)?,
-            TLS_CERTIFICATE => self.tls_certificate = pem(TLS_CERTIFICATE, value)?,
-            TLS_KEY => self.tls_key = pem(TLS_KEY, value)?,
-            _ => {
-                let key = key.to_owned();
-                return Err(SubscriptionConfigError::UnknownKey { key });
-            }
+        })?;
+        if key == RETRY_POLICY {
+            self.set_retry_policy(self.retry_policy);
         }
         Ok(())
     }
 
     /// Every key with its value as `set` reads it, in the order of `KEYS`.
     pub fn entries(&self) -> [(&'static str, String); 24] {
-        let millis = |duration: Duration| duration.as_millis().to_string();
-        let or_off = |text: Option<String>| text.unwrap_or_else(|| OFF.to_owned());
-        let joined = |texts: Vec<String>| or_off((!texts.is_empty()).then(|| texts.join(",")));
-        let delays = self.retry_delays.iter().copied().map(millis).collect();
-        let secrets = self.signing_secrets.iter().map(ToString::to_string);
-        let secret =
-            |secret: &Option<SubscriptionSecret>| or_off(secret.as_ref().map(ToString::to_string));
-        [
-            (ATTEMPT_TIMEOUT_MS, millis(self.attempt_timeout)),
-            (BACKOFF_MAX_MS, millis(self.backoff_max)),
-            (BACKOFF_MIN_MS, millis(self.backoff_min)),
-            (BEARER_TOKEN, secret(&self.bearer_token)),
-            (ENDPOINT, self.endpoint.clone()),
-            (FILTER, or_off(self.filter.clone())),
-            (FORMAT, self.format.as_str().to_owned()),
-            (MAX_ATTEMPTS, self.max_attempts.to_string()),
-            (MAX_IN_FLIGHT, self.max_in_flight.to_string()),
-            (
-                MAX_PER_SECOND,
-                or_off(self.max_per_second.map(|rate| rate.to_string())),
-            ),
-            (MAX_REDRIVES, self.max_redrives.to_string()),
-            (OAUTH_CLIENT_ID, self.oauth_client_id.clone()),
-            (OAUTH_CLIENT_SECRET, secret(&self.oauth_client_secret)),
-            (OAUTH_SCOPE, or_off(self.oauth_scope.clone())),
-            (OAUTH_TOKEN_URL, or_off(self.oauth_token_url.clone())),
-            (ORDERING, self.ordering.as_str().to_owned()),
-            (PAUSE_AFTER_MS, or_off(self.pause_after.map(millis))),
-            (PAUSED, self.is_paused.to_string()),
-            (RETRY_DELAYS_MS, joined(delays)),
-            (RETRY_POLICY, self.retry_policy.as_str().to_owned()),
-            (SIGNING_SECRETS, joined(secrets.collect())),
-            (TLS_CA, secret(&self.tls_ca)),
-            (TLS_CERTIFICATE, secret(&self.tls_certificate)),
-            (TLS_KEY, secret(&self.tls_key)),
-        ]
+        std::array::from_fn(|index| (TABLE[index].name, (TABLE[index].print)(self)))
     }
 
     /// The secrets and references, with their keys.
     pub fn secrets_mut(&mut self) -> Vec<(&'static str, &mut SubscriptionSecret)> {
         let signing = self.signing_secrets.iter_mut();
         let single = [
-            (BEARER_TOKEN, &mut self.bearer_token),
-            (OAUTH_CLIENT_SECRET, &mut self.oauth_client_secret),
-            (TLS_CA, &mut self.tls_ca),
-            (TLS_CERTIFICATE, &mut self.tls_certificate),
-            (TLS_KEY, &mut self.tls_key),
+            ("bearer_token", &mut self.bearer_token),
+            ("oauth_client_secret", &mut self.oauth_client_secret),
+            ("tls_ca", &mut self.tls_ca),
+            ("tls_certificate", &mut self.tls_certificate),
+            ("tls_key", &mut self.tls_key),
         ];
         let single = single.into_iter();
         single
             .filter_map(|(key, secret)| Some((key, secret.as_mut()?)))
-            .chain(signing.map(|secret| (SIGNING_SECRETS, secret)))
+            .chain(signing.map(|secret| ("signing_secrets", secret)))
             .collect()
     }
 
     /// Whether the value of this key can be a secret.
     pub fn is_secret(key: &str) -> bool {
-        [
-            BEARER_TOKEN,
-            OAUTH_CLIENT_SECRET,
-            SIGNING_SECRETS,
-            TLS_CA,
-            TLS_CERTIFICATE,
-            TLS_KEY,
-        ]
-        .contains(&key)
+        TABLE.iter().any(|row| row.is_secret && row.name == key)
     }
 
     /// Attempts after which a message goes to the dead-letter topic.
@@ -498,10 +286,10 @@ impl SubscriptionConfig {
 mod tests {
     use super::*;
 
-    const ENDPOINT_ONLY: (&str, &str) = (ENDPOINT, "http://127.0.0.1:9900/hook");
+    const ENDPOINT_ONLY: (&str, &str) = ("endpoint", "http://127.0.0.1:9900/hook");
 
     #[test]
-    fn configuration_reads_what_it_writes() {
+    fn entries_round_trip() {
         let changed = [
             ENDPOINT_ONLY,
             ("attempt_timeout_ms", "5000"),
@@ -561,7 +349,23 @@ mod tests {
     }
 
     #[test]
-    fn values_that_make_no_sense_are_refused() {
+    fn secrets_mut_returns_every_secret_key() {
+        let keys = SubscriptionConfig::KEYS.into_iter();
+        let keys: Vec<_> = keys
+            .filter(|key| SubscriptionConfig::is_secret(key))
+            .collect();
+        let mut config = SubscriptionConfig::default();
+        for key in &keys {
+            config.set(key, "file:secret").unwrap();
+        }
+        let secrets = config.secrets_mut().into_iter();
+        let mut found: Vec<_> = secrets.map(|(key, _)| key).collect();
+        found.sort_unstable();
+        assert_eq!(found, keys);
+    }
+
+    #[test]
+    fn invalid_values_are_refused() {
         for (key, value) in [
             ("endpoint", "127.0.0.1:9900/hook"),
             ("endpoint", "ftp://example.com/"),

@@ -4,7 +4,7 @@ use std::fmt;
 
 /// Variables with secrets begin with this, so that a subscription cannot send others to its endpoint.
 const VARIABLE_PREFIX: &str = "FLOTILLA_SECRET_";
-/// What encrypted secrets begin with.
+/// Prefix of encrypted secrets.
 const SEALED_PREFIX: &str = "sealed:";
 /// Stands for an encrypted secret.
 const HIDDEN: &str = "********";
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_told_from_a_reference() {
+    fn secrets_are_distinguished_from_references() {
         let parse = SubscriptionSecret::parse;
         let plain = |text: &str| Some(SubscriptionSecret::Plain(text.to_owned()));
         for text in [

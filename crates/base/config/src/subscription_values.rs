@@ -1,23 +1,131 @@
-//! Reads the values of subscription configuration keys. `None` means that a value is invalid.
+//! Parses and prints the values of subscription configuration keys. A parser returns `None` if a value is invalid.
 
 use std::time::Duration;
 
-use crate::limits::{ENDPOINT_BYTES_MAX, RETRY_DELAY_MS_MAX};
-use crate::{SubscriptionConfigError, SubscriptionSecret};
+use flotilla_types::limits::FILTER_BYTES_MAX;
 
-pub(crate) const OFF: &str = "off";
+use crate::key_table::Syntax;
+use crate::limits::{
+    DELIVERY_ATTEMPTS_MAX, DELIVERY_TIMEOUT_MS_MAX, ENDPOINT_BYTES_MAX, PAUSE_AFTER_MS_MAX,
+    RETRY_DELAY_MS_MAX, SECRETS_PER_SUBSCRIPTION_MAX, SUBSCRIPTION_IN_FLIGHT_MAX,
+};
+use crate::{DeliveryOrder, MessageFormat, RetryPolicy, SubscriptionSecret};
 
-pub(crate) fn number(text: &str, max: u32) -> Option<u32> {
+const OFF: &str = "off";
+
+pub(crate) const ATTEMPT_COUNT: Syntax<u32> = Syntax::new(
+    "a number from 1 to 1000",
+    |text| number(text, DELIVERY_ATTEMPTS_MAX),
+    u32::to_string,
+);
+
+pub(crate) const ATTEMPT_TIMEOUT: Syntax<Duration> = Syntax::new(
+    "milliseconds from 1 to 600000",
+    |text| millis(text, DELIVERY_TIMEOUT_MS_MAX),
+    print_millis,
+);
+
+pub(crate) const BACKOFF: Syntax<Duration> = Syntax::new(
+    "milliseconds from 1 to 604800000",
+    |text| millis(text, RETRY_DELAY_MS_MAX),
+    print_millis,
+);
+
+pub(crate) const FILTER_OR_OFF: Syntax<Option<String>> = Syntax::new(
+    "an expression with up to 2000 bytes, or off",
+    |text| optional(text.trim(), expression),
+    print_optional,
+);
+
+pub(crate) const FORMAT: Syntax<MessageFormat> =
+    Syntax::new("plain or cloudevents", MessageFormat::parse, |format| {
+        format.as_str().to_owned()
+    });
+
+pub(crate) const IN_FLIGHT_COUNT: Syntax<u32> = Syntax::new(
+    "a number from 1 to 1024",
+    |text| number(text, SUBSCRIPTION_IN_FLIGHT_MAX),
+    u32::to_string,
+);
+
+pub(crate) const ORDERING: Syntax<DeliveryOrder> =
+    Syntax::new("none, key or partition", DeliveryOrder::parse, |order| {
+        order.as_str().to_owned()
+    });
+
+pub(crate) const PAUSE_AFTER_OR_OFF: Syntax<Option<Duration>> = Syntax::new(
+    "milliseconds from 1 to 2592000000, or off",
+    |text| optional(text, |text| millis(text, PAUSE_AFTER_MS_MAX)),
+    |time| print_optional(&time.as_ref().map(print_millis)),
+);
+
+/// Certificates or a key.
+pub(crate) const PEM_OR_OFF: Syntax<Option<SubscriptionSecret>> = Syntax::new(
+    "file:NAME, env:FLOTILLA_SECRET_NAME, text in PEM format, or off",
+    |text| optional(text, SubscriptionSecret::parse_pem),
+    print_optional,
+)
+.secret();
+
+pub(crate) const POLICY: Syntax<RetryPolicy> = Syntax::new(
+    "kbroker or standard-webhooks",
+    RetryPolicy::parse,
+    |policy| policy.as_str().to_owned(),
+);
+
+pub(crate) const RATE_OR_OFF: Syntax<Option<u32>> = Syntax::new(
+    "a number from 1, or off",
+    |text| optional(text, |text| number(text, u32::MAX)),
+    print_optional,
+);
+
+pub(crate) const RETRY_DELAYS: Syntax<Vec<Duration>> = Syntax::new(
+    "milliseconds up to 604800000 with commas between, or off",
+    |text| list(text, DELIVERY_ATTEMPTS_MAX as usize - 1, delay),
+    |delays| print_list(delays, print_millis),
+);
+
+pub(crate) const SECRET_OR_OFF: Syntax<Option<SubscriptionSecret>> = Syntax::new(
+    "file:NAME, env:FLOTILLA_SECRET_NAME, a secret without spaces, commas and colons, or off",
+    |text| optional(text, SubscriptionSecret::parse),
+    print_optional,
+)
+.secret();
+
+pub(crate) const SECRETS: Syntax<Vec<SubscriptionSecret>> = Syntax::new("up to 4 of file:NAME, env:FLOTILLA_SECRET_NAME or secrets such as whsec_..., with commas between, or off", |text| list(text, SECRETS_PER_SUBSCRIPTION_MAX, SubscriptionSecret::parse), |secrets| print_list(secrets, SubscriptionSecret::to_string)).secret();
+
+pub(crate) const URL: Syntax<String> = Syntax::new(
+    "a URL that begins with http:// or https://, without a user name",
+    url,
+    String::clone,
+);
+
+pub(crate) const URL_OR_OFF: Syntax<Option<String>> = Syntax::new(
+    "a URL that begins with http:// or https://, without a user name, or off",
+    |text| optional(text, url),
+    print_optional,
+);
+
+pub(crate) const WORDS: Syntax<String> =
+    Syntax::new("up to 255 printable characters", words, String::clone);
+
+pub(crate) const WORDS_OR_OFF: Syntax<Option<String>> = Syntax::new(
+    "up to 255 printable characters, or off",
+    |text| optional(text, words),
+    print_optional,
+);
+
+fn number(text: &str, max: u32) -> Option<u32> {
     let number = text.parse().ok()?;
     (1..=max).contains(&number).then_some(number)
 }
 
-pub(crate) fn millis(text: &str, max: u32) -> Option<Duration> {
+fn millis(text: &str, max: u32) -> Option<Duration> {
     number(text, max).map(|millis| Duration::from_millis(millis.into()))
 }
 
 /// A fixed delay, which may be 0.
-pub(crate) fn delay(text: &str) -> Option<Duration> {
+fn delay(text: &str) -> Option<Duration> {
     if text == "0" {
         Some(Duration::ZERO)
     } else {
@@ -25,48 +133,37 @@ pub(crate) fn delay(text: &str) -> Option<Duration> {
     }
 }
 
-pub(crate) fn or_off<T: Default>(text: &str, read: impl FnOnce(&str) -> Option<T>) -> Option<T> {
+fn optional<T>(text: &str, parse: impl FnOnce(&str) -> Option<T>) -> Option<Option<T>> {
     if text == OFF {
-        Some(T::default())
+        Some(None)
     } else {
-        read(text)
+        parse(text).map(Some)
     }
 }
 
-pub(crate) fn list<T>(text: &str, max: usize, read: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
-    let items = text.split(',').map(|item| read(item.trim()));
+/// Up to `max` items with commas between. `off` is the empty list.
+fn list<T>(text: &str, max: usize, parse: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
+    if text == OFF {
+        return Some(Vec::new());
+    }
+    let items = text.split(',').map(|item| parse(item.trim()));
     let items: Option<Vec<_>> = items.collect();
     items.filter(|items| items.len() <= max)
 }
 
-pub(crate) fn secret(
-    key: &'static str,
-    text: &str,
-) -> Result<Option<SubscriptionSecret>, SubscriptionConfigError> {
-    let secret = or_off(text, |text| SubscriptionSecret::parse(text).map(Some));
-    let expected =
-        "file:NAME, env:FLOTILLA_SECRET_NAME, a secret without spaces, commas and colons, or off";
-    secret.ok_or(SubscriptionConfigError::Secret { key, expected })
+fn expression(text: &str) -> Option<String> {
+    let is_fit = (1..=FILTER_BYTES_MAX).contains(&text.len());
+    is_fit.then(|| text.to_owned())
 }
 
-/// Certificates or a key.
-pub(crate) fn pem(
-    key: &'static str,
-    text: &str,
-) -> Result<Option<SubscriptionSecret>, SubscriptionConfigError> {
-    let secret = or_off(text, |text| SubscriptionSecret::parse_pem(text).map(Some));
-    let expected = "file:NAME, env:FLOTILLA_SECRET_NAME, text in PEM format, or off";
-    secret.ok_or(SubscriptionConfigError::Secret { key, expected })
-}
-
-pub(crate) fn words(text: &str) -> Option<String> {
+fn words(text: &str) -> Option<String> {
     let text = text.trim();
     let is_fit = (1..=255).contains(&text.len()) && text.chars().all(|c| !c.is_control());
     is_fit.then(|| text.to_owned())
 }
 
-/// What is wrong with the host shows when it is resolved.
-pub(crate) fn endpoint(text: &str) -> Option<String> {
+/// The host is checked only when it is resolved.
+fn url(text: &str) -> Option<String> {
     let text = text.trim();
     let (scheme, rest) = text.split_once("://")?;
     let is_http = scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https");
@@ -78,4 +175,19 @@ pub(crate) fn endpoint(text: &str) -> Option<String> {
         && !authority.contains('@')
         && text.len() <= ENDPOINT_BYTES_MAX;
     is_fit.then(|| text.to_owned())
+}
+
+fn print_millis(duration: &Duration) -> String {
+    duration.as_millis().to_string()
+}
+
+fn print_optional<T: ToString>(value: &Option<T>) -> String {
+    value.as_ref().map_or_else(|| OFF.to_owned(), T::to_string)
+}
+
+fn print_list<T>(items: &[T], print: fn(&T) -> String) -> String {
+    if items.is_empty() {
+        return OFF.to_owned();
+    }
+    items.iter().map(print).collect::<Vec<_>>().join(",")
 }

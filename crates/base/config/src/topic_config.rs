@@ -1,11 +1,14 @@
 //! Topic configuration: keys, value ranges and defaults.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
 
 use flotilla_batch::TimestampType;
 use flotilla_types::SchemaCompatibility;
 use flotilla_types::limits::{RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX};
 
+use crate::key_table::{BOOLEAN, Syntax, key_table, later_names, names};
 use crate::limits::{
     DEDUPLICATION_WINDOW_MS_DEFAULT, DEDUPLICATION_WINDOW_MS_MAX, SCHEDULED_DELAY_MIN_MS_DEFAULT,
     SCHEDULED_DELAY_MS_MAX,
@@ -124,6 +127,11 @@ impl Visibility {
             Self::Public => "public",
         }
     }
+
+    fn parse(text: &str) -> Option<Self> {
+        let mut all = [Self::Private, Self::Public].into_iter();
+        all.find(|visibility| visibility.as_str() == text)
+    }
 }
 
 /// Why a topic configuration is invalid.
@@ -144,189 +152,110 @@ pub enum TopicConfigError {
 }
 
 const CLEANUP_POLICY: &str = "cleanup_policy";
-const DEDUPLICATION_WINDOW_MS: &str = "deduplication_window_ms";
-const DELETE_RETENTION_MS: &str = "delete_retention_ms";
-const MAX_COMPACTION_LAG_MS: &str = "max_compaction_lag_ms";
-const MAX_RECORD_BYTES: &str = "max_record_bytes";
-const MIN_CLEANABLE_RATIO: &str = "min_cleanable_ratio";
-const MIN_COMPACTION_LAG_MS: &str = "min_compaction_lag_ms";
-const PROTECTED: &str = "protected";
-const RETENTION_BYTES: &str = "retention_bytes";
-const RETENTION_MS: &str = "retention_ms";
-const SCHEDULED_DELAY_MIN_MS: &str = "scheduled_delay_min_ms";
-const SCHEMA_COMPATIBILITY: &str = "schema_compatibility";
-const SCHEMA_REFERENCES: &str = "schema_references";
-const TIMESTAMP_TYPE: &str = "timestamp_type";
-const VISIBILITY: &str = "visibility";
 const RETENTION_MS_MIN: u64 = 1_000;
 const RETENTION_BYTES_MIN: u64 = 1 << 20;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-impl Default for TopicConfig {
-    fn default() -> Self {
-        Self {
-            cleanup_policy: CleanupPolicy::default(),
-            deduplication_window_ms: DEDUPLICATION_WINDOW_MS_DEFAULT,
-            delete_retention_ms: DAY_MS,
-            max_compaction_lag_ms: None,
-            max_record_bytes: RECORD_BYTES_DEFAULT as u32,
-            min_cleanable_thousandths: 500,
-            min_compaction_lag_ms: 0,
-            is_protected: false,
-            retention_bytes: None,
-            retention_ms: Some(7 * DAY_MS),
-            scheduled_delay_min_ms: SCHEDULED_DELAY_MIN_MS_DEFAULT,
-            schema_compatibility: SchemaCompatibility::default(),
-            schema_references: true,
-            timestamp_type: TimestampType::Create,
-            visibility: Visibility::default(),
-        }
-    }
+key_table! {
+    TopicConfig:
+    CLEANUP_POLICY => cleanup_policy = CleanupPolicy::default(), POLICY, is_later: true;
+    "deduplication_window_ms" => deduplication_window_ms = DEDUPLICATION_WINDOW_MS_DEFAULT, DEDUPLICATION_WINDOW;
+    "delete_retention_ms" => delete_retention_ms = DAY_MS, MILLISECONDS, is_later: true;
+    "max_compaction_lag_ms" => max_compaction_lag_ms = None, COMPACTION_LAG, is_later: true;
+    "max_record_bytes" => max_record_bytes = RECORD_BYTES_DEFAULT as u32, RECORD_SIZE;
+    "min_cleanable_ratio" => min_cleanable_thousandths = 500, RATIO, is_later: true;
+    "min_compaction_lag_ms" => min_compaction_lag_ms = 0, MILLISECONDS, is_later: true;
+    "protected" => is_protected = false, BOOLEAN;
+    "retention_bytes" => retention_bytes = None, RETENTION_SIZE;
+    "retention_ms" => retention_ms = Some(7 * DAY_MS), RETENTION_TIME;
+    "scheduled_delay_min_ms" => scheduled_delay_min_ms = SCHEDULED_DELAY_MIN_MS_DEFAULT, SCHEDULED_DELAY, is_later: true;
+    "schema_compatibility" => schema_compatibility = SchemaCompatibility::default(), COMPATIBILITY;
+    "schema_references" => schema_references = true, BOOLEAN, is_later: true;
+    "timestamp_type" => timestamp_type = TimestampType::Create, TIMESTAMP_TYPE, is_later: true;
+    "visibility" => visibility = Visibility::default(), VISIBILITY;
 }
 
+const COMPACTION_LAG: Syntax<Option<u64>> = Syntax::new(
+    "milliseconds from 1000, or -1 for no limit",
+    |text| parse_bound(text, RETENTION_MS_MIN),
+    print_bound,
+);
+const COMPATIBILITY: Syntax<SchemaCompatibility> = Syntax::new(
+    "none, backward, forward or full",
+    |text| SchemaCompatibility::parse(text).ok(),
+    SchemaCompatibility::to_string,
+);
+const DEDUPLICATION_WINDOW: Syntax<u32> = Syntax::new(
+    "milliseconds from 0 to 86400000",
+    |text| parse_within(text, 0..=DEDUPLICATION_WINDOW_MS_MAX),
+    u32::to_string,
+);
+const MILLISECONDS: Syntax<u64> = Syntax::new(
+    "milliseconds from 0",
+    |text| parse_within(text, 0..=i64::MAX as u64),
+    u64::to_string,
+);
+const POLICY: Syntax<CleanupPolicy> = Syntax::new(
+    "delete, compact or compact,delete",
+    CleanupPolicy::parse,
+    |policy| policy.as_str().to_owned(),
+);
+/// The value is in thousandths.
+const RATIO: Syntax<u16> = Syntax::new(
+    "a ratio from 0 to 1",
+    |text| parse_within(text, 0.0..=1.0_f64).map(|ratio| (ratio * 1_000.0).round() as u16),
+    |thousandths| (f64::from(*thousandths) / 1_000.0).to_string(),
+);
+const RECORD_SIZE: Syntax<u32> = Syntax::new(
+    "bytes from 1 to 8388608",
+    |text| parse_within(text, 1..=RECORD_BYTES_MAX as u32),
+    u32::to_string,
+);
+const RETENTION_SIZE: Syntax<Option<u64>> = Syntax::new(
+    "bytes from 1048576, or -1 for no limit",
+    |text| parse_bound(text, RETENTION_BYTES_MIN),
+    print_bound,
+);
+const RETENTION_TIME: Syntax<Option<u64>> = Syntax::new(
+    "milliseconds from 1000, or -1 to keep records forever",
+    |text| parse_bound(text, RETENTION_MS_MIN),
+    print_bound,
+);
+const SCHEDULED_DELAY: Syntax<u64> = Syntax::new(
+    "milliseconds from 0 to 31622400000",
+    |text| parse_within(text, 0..=SCHEDULED_DELAY_MS_MAX),
+    u64::to_string,
+);
+const TIMESTAMP_TYPE: Syntax<TimestampType> = Syntax::new(
+    "create_time or log_append_time",
+    TimestampType::parse,
+    |timestamp_type| timestamp_type.as_str().to_owned(),
+);
+const VISIBILITY: Syntax<Visibility> =
+    Syntax::new("private or public", Visibility::parse, |visibility| {
+        visibility.as_str().to_owned()
+    });
+
 impl TopicConfig {
-    pub const KEYS: [&'static str; 15] = [
-        CLEANUP_POLICY,
-        DEDUPLICATION_WINDOW_MS,
-        DELETE_RETENTION_MS,
-        MAX_COMPACTION_LAG_MS,
-        MAX_RECORD_BYTES,
-        MIN_CLEANABLE_RATIO,
-        MIN_COMPACTION_LAG_MS,
-        PROTECTED,
-        RETENTION_BYTES,
-        RETENTION_MS,
-        SCHEDULED_DELAY_MIN_MS,
-        SCHEMA_COMPATIBILITY,
-        SCHEMA_REFERENCES,
-        TIMESTAMP_TYPE,
-        VISIBILITY,
-    ];
+    pub const KEYS: [&'static str; 15] = names(TABLE);
 
     /// Keys that the first release does not support.
-    pub const LATER_KEYS: [&'static str; 8] = [
-        CLEANUP_POLICY,
-        DELETE_RETENTION_MS,
-        MAX_COMPACTION_LAG_MS,
-        MIN_CLEANABLE_RATIO,
-        MIN_COMPACTION_LAG_MS,
-        SCHEDULED_DELAY_MIN_MS,
-        SCHEMA_REFERENCES,
-        TIMESTAMP_TYPE,
-    ];
+    pub const LATER_KEYS: [&'static str; 8] = later_names(TABLE);
 
     /// Sets one key from its text form.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), TopicConfigError> {
-        let refuse = |key, expected| refused(key, value, expected);
-        match key {
-            DEDUPLICATION_WINDOW_MS => {
-                let window = value
-                    .parse()
-                    .ok()
-                    .filter(|window| *window <= DEDUPLICATION_WINDOW_MS_MAX);
-                self.deduplication_window_ms = window.ok_or_else(|| {
-                    refuse(DEDUPLICATION_WINDOW_MS, "milliseconds from 0 to 86400000")
-                })?;
-            }
-            MAX_RECORD_BYTES => {
-                let bytes = value.parse().ok();
-                let bytes =
-                    bytes.filter(|bytes: &u32| (1..=RECORD_BYTES_MAX).contains(&(*bytes as usize)));
-                self.max_record_bytes =
-                    bytes.ok_or_else(|| refuse(MAX_RECORD_BYTES, "bytes from 1 to 8388608"))?;
-            }
-            PROTECTED => {
-                let protected = value.parse().ok();
-                self.is_protected = protected.ok_or_else(|| refuse(PROTECTED, "true or false"))?;
-            }
-            RETENTION_BYTES => {
-                self.retention_bytes =
-                    parse_bound(value, RETENTION_BYTES_MIN).ok_or_else(|| {
-                        refuse(RETENTION_BYTES, "bytes from 1048576, or -1 for no limit")
-                    })?;
-            }
-            RETENTION_MS => {
-                self.retention_ms = parse_bound(value, RETENTION_MS_MIN).ok_or_else(|| {
-                    refuse(
-                        RETENTION_MS,
-                        "milliseconds from 1000, or -1 to keep records forever",
-                    )
-                })?;
-            }
-            SCHEDULED_DELAY_MIN_MS => {
-                let delay_ms = value.parse().ok();
-                let delay_ms = delay_ms.filter(|delay_ms| *delay_ms <= SCHEDULED_DELAY_MS_MAX);
-                self.scheduled_delay_min_ms = delay_ms.ok_or_else(|| {
-                    refuse(SCHEDULED_DELAY_MIN_MS, "milliseconds from 0 to 31622400000")
-                })?;
-            }
-            SCHEMA_COMPATIBILITY => {
-                self.schema_compatibility = SchemaCompatibility::parse(value)
-                    .map_err(|_| refuse(SCHEMA_COMPATIBILITY, "none, backward, forward or full"))?;
-            }
-            SCHEMA_REFERENCES => {
-                let references = value.parse().ok();
-                self.schema_references =
-                    references.ok_or_else(|| refuse(SCHEMA_REFERENCES, "true or false"))?;
-            }
-            TIMESTAMP_TYPE => {
-                self.timestamp_type = TimestampType::parse(value)
-                    .ok_or_else(|| refuse(TIMESTAMP_TYPE, "create_time or log_append_time"))?;
-            }
-            VISIBILITY => {
-                let mut all = [Visibility::Private, Visibility::Public].into_iter();
-                self.visibility = all
-                    .find(|visibility| visibility.as_str() == value)
-                    .ok_or_else(|| refuse(VISIBILITY, "private or public"))?;
-            }
-            _ => return self.set_compaction(key, value),
-        }
-        Ok(())
+        let Some(row) = TABLE.iter().find(|row| row.name == key) else {
+            let key = key.to_owned();
+            return Err(TopicConfigError::UnknownKey { key });
+        };
+        (row.set)(self, value).ok_or_else(|| TopicConfigError::Value {
+            key: row.name,
+            value: value.to_owned(),
+            expected: row.expected,
+        })
     }
 
-    fn set_compaction(&mut self, key: &str, value: &str) -> Result<(), TopicConfigError> {
-        let refuse = |key, expected| refused(key, value, expected);
-        match key {
-            CLEANUP_POLICY => {
-                self.cleanup_policy = CleanupPolicy::parse(value)
-                    .ok_or_else(|| refuse(CLEANUP_POLICY, "delete, compact or compact,delete"))?;
-            }
-            DELETE_RETENTION_MS | MIN_COMPACTION_LAG_MS => {
-                let milliseconds = value.parse().ok();
-                let milliseconds = milliseconds.filter(|value| *value <= i64::MAX as u64);
-                let (key, field) = if key == DELETE_RETENTION_MS {
-                    (DELETE_RETENTION_MS, &mut self.delete_retention_ms)
-                } else {
-                    (MIN_COMPACTION_LAG_MS, &mut self.min_compaction_lag_ms)
-                };
-                *field = milliseconds.ok_or_else(|| refuse(key, "milliseconds from 0"))?;
-            }
-            MAX_COMPACTION_LAG_MS => {
-                self.max_compaction_lag_ms =
-                    parse_bound(value, RETENTION_MS_MIN).ok_or_else(|| {
-                        refuse(
-                            MAX_COMPACTION_LAG_MS,
-                            "milliseconds from 1000, or -1 for no limit",
-                        )
-                    })?;
-            }
-            MIN_CLEANABLE_RATIO => {
-                let ratio = value.parse().ok();
-                let ratio = ratio.filter(|ratio| (0.0..=1.0_f64).contains(ratio));
-                let ratio =
-                    ratio.ok_or_else(|| refuse(MIN_CLEANABLE_RATIO, "a ratio from 0 to 1"))?;
-                self.min_cleanable_thousandths = (ratio * 1_000.0).round() as u16;
-            }
-            _ => {
-                return Err(TopicConfigError::UnknownKey {
-                    key: key.to_owned(),
-                });
-            }
-        }
-        Ok(())
-    }
-
-    /// Checks what the values mean together.
+    /// Checks that the values are consistent.
     pub fn verify(self) -> Result<Self, TopicConfigError> {
         match self.max_compaction_lag_ms {
             Some(max) if self.min_compaction_lag_ms > max => Err(TopicConfigError::Lags {
@@ -360,54 +289,24 @@ impl TopicConfig {
 
     /// All keys with their values in the form that `set` parses, in the order of `KEYS`.
     pub fn entries(&self) -> [(&'static str, String); 15] {
-        let bound = |value: Option<u64>| value.map_or_else(|| "-1".to_owned(), |v| v.to_string());
-        let ratio = f64::from(self.min_cleanable_thousandths) / 1_000.0;
-        [
-            (CLEANUP_POLICY, self.cleanup_policy.as_str().to_owned()),
-            (
-                DEDUPLICATION_WINDOW_MS,
-                self.deduplication_window_ms.to_string(),
-            ),
-            (DELETE_RETENTION_MS, self.delete_retention_ms.to_string()),
-            (MAX_COMPACTION_LAG_MS, bound(self.max_compaction_lag_ms)),
-            (MAX_RECORD_BYTES, self.max_record_bytes.to_string()),
-            (MIN_CLEANABLE_RATIO, ratio.to_string()),
-            (
-                MIN_COMPACTION_LAG_MS,
-                self.min_compaction_lag_ms.to_string(),
-            ),
-            (PROTECTED, self.is_protected.to_string()),
-            (RETENTION_BYTES, bound(self.retention_bytes)),
-            (RETENTION_MS, bound(self.retention_ms)),
-            (
-                SCHEDULED_DELAY_MIN_MS,
-                self.scheduled_delay_min_ms.to_string(),
-            ),
-            (SCHEMA_COMPATIBILITY, self.schema_compatibility.to_string()),
-            (SCHEMA_REFERENCES, self.schema_references.to_string()),
-            (TIMESTAMP_TYPE, self.timestamp_type.as_str().to_owned()),
-            (VISIBILITY, self.visibility.as_str().to_owned()),
-        ]
+        std::array::from_fn(|index| (TABLE[index].name, (TABLE[index].print)(self)))
     }
 }
 
-fn refused(key: &'static str, value: &str, expected: &'static str) -> TopicConfigError {
-    TopicConfigError::Value {
-        key,
-        value: value.to_owned(),
-        expected,
-    }
+fn parse_within<T: FromStr + PartialOrd>(text: &str, range: RangeInclusive<T>) -> Option<T> {
+    text.parse().ok().filter(|number| range.contains(number))
 }
 
-/// Parses a limit, where -1 means none. `None` if the text is invalid.
-fn parse_bound(value: &str, min: u64) -> Option<Option<u64>> {
-    if value == "-1" {
+/// Parses a limit, where -1 means none. Returns `None` if the string is invalid.
+fn parse_bound(text: &str, min: u64) -> Option<Option<u64>> {
+    if text == "-1" {
         return Some(None);
     }
-    let bound: u64 = value.parse().ok()?;
-    (min..=i64::MAX as u64)
-        .contains(&bound)
-        .then_some(Some(bound))
+    parse_within(text, min..=i64::MAX as u64).map(Some)
+}
+
+fn print_bound(bound: &Option<u64>) -> String {
+    bound.map_or_else(|| "-1".to_owned(), |bound| bound.to_string())
 }
 
 #[cfg(test)]
@@ -415,7 +314,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn configuration_reads_what_it_writes() {
+    fn entries_round_trip() {
         let mut config = TopicConfig::default();
         config.set("retention_bytes", "1073741824").unwrap();
         config.set("retention_ms", "-1").unwrap();
@@ -435,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn compaction_cannot_have_to_wait_for_longer_than_it_may() {
+    fn min_compaction_lag_cannot_exceed_the_max() {
         let mut config = TopicConfig::default();
         config.set("max_compaction_lag_ms", "1000").unwrap();
         config.set("min_compaction_lag_ms", "1000").unwrap();
@@ -445,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_key_is_kept_only_where_it_says_something() {
+    fn later_keys_are_stored_only_if_they_differ_from_the_default() {
         let mut config = TopicConfig::default();
         let has_key = |config: &TopicConfig| {
             let mut kept = config.kept_entries();

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_profile_is_a_configuration_that_a_topic_takes() {
+    fn every_profile_is_a_valid_configuration() {
         for profile in TopicProfile::ALL {
             let mut config = TopicConfig::default();
             for (key, value) in profile.config {
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_profile_sets_counts_as_its_later_settings() {
+    fn later_settings_contain_only_values_of_the_profile() {
         let profile = TopicProfile::KBROKER.config.iter();
         let pairs = profile.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         let mut config: BTreeMap<_, _> = pairs.collect();
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_profile_is_refused_with_those_there_are() {
+    fn unknown_profile_error_lists_the_valid_names() {
         let error = TopicProfile::parse("Kbroker").unwrap_err();
         assert_eq!(
             error.to_string(),
