@@ -31,7 +31,7 @@ pub mod limits;
 mod record;
 mod record_batch;
 mod snappy;
-mod varint;
+pub mod varint;
 
 pub use builder::BatchBuilder;
 pub use compaction::StoredRecord;

@@ -23,13 +23,22 @@ pub(crate) const fn encoded_len(value: i64) -> usize {
     }
 }
 
-pub(crate) fn put(out: &mut Vec<u8>, value: i64) {
+/// Appends an integer.
+#[inline]
+pub fn put(out: &mut Vec<u8>, value: i64) {
     let mut rest = zigzag(value);
     while rest >= 0x80 {
         out.push((rest as u8) | 0x80);
         rest >>= 7;
     }
     out.push(rest as u8);
+}
+
+/// Removes the first integer from `bytes`. Returns `None` if it is incomplete or has more than 64 bits.
+pub fn take(bytes: &mut &[u8]) -> Option<i64> {
+    let (value, rest) = split(bytes).ok()?;
+    *bytes = rest;
+    Some(value)
 }
 
 /// Decodes the integer at the start of `bytes`, and returns it with the remaining bytes.
@@ -86,6 +95,7 @@ mod tests {
         assert_eq!(encode(0), [0]);
         assert_eq!(encode(-1), [1]);
         assert_eq!(encode(1), [2]);
+        assert_eq!(encode(63), [0x7e]);
         assert_eq!(encode(-64), [0x7f]);
         assert_eq!(encode(64), [0x80, 0x01]);
         assert_eq!(encode(i64::MIN).len(), BYTES_MAX);
@@ -108,6 +118,17 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn sequences_of_numbers_round_trip(numbers in prop::collection::vec(any::<i64>(), 0..20)) {
+            let mut bytes = Vec::new();
+            numbers.iter().for_each(|number| put(&mut bytes, *number));
+            let mut rest = &bytes[..];
+            for number in numbers {
+                prop_assert_eq!(take(&mut rest), Some(number));
+            }
+            prop_assert_eq!(take(&mut rest), None);
+        }
+
         #[test]
         fn every_number_is_read_back(value: i64, tail: Vec<u8>) {
             let mut bytes = encode(value);

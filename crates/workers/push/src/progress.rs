@@ -1,5 +1,5 @@
-//! Events of a ledger and whole ledgers as records of the progress topic: a format byte, then CBOR. The numbers
-//! of variants and fields are permanent.
+//! The CBOR bodies of the events and snapshots of a ledger in the progress topic. The numbers of variants and fields are
+//! permanent.
 
 use std::collections::BTreeMap;
 
@@ -15,41 +15,29 @@ use crate::redrive_body::{
     LettersBody, RedriveBody, letters_body, read_letters, read_redrive, redrive_body,
 };
 
-const FORMAT: u8 = 1;
-
 #[derive(Encode, Decode)]
-enum EntryBody {
+struct SnapshotBody {
     #[n(0)]
-    TakeOver {
-        #[n(0)]
-        created_ms: i64,
-    },
+    sources: Vec<ProgressBody>,
     #[n(1)]
-    Events(#[n(0)] Vec<EventBody>),
+    redrive: Option<RedriveBody>,
     #[n(2)]
-    Snapshot {
-        #[n(0)]
-        sources: Vec<ProgressBody>,
-        #[n(1)]
-        redrive: Option<Box<RedriveBody>>,
-        #[n(2)]
-        last_request: u64,
-        #[n(3)]
-        created_ms: i64,
-        #[n(4)]
-        topic: Option<u64>,
-        #[n(5)]
-        dead_letter_topic: Option<u64>,
-        #[n(6)]
-        marks: Vec<MarkBody>,
-        #[n(7)]
-        failing: Option<FailingBody>,
-        #[n(8)]
-        #[cbor(default)]
-        letters: Vec<LettersBody>,
-        #[n(9)]
-        catch_up: Option<CatchUp>,
-    },
+    last_request: u64,
+    #[n(3)]
+    created_ms: i64,
+    #[n(4)]
+    topic: Option<u64>,
+    #[n(5)]
+    dead_letter_topic: Option<u64>,
+    #[n(6)]
+    marks: Vec<MarkBody>,
+    #[n(7)]
+    failing: Option<FailingBody>,
+    #[n(8)]
+    #[cbor(default)]
+    letters: Vec<LettersBody>,
+    #[n(9)]
+    catch_up: Option<CatchUp>,
 }
 
 #[derive(Encode, Decode)]
@@ -156,61 +144,15 @@ impl Progress for Ledger {
     }
 
     fn encode(entry: Entry<Self>) -> Vec<u8> {
-        let body = match entry {
-            Entry::TakeOver(incarnation) => EntryBody::TakeOver {
-                created_ms: incarnation.0.as_millis(),
-            },
-            Entry::Events(events) => {
-                EntryBody::Events(events.into_iter().map(event_body).collect())
-            }
-            Entry::Snapshot(incarnation, ledger) => snapshot_body(incarnation, ledger),
-        };
-        let mut bytes = vec![FORMAT];
-        minicbor::encode(body, &mut bytes).expect("invariant: writing to a vector cannot fail");
-        bytes
+        entry.encode_with(event_body, snapshot_body)
     }
 
     fn decode(bytes: &[u8]) -> Option<Entry<Self>> {
-        let (&FORMAT, body) = bytes.split_first()? else {
-            return None;
-        };
-        Some(match minicbor::decode(body).ok()? {
-            EntryBody::TakeOver { created_ms } => Entry::TakeOver(incarnation(created_ms)),
-            EntryBody::Events(events) => {
-                Entry::Events(events.into_iter().map(read_event).collect())
-            }
-            EntryBody::Snapshot {
-                sources,
-                redrive,
-                last_request,
-                created_ms,
-                topic,
-                dead_letter_topic,
-                marks,
-                failing,
-                letters,
-                catch_up,
-            } => {
-                let topics = [
-                    (Origin::Topic, topic),
-                    (Origin::DeadLetters, dead_letter_topic),
-                ];
-                let topics = topics.into_iter();
-                let ledger = Ledger {
-                    sources: sources.into_iter().map(read_progress).collect(),
-                    topics: topics
-                        .filter_map(|(origin, id)| Some((origin, TopicId::new(id?))))
-                        .collect(),
-                    redrive: redrive.map(|redrive| read_redrive(*redrive)),
-                    letters: letters.into_iter().map(read_letters).collect(),
-                    last_request,
-                    marks: marks.into_iter().map(read_mark).collect(),
-                    failing: failing.map(read_failing),
-                    catch_up,
-                };
-                Entry::Snapshot(incarnation(created_ms), ledger)
-            }
-        })
+        Entry::decode_with(
+            bytes,
+            |event| Some(read_event(event)),
+            |snapshot| Some(read_snapshot(snapshot)),
+        )
     }
 }
 
@@ -218,22 +160,41 @@ fn incarnation(created_ms: i64) -> Incarnation {
     Incarnation(Timestamp::from_millis(created_ms))
 }
 
-fn snapshot_body(incarnation: Incarnation, ledger: Ledger) -> EntryBody {
+fn snapshot_body(incarnation: Incarnation, ledger: Ledger) -> SnapshotBody {
     let topic = |origin| ledger.topics.get(&origin).map(|id| id.get());
-    EntryBody::Snapshot {
+    SnapshotBody {
         created_ms: incarnation.0.as_millis(),
         topic: topic(Origin::Topic),
         dead_letter_topic: topic(Origin::DeadLetters),
         sources: ledger.sources.into_iter().map(progress_body).collect(),
-        redrive: ledger
-            .redrive
-            .map(|redrive| Box::new(redrive_body(redrive))),
+        redrive: ledger.redrive.map(redrive_body),
         letters: ledger.letters.into_iter().map(letters_body).collect(),
         last_request: ledger.last_request,
         marks: ledger.marks.into_iter().map(mark_body).collect(),
         failing: ledger.failing.map(failing_body),
         catch_up: ledger.catch_up,
     }
+}
+
+fn read_snapshot(body: SnapshotBody) -> (Incarnation, Ledger) {
+    let topics = [
+        (Origin::Topic, body.topic),
+        (Origin::DeadLetters, body.dead_letter_topic),
+    ];
+    let topics = topics.into_iter();
+    let ledger = Ledger {
+        sources: body.sources.into_iter().map(read_progress).collect(),
+        topics: topics
+            .filter_map(|(origin, id)| Some((origin, TopicId::new(id?))))
+            .collect(),
+        redrive: body.redrive.map(read_redrive),
+        letters: body.letters.into_iter().map(read_letters).collect(),
+        last_request: body.last_request,
+        marks: body.marks.into_iter().map(read_mark).collect(),
+        failing: body.failing.map(read_failing),
+        catch_up: body.catch_up,
+    };
+    (incarnation(body.created_ms), ledger)
 }
 
 fn event_body(event: Event) -> EventBody {

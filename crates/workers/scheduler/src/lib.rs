@@ -22,6 +22,5 @@ mod refused;
 mod report;
 mod rounds;
 mod schedule;
-mod varint;
 
 pub use schedule::{ScheduleConfig, run};

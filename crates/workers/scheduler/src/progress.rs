@@ -1,40 +1,28 @@
-//! Events of an index and whole indexes as records of the progress topic: a format byte, then CBOR. The numbers of variants
-//! and fields are permanent.
+//! The CBOR bodies of the events and snapshots of an index in the progress topic. The numbers of variants and fields are
+//! permanent.
 
 use std::collections::BTreeMap;
 
+use flotilla_batch::varint;
 use flotilla_types::{Offset, PartitionIndex, Timestamp, TopicName};
 use flotilla_worker::{Entry, Incarnation, Progress};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 use crate::index::{Added, Event, Index, Round};
-use crate::varint;
-
-const FORMAT: u8 = 1;
 
 #[derive(Encode, Decode)]
-enum EntryBody {
+struct SnapshotBody {
     #[n(0)]
-    TakeOver {
-        #[n(0)]
-        created_ms: i64,
-    },
+    created_ms: i64,
     #[n(1)]
-    Events(#[n(0)] Vec<EventBody>),
+    next: u64,
     #[n(2)]
-    Snapshot {
-        #[n(0)]
-        created_ms: i64,
-        #[n(1)]
-        next: u64,
-        #[n(2)]
-        waiting: Vec<MessagesBody>,
-        #[n(3)]
-        rounds: Vec<(u64, RoundBody)>,
-        #[n(4)]
-        last_round: u64,
-    },
+    waiting: Vec<MessagesBody>,
+    #[n(3)]
+    rounds: Vec<(u64, RoundBody)>,
+    #[n(4)]
+    last_round: u64,
 }
 
 #[derive(Encode, Decode)]
@@ -86,53 +74,11 @@ impl Progress for Index {
     }
 
     fn encode(entry: Entry<Self>) -> Vec<u8> {
-        let body = match entry {
-            Entry::TakeOver(incarnation) => EntryBody::TakeOver {
-                created_ms: incarnation.0.as_millis(),
-            },
-            Entry::Events(events) => {
-                EntryBody::Events(events.into_iter().map(event_body).collect())
-            }
-            Entry::Snapshot(incarnation, index) => snapshot_body(incarnation, &index),
-        };
-        let mut bytes = vec![FORMAT];
-        minicbor::encode(body, &mut bytes).expect("invariant: writing to a vector cannot fail");
-        bytes
+        entry.encode_with(event_body, |of, index| snapshot_body(of, &index))
     }
 
     fn decode(bytes: &[u8]) -> Option<Entry<Self>> {
-        let (&FORMAT, body) = bytes.split_first()? else {
-            return None;
-        };
-        Some(match minicbor::decode(body).ok()? {
-            EntryBody::TakeOver { created_ms } => Entry::TakeOver(incarnation(created_ms)),
-            EntryBody::Events(events) => {
-                let events = events.into_iter().map(read_event);
-                Entry::Events(events.collect::<Option<_>>()?)
-            }
-            EntryBody::Snapshot {
-                created_ms,
-                next,
-                waiting,
-                rounds,
-                last_round,
-            } => {
-                let mut index = Index::default();
-                index.apply(&Event::Read {
-                    next: Offset::new(next),
-                    added: Vec::new(),
-                    copied: Vec::new(),
-                });
-                for body in waiting {
-                    read_messages(&body, |message, offset| index.insert(&message, offset))?;
-                }
-                for (number, round) in rounds {
-                    index.rounds.insert(number, read_round(round)?);
-                }
-                index.last_round = last_round;
-                Entry::Snapshot(incarnation(created_ms), index)
-            }
-        })
+        Entry::decode_with(bytes, read_event, read_snapshot)
     }
 }
 
@@ -140,14 +86,14 @@ fn incarnation(created_ms: i64) -> Incarnation {
     Incarnation(Timestamp::from_millis(created_ms))
 }
 
-fn snapshot_body(incarnation: Incarnation, index: &Index) -> EntryBody {
+fn snapshot_body(incarnation: Incarnation, index: &Index) -> SnapshotBody {
     let waiting = index.counts().map(|(topic, _)| {
         let messages = index.of_topic(topic);
         let messages = messages.filter_map(|(due_ms, id)| Some((id, index.offset(id)?, due_ms)));
         messages_body(topic, messages.collect())
     });
     let rounds = index.rounds.iter();
-    EntryBody::Snapshot {
+    SnapshotBody {
         created_ms: incarnation.0.as_millis(),
         next: index.next.get(),
         waiting: waiting.collect(),
@@ -156,6 +102,23 @@ fn snapshot_body(incarnation: Incarnation, index: &Index) -> EntryBody {
             .collect(),
         last_round: index.last_round,
     }
+}
+
+fn read_snapshot(body: SnapshotBody) -> Option<(Incarnation, Index)> {
+    let mut index = Index::default();
+    index.apply(&Event::Read {
+        next: Offset::new(body.next),
+        added: Vec::new(),
+        copied: Vec::new(),
+    });
+    for messages in body.waiting {
+        read_messages(&messages, |message, offset| index.insert(&message, offset))?;
+    }
+    for (number, round) in body.rounds {
+        index.rounds.insert(number, read_round(round)?);
+    }
+    index.last_round = body.last_round;
+    Some((incarnation(body.created_ms), index))
 }
 
 fn event_body(event: Event) -> EventBody {

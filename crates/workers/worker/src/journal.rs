@@ -29,6 +29,7 @@ pub trait Progress: Clone + Default + Send + Sync + 'static {
 
     fn apply(&mut self, event: &Self::Event);
 
+    /// See [`Entry::encode_with`].
     fn encode(entry: Entry<Self>) -> Vec<u8>;
 
     /// Returns `None` if this release does not support the entry.

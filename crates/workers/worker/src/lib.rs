@@ -15,6 +15,7 @@
 //! This crate is independent of the kind of work.
 
 mod clock;
+mod envelope;
 mod journal;
 mod questions;
 mod rank;
