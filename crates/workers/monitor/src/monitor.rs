@@ -14,8 +14,8 @@ use crate::{exposition, history};
 const TICK: Duration = Duration::from_millis(250);
 /// Without a scrape for this long, there is only one survey for each step of the history.
 const SCRAPED_WITHIN: Duration = Duration::from_secs(300);
-/// Time limit for a survey, and for storing a step.
-const LIMIT: Duration = Duration::from_secs(15);
+/// Timeout for a survey, and for storing a step.
+const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// Metrics that are older than two intervals and this time are withheld.
 const LATE_MAX: Duration = Duration::from_secs(30);
 
@@ -121,16 +121,16 @@ impl Monitor {
             let is_step_due = last_step
                 .as_ref()
                 .is_none_or(|(at, _)| at.elapsed() >= self.config.history_step);
-            let pause = if is_step_due {
+            let delay = if is_step_due {
                 survey_interval.min(Duration::from_secs(1))
             } else {
                 survey_interval
             };
-            if !(is_scraped || is_step_due) || tried_at.is_some_and(|at| at.elapsed() < pause) {
+            if !(is_scraped || is_step_due) || tried_at.is_some_and(|at| at.elapsed() < delay) {
                 continue;
             }
             let began = *tried_at.insert(Instant::now());
-            let survey = match timeout(LIMIT, Box::pin(surveyor.survey(node.now()))).await {
+            let survey = match timeout(CALL_TIMEOUT, Box::pin(surveyor.survey(node.now()))).await {
                 Ok(Ok(survey)) => survey,
                 failed => {
                     tracing::debug!(error = ?failed.map(Result::err), "cannot take a survey of the cluster");
@@ -141,7 +141,7 @@ impl Monitor {
             if is_step_due {
                 if let Some((_, before)) = &last_step
                     && !matches!(
-                        timeout(LIMIT, record(client, node, (before, &survey))).await,
+                        timeout(CALL_TIMEOUT, record(client, node, before, &survey)).await,
                         Ok(Ok(()))
                     )
                 {
@@ -174,7 +174,8 @@ impl Monitor {
 async fn record(
     client: &Client,
     node: &impl MonitoredNode,
-    (before, now): (&ClusterSurvey, &ClusterSurvey),
+    before: &ClusterSurvey,
+    now: &ClusterSurvey,
 ) -> Result<(), ClientError> {
     // While nodes are still joining, the topic would get too few replicas. A cluster without topics has no history to keep.
     if now.topics.is_empty() {

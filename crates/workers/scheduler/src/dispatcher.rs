@@ -12,56 +12,47 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::{
-    Client, ClientError, Consumer, ConsumerConfig, ConsumerRecord, JobOwnership, JobQuestion,
-    Offset, OffsetSpec, PartitionIndex, SourceWriter, TopicName,
+    ClientError, Consumer, ConsumerConfig, ConsumerRecord, JobQuestion, Offset, OffsetSpec,
+    PartitionIndex, SourceWriter, TopicName,
 };
 use flotilla_protocol::internal::v1::{ScheduleAnswer, WaitingMessage};
 use flotilla_protocol::scheduled_topic;
-use flotilla_worker::{Clock, Journal, receive_questions};
+use flotilla_worker::{Journal, receive_questions};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+use crate::context::Context;
 use crate::copies;
 use crate::index::{Added, Event, Id, Index, Round};
-use crate::questions::{self, Answers, Reaction};
+use crate::questions::{self, Reaction, Replies};
 use crate::report::Meters;
 use crate::rounds::{self, MESSAGES_MAX, Prepared, Publishing, Records};
 
 /// Interval for reports, and for checks whether the log can be deleted.
 const TICK: Duration = Duration::from_secs(1);
 /// Maximum time to wait for rounds in progress when the node stops.
-const DRAIN_LIMIT: Duration = Duration::from_secs(3);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// Delay after messages could not be read.
-const PAUSE_MS: i64 = 500;
+const RETRY_DELAY_MS: i64 = 500;
 const READ_AT_A_TIME: usize = 1_000;
 const QUESTIONS_MAX: usize = 64;
 /// How long a question waits until the log is read.
-const QUESTION_LIMIT: Duration = Duration::from_secs(5);
+const QUESTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of target partitions whose writers are kept.
 const WRITERS_MAX: usize = 1_000;
 
-/// What a dispatcher gets from its node.
-#[derive(Clone)]
-pub(crate) struct Tools {
-    /// Client with the identity of the node.
-    pub(crate) client: Client,
-    pub(crate) clock: Clock,
-    pub(crate) ownership: Arc<JobOwnership>,
-    pub(crate) partition: PartitionIndex,
-}
-
-/// What waits until the event with this number is stored.
+/// An action that waits until an event is stored.
 enum Pending {
     Publish(Publishing),
-    Answer(JobQuestion, ScheduleAnswer),
+    Reply(JobQuestion, ScheduleAnswer),
     /// Delete the log before this offset.
     Delete(Offset),
 }
 
 pub(crate) struct Dispatcher {
-    tools: Tools,
+    context: Context,
     index: Index,
     journal: Journal<Index>,
     log: Consumer,
@@ -69,14 +60,14 @@ pub(crate) struct Dispatcher {
     /// Rounds in progress by topic, from their preparation on.
     busy: BTreeMap<TopicName, usize>,
     /// When topics whose messages could not be read are tried again, in milliseconds since 1970.
-    paused_ms: BTreeMap<TopicName, i64>,
+    retry_at_ms: BTreeMap<TopicName, i64>,
     preparing: JoinSet<(TopicName, Result<Prepared, ClientError>)>,
     publishing: JoinSet<Result<Publishing, ClientError>>,
     writers: BTreeMap<(TopicName, PartitionIndex), SourceWriter>,
-    /// Answers, copies and deletions.
+    /// Receives questions, sends replies, and deletes from the log.
     side_tasks: JoinSet<()>,
     copying: JoinSet<Result<(), ClientError>>,
-    answers: Answers,
+    replies: Replies,
     /// Questions about messages that may not be read yet, and until when they wait.
     early: Vec<(Instant, JobQuestion)>,
     log_start: Offset,
@@ -85,30 +76,31 @@ pub(crate) struct Dispatcher {
 
 impl Dispatcher {
     pub(crate) fn new(
-        tools: Tools,
-        (journal, index): (Journal<Index>, Index),
+        context: Context,
+        journal: Journal<Index>,
+        index: Index,
     ) -> Result<Self, ClientError> {
-        let mut log = tools.client.consumer(ConsumerConfig::default())?;
+        let mut log = context.client.consumer(ConsumerConfig::default())?;
         log.assign(
             &scheduled_topic(),
-            tools.partition,
+            context.partition,
             OffsetSpec::Offset(index.next),
         );
         let mut dispatcher = Self {
-            meters: Meters::new(tools.partition),
+            meters: Meters::new(context.partition),
             log_start: index.log_start(),
-            tools,
+            context,
             journal,
             log,
             pending: BTreeMap::new(),
             busy: BTreeMap::new(),
-            paused_ms: BTreeMap::new(),
+            retry_at_ms: BTreeMap::new(),
             preparing: JoinSet::new(),
             publishing: JoinSet::new(),
             writers: BTreeMap::new(),
             side_tasks: JoinSet::new(),
             copying: JoinSet::new(),
-            answers: Answers::default(),
+            replies: Replies::default(),
             early: Vec::new(),
             index,
         };
@@ -130,7 +122,7 @@ impl Dispatcher {
     /// Publishes until `stop` is cancelled. Fails if another node has taken over.
     pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<(), ClientError> {
         let (sender, mut asked) = mpsc::channel(QUESTIONS_MAX);
-        let ownership = Arc::clone(&self.tools.ownership);
+        let ownership = Arc::clone(&self.context.ownership);
         self.side_tasks.spawn(receive_questions(ownership, sender));
         let outcome = self.run_until(&stop, &mut asked).await;
         drop(asked);
@@ -159,7 +151,7 @@ impl Dispatcher {
                 Some(Ok((topic, prepared))) = self.preparing.join_next() => self.on_prepared(&topic, prepared),
                 Some(Ok(published)) = self.publishing.join_next() => self.on_published(published?),
                 records = self.log.poll(READ_AT_A_TIME), if may_read => self.on_read(&records?),
-                Some(question) = asked.recv() => self.on_question(question, Instant::now() + QUESTION_LIMIT),
+                Some(question) = asked.recv() => self.on_question(question, Instant::now() + QUESTION_TIMEOUT),
                 Some(_) = self.side_tasks.join_next() => {}
                 Some(copied) = self.copying.join_next() => {
                     if let Ok(Err(error)) = copied {
@@ -173,7 +165,7 @@ impl Dispatcher {
     }
 
     fn now_ms(&self) -> i64 {
-        (self.tools.clock)().as_millis()
+        (self.context.clock)().as_millis()
     }
 
     /// Applies an event to the index and adds it to the journal.
@@ -191,8 +183,8 @@ impl Dispatcher {
             if self.busy.contains_key(topic) {
                 continue;
             }
-            let paused_ms = self.paused_ms.get(topic).copied().unwrap_or(i64::MIN);
-            match due_ms.max(paused_ms) {
+            let retry_at_ms = self.retry_at_ms.get(topic).copied().unwrap_or(i64::MIN);
+            match due_ms.max(retry_at_ms) {
                 start_ms if start_ms <= now_ms => due.push(topic.clone()),
                 start_ms => next_ms = next_ms.min(start_ms),
             }
@@ -204,11 +196,11 @@ impl Dispatcher {
                 .take(MESSAGES_MAX);
             let messages = ids.filter_map(|(_, id)| Some((id, self.index.offset(id)?)));
             let messages: Vec<_> = messages.collect();
-            self.paused_ms.remove(&topic);
+            self.retry_at_ms.remove(&topic);
             self.busy.insert(topic.clone(), 1);
-            let source = (self.tools.client.clone(), self.tools.partition);
+            let (client, source) = (self.context.client.clone(), self.context.partition);
             self.preparing
-                .spawn(rounds::prepare(source, topic, messages));
+                .spawn(rounds::prepare(client, source, topic, messages));
         }
         let wait_ms = u64::try_from(next_ms - now_ms).unwrap_or_default();
         Instant::now() + Duration::from_millis(wait_ms)
@@ -227,8 +219,8 @@ impl Dispatcher {
             }
             Err(error) => {
                 tracing::warn!(%topic, %error, "cannot read scheduled messages: trying again");
-                self.paused_ms
-                    .insert(topic.clone(), self.now_ms() + PAUSE_MS);
+                self.retry_at_ms
+                    .insert(topic.clone(), self.now_ms() + RETRY_DELAY_MS);
             }
         }
         self.finish_one(topic);
@@ -274,7 +266,7 @@ impl Dispatcher {
         let target = (round.topic.clone(), round.partition);
         publishing.writer = self.writers.remove(&target);
         self.publishing
-            .spawn(rounds::publish(self.tools.clone(), publishing));
+            .spawn(rounds::publish(self.context.clone(), publishing));
     }
 
     fn on_published(&mut self, published: Publishing) {
@@ -282,9 +274,9 @@ impl Dispatcher {
         let round = published.round;
         if let Some(due_ms) = published.due_ms {
             let delay_ms = u64::try_from(self.now_ms() - due_ms).unwrap_or_default();
-            let counts = (round.messages.len() as u64, published.refused);
+            let messages = round.messages.len() as u64;
             self.meters
-                .note_round(counts, Duration::from_millis(delay_ms));
+                .note_round(messages, published.refused, Duration::from_millis(delay_ms));
         }
         self.finish_one(&round.topic);
         if self.writers.len() >= WRITERS_MAX {
@@ -337,29 +329,31 @@ impl Dispatcher {
     }
 
     fn on_question(&mut self, question: JobQuestion, until: Instant) {
-        let asked = (&question, Instant::now() >= until);
-        let reaction = self.answers.react(&self.index, self.tools.partition, asked);
+        let is_late = Instant::now() >= until;
+        let reaction = self
+            .replies
+            .react(&self.index, self.context.partition, &question, is_late);
         match reaction {
-            Reaction::Answer(answer) => self.answer(question, answer),
-            Reaction::Cancel(id, answer) => {
-                self.answers.note_canceled(id, answer.clone());
+            Reaction::Reply(reply) => self.reply(question, reply),
+            Reaction::Cancel(id, reply) => {
+                self.replies.note_canceled(id, reply.clone());
                 let event = self.change(Event::Cancel(id));
-                self.after(event, Pending::Answer(question, answer));
+                self.after(event, Pending::Reply(question, reply));
             }
             Reaction::Wait => self.early.push((until, question)),
         }
     }
 
-    fn answer(&mut self, question: JobQuestion, answer: ScheduleAnswer) {
-        let ownership = Arc::clone(&self.tools.ownership);
+    fn reply(&mut self, question: JobQuestion, reply: ScheduleAnswer) {
+        let ownership = Arc::clone(&self.context.ownership);
         self.side_tasks.spawn(async move {
-            if let Err(error) = ownership.answer(&question, answer.to_bytes()).await {
+            if let Err(error) = ownership.answer(&question, reply.to_bytes()).await {
                 tracing::debug!(%error, "cannot answer a question about scheduled messages");
             }
         });
     }
 
-    /// Does something when the event with this number is stored.
+    /// Defers an action until the event with this number is stored.
     fn after(&mut self, event: u64, pending: Pending) {
         self.pending.entry(event).or_default().push(pending);
     }
@@ -372,14 +366,14 @@ impl Dispatcher {
         {
             match pending {
                 Pending::Publish(publishing) => self.publish(publishing),
-                Pending::Answer(question, answer) => self.answer(question, answer),
+                Pending::Reply(question, reply) => self.reply(question, reply),
                 Pending::Delete(before) => self.delete_before(before),
             }
         }
     }
 
     fn delete_before(&mut self, before: Offset) {
-        let (client, partition) = (self.tools.client.clone(), self.tools.partition);
+        let (client, partition) = (self.context.client.clone(), self.context.partition);
         self.side_tasks.spawn(async move {
             let admin = client.admin();
             let deleted = admin
@@ -394,7 +388,7 @@ impl Dispatcher {
     fn on_tick(&mut self) {
         self.meters.waiting.set(self.index.len() as f64);
         let total = questions::total(&self.index);
-        self.tools.ownership.report(total.to_bytes());
+        self.context.ownership.report(total.to_bytes());
         for (until, question) in std::mem::take(&mut self.early) {
             self.on_question(question, until);
         }
@@ -403,7 +397,7 @@ impl Dispatcher {
             .next_due()
             .map(|(topic, _)| topic.clone())
             .collect();
-        self.paused_ms.retain(|topic, _| topics.contains(topic));
+        self.retry_at_ms.retain(|topic, _| topics.contains(topic));
         let log_start = self.index.log_start();
         if log_start > self.log_start {
             self.log_start = log_start;
@@ -415,7 +409,7 @@ impl Dispatcher {
         if self.copying.is_empty() {
             let messages: Vec<(Id, Offset)> = copies::to_copy(&self.index, log_start);
             if !messages.is_empty() {
-                let (client, partition) = (self.tools.client.clone(), self.tools.partition);
+                let (client, partition) = (self.context.client.clone(), self.context.partition);
                 self.copying
                     .spawn(copies::copy(client, partition, messages));
             }
@@ -424,7 +418,7 @@ impl Dispatcher {
 
     /// Waits for rounds in progress and stores that they are finished, so that the next owner does not check them again.
     async fn drain(&mut self) -> Result<(), ClientError> {
-        let deadline = Instant::now() + DRAIN_LIMIT;
+        let deadline = Instant::now() + DRAIN_TIMEOUT;
         while !(self.publishing.is_empty() && self.pending.is_empty() && self.journal.is_saved()) {
             tokio::select! {
                 () = sleep_until(deadline) => return Ok(()),

@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_is_needed_from_the_first_message_that_is_not_published() {
+    fn log_start_is_the_first_unpublished_message() {
         let mut index = Index::default();
         index.apply(&read(
             3,

@@ -11,6 +11,7 @@
 //!
 //! This crate uses only the public client and does not depend on the broker. Nodes accept, list and cancel scheduled messages.
 
+mod context;
 mod copies;
 mod dispatcher;
 mod index;

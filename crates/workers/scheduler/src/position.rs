@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_position_is_read_as_it_was_written() {
+    fn positions_round_trip() {
         let position = RoundPosition { round: 7, done: 3 };
         assert_eq!(RoundPosition::read(&position.write()), Some(position));
         let other = SourcePosition::new(&b"row 7"[..]).unwrap();

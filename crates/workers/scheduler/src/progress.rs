@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_read_as_they_are_written() {
+    fn entries_round_trip() {
         let round = Round {
             topic: TopicName::parse("a").unwrap(),
             partition: PartitionIndex::new(2),

@@ -1,4 +1,4 @@
-//! Answers lists and cancellations.
+//! Replies to the questions that list, find and cancel messages.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,44 +13,45 @@ use crate::rounds::scheduled_id;
 
 /// Number of cancellations that are remembered, because a question can arrive twice.
 const CANCELED_MAX: usize = 1_000;
-/// Number of topics whose messages are counted separately in an answer.
+/// Number of topics whose messages are counted separately in a reply.
 const TOPICS_MAX: usize = 2_000;
 
-/// What to do about a question.
+/// How the dispatcher handles a question.
 pub(crate) enum Reaction {
-    Answer(ScheduleAnswer),
-    /// Cancel the message, and answer when that is stored.
+    Reply(ScheduleAnswer),
+    /// Cancel the message, and reply when that is stored.
     Cancel(Offset, ScheduleAnswer),
     /// Read more of the log first.
     Wait,
 }
 
 #[derive(Default)]
-pub(crate) struct Answers {
+pub(crate) struct Replies {
     canceled: VecDeque<(Offset, ScheduleAnswer)>,
 }
 
-impl Answers {
+impl Replies {
     /// A question that is late does not wait any longer.
     pub(crate) fn react(
         &self,
         index: &Index,
         partition: PartitionIndex,
-        (question, is_late): (&JobQuestion, bool),
+        question: &JobQuestion,
+        is_late: bool,
     ) -> Reaction {
         let question = ScheduleQuestion::from_bytes(question.question.clone());
         match question.and_then(|question| question.question) {
             Some(Question::List(list)) if index.next.get() < list.end && !is_late => Reaction::Wait,
-            Some(Question::List(list)) => Reaction::Answer(self::list(index, partition, &list)),
+            Some(Question::List(list)) => Reaction::Reply(self::list(index, partition, &list)),
             Some(Question::Find(offset)) => match index.find(Offset::new(offset)) {
-                Some(found) => Reaction::Answer(one(partition, &found)),
+                Some(found) => Reaction::Reply(one(partition, &found)),
                 None => self.missing(index, Offset::new(offset), is_late),
             },
             Some(Question::Cancel(offset)) => match index.find(Offset::new(offset)) {
                 Some(found) => Reaction::Cancel(found.id, one(partition, &found)),
                 None => self.missing(index, Offset::new(offset), is_late),
             },
-            None => Reaction::Answer(ScheduleAnswer::default()),
+            None => Reaction::Reply(ScheduleAnswer::default()),
         }
     }
 
@@ -59,18 +60,14 @@ impl Answers {
             return Reaction::Wait;
         }
         let canceled = self.canceled.iter().find(|(canceled, _)| *canceled == id);
-        Reaction::Answer(
-            canceled
-                .map(|(_, answer)| answer.clone())
-                .unwrap_or_default(),
-        )
+        Reaction::Reply(canceled.map(|(_, reply)| reply.clone()).unwrap_or_default())
     }
 
-    pub(crate) fn note_canceled(&mut self, id: Offset, answer: ScheduleAnswer) {
+    pub(crate) fn note_canceled(&mut self, id: Offset, reply: ScheduleAnswer) {
         if self.canceled.len() == CANCELED_MAX {
             self.canceled.pop_front();
         }
-        self.canceled.push_back((id, answer));
+        self.canceled.push_back((id, reply));
     }
 }
 

@@ -11,7 +11,8 @@ const RETENTION_MS: &str = "2592000000";
 /// Stores a message in the dead-letter topic, once.
 pub(crate) async fn write(
     client: &Client,
-    (scheduled_id, record): (&str, ProducerRecord),
+    scheduled_id: &str,
+    record: ProducerRecord,
     refusal: &ClientError,
 ) -> Result<(), ClientError> {
     let dead_letters = schedule_dead_letter_topic();

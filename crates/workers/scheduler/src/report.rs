@@ -48,7 +48,7 @@ impl Meters {
     }
 
     /// `delay` is that of the first message of the round.
-    pub(crate) fn note_round(&self, (messages, refused): (u64, u64), delay: Duration) {
+    pub(crate) fn note_round(&self, messages: u64, refused: u64, delay: Duration) {
         self.published.increment(messages - refused.min(messages));
         self.refused.increment(refused);
         self.delay.record(delay.as_secs_f64());

@@ -11,7 +11,7 @@ use flotilla_client::{
 use flotilla_protocol::internal::v1::WaitingMessage;
 use flotilla_protocol::limits::PACKED_BATCH_BYTES_MAX;
 
-use crate::dispatcher::Tools;
+use crate::context::Context;
 use crate::index::{Id, Round};
 use crate::position::RoundPosition;
 use crate::{payloads, refused};
@@ -19,8 +19,8 @@ use crate::{payloads, refused};
 pub(crate) const MESSAGES_MAX: usize = 1_000;
 /// Header with the id of the scheduled message, which identifies it in lists.
 const SCHEDULED_ID: &str = "scheduled-id";
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
 /// Messages that are due at about the same time, by the partition that they go to.
 pub(crate) struct Prepared {
@@ -34,7 +34,8 @@ pub(crate) type Records = Vec<Option<ProducerRecord>>;
 
 /// Reads due messages of one topic and chooses their partitions.
 pub(crate) async fn prepare(
-    (client, source): (Client, PartitionIndex),
+    client: Client,
+    source: PartitionIndex,
     topic: TopicName,
     due: Vec<(Id, Offset)>,
 ) -> (TopicName, Result<Prepared, ClientError>) {
@@ -45,7 +46,7 @@ pub(crate) async fn prepare(
         let mut lost = Vec::new();
         for (id, offset) in due {
             let message = found.remove(&offset);
-            let record = message.and_then(|message| record(&topic, (source, id), message));
+            let record = message.and_then(|message| record(&topic, source, id, message));
             let Some(record) = record else {
                 lost.push(id);
                 continue;
@@ -93,12 +94,12 @@ pub(crate) struct Publishing {
 
 /// Publishes all messages of a round. Retries until it succeeds. An error means that another node owns the job.
 pub(crate) async fn publish(
-    tools: Tools,
+    context: Context,
     mut publishing: Publishing,
 ) -> Result<Publishing, ClientError> {
-    let mut pause = PAUSE_MIN;
+    let mut delay = RETRY_DELAY_MIN;
     loop {
-        let Err(error) = publishing.attempt(&tools).await else {
+        let Err(error) = publishing.attempt(&context).await else {
             return Ok(publishing);
         };
         if error.code() == ErrorCode::ProducerFenced {
@@ -109,25 +110,25 @@ pub(crate) async fn publish(
         tracing::warn!(%topic, %partition, %error, "cannot publish scheduled messages yet: trying again");
         // It is unknown what the partition has. A new writer finds out.
         publishing.writer = None;
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        tokio::time::sleep(delay).await;
+        delay = (delay * 2).min(RETRY_DELAY_MAX);
     }
 }
 
 impl Publishing {
-    async fn attempt(&mut self, tools: &Tools) -> Result<(), ClientError> {
-        let source = tools.partition;
+    async fn attempt(&mut self, context: &Context) -> Result<(), ClientError> {
+        let source = context.partition;
         let records = match self.records.take() {
             Some(records) => records,
-            None => self.read(&tools.client, source).await?,
+            None => self.read(&context.client, source).await?,
         };
         let records = self.records.insert(records);
         let topic = self.round.topic.clone();
         let mut writer = match self.writer.take() {
             Some(writer) => Ok(writer),
             None => {
-                let owner = tools.ownership.producer_owner();
-                let opened = tools
+                let owner = context.ownership.producer_owner();
+                let opened = context
                     .client
                     .source_writer(&owner, topic, self.round.partition);
                 opened.await
@@ -164,7 +165,7 @@ impl Publishing {
                     let record = batch.into_iter().next();
                     if let Some(record) = record {
                         let id = scheduled_id(source, id);
-                        refused::write(&tools.client, (&id, record), &error).await?;
+                        refused::write(&context.client, &id, record, &error).await?;
                         self.refused += 1;
                     }
                     done = end;
@@ -180,7 +181,7 @@ impl Publishing {
         let mut found = payloads::read(client, source, offsets.collect()).await?;
         let records = self.round.messages.iter().map(|(id, offset)| {
             let message = found.remove(offset)?;
-            record(&self.round.topic, (source, *id), message)
+            record(&self.round.topic, source, *id, message)
         });
         Ok(records.collect())
     }
@@ -222,7 +223,8 @@ pub(crate) fn scheduled_id(source: PartitionIndex, id: Id) -> String {
 
 fn record(
     topic: &TopicName,
-    (source, id): (PartitionIndex, Id),
+    source: PartitionIndex,
+    id: Id,
     message: WaitingMessage,
 ) -> Option<ProducerRecord> {
     let record = message.record?;

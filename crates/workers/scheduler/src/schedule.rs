@@ -11,13 +11,14 @@ use flotilla_worker::{
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::dispatcher::{Dispatcher, Tools};
+use crate::context::Context;
+use crate::dispatcher::Dispatcher;
 use crate::report;
 
 /// Delay before a job that has failed starts again.
-const PAUSE: Duration = Duration::from_secs(1);
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
-/// What the schedule needs of its node.
+/// Everything that the scheduler gets from its node.
 #[derive(Clone)]
 pub struct ScheduleConfig {
     pub node: NodeId,
@@ -32,7 +33,7 @@ struct Schedule {
     config: ScheduleConfig,
 }
 
-/// Publishes the scheduled messages that fall to this node, until `stop` is cancelled. The client has to act for the node.
+/// Publishes the scheduled messages of the jobs that this node owns, until `stop` is cancelled. The client has to act for the node.
 pub async fn run(client: Client, config: ScheduleConfig, stop: CancellationToken) {
     report::describe_metrics();
     let (configured, receiver) = watch::channel(Arc::default());
@@ -69,14 +70,14 @@ impl Schedule {
             incarnation: Incarnation(Timestamp::from_millis(0)),
         };
         let owner = assignment.ownership.producer_owner();
-        let taken_over = Journal::take_over(self.client.clone(), progress, owner).await?;
-        let tools = Tools {
+        let (journal, index) = Journal::take_over(self.client.clone(), progress, owner).await?;
+        let context = Context {
             client: self.client.clone(),
             clock: Arc::clone(&self.config.clock),
             ownership: Arc::clone(&assignment.ownership),
             partition,
         };
-        let dispatcher = Dispatcher::new(tools, taken_over)?;
+        let dispatcher = Dispatcher::new(context, journal, index)?;
         dispatcher.run(assignment.stop.clone()).await
     }
 }
@@ -89,8 +90,8 @@ impl Work for Schedule {
             if let Err(error) = self.publish(&assignment).await {
                 let partition = *assignment.config.borrow();
                 tracing::warn!(%partition, %error, "publishing scheduled messages starts again");
-                let pause = tokio::time::sleep(PAUSE);
-                assignment.stop.run_until_cancelled(pause).await;
+                let delay = tokio::time::sleep(RESTART_DELAY);
+                assignment.stop.run_until_cancelled(delay).await;
             }
         }
     }

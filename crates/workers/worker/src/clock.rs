@@ -1,8 +1,8 @@
-//! The time by which work is done.
+//! The clock of the workers.
 
 use std::sync::Arc;
 
 use flotilla_client::Timestamp;
 
-/// Returns the cluster time. It agrees between the nodes, also if the clock of one of them is wrong.
+/// Returns the cluster time. It agrees between the nodes, even if the clock of one of them is wrong.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;

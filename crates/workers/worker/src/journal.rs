@@ -16,10 +16,10 @@ const SNAPSHOT_INTERVAL_BYTES: usize = 512 << 10;
 /// Limit of unsaved events, which a successor would miss. No attempts are started while it is reached.
 const UNSAVED_MAX: u64 = 256;
 /// Delay before the next append after a failure.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// How long events wait that are not urgent.
-const DELAY: Duration = Duration::from_millis(250);
+/// How long events that are not urgent wait for an append.
+const LINGER: Duration = Duration::from_millis(250);
 
 type Appending = Pin<Box<dyn Future<Output = Result<(Offset, usize), ClientError>> + Send>>;
 
@@ -146,7 +146,7 @@ impl<P: Progress> Journal<P> {
     /// other event, or after a short delay.
     pub fn note_later(&mut self, event: P::Event) -> u64 {
         if self.unsaved.is_empty() {
-            self.append_after = self.retry_after.max(Instant::now() + DELAY);
+            self.append_after = self.retry_after.max(Instant::now() + LINGER);
         }
         self.unsaved.push(event);
         self.noted += 1;
@@ -210,7 +210,7 @@ impl<P: Progress> Journal<P> {
             Err(error) => {
                 self.failure = Some(format!("cannot save the progress: {error}"));
                 self.needs_snapshot = true;
-                self.retry_after = Instant::now() + PAUSE;
+                self.retry_after = Instant::now() + RETRY_DELAY;
                 self.append_after = self.retry_after;
             }
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use flotilla_client::{JobOwnership, JobQuestion};
 use tokio::sync::mpsc;
 
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Receives the questions of the job until the receiver is dropped.
 pub async fn receive_questions(ownership: Arc<JobOwnership>, questions: mpsc::Sender<JobQuestion>) {
@@ -21,7 +21,7 @@ pub async fn receive_questions(ownership: Arc<JobOwnership>, questions: mpsc::Se
             }
             Err(error) => {
                 tracing::debug!(job = %ownership.job(), %error, "cannot get the questions to this job: trying again");
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }

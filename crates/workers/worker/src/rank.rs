@@ -40,7 +40,7 @@ mod tests {
     }
 
     #[test]
-    fn work_is_spread_and_stays_where_it_is_when_a_node_leaves() {
+    fn ranks_spread_jobs_and_are_stable_when_a_node_leaves() {
         let nodes = [1, 2, 3].map(NodeId::new);
         for node in nodes {
             let count = jobs()

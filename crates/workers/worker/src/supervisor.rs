@@ -18,8 +18,8 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 const WAIT_PER_RANK: Duration = Duration::from_millis(750);
 /// Session timeout of an owner.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
-/// Time limit for the coordinators. One without a leader must not delay the jobs of others.
-const ASK_LIMIT: Duration = Duration::from_secs(2);
+/// Timeout for calls to the coordinators. One without a leader must not delay the jobs of others.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of jobs that are acquired at the same time.
 const ACQUIRED_MAX: usize = 256;
 /// Interval between updates of the list of cluster nodes.
@@ -194,7 +194,7 @@ impl<W: Work> Supervisor<W> {
 
     /// The jobs that have an owner. If they are unknown, none: acquiring one that is owned changes nothing.
     async fn owned(&self) -> BTreeSet<JobName> {
-        match timeout(ASK_LIMIT, self.client.jobs().list()).await {
+        match timeout(COORDINATOR_TIMEOUT, self.client.jobs().list()).await {
             Ok(Ok(listed)) => {
                 let owned = listed.into_iter().filter(|job| job.owner.is_some());
                 return owned.map(|job| job.job).collect();
@@ -289,7 +289,7 @@ impl<W: Work> Supervisor<W> {
     }
 }
 
-/// `None` if another node owns the job, or if its coordinator does not answer in time.
+/// `None` if another node owns the job, or if its coordinator does not respond in time.
 async fn acquire(client: Client, node: NodeId, job: JobName) -> (JobName, Option<JobOwnership>) {
     let wanted = JobConfig {
         client_name: format!("node {node}"),
@@ -297,7 +297,12 @@ async fn acquire(client: Client, node: NodeId, job: JobName) -> (JobName, Option
         ..JobConfig::new(job.clone())
     };
     let jobs = client.jobs();
-    match timeout(ASK_LIMIT, jobs.acquire_within(wanted, Duration::ZERO)).await {
+    match timeout(
+        COORDINATOR_TIMEOUT,
+        jobs.acquire_within(wanted, Duration::ZERO),
+    )
+    .await
+    {
         Ok(Ok(ownership)) => return (job, ownership),
         Ok(Err(error)) => tracing::debug!(%job, %error, "cannot take a job: trying again"),
         Err(_) => tracing::debug!(%job, "cannot take a job in time: trying again"),
