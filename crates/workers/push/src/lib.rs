@@ -13,34 +13,21 @@
 //!
 //! This crate uses only the public client and does not depend on the broker.
 
-mod access_token;
-mod attempt;
-mod cloud_event;
-mod dead_letter;
-mod delay;
+mod attempts;
+mod backlog;
+mod dead_letters;
 mod delivery;
+mod endpoint;
 mod expiry;
-mod failing;
-mod lag;
-mod ledger;
-mod letters;
 mod limits;
-mod messages;
 mod progress;
-mod queue;
-mod reader;
-mod recipient;
-mod recovery;
-mod redrive_body;
-mod refetches;
+mod reading;
 mod report;
 mod requests;
-mod secret;
-mod signature;
+mod retries;
 mod subscriptions;
-mod survey;
+mod throttle;
+mod topic;
 mod trace;
-mod traced_attempt;
-mod window;
 
 pub use subscriptions::{PushConfig, run};

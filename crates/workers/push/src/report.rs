@@ -13,10 +13,10 @@ use flotilla_worker::Clock;
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 use tokio::time::Instant;
 
-use crate::attempt::Ended;
-use crate::lag::{Lag, LagHistory};
-use crate::ledger::{Ledger, MessagePlace};
-use crate::window::Window;
+use crate::endpoint::recipient::Ended;
+use crate::progress::ledger::{Ledger, MessagePlace};
+use crate::throttle::window::Window;
+use crate::topic::lag::{Lag, LagHistory};
 
 /// The state of a job is small. With more ranges, some redriven dead letters still count as waiting.
 const REDRIVEN_RANGES_MAX: usize = 32;

@@ -18,8 +18,8 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::delivery::{Delivery, Tools};
+use crate::endpoint::secret::Secrets;
 use crate::report::{self, Report};
-use crate::secret::Secrets;
 use crate::trace::{Answers, Recording};
 
 /// How long a change of the configuration is waited for at a time.

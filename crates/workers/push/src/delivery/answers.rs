@@ -9,7 +9,7 @@ use flotilla_client::admin::{
 use tokio::time::Instant;
 
 use super::Delivery;
-use crate::requests;
+use crate::requests::prepare as requests;
 
 impl Delivery {
     /// Starts with new requests, and removes answered ones from the list. After a takeover, the next node starts again with

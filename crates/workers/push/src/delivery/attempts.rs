@@ -8,11 +8,11 @@ use flotilla_client::admin::{AttemptOutcome, DeliveryStepKind};
 use tokio::time::Instant;
 
 use super::Delivery;
-use crate::attempt::{Ended, Verdict};
-use crate::delay::retry_delay;
-use crate::ledger::{Event, MessagePlace, OpenMessage};
-use crate::messages::Message;
-use crate::traced_attempt::TracedAttempt;
+use crate::attempts::traced_attempt::TracedAttempt;
+use crate::backlog::messages::Message;
+use crate::endpoint::recipient::{Ended, Verdict};
+use crate::progress::ledger::{Event, MessagePlace, OpenMessage};
+use crate::retries::delay::retry_delay;
 
 pub(super) struct Attempted {
     number: u64,

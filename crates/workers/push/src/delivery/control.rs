@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use flotilla_client::{ClientError, Offset, PartitionIndex};
 
 use super::Delivery;
-use crate::ledger::{Event, Origin, Source};
-use crate::letters::Ranges;
-use crate::requests::{self, Redriven, Topics};
+use crate::progress::ledger::{Event, Origin, Source};
+use crate::progress::letters::Ranges;
+use crate::requests::prepare::{self as requests, Redriven, Topics};
 
 impl Delivery {
     /// Returns false if the subscription was recreated under the same name. The new one has its own progress.

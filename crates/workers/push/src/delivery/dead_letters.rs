@@ -13,15 +13,15 @@ use flotilla_types::limits::RECORD_BYTES_MAX;
 use tokio::time::sleep;
 
 use super::{Delivery, PAUSE};
-use crate::attempt::{Ended, Verdict};
-use crate::dead_letter;
-use crate::expiry::{expiring, expiring_by_timestamp, needs_mark};
-use crate::lag::Measured;
-use crate::ledger::{Event, MessagePlace, OpenMessage, Origin, Source, SourceProgress};
-use crate::messages::Message;
-use crate::refetches::fetch_again;
-use crate::survey::{Survey, TimestampsOfExpiry};
-use crate::window::Health;
+use crate::backlog::messages::Message;
+use crate::dead_letters::dead_letter;
+use crate::endpoint::recipient::{Ended, Verdict};
+use crate::expiry::marks::{expiring, expiring_by_timestamp, needs_mark};
+use crate::progress::ledger::{Event, MessagePlace, OpenMessage, Origin, Source, SourceProgress};
+use crate::reading::refetches::fetch_again;
+use crate::throttle::window::Health;
+use crate::topic::lag::Measured;
+use crate::topic::survey::{Survey, TimestampsOfExpiry};
 
 /// Number of partitions in a report whose records can be deleted.
 const REPORTED_MAX: usize = 1_000;

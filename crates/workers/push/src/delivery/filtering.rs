@@ -7,8 +7,8 @@ use flotilla_filter::{Facts, Filter};
 use tokio::task::spawn_blocking;
 
 use super::Delivery;
-use crate::ledger::MessagePlace;
-use crate::messages::Message;
+use crate::backlog::messages::Message;
+use crate::progress::ledger::MessagePlace;
 
 /// Messages from this size on, in bytes, are filtered on another thread, because they take long to parse.
 const LARGE_BYTES: usize = 64 << 10;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::Delivery;
-use crate::attempt::{Ended, Verdict};
-use crate::failing::{Failing, Failure};
-use crate::ledger::Event;
+use crate::endpoint::recipient::{Ended, Verdict};
+use crate::progress::failing::{Failing, Failure};
+use crate::progress::ledger::Event;
 
 impl Delivery {
     /// Records whether attempts succeed at all, and decides on a pause.

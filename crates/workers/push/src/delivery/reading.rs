@@ -11,13 +11,13 @@ use tokio::time::Instant;
 
 use super::sorting::Sorting;
 use super::{Delivery, PAUSE, Tools};
-use crate::dead_letter;
-use crate::ledger::{Event, MessagePlace, Origin, Source};
+use crate::backlog::messages::Message;
+use crate::backlog::queue::Group;
+use crate::dead_letters::dead_letter;
 use crate::limits::SUBSCRIPTION_OPEN_MAX;
-use crate::messages::Message;
-use crate::queue::Group;
-use crate::refetches::{Refetched, Refetches, is_gone};
-use crate::survey::Survey;
+use crate::progress::ledger::{Event, MessagePlace, Origin, Source};
+use crate::reading::refetches::{Refetched, Refetches, is_gone};
+use crate::topic::survey::Survey;
 
 /// Read-ahead limits: the lower bound for the number of messages, and the maximum number of bytes.
 const READ_AHEAD_MIN: usize = 256;

@@ -9,9 +9,9 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::{Delivery, PAUSE};
-use crate::ledger::{MessagePlace, Source};
-use crate::queue::Group;
-use crate::refetches::{fetch_again, is_gone};
+use crate::backlog::queue::Group;
+use crate::progress::ledger::{MessagePlace, Source};
+use crate::reading::refetches::{fetch_again, is_gone};
 
 /// Maximum number of partitions that are read concurrently.
 const CONCURRENT_MAX: usize = 16;

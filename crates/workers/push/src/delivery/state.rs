@@ -4,7 +4,7 @@ use flotilla_client::Timestamp;
 use flotilla_client::admin::{DeliveryState, MessagePosition};
 
 use super::Delivery;
-use crate::ledger::{MessagePlace, Origin, Source};
+use crate::progress::ledger::{MessagePlace, Origin, Source};
 use crate::trace::StateQuestion;
 
 impl Delivery {

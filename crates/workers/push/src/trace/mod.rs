@@ -9,10 +9,10 @@
 //! Recording never delays deliveries: if there are too many steps, or the topic cannot be written, steps are counted
 //! instead of stored. The topic keeps them for a day at most.
 
-mod answers;
 mod entry;
 mod log;
 mod recorder;
+mod replies;
 
-pub(crate) use answers::{Answers, StateQuestion};
 pub(crate) use recorder::{Recorder, Recording};
+pub(crate) use replies::{Answers, StateQuestion};

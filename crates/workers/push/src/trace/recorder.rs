@@ -15,7 +15,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use super::entry::{Block, Entry, Recorded};
-use crate::ledger::{MessagePlace, Origin};
+use crate::progress::ledger::{MessagePlace, Origin};
 
 /// How often steps are appended.
 const INTERVAL: Duration = Duration::from_secs(1);

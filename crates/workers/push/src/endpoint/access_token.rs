@@ -10,7 +10,7 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::secret::Secret;
+use crate::endpoint::secret::Secret;
 
 /// Time limit for the issuer to respond.
 const FETCH_LIMIT: Duration = Duration::from_secs(10);

@@ -8,12 +8,14 @@ use minicbor::{Decode, Encode};
 
 use flotilla_worker::{Entry, Incarnation, Progress};
 
-use crate::failing::Failing;
-use crate::ledger::{Event, Ledger, MessagePlace, OpenMessage, Origin, Source, SourceProgress};
-use crate::recovery::CatchUp;
-use crate::redrive_body::{
+use crate::progress::failing::Failing;
+use crate::progress::ledger::{
+    Event, Ledger, MessagePlace, OpenMessage, Origin, Source, SourceProgress,
+};
+use crate::progress::redrive_body::{
     LettersBody, RedriveBody, letters_body, read_letters, read_redrive, redrive_body,
 };
+use crate::throttle::recovery::CatchUp;
 
 #[derive(Encode, Decode)]
 struct SnapshotBody {
@@ -379,8 +381,8 @@ fn read_numbers(offsets: BTreeMap<u32, u64>) -> BTreeMap<PartitionIndex, Offset>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::Redrive;
-    use crate::letters::{Ranges, Selection};
+    use crate::progress::ledger::Redrive;
+    use crate::progress::letters::{Ranges, Selection};
 
     #[test]
     fn entries_are_read_as_they_are_written() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flotilla_client::Timestamp;
 
-use crate::attempt::rfc_3339;
+use crate::endpoint::recipient::rfc_3339;
 
 /// A period without attempts ends after this part of `pause_after_ms`. Rare messages that fail one by one do not show
 /// that the endpoint fails all the time.

@@ -8,7 +8,7 @@ use flotilla_client::{
 };
 use tokio::time::Instant;
 
-use crate::ledger::{Ledger, Origin, SourceProgress};
+use crate::progress::ledger::{Ledger, Origin, SourceProgress};
 
 /// Number of recent samples used to estimate the catch-up time.
 const SAMPLES_MAX: usize = 10;

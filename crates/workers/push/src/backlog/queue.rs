@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
 use flotilla_types::PartitionIndex;
 
-use crate::ledger::{MessagePlace, Origin};
+use crate::progress::ledger::{MessagePlace, Origin};
 
 /// Messages that are delivered in order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -193,7 +193,7 @@ mod tests {
     use flotilla_types::Offset;
 
     use super::*;
-    use crate::ledger::Source;
+    use crate::progress::ledger::Source;
 
     fn place(offset: u64) -> MessagePlace {
         MessagePlace {

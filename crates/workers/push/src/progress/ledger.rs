@@ -14,9 +14,9 @@ use std::ops::Range;
 
 use flotilla_types::{Offset, PartitionIndex, TopicId};
 
-use crate::failing::Failing;
-use crate::letters::{Letters, Ranges, Selections};
-use crate::recovery::CatchUp;
+use crate::progress::failing::Failing;
+use crate::progress::letters::{Letters, Ranges, Selections};
+use crate::throttle::recovery::CatchUp;
 
 /// Maximum number of marks. A mark records the end offsets of the partitions at one point in time.
 pub(crate) const MARKS_MAX: usize = 400;
@@ -342,7 +342,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::letters::Selection;
+    use crate::progress::letters::Selection;
 
     fn place(partition: u32, offset: u64) -> MessagePlace {
         MessagePlace {

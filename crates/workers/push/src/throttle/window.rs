@@ -5,8 +5,8 @@ use std::time::Duration;
 use flotilla_client::Timestamp;
 use tokio::time::Instant;
 
-use crate::ledger::MessagePlace;
-use crate::recovery::{CatchUp, Recovery};
+use crate::progress::ledger::MessagePlace;
+use crate::throttle::recovery::{CatchUp, Recovery};
 
 /// Initial limit of open requests.
 const START: f64 = 8.0;
@@ -249,7 +249,7 @@ mod tests {
     use flotilla_types::{Offset, PartitionIndex};
 
     use super::*;
-    use crate::ledger::{Origin, Source};
+    use crate::progress::ledger::{Origin, Source};
 
     fn message(offset: u64) -> MessagePlace {
         MessagePlace {

@@ -11,12 +11,12 @@ use flotilla_client::{
 };
 use flotilla_net::{OutboundClient, OutboundError, OutboundRequest, OutboundResponse};
 
-use crate::access_token::{AccessTokens, TokenError, TokenSource};
-use crate::cloud_event;
+use crate::endpoint::access_token::{AccessTokens, TokenError, TokenSource};
+use crate::endpoint::cloud_event;
+use crate::endpoint::secret::Secret;
+use crate::endpoint::signature::sign;
 use crate::limits::RESPONSE_EXCERPT_BYTES_MAX;
-use crate::secret::Secret;
-use crate::signature::sign;
-use crate::window::Health;
+use crate::throttle::window::Health;
 
 /// The header of an answer that says what is to become of the message.
 const DISPOSITION: &str = "x-kb-disposition";

@@ -9,7 +9,7 @@ use flotilla_client::{
 };
 use flotilla_config::CleanupPolicy;
 
-use crate::expiry::Kept;
+use crate::expiry::marks::Kept;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Survey {

@@ -10,8 +10,8 @@ use flotilla_client::{
     Timestamp, TopicName,
 };
 
-use crate::attempt::Ended;
-use crate::ledger::OpenMessage;
+use crate::endpoint::recipient::Ended;
+use crate::progress::ledger::OpenMessage;
 
 const PREFIX: &str = "dead-letter-";
 /// Number of refusals until a dead letter loses all details.
@@ -145,8 +145,8 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::attempt::Verdict;
-    use crate::window::Health;
+    use crate::endpoint::recipient::Verdict;
+    use crate::throttle::window::Health;
 
     #[test]
     fn a_redriven_message_is_as_it_was() {

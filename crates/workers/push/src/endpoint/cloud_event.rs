@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 
 use flotilla_client::ConsumerRecord;
 
-use crate::attempt::{message_id, rfc_3339};
+use crate::endpoint::recipient::{message_id, rfc_3339};
 
 const HTTP_PREFIX: &str = "ce-";
 const KAFKA_PREFIX: &str = "ce_";

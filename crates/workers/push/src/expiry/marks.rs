@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use flotilla_client::{Offset, PartitionIndex, Timestamp};
 
-use crate::ledger::{MARKED_OFFSETS_MAX, MARKS_MAX};
-use crate::survey::TimestampsOfExpiry;
+use crate::progress::ledger::{MARKED_OFFSETS_MAX, MARKS_MAX};
+use crate::topic::survey::TimestampsOfExpiry;
 
 /// Messages are saved this long before their retention ends, or a tenth of the retention if that is less.
 const AHEAD_MAX: Duration = Duration::from_secs(60 * 60);

@@ -14,10 +14,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::delivery::accepts;
-use crate::ledger::{Event, Origin, Redrive};
-use crate::letters::{Letters, Ranges, Selection, Selections};
-use crate::refetches::fetch_again;
-use crate::survey::offsets;
+use crate::progress::ledger::{Event, Origin, Redrive};
+use crate::progress::letters::{Letters, Ranges, Selection, Selections};
+use crate::reading::refetches::fetch_again;
+use crate::topic::survey::offsets;
 
 /// Maximum number of ranges in the selection of a redrive and in what it leaves, so that the progress fits into a record.
 const RANGES_MAX: usize = 100_000;

@@ -3,8 +3,8 @@
 use flotilla_types::{Offset, PartitionIndex, TopicId};
 use minicbor::{Decode, Encode};
 
-use crate::ledger::Redrive;
-use crate::letters::{Letters, Ranges, Selection};
+use crate::progress::ledger::Redrive;
+use crate::progress::letters::{Letters, Ranges, Selection};
 
 /// Start and end offsets of ranges.
 type RangesBody = Vec<(u64, u64)>;

@@ -4,7 +4,7 @@ use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::secret::Secret;
+use crate::endpoint::secret::Secret;
 
 /// Prefix of secrets in the Standard Webhooks format.
 const SECRET_PREFIX: &str = "whsec_";

@@ -8,7 +8,7 @@ use flotilla_client::{
     TopicName,
 };
 
-use crate::ledger::{Origin, Source};
+use crate::progress::ledger::{Origin, Source};
 
 const READ_AT_A_TIME: usize = 250;
 

@@ -6,9 +6,9 @@ use flotilla_client::{SubscriptionConfig, SubscriptionSecret};
 use flotilla_net::{NamedPem, OutboundCertificates, OutboundClient, TlsError};
 use flotilla_types::ErrorChain;
 
-use crate::access_token::{AccessTokens, TokenSource};
-use crate::attempt::Recipient;
-use crate::secret::{SecretError, Secrets};
+use crate::endpoint::access_token::{AccessTokens, TokenSource};
+use crate::endpoint::recipient::Recipient;
+use crate::endpoint::secret::{SecretError, Secrets};
 
 /// Reads recipients. Keeps what can be used again while the configuration and the secrets are the same.
 pub(crate) struct Recipients {

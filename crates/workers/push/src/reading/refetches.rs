@@ -11,7 +11,7 @@ use flotilla_client::{
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::ledger::{MessagePlace, Source};
+use crate::progress::ledger::{MessagePlace, Source};
 
 /// Maximum number of partitions that are read concurrently, and of others that are tried at the same time.
 const CONCURRENT_MAX: usize = 4;

@@ -18,7 +18,7 @@ use super::entry::Block;
 use super::log::{History, read};
 use super::recorder::Recorder;
 use crate::delivery::accepts;
-use crate::ledger::{MessagePlace, Origin, Source};
+use crate::progress::ledger::{MessagePlace, Origin, Source};
 
 const QUESTIONS_MAX: usize = 16;
 

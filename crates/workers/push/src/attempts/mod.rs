@@ -1,0 +1,3 @@
+//! Delivery attempts.
+
+pub(crate) mod traced_attempt;

@@ -1,0 +1,3 @@
+//! Dead letters.
+
+pub(crate) mod dead_letter;

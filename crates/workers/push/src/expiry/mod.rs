@@ -1,0 +1,3 @@
+//! Messages that are about to expire.
+
+pub(crate) mod marks;

@@ -1,0 +1,4 @@
+//! Reads messages.
+
+pub(crate) mod reader;
+pub(crate) mod refetches;

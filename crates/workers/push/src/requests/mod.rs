@@ -1,0 +1,3 @@
+//! Requests of operators.
+
+pub(crate) mod prepare;

@@ -1,0 +1,3 @@
+//! Retries.
+
+pub(crate) mod delay;
