@@ -7,21 +7,23 @@ use std::time::Duration;
 use flotilla_client::admin::{
     DeliveryAttempt, SubscriptionAnswer, SubscriptionPhase, SubscriptionState,
 };
-use flotilla_client::{JobOwnership, NodeId, Offset, PartitionIndex, Timestamp};
+use flotilla_client::{
+    ClientError, JobOwnership, NodeId, Offset, PartitionIndex, Timestamp, TopicName,
+};
 use flotilla_types::WorkName;
 use flotilla_worker::Clock;
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 use tokio::time::Instant;
 
-use crate::endpoint::recipient::Ended;
-use crate::progress::ledger::{Ledger, MessagePlace};
-use crate::throttle::window::Window;
-use crate::topic::lag::{Lag, LagHistory};
+use crate::endpoint::Ended;
+use crate::progress::{Ledger, MessagePlace};
+use crate::throttle::Window;
+use crate::topic::{Lag, LagHistory};
 
 /// The state of a job is small. With more ranges, some redriven dead letters still count as waiting.
 const REDRIVEN_RANGES_MAX: usize = 32;
 const ATTEMPTS_KEPT: usize = 20;
-const ANSWERS_KEPT: usize = 8;
+const RESULTS_KEPT: usize = 8;
 const ATTEMPTS: &str = "flotilla_push_attempts_total";
 const DEAD_LETTERS: &str = "flotilla_push_dead_letters_total";
 const EXPIRED: &str = "flotilla_push_expired_messages_total";
@@ -82,7 +84,7 @@ pub(crate) struct Report {
     failure: Option<String>,
     lag: LagHistory,
     last_attempts: VecDeque<DeliveryAttempt>,
-    answers: VecDeque<SubscriptionAnswer>,
+    results: VecDeque<SubscriptionAnswer>,
     delivered: u64,
     refused: u64,
     dead_lettered: u64,
@@ -120,7 +122,8 @@ impl Drop for Gauges {
 impl Report {
     pub(crate) fn new(
         ownership: Arc<JobOwnership>,
-        (node, name): (NodeId, WorkName),
+        node: NodeId,
+        name: WorkName,
         clock: Clock,
     ) -> Self {
         let label = name.to_string();
@@ -143,7 +146,7 @@ impl Report {
             failure: None,
             lag: LagHistory::default(),
             last_attempts: VecDeque::new(),
-            answers: VecDeque::new(),
+            results: VecDeque::new(),
             delivered: 0,
             refused: 0,
             dead_lettered: 0,
@@ -154,8 +157,10 @@ impl Report {
 
     pub(crate) fn note_attempt(
         &mut self,
-        place: &MessagePlace,
-        (attempt, at, duration): (u32, Timestamp, Duration),
+        place: MessagePlace,
+        attempt: u32,
+        at: Timestamp,
+        duration: Duration,
         ended: &Ended,
     ) {
         let class = match ended.status {
@@ -179,13 +184,13 @@ impl Report {
         self.last_attempts.truncate(ATTEMPTS_KEPT);
     }
 
-    pub(crate) fn note_answer(&mut self, answer: SubscriptionAnswer) {
-        self.answers.push_front(answer);
-        self.answers.truncate(ANSWERS_KEPT);
+    pub(crate) fn note_result(&mut self, result: SubscriptionAnswer) {
+        self.results.push_front(result);
+        self.results.truncate(RESULTS_KEPT);
     }
 
-    pub(crate) fn has_answer(&self, request: u64) -> bool {
-        self.answers.iter().any(|answer| answer.request == request)
+    pub(crate) fn has_result(&self, request: u64) -> bool {
+        self.results.iter().any(|result| result.request == request)
     }
 
     pub(crate) fn note_dead_letter(&mut self) {
@@ -225,6 +230,10 @@ impl Report {
         self.failure = Some(failure);
     }
 
+    pub(crate) fn note_unreadable(&mut self, topic: &TopicName, error: &ClientError) {
+        self.note_failure(format!("cannot read {topic}: {error}"));
+    }
+
     pub(crate) fn clear_failure(&mut self) {
         self.failure = None;
     }
@@ -238,9 +247,10 @@ impl Report {
     /// `pause` is present while the subscription is paused, with the reason if it has paused itself.
     pub(crate) fn publish(
         &mut self,
-        (ledger, saved_before): (&Ledger, BTreeMap<PartitionIndex, Offset>),
+        ledger: &Ledger,
+        saved_before: BTreeMap<PartitionIndex, Offset>,
         window: &Window,
-        (waiting, in_flight): (usize, usize),
+        in_flight: usize,
         pause: Option<String>,
     ) {
         let size = u32::try_from(window.size(Instant::now())).unwrap_or(u32::MAX);
@@ -277,7 +287,7 @@ impl Report {
             lag_messages: self.lag.latest.messages,
             lag: self.lag.latest.age,
             caught_up_in: self.lag.caught_up_in(),
-            waiting_for_retry: waiting as u64,
+            waiting_for_retry: ledger.open_count().saturating_sub(in_flight) as u64,
             in_flight: u32::try_from(in_flight).unwrap_or(u32::MAX),
             window: size,
             delivered: self.delivered,
@@ -286,7 +296,7 @@ impl Report {
             last_attempts: self.last_attempts.iter().cloned().collect(),
             redrive: ledger.redriven(),
             held_dead_letters: ledger.held_count(),
-            answers: self.answers.iter().cloned().collect(),
+            answers: self.results.iter().cloned().collect(),
             saved_before,
             redriven: ledger
                 .redriven_letters()

@@ -13,21 +13,24 @@ use flotilla_net::OutboundClient;
 use flotilla_otlp::Tracer;
 use flotilla_secrets::SecretKeys;
 use flotilla_types::WorkName;
-use flotilla_worker::{Assignment, Clock, Incarnation, Journal, JournalPlace, Supervisor, Work};
+use flotilla_worker::{Assignment, Clock, Incarnation, JournalPlace, Supervisor, Work};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::delivery::{Delivery, Tools};
-use crate::endpoint::secret::Secrets;
+use crate::context::Context;
+use crate::delivery::Delivery;
+use crate::endpoint::{Recipients, Secrets};
+use crate::progress::Progress;
 use crate::report::{self, Report};
-use crate::trace::{Answers, Recording};
+use crate::settings::Settings;
+use crate::trace::{Recording, Replies};
 
-/// How long a change of the configuration is waited for at a time.
-const WATCH_LIMIT: Duration = Duration::from_secs(30);
-/// Before a delivery that has failed starts again.
-const PAUSE: Duration = Duration::from_secs(1);
+/// Timeout of one call that waits for a change of the configuration.
+const WATCH_TIMEOUT: Duration = Duration::from_secs(30);
+/// Delay before a failed delivery or watch starts again.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// What push delivery needs of its node.
+/// Everything that push delivery gets from its node.
 #[derive(Clone)]
 pub struct PushConfig {
     pub node: NodeId,
@@ -46,7 +49,7 @@ struct Push {
     recording: Recording,
 }
 
-/// Delivers the messages of the subscriptions that fall to this node, until `stop` is cancelled. The client has to
+/// Delivers the messages of the subscriptions that this node owns, until `stop` is cancelled. The client has to
 /// act for the node.
 pub async fn run(client: Client, config: PushConfig, stop: CancellationToken) {
     report::describe_metrics();
@@ -80,7 +83,7 @@ async fn watch_subscriptions(
     loop {
         match client
             .admin()
-            .watch_subscriptions(version, WATCH_LIMIT, true)
+            .watch_subscriptions(version, WATCH_TIMEOUT, true)
             .await
         {
             Ok(view) if view.version == version => {}
@@ -93,7 +96,7 @@ async fn watch_subscriptions(
             }
             Err(error) => {
                 tracing::debug!(%error, "cannot watch the subscriptions: trying again");
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -114,51 +117,57 @@ impl Push {
         let name = subscription.name.clone();
         let creator =
             Principal::parse(&subscription.creator).unwrap_or_else(|_| Principal::anonymous());
-        let tools = Tools {
+        let context = Context {
             node_client: self.client.clone(),
             client: self.client.on_behalf_of(creator),
             outbound: self.config.outbound.clone(),
             tracer: self.config.tracer.clone(),
             clock: Arc::clone(&self.config.clock),
-            secrets: Secrets {
-                subscription: name.clone(),
-                directory: self.config.secrets_directory.clone(),
-                keys: self.config.secret_keys.clone(),
-            },
+            subscription: name.clone(),
+            topic: subscription.topic.clone(),
             dead_letters: dead_letter_topic(&name),
         };
+        let secrets = Secrets {
+            subscription: name.clone(),
+            directory: self.config.secrets_directory.clone(),
+            keys: self.config.secret_keys.clone(),
+        };
         let owner = assignment.ownership.producer_owner();
-        let progress = JournalPlace {
+        let place = JournalPlace {
             topic: progress_topic(&name),
             partition: PartitionIndex::new(0),
             incarnation: Incarnation(subscription.created_at),
         };
-        let taken_over = Journal::take_over(self.client.clone(), progress, owner).await?;
+        let progress = Progress::take_over(self.client.clone(), place, owner).await?;
         let report = Report::new(
             Arc::clone(&assignment.ownership),
-            (self.config.node, name),
+            self.config.node,
+            name,
             Arc::clone(&self.config.clock),
         );
         let (states, state_questions) = mpsc::channel(1);
         let recorder = self.recording.recorder(subscription.name.clone());
-        let answers = Answers {
+        let replies = Replies {
             ownership: Arc::clone(&assignment.ownership),
-            node_client: tools.node_client.clone(),
-            client: tools.client.clone(),
-            clock: Arc::clone(&tools.clock),
+            node_client: context.node_client.clone(),
+            client: context.client.clone(),
+            clock: Arc::clone(&context.clock),
             recorder: recorder.clone(),
             states,
         };
+        let recipients = Recipients::new(secrets, context.outbound.clone());
+        let settings = Settings::new(subscription, assignment.config.clone(), recipients);
         let delivery = Delivery::new(
-            tools,
-            (subscription, assignment.config.clone()),
-            taken_over,
+            context,
+            settings,
+            progress,
             report,
-            (recorder, state_questions),
+            recorder,
+            state_questions,
         )?;
         tokio::select! {
             delivered = delivery.run(assignment.stop.clone()) => delivered,
-            () = answers.run() => Ok(()),
+            () = replies.run() => Ok(()),
         }
     }
 }
@@ -174,7 +183,7 @@ impl Work for Push {
                 tracing::warn!(%subscription, %error, "delivery starts again");
                 assignment
                     .stop
-                    .run_until_cancelled(tokio::time::sleep(PAUSE))
+                    .run_until_cancelled(tokio::time::sleep(RETRY_DELAY))
                     .await;
             }
         }

@@ -1,3 +1,127 @@
-//! Delivery attempts.
+//! Runs the delivery attempts: one task for each request to the endpoint, at the permitted rate.
 
-pub(crate) mod traced_attempt;
+mod traced_attempt;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_client::Timestamp;
+use flotilla_client::admin::{AttemptOutcome, DeliveryStepKind};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use self::traced_attempt::TracedAttempt;
+use crate::backlog::{Message, Operation};
+use crate::context::Context;
+use crate::endpoint::{Ended, Recipient};
+use crate::throttle::Window;
+use crate::trace::Recorder;
+
+/// Limits on the rate of attempts make up for delays up to this one.
+const DELAY_MADE_UP: Duration = Duration::from_millis(20);
+
+pub(crate) struct Attempts {
+    context: Arc<Context>,
+    recorder: Recorder,
+    tasks: JoinSet<Attempted>,
+    next_start: Instant,
+}
+
+/// An attempt that has ended.
+pub(crate) struct Attempted {
+    pub(crate) operation: Operation,
+    pub(crate) message: Message,
+    /// The number of the attempt, from 1.
+    pub(crate) attempt: u32,
+    pub(crate) started_at: Timestamp,
+    pub(crate) duration: Duration,
+    pub(crate) ended: Ended,
+}
+
+impl Attempts {
+    pub(crate) fn new(context: Arc<Context>, recorder: Recorder) -> Self {
+        Self {
+            context,
+            recorder,
+            tasks: JoinSet::new(),
+            next_start: Instant::now(),
+        }
+    }
+
+    pub(crate) fn in_flight(&self) -> usize {
+        self.tasks.len()
+    }
+
+    /// Earliest start of the next attempt, according to the limits on attempts per second.
+    pub(crate) fn next_start(&self) -> Instant {
+        self.next_start
+    }
+
+    /// Sends a message to the endpoint.
+    pub(crate) fn start(
+        &mut self,
+        operation: Operation,
+        message: Message,
+        attempt: u32,
+        recipient: &Arc<Recipient>,
+        window: &mut Window,
+    ) {
+        let configured = recipient.config.max_per_second.map(f64::from);
+        let rates = configured.into_iter().chain(window.rate_max());
+        self.next_start = self.next_start_after(Instant::now(), rates.reduce(f64::min));
+        window.on_start();
+        let context = &self.context;
+        let (recipient, outbound) = (Arc::clone(recipient), context.outbound.clone());
+        let started_at = context.now();
+        let traced = context.tracer.as_ref().and_then(|tracer| {
+            TracedAttempt::begin(tracer, &message.record, &context.subscription, attempt)
+        });
+        self.tasks.spawn(async move {
+            let started = Instant::now();
+            let record = traced
+                .as_ref()
+                .map_or(&*message.record, |traced| &traced.record);
+            let ended = recipient.deliver(&outbound, record, attempt).await;
+            if let Some(traced) = traced {
+                traced.finish(&ended);
+            }
+            Attempted {
+                operation,
+                message,
+                attempt,
+                started_at,
+                duration: started.elapsed(),
+                ended,
+            }
+        });
+    }
+
+    /// The next attempt that ends, or `None` if none is in flight. Cancel safe.
+    pub(crate) async fn next(&mut self) -> Option<Attempted> {
+        self.tasks.join_next().await?.ok()
+    }
+
+    /// Adds an attempt to the trace of its message.
+    pub(crate) fn record(&self, attempted: &Attempted, outcome: AttemptOutcome) {
+        let kind = DeliveryStepKind::Attempt {
+            number: attempted.attempt,
+            duration: attempted.duration,
+            status: attempted.ended.status,
+            detail: attempted.ended.detail.clone(),
+            outcome,
+        };
+        let (place, record) = (attempted.operation.place(), &attempted.message.record);
+        self.recorder
+            .note(place, record, attempted.started_at, kind);
+    }
+
+    /// When the next attempt can start, if one starts now.
+    fn next_start_after(&self, now: Instant, rate: Option<f64>) -> Instant {
+        let Some(rate) = rate else {
+            return now;
+        };
+        // Short delays are made up for, or else the rate would be lower.
+        let earliest = now.checked_sub(DELAY_MADE_UP).unwrap_or(now);
+        self.next_start.max(earliest) + Duration::from_secs_f64(1.0 / rate)
+    }
+}

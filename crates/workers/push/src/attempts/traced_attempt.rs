@@ -3,7 +3,7 @@
 use flotilla_client::{ConsumerRecord, TraceParent, WorkName};
 use flotilla_otlp::{Operation, Span, Tracer};
 
-use crate::endpoint::recipient::{Ended, Verdict};
+use crate::endpoint::{Ended, Verdict};
 
 pub(crate) struct TracedAttempt {
     /// Its `traceparent` makes the spans of the endpoint children of the attempt.

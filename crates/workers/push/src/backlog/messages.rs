@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flotilla_client::ConsumerRecord;
 
-use crate::progress::ledger::MessagePlace;
+use crate::progress::MessagePlace;
 
 /// Size limit of the cache for messages that wait for a retry. Messages beyond it are read again from the topic
 /// when they are due.

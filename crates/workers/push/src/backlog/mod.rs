@@ -1,4 +1,205 @@
-//! The open messages of a subscription.
+//! The open messages of a subscription: those that are read but not finished.
+//!
+//! An open message is scheduled in the queue, waits behind another one of its group, waits to be read again, or is busy
+//! with an [`Operation`]. The backlog has no tasks, and only its [`Progress`] survives a takeover.
 
-pub(crate) mod messages;
-pub(crate) mod queue;
+mod messages;
+mod queue;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flotilla_client::Offset;
+
+pub(crate) use self::messages::Message;
+use self::messages::Messages;
+pub(crate) use self::queue::Group;
+use self::queue::Queue;
+use crate::progress::{Event, Ledger, MessagePlace, Progress, Source};
+
+pub(crate) struct Backlog {
+    progress: Progress,
+    queue: Queue,
+    messages: Messages,
+    /// The number of the current operation of each busy message.
+    busy: BTreeMap<MessagePlace, u64>,
+    operation_count: u64,
+    /// Large messages that the filter has selected, and that are not attempted yet.
+    selected: BTreeSet<MessagePlace>,
+}
+
+/// A message is being filtered, sent to the endpoint, or written to the dead-letter topic. The outcome is ignored if the
+/// operation is superseded, for example by a rewind.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Operation {
+    place: MessagePlace,
+    number: u64,
+}
+
+impl Operation {
+    pub(crate) fn place(self) -> MessagePlace {
+        self.place
+    }
+}
+
+impl Backlog {
+    pub(crate) fn new(progress: Progress) -> Self {
+        Self {
+            progress,
+            queue: Queue::default(),
+            messages: Messages::default(),
+            busy: BTreeMap::new(),
+            operation_count: 0,
+            selected: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn ledger(&self) -> &Ledger {
+        self.progress.ledger()
+    }
+
+    pub(crate) fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
+    pub(crate) fn progress_mut(&mut self) -> &mut Progress {
+        &mut self.progress
+    }
+
+    pub(crate) fn queue(&self) -> &Queue {
+        &self.queue
+    }
+
+    /// Queues and caches a message that was just read.
+    pub(crate) fn add(&mut self, place: MessagePlace, group: Option<Group>, message: Message) {
+        if self.queue.insert(place, group, 0) {
+            self.messages.insert(place, message);
+        } else {
+            self.messages.insert_waiting(place, message);
+        }
+    }
+
+    /// Queues a message that is open in the ledger.
+    pub(crate) fn enqueue(&mut self, place: MessagePlace, group: Option<Group>, due_ms: i64) {
+        self.queue.insert(place, group, due_ms);
+    }
+
+    pub(crate) fn clear_queue(&mut self) {
+        self.queue.clear();
+    }
+
+    /// Limits the queue to the rate of the current redrive.
+    pub(crate) fn apply_redrive_rate(&mut self) {
+        let redrive = self.progress.ledger().redrive.as_ref();
+        self.queue
+            .limit_letters(redrive.and_then(|redrive| redrive.rate));
+    }
+
+    /// Takes the next message that is due. It blocks its group until it is finished.
+    pub(crate) fn take_due(&mut self, now_ms: i64) -> Option<MessagePlace> {
+        self.queue.take_due(now_ms)
+    }
+
+    /// Schedules a message again that was taken.
+    pub(crate) fn reschedule(&mut self, place: MessagePlace, due_ms: i64) {
+        self.queue.retry(place, due_ms);
+    }
+
+    /// Removes a message from the queue that is no longer open in the ledger.
+    pub(crate) fn dequeue(&mut self, place: MessagePlace) {
+        self.queue.finish(place);
+    }
+
+    /// Marks a message as done: delivered, dropped or dead-lettered.
+    pub(crate) fn finish(&mut self, place: MessagePlace) {
+        self.progress.change(Event::Done(place));
+        self.remove(place);
+    }
+
+    /// Discards the state of the open messages from `offset` on, because they will be read again. Returns them.
+    pub(crate) fn forget_from(&mut self, source: Source, offset: Offset) -> Vec<MessagePlace> {
+        let progress = self.ledger().progress(source).into_iter();
+        let open = progress.flat_map(|progress| progress.open.range(offset..));
+        let places: Vec<_> = open
+            .map(|(offset, _)| MessagePlace {
+                source,
+                offset: *offset,
+            })
+            .collect();
+        // In reverse order, so that no later message of a group is scheduled in between.
+        for place in places.iter().rev() {
+            self.remove(*place);
+            self.selected.remove(place);
+        }
+        places
+    }
+
+    /// Returns `None` if the message is not in the cache.
+    pub(crate) fn message(&self, place: MessagePlace) -> Option<&Message> {
+        self.messages.get(place)
+    }
+
+    /// Caches and schedules a due message that was read again.
+    pub(crate) fn restore_due(&mut self, place: MessagePlace, message: Message) {
+        self.messages.insert(place, message);
+        self.queue.retry(place, 0);
+    }
+
+    /// Caches a message that is not due yet, unless the cache is full.
+    pub(crate) fn restore_waiting(&mut self, place: MessagePlace, message: Message) {
+        self.messages.insert_waiting(place, message);
+    }
+
+    /// Removes a waiting message from the cache if the cache is full.
+    pub(crate) fn evict_if_full(&mut self, place: MessagePlace) {
+        self.messages.wait(place);
+    }
+
+    pub(crate) fn cached_bytes(&self) -> usize {
+        self.messages.bytes()
+    }
+
+    /// Marks a message as busy.
+    pub(crate) fn begin(&mut self, place: MessagePlace) -> Operation {
+        self.operation_count += 1;
+        let number = self.operation_count;
+        self.busy.insert(place, number);
+        Operation { place, number }
+    }
+
+    /// Ends an operation. Returns false if it was superseded and its outcome must be ignored.
+    pub(crate) fn end(&mut self, operation: Operation) -> bool {
+        let is_current = self.is_current(operation);
+        if is_current {
+            self.busy.remove(&operation.place);
+        }
+        is_current
+    }
+
+    pub(crate) fn is_current(&self, operation: Operation) -> bool {
+        self.busy.get(&operation.place) == Some(&operation.number)
+    }
+
+    pub(crate) fn is_busy(&self, place: MessagePlace) -> bool {
+        self.busy.contains_key(&place)
+    }
+
+    /// Records that the filter selects a large message, so that it is not evaluated again for the next attempt.
+    pub(crate) fn note_selected(&mut self, place: MessagePlace) {
+        self.selected.insert(place);
+    }
+
+    /// Returns whether the message was noted as selected, and removes the note.
+    pub(crate) fn take_selected(&mut self, place: MessagePlace) -> bool {
+        self.selected.remove(&place)
+    }
+
+    pub(crate) fn clear_selected(&mut self) {
+        self.selected.clear();
+    }
+
+    fn remove(&mut self, place: MessagePlace) {
+        self.queue.finish(place);
+        self.messages.remove(place);
+        self.busy.remove(&place);
+    }
+}

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
 use flotilla_types::PartitionIndex;
 
-use crate::progress::ledger::{MessagePlace, Origin};
+use crate::progress::{MessagePlace, Origin};
 
 /// Messages that are delivered in order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -36,7 +36,7 @@ struct Pace {
     next_us: i64,
 }
 
-/// What was missed for a longer time than this is not made up for by a higher rate.
+/// A higher rate makes up for delays up to this one, in microseconds.
 const MADE_UP_US: i64 = 100_000;
 
 impl Pace {
@@ -193,7 +193,7 @@ mod tests {
     use flotilla_types::Offset;
 
     use super::*;
-    use crate::progress::ledger::Source;
+    use crate::progress::Source;
 
     fn place(offset: u64) -> MessagePlace {
         MessagePlace {
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn without_an_order_a_retry_holds_up_no_other_message() {
+    fn unordered_retry_does_not_block_other_messages() {
         let mut queue = Queue::default();
         assert!((0..3).all(|offset| queue.insert(place(offset), None, 0)));
         assert_eq!(queue.take_due(1), Some(place(0)));

@@ -10,21 +10,21 @@ use flotilla_client::{
     Timestamp, TopicName,
 };
 
-use crate::endpoint::recipient::Ended;
-use crate::progress::ledger::OpenMessage;
+use crate::endpoint::Ended;
+use crate::progress::OpenMessage;
 
 const PREFIX: &str = "dead-letter-";
 /// Number of refusals until a dead letter loses all details.
 const DETAILS_KEPT: u32 = 2;
 const STATUS: &str = "dead-letter-status";
-const ANSWER: &str = "dead-letter-answer";
+const RESPONSE: &str = "dead-letter-answer";
 const FIRST_ATTEMPT_MS: &str = "dead-letter-first-attempt-ms";
 const LAST_ATTEMPT_MS: &str = "dead-letter-last-attempt-ms";
 const REDRIVES: &str = "dead-letter-redrives";
 
 /// The first of the added headers. `true` if the original message has no message id. The dead letter has one of its own.
 const NO_ID: &str = "dead-letter-without-message-id";
-/// What a dead letter needs to be delivered again.
+/// The headers that a redrive needs.
 const NECESSARY: [&str; 7] = [
     TOPIC,
     PARTITION,
@@ -38,7 +38,8 @@ const NECESSARY: [&str; 7] = [
 /// Creates the record for the dead-letter topic: the original message and the details of the failure.
 pub(crate) fn write(
     topic: &TopicName,
-    (record, redrives): (&ConsumerRecord, u32),
+    record: &ConsumerRecord,
+    redrives: u32,
     message: OpenMessage,
     ended: &Ended,
     now: Timestamp,
@@ -61,7 +62,7 @@ pub(crate) fn write(
                 .map_or_else(String::new, |status| status.to_string()),
         ),
         (
-            ANSWER,
+            RESPONSE,
             ended
                 .status
                 .map_or_else(String::new, |_| ended.detail.clone()),
@@ -145,11 +146,10 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::endpoint::recipient::Verdict;
-    use crate::throttle::window::Health;
+    use crate::endpoint::{Health, Verdict};
 
     #[test]
-    fn a_redriven_message_is_as_it_was() {
+    fn redrive_restores_the_original_message() {
         let message = ConsumerRecord {
             topic: TopicName::parse("orders").unwrap(),
             partition: PartitionIndex::new(3),
@@ -174,7 +174,8 @@ mod tests {
         let topic = TopicName::parse("billing_errors").unwrap();
         let letter = write(
             &topic,
-            (&message, 0),
+            &message,
+            0,
             OpenMessage::default(),
             &ended,
             Timestamp::from_millis(9),

@@ -1,3 +1,174 @@
-//! Dead letters.
+//! Writes messages to the dead-letter topic: those that the endpoint has rejected permanently, and those that are
+//! about to expire.
 
 pub(crate) mod dead_letter;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_client::admin::DeliveryStepKind;
+use flotilla_client::{Client, ClientError, ErrorCode, Publication, Published, TopicName};
+use flotilla_types::limits::RECORD_BYTES_MAX;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use crate::backlog::{Backlog, Message, Operation};
+use crate::context::Context;
+use crate::endpoint::Ended;
+use crate::progress::OpenMessage;
+use crate::report::Report;
+use crate::trace::Recorder;
+
+/// Expiring messages are not read while more dead letters than this are being written.
+const LETTERS_MAX: usize = 100;
+/// Delay before a dead letter is written again after a failure.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+pub(crate) struct DeadLetters {
+    context: Arc<Context>,
+    recorder: Recorder,
+    tasks: JoinSet<Written>,
+}
+
+/// The result of one write.
+pub(crate) struct Written {
+    letter: Letter,
+    stored: Result<Option<Published>, ClientError>,
+}
+
+/// A dead letter that is being written.
+struct Letter {
+    operation: Operation,
+    publication: Publication,
+    message: Message,
+    reason: String,
+    /// How often the topic has refused it.
+    refusals: u32,
+}
+
+impl DeadLetters {
+    pub(crate) fn new(context: Arc<Context>, recorder: Recorder) -> Self {
+        Self {
+            context,
+            recorder,
+            tasks: JoinSet::new(),
+        }
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.tasks.is_empty()
+    }
+
+    /// Whether so many dead letters are being written that expiring messages have to wait.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.tasks.len() > LETTERS_MAX
+    }
+
+    /// Writes a dead letter. The message is done only after the dead letter is stored.
+    pub(crate) fn write(
+        &mut self,
+        operation: Operation,
+        open: OpenMessage,
+        message: &Message,
+        ended: &Ended,
+    ) {
+        let (topic, now) = (&self.context.dead_letters, self.context.now());
+        let (place, record) = (operation.place(), &message.record);
+        let letter = dead_letter::write(topic, record, message.redrives, open, ended, now);
+        // The id prevents a duplicate dead letter if a successor repeats the last attempt.
+        let id = format!(
+            "{:?}/{}/{}/{}/{}",
+            place.source.origin,
+            place.source.partition,
+            place.offset,
+            record.timestamp.as_millis(),
+            open.first_attempt_ms
+        );
+        let letter = Letter {
+            operation,
+            publication: Publication::new(letter).message_id(&id),
+            message: message.clone(),
+            reason: ended.reason(),
+            refusals: 0,
+        };
+        let client = self.context.node_client.clone();
+        self.tasks.spawn(send(client, letter));
+    }
+
+    /// The next result, or `None` if nothing is being written. Cancel safe.
+    pub(crate) async fn next(&mut self) -> Option<Written> {
+        self.tasks.join_next().await?.ok()
+    }
+
+    /// Returns the operation if its dead letter is stored. Otherwise writes it again, unless it was superseded.
+    pub(crate) fn on_written(
+        &mut self,
+        written: Written,
+        backlog: &Backlog,
+        report: &mut Report,
+    ) -> Option<Operation> {
+        let Written { letter, stored } = written;
+        let operation = letter.operation;
+        match stored {
+            Ok(stored) => {
+                report.note_dead_letter();
+                if let Some(stored) = stored {
+                    self.record(letter, &stored);
+                }
+                Some(operation)
+            }
+            Err(_) if !backlog.is_current(operation) => None,
+            Err(error) => {
+                let topic = &self.context.dead_letters;
+                report.note_failure(format!("cannot write to {topic}: {error}"));
+                self.write_again(letter, error.code());
+                None
+            }
+        }
+    }
+
+    fn write_again(&mut self, mut letter: Letter, code: ErrorCode) {
+        // A shorter record does not help if the schema of the topic refuses it.
+        let is_refused = code.concerns_a_record() && code != ErrorCode::RecordInvalid;
+        if is_refused {
+            letter.refusals += 1;
+            dead_letter::shorten(&mut letter.publication, letter.refusals);
+        }
+        let raises_limit = is_refused && letter.refusals == 1;
+        let client = self.context.node_client.clone();
+        let topic = self.context.dead_letters.clone();
+        self.tasks.spawn(async move {
+            if raises_limit {
+                raise_limit(&client, &topic).await;
+            }
+            sleep(RETRY_DELAY).await;
+            send(client, letter).await
+        });
+    }
+
+    /// Adds a dead letter to the trace of its message.
+    fn record(&self, letter: Letter, stored: &Published) {
+        let kind = DeliveryStepKind::DeadLetter {
+            partition: stored.partition,
+            offset: stored.offset,
+            reason: letter.reason,
+        };
+        let (place, record) = (letter.operation.place(), &letter.message.record);
+        self.recorder.note(place, record, self.context.now(), kind);
+    }
+}
+
+/// The limit of the source may have been raised since the dead-letter topic was created.
+async fn raise_limit(client: &Client, topic: &TopicName) {
+    let set = [("max_record_bytes".to_owned(), RECORD_BYTES_MAX.to_string())];
+    let admin = client.admin();
+    if let Err(error) = admin.alter_topic(topic, set.into(), Vec::new()).await {
+        tracing::warn!(%topic, %error, "cannot raise the size limit of a dead-letter topic");
+    }
+}
+
+async fn send(client: Client, letter: Letter) -> Written {
+    let published = client.publish(vec![letter.publication.clone()]).await.pop();
+    let stored = published.transpose();
+    Written { letter, stored }
+}

@@ -1,170 +1,186 @@
-//! Applies configuration changes, rewinds and redrives.
+//! Applies changes from outside: of the configuration and the topics, and by requests of operators. Reports the status.
 
-use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 
-use flotilla_client::{ClientError, Offset, PartitionIndex};
+use flotilla_client::{ClientError, TopicId};
+use tokio::time::Instant;
 
-use super::Delivery;
-use crate::progress::ledger::{Event, Origin, Source};
-use crate::progress::letters::Ranges;
-use crate::requests::prepare::{self as requests, Redriven, Topics};
+use super::{Delivery, Exit};
+use crate::progress::{Event, Origin};
+use crate::requests::QueryResult;
+use crate::topic::{Measured, Survey};
+use crate::{expiry, pausing, throttle};
 
 impl Delivery {
-    /// Returns false if the subscription was recreated under the same name. The new one has its own progress.
-    pub(super) fn on_configured(&mut self) -> bool {
-        let subscription = self.config.borrow_and_update().clone();
-        if subscription.created_at != self.subscription.created_at {
-            return false;
-        }
-        let is_other_order = subscription.config.ordering != self.subscription.config.ordering;
-        self.window.set_max(subscription.config.max_in_flight);
-        self.subscription = subscription;
+    pub(super) fn on_tick(&mut self) {
+        // Secret files may have changed.
+        self.load_settings();
         self.settle_pause();
-        self.read_config();
-        self.take_requests();
-        self.answer_requests();
-        if is_other_order && self.surveyed.is_some() {
-            self.resume();
-        }
-        true
-    }
-
-    /// Starts new requests, and removes completed ones from the list.
-    pub(super) fn take_requests(&mut self) {
-        let running = self.ledger.redrive.as_ref().map(|redrive| redrive.number);
-        let is_idle = running.is_none() && self.preparing.is_empty() && self.surveyed.is_some();
-        let requests = self.subscription.requests.iter();
-        let mut carried_out = None;
-        for (number, request) in requests.filter(|(_, request)| !request.only_asks()) {
-            if *number > self.ledger.last_request {
-                if is_idle {
-                    let (number, request) = (*number, request.clone());
-                    let (topics, redriven) = (self.topics(), self.redriven());
-                    self.preparing
-                        .spawn(requests::prepare(topics, (number, request), redriven));
-                }
-                break;
-            }
-            if running != Some(*number) && self.journal.saved() >= self.completed {
-                carried_out = carried_out.or(Some(*number));
-            }
-        }
-        if let Some(number) = carried_out {
-            self.remove_request(number);
-        }
-    }
-
-    /// Removes a request from the list in the metadata, unless another change is in progress. Then it is removed later.
-    pub(super) fn remove_request(&mut self, number: u64) {
-        if !self.metadata_changes.is_empty() {
-            return;
-        }
-        let (client, name) = (
-            self.tools.node_client.clone(),
-            self.subscription.name.clone(),
+        throttle::save(
+            &self.window,
+            self.backlog.progress_mut(),
+            self.context.now(),
         );
-        self.metadata_changes.spawn(async move {
-            let admin = client.admin();
-            let finished = admin.finish_subscription_request(&name, number).await;
-            if let Err(error) = finished {
-                tracing::debug!(subscription = %name, number, %error, "the request stays listed for now");
-            }
-        });
-    }
-
-    pub(super) fn topics(&self) -> Topics {
-        Topics {
-            client: self.tools.node_client.clone(),
-            source: self.subscription.topic.clone(),
-            dead_letters: self.tools.dead_letters.clone(),
+        self.reading.finish_redrive(&mut self.backlog);
+        self.advance_requests();
+        self.advance_queries();
+        self.reading.read_keys(self.backlog.ledger(), &self.lag);
+        self.reading.read_all(&mut self.backlog);
+        if self.surveyor.is_idle() {
+            let survey = self.surveyor.latest();
+            let expiring =
+                survey.and_then(|survey| self.expiry.timestamps(survey, &self.backlog, &self.lag));
+            self.surveyor.start(self.backlog.ledger(), expiring);
         }
-    }
-
-    /// The progress of earlier redrives.
-    pub(super) fn redriven(&self) -> Redriven {
-        Redriven {
-            topic: self.ledger.topics.get(&Origin::DeadLetters).copied(),
-            letters: self.ledger.letters.clone(),
+        if self.surveyor.latest().is_some() {
+            self.lag.start(self.backlog.ledger());
         }
+        if let Some(failure) = self.backlog.progress().failure() {
+            self.report.note_failure(failure.to_owned());
+        }
+        self.publish_state();
     }
 
-    pub(super) fn on_prepared(&mut self, event: Result<Event, ClientError>) {
-        match event {
+    pub(super) fn on_configured(&mut self) -> ControlFlow<Exit> {
+        let ordering = self.settings.subscription().config.ordering;
+        if !self.settings.update() {
+            return ControlFlow::Break(Exit::Recreated);
+        }
+        let config = &self.settings.subscription().config;
+        let is_other_order = config.ordering != ordering;
+        self.window.set_max(config.max_in_flight);
+        self.settle_pause();
+        self.load_settings();
+        self.advance_requests();
+        self.advance_queries();
+        if is_other_order && self.surveyor.latest().is_some() {
+            self.reading.rebuild_queue(&mut self.backlog, &self.lag);
+        }
+        ControlFlow::Continue(())
+    }
+
+    pub(super) fn load_settings(&mut self) {
+        let has_new_filter = self.settings.load(&mut self.report);
+        if has_new_filter {
+            self.backlog.clear_selected();
+            self.window.forget_filtered();
+        }
+        self.reading.configure(self.settings.config());
+    }
+
+    pub(super) fn on_saved(&mut self) {
+        self.reading.finish_redrive(&mut self.backlog);
+        self.advance_requests();
+    }
+
+    pub(super) fn on_request(&mut self, prepared: Result<Event, ClientError>) {
+        match prepared {
             Ok(Event::Rewind {
                 number,
                 origin,
                 offsets,
-            }) => {
-                let partitions: Vec<_> = offsets.keys().copied().collect();
-                for partition in partitions {
-                    self.reader.stop(Source { origin, partition });
-                }
-                self.rewind(number, origin, offsets);
-            }
-            Ok(event) => self.change(event),
+            }) => self
+                .reading
+                .rewind(number, origin, offsets, &mut self.backlog),
+            Ok(event) => self.backlog.progress_mut().change(event),
             Err(error) => {
                 self.report
                     .note_failure(format!("cannot carry out a request: {error}"));
             }
         }
-        self.read_all();
+        self.reading.read_all(&mut self.backlog);
     }
 
-    /// Moves back to these offsets. Ignores offsets that have not been reached yet.
-    pub(super) fn rewind(
-        &mut self,
-        number: u64,
-        origin: Origin,
-        mut offsets: BTreeMap<PartitionIndex, Offset>,
-    ) {
-        offsets.retain(|partition, offset| {
-            let partition = *partition;
-            *offset < self.ledger.next(Source { origin, partition })
-        });
-        for (partition, offset) in &offsets {
-            let partition = *partition;
-            self.forget_from(Source { origin, partition }, *offset);
-        }
-        self.change(Event::Rewind {
-            number,
-            origin,
-            offsets,
-        });
-    }
-
-    /// The dead letters of a partition that the redrive delivers.
-    pub(super) fn redriven_offsets(&self, partition: PartitionIndex) -> Option<&Ranges> {
-        self.ledger.redrive.as_ref()?.offsets(partition)
-    }
-
-    /// Whether the redrive delivers a dead letter that was read.
-    pub(super) fn is_redriven(&mut self, source: Source, offset: Offset) -> bool {
-        let offsets = self.redriven_offsets(source.partition);
-        let end = offsets.and_then(Ranges::end).unwrap_or(Offset::new(0));
-        let is_redriven = offsets.is_some_and(|offsets| offsets.contains(offset));
-        if offset.advance(1) >= end {
-            self.reader.stop(source);
-            self.skip_to(source, offset.min(end));
-        }
-        is_redriven
-    }
-
-    /// Skips dead letters before `start`, which are past their retention.
-    pub(super) fn pass_expired_letters(&mut self, partition: PartitionIndex, start: Offset) {
-        let origin = Origin::DeadLetters;
-        let source = Source { origin, partition };
-        let (offsets, next) = (self.redriven_offsets(partition), self.ledger.next(source));
-        if offsets.is_some_and(|offsets| offsets.count_in(next..start) > 0) {
-            self.reader.stop(source);
-            self.skip_to(source, start);
+    pub(super) fn on_query(&mut self, result: QueryResult) {
+        if self.queries.on_result(result, &mut self.report) {
+            self.publish_state();
+            self.advance_queries();
         }
     }
 
-    pub(super) fn finish_redrive(&mut self) {
-        let is_done = |(done, total)| done == total;
-        if self.ledger.redriven().is_some_and(is_done) {
-            self.reader.stop_all(Origin::DeadLetters);
-            self.change(Event::EndRedrive);
+    /// Applies changes of the topics. The first call also queues the open messages of the previous owner.
+    pub(super) fn on_surveyed(&mut self, surveyed: Result<Survey, ClientError>) {
+        let survey = match surveyed {
+            Ok(survey) => survey,
+            Err(error) => return self.report.note_unreadable(&self.context.topic, &error),
+        };
+        if self.backlog.progress().failure().is_none() {
+            self.report.clear_failure();
         }
+        let mut is_recreated = self.follow(Origin::Topic, survey.topic);
+        if let Some(dead_letters) = &survey.dead_letters {
+            is_recreated |= self.follow(Origin::DeadLetters, dead_letters.topic);
+            for (partition, start) in &dead_letters.starts {
+                self.reading.skip_expired_letters(
+                    *partition,
+                    *start,
+                    &mut self.backlog,
+                    &self.report,
+                );
+            }
+            self.reading.finish_redrive(&mut self.backlog);
+        }
+        if self.surveyor.latest().is_none() || is_recreated {
+            self.reading.rebuild_queue(&mut self.backlog, &self.lag);
+        }
+        self.reading.note_survey(&survey);
+        self.surveyor.keep(survey);
+        self.reading.read_all(&mut self.backlog);
+    }
+
+    pub(super) fn on_measured(&mut self, measured: &Measured) {
+        let now = Instant::now();
+        let arrived = self.lag.note(measured);
+        if let Some(survey) = self.surveyor.latest() {
+            expiry::mark(survey, measured, &self.lag, self.backlog.progress_mut());
+        }
+        self.window.note_lag(measured.lag.messages, arrived, now);
+        self.report.note_lag(measured.lag, now);
+        self.read_expiring();
+    }
+
+    /// Returns whether the topic was created again.
+    fn follow(&mut self, origin: Origin, topic: TopicId) -> bool {
+        let start_offsets = &self.settings.subscription().start_offsets;
+        let is_recreated = self
+            .reading
+            .follow(origin, topic, start_offsets, &mut self.backlog);
+        if is_recreated {
+            // Pending results belong to the earlier topic.
+            self.expiry.abort();
+            if origin == Origin::Topic {
+                self.lag.forget_offsets();
+            }
+        }
+        is_recreated
+    }
+
+    fn settle_pause(&mut self) {
+        let (subscription, progress) = (self.settings.subscription(), self.backlog.progress_mut());
+        pausing::settle(subscription, progress, &mut self.metadata);
+    }
+
+    fn advance_requests(&mut self) {
+        let (subscription, progress) = (self.settings.subscription(), self.backlog.progress());
+        let is_topic_known = self.surveyor.latest().is_some();
+        self.requests
+            .advance(subscription, is_topic_known, progress, &mut self.metadata);
+    }
+
+    fn advance_queries(&mut self) {
+        let ledger = self.backlog.ledger();
+        self.queries
+            .advance(&self.settings, ledger, &self.report, &mut self.metadata);
+    }
+
+    fn publish_state(&mut self) {
+        let (ledger, name) = (self.backlog.ledger(), self.context.subscription.as_str());
+        let pause = self
+            .is_paused()
+            .then(|| ledger.pause_detail(name).unwrap_or_default());
+        let saved_before = expiry::saved_before(self.surveyor.latest(), ledger);
+        let in_flight = self.attempts.in_flight();
+        self.report
+            .publish(ledger, saved_before, &self.window, in_flight, pause);
     }
 }

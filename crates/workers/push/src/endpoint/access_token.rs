@@ -10,15 +10,15 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::endpoint::secret::Secret;
+use super::secret::Secret;
 
-/// Time limit for the issuer to respond.
-const FETCH_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for the response of the issuer.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Lifetime of a token for which the issuer names none.
 const LIFETIME_DEFAULT: Duration = Duration::from_secs(300);
 const LIFETIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// What an issuer needs to know.
+/// The parameters of a token request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TokenSource {
     pub(crate) url: String,
@@ -128,17 +128,17 @@ impl TokenSource {
                 text("accept", "application/json".to_owned()),
             ],
             body: self.form().into(),
-            time_limit: FETCH_LIMIT,
+            time_limit: FETCH_TIMEOUT,
         };
-        let answer = client
+        let response = client
             .post(request)
             .await
             .map_err(|source| error(source.to_string()))?;
-        let members = serde_json::from_slice::<Value>(&answer.body).unwrap_or_default();
+        let members = serde_json::from_slice::<Value>(&response.body).unwrap_or_default();
         let text = |name: &str| members.get(name).and_then(Value::as_str);
-        if answer.status != 200 {
+        if response.status != 200 {
             let code = text("error").map_or_else(String::new, |code| format!(" ({code:?})"));
-            let status = answer.status;
+            let status = response.status;
             return Err(error(format!("it answered with status {status}{code}")));
         }
         let access_token = text("access_token")

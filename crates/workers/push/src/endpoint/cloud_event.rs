@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 
 use flotilla_client::ConsumerRecord;
 
-use crate::endpoint::recipient::{message_id, rfc_3339};
+use super::attributes::{message_id, rfc_3339};
 
 const HTTP_PREFIX: &str = "ce-";
 const KAFKA_PREFIX: &str = "ce_";
@@ -73,7 +73,7 @@ fn encode(value: &[u8]) -> Vec<u8> {
     for byte in String::from_utf8_lossy(value).bytes() {
         match byte {
             b'%' | b'"' | ..=b' ' | 0x7f.. => {
-                write!(encoded, "%{byte:02X}").expect("invariant: writing to a text cannot fail");
+                write!(encoded, "%{byte:02X}").expect("invariant: writing to a string cannot fail");
             }
             _ => encoded.push(char::from(byte)),
         }

@@ -1,8 +1,16 @@
-//! Requests to the endpoint of a subscription.
+//! The HTTP request to the endpoint of a subscription: its headers and credentials, and the meaning of the response.
 
-pub(crate) mod access_token;
-pub(crate) mod cloud_event;
-pub(crate) mod recipient;
-pub(crate) mod recipients;
-pub(crate) mod secret;
-pub(crate) mod signature;
+mod access_token;
+mod attributes;
+mod cloud_event;
+mod outcome;
+mod recipient;
+mod recipients;
+mod secret;
+mod signature;
+
+pub(crate) use self::attributes::rfc_3339;
+pub(crate) use self::outcome::{Ended, Health, Verdict};
+pub(crate) use self::recipient::Recipient;
+pub(crate) use self::recipients::Recipients;
+pub(crate) use self::secret::Secrets;

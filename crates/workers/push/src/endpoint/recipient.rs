@@ -1,4 +1,4 @@
-//! One request to the endpoint, and what its answer means.
+//! One request to the endpoint, and the meaning of its response.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +11,15 @@ use flotilla_client::{
 };
 use flotilla_net::{OutboundClient, OutboundError, OutboundRequest, OutboundResponse};
 
-use crate::endpoint::access_token::{AccessTokens, TokenError, TokenSource};
-use crate::endpoint::cloud_event;
-use crate::endpoint::secret::Secret;
-use crate::endpoint::signature::sign;
+use super::access_token::{AccessTokens, TokenError, TokenSource};
+use super::attributes::{message_id, place_of, rfc_3339};
+use super::cloud_event;
+use super::outcome::{Ended, Health, Verdict};
+use super::secret::Secret;
+use super::signature::sign;
 use crate::limits::RESPONSE_EXCERPT_BYTES_MAX;
-use crate::throttle::window::Health;
 
-/// The header of an answer that says what is to become of the message.
+/// The response header that says what happens to the message next.
 const DISPOSITION: &str = "x-kb-disposition";
 /// The header that marks a test message.
 const TEST: &str = "x-kb-test";
@@ -37,10 +38,10 @@ const RESERVED: [&str; 10] = [
 ];
 /// Part of the messages about connections that could not be opened.
 const NOT_CONNECTED: &str = "(Connect)";
-/// The longest pause that an endpoint can ask for.
+/// The longest delay that an endpoint can ask for.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// What belongs to every request of a subscription.
+/// The settings and credentials for all requests of a subscription.
 #[derive(Clone)]
 pub(crate) struct Recipient {
     pub(crate) config: SubscriptionConfig,
@@ -52,9 +53,9 @@ pub(crate) struct Recipient {
     pub(crate) client: Option<OutboundClient>,
 }
 
-/// Why a message is sent.
+/// The facts of one attempt that its headers contain.
 #[derive(Clone, Copy, Debug)]
-struct Occasion {
+struct AttemptInfo {
     attempt: u32,
     now: DateTime<Utc>,
     is_test: bool,
@@ -69,39 +70,6 @@ enum PostError {
     Endpoint(#[from] OutboundError),
 }
 
-/// How an attempt ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Ended {
-    pub(crate) verdict: Verdict,
-    pub(crate) health: Health,
-    /// `None` if there was no answer.
-    pub(crate) status: Option<u16>,
-    /// Why it failed, or the beginning of the answer.
-    pub(crate) detail: String,
-}
-
-/// What is to become of the message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    /// Delivered, or not wanted.
-    Done,
-    /// After this pause at the earliest, if the endpoint has asked for one.
-    Retry {
-        after: Option<Duration>,
-    },
-    DeadLetter,
-}
-
-impl Ended {
-    /// Why the attempt failed, in one sentence.
-    pub(crate) fn reason(&self) -> String {
-        match self.status {
-            Some(status) => format!("the endpoint answered {status}"),
-            None => self.detail.clone(),
-        }
-    }
-}
-
 impl Recipient {
     pub(crate) async fn deliver(
         &self,
@@ -110,13 +78,13 @@ impl Recipient {
         attempt: u32,
     ) -> Ended {
         let now = Utc::now();
-        let occasion = Occasion {
+        let info = AttemptInfo {
             attempt,
             now,
             is_test: false,
         };
-        match self.post(client, record, occasion).await {
-            Ok(answer) => judge(&answer, now),
+        match self.post(client, record, info).await {
+            Ok(response) => outcome_of(&response, now),
             Err(error) => Ended {
                 verdict: Verdict::Retry { after: None },
                 health: health_of(&error),
@@ -144,13 +112,13 @@ impl Recipient {
             value: Some(Bytes::from_static(br#"{"test":true}"#)),
             headers: Vec::new(),
         };
-        let occasion = Occasion {
+        let info = AttemptInfo {
             attempt: 1,
             now,
             is_test: true,
         };
-        match self.post(client, &record, occasion).await {
-            Ok(answer) => (Some(answer.status), excerpt(&answer)),
+        match self.post(client, &record, info).await {
+            Ok(response) => (Some(response.status), excerpt(&response)),
             Err(error) => (None, error.to_string()),
         }
     }
@@ -160,14 +128,14 @@ impl Recipient {
         &self,
         client: &OutboundClient,
         record: &ConsumerRecord,
-        occasion: Occasion,
+        info: AttemptInfo,
     ) -> Result<OutboundResponse, PostError> {
         let client = self.client.as_ref().unwrap_or(client);
         let access_token = match &self.access_tokens {
             Some((source, tokens)) => Some(tokens.get(client, source).await?),
             None => None,
         };
-        let mut headers = self.headers(record, occasion);
+        let mut headers = self.headers(record, info);
         if let Some(token) = access_token.as_ref().or(self.bearer_token.as_ref()) {
             let value = format!("Bearer {}", token.reveal());
             headers.push(("authorization".to_owned(), value.into_bytes()));
@@ -178,21 +146,21 @@ impl Recipient {
             body: record.value.clone().unwrap_or_default(),
             time_limit: self.config.attempt_timeout,
         };
-        let answer = client.post(request).await?;
-        if answer.status == 401
+        let response = client.post(request).await?;
+        if response.status == 401
             && let (Some((_, tokens)), Some(refused)) = (&self.access_tokens, &access_token)
         {
             tokens.discard(refused).await;
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    fn headers(&self, record: &ConsumerRecord, occasion: Occasion) -> Vec<(String, Vec<u8>)> {
-        let Occasion {
+    fn headers(&self, record: &ConsumerRecord, info: AttemptInfo) -> Vec<(String, Vec<u8>)> {
+        let AttemptInfo {
             attempt,
             now,
             is_test,
-        } = occasion;
+        } = info;
         let place = place_of(record);
         // A receiver may split what is signed at its dots, so this id has none.
         let webhook_id = place.replace(['/', '.'], "_");
@@ -202,7 +170,7 @@ impl Recipient {
         let mut headers: Vec<_> = record
             .headers
             .iter()
-            .filter(|header| is_passed_on(&header.key))
+            .filter(|header| is_forwarded(&header.key))
             .filter(|header| !is_event || cloud_event::attribute_of(&header.key).is_none())
             .map(|header| {
                 (
@@ -250,26 +218,8 @@ impl Recipient {
     }
 }
 
-/// The id that the publisher gave, or else where the message is.
-pub(crate) fn message_id(record: &ConsumerRecord) -> Bytes {
-    let mut headers = record.headers.iter();
-    let given = headers.find(|header| header.key == MESSAGE_ID_HEADER);
-    let given = given.and_then(|header| header.value.clone());
-    given.unwrap_or_else(|| place_of(record).into())
-}
-
-fn place_of(record: &ConsumerRecord) -> String {
-    format!("{}/{}/{}", record.topic, record.partition, record.offset)
-}
-
-/// Receivers expect a valid time, even if the producer has set one that the format cannot represent.
-pub(crate) fn rfc_3339(at: Timestamp) -> String {
-    at.to_rfc_3339()
-        .unwrap_or_else(|| "1970-01-01T00:00:00.000Z".to_owned())
-}
-
-/// Records can neither take the place of what this module says nor change how the request is read.
-fn is_passed_on(name: &str) -> bool {
+/// Headers of a record can neither replace those of this module nor change how the request is parsed.
+fn is_forwarded(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let is_ours =
         name.starts_with("x-kb-") || name.starts_with("webhook-") || name == MESSAGE_ID_HEADER;
@@ -288,11 +238,11 @@ fn with_advice(reason: String) -> String {
 
 fn health_of(error: &PostError) -> Health {
     let PostError::Endpoint(error) = error else {
-        // The issuer is as necessary as the endpoint.
+        // Without the issuer, the endpoint cannot be used.
         return Health::Unavailable;
     };
     match error {
-        // Time does not heal these, and attempts say so in the dead letter.
+        // These errors are permanent, so the attempts count and the dead letter has the reason.
         OutboundError::Url { .. } | OutboundError::Port { .. } => Health::Refuses,
         OutboundError::Refused { .. } | OutboundError::Unresolved { .. } => Health::Unreachable,
         OutboundError::Failed(reason) if reason.contains(NOT_CONNECTED) => Health::Unreachable,
@@ -300,40 +250,40 @@ fn health_of(error: &PostError) -> Health {
     }
 }
 
-fn judge(answer: &OutboundResponse, now: DateTime<Utc>) -> Ended {
-    let is_success = (200..300).contains(&answer.status);
-    let asked = answer.header(DISPOSITION).map(str::to_ascii_lowercase);
+fn outcome_of(response: &OutboundResponse, now: DateTime<Utc>) -> Ended {
+    let is_success = (200..300).contains(&response.status);
+    let asked = response.header(DISPOSITION).map(str::to_ascii_lowercase);
     let verdict = match asked.as_deref() {
         Some("drop") => Verdict::Done,
         Some("dead-letter") => Verdict::DeadLetter,
         Some("retry") => Verdict::Retry {
-            after: retry_after(answer, now),
+            after: retry_after(response, now),
         },
         _ if is_success => Verdict::Done,
         _ => Verdict::Retry {
-            after: retry_after(answer, now),
+            after: retry_after(response, now),
         },
     };
-    let health = match answer.status {
+    let health = match response.status {
         429 | 502 | 503 | 504 => Health::Unavailable,
-        _ if is_success || verdict == Verdict::Done => Health::Answers,
+        _ if is_success || verdict == Verdict::Done => Health::Accepts,
         _ => Health::Refuses,
     };
     Ended {
         verdict,
         health,
-        status: Some(answer.status),
+        status: Some(response.status),
         detail: if is_success {
             String::new()
         } else {
-            excerpt(answer)
+            excerpt(response)
         },
     }
 }
 
 /// The beginning of the response.
-fn excerpt(answer: &OutboundResponse) -> String {
-    let excerpt = &answer.body[..answer.body.len().min(RESPONSE_EXCERPT_BYTES_MAX)];
+fn excerpt(response: &OutboundResponse) -> String {
+    let excerpt = &response.body[..response.body.len().min(RESPONSE_EXCERPT_BYTES_MAX)];
     let text = String::from_utf8_lossy(excerpt);
     // Bytes that are not UTF-8 have become longer.
     let end = text.floor_char_boundary(RESPONSE_EXCERPT_BYTES_MAX);
@@ -341,8 +291,8 @@ fn excerpt(answer: &OutboundResponse) -> String {
 }
 
 /// Seconds or a date (RFC 9110, section 10.2.3).
-fn retry_after(answer: &OutboundResponse, now: DateTime<Utc>) -> Option<Duration> {
-    let text = answer.header("retry-after")?.trim();
+fn retry_after(response: &OutboundResponse, now: DateTime<Utc>) -> Option<Duration> {
+    let text = response.header("retry-after")?.trim();
     let after = match text.parse() {
         Ok(seconds) => Duration::from_secs(seconds),
         Err(_) => {
@@ -383,19 +333,19 @@ mod tests {
             access_tokens: None,
             client: None,
         };
-        let occasion = Occasion {
+        let info = AttemptInfo {
             attempt: 3,
             now: Utc::now(),
             is_test: false,
         };
-        let headers = recipient.headers(record, occasion).into_iter();
+        let headers = recipient.headers(record, info).into_iter();
         headers
             .map(|(name, value)| (name, String::from_utf8(value).unwrap()))
             .collect()
     }
 
     #[test]
-    fn a_message_says_what_it_is_and_where_it_was() {
+    fn headers_contain_the_id_and_metadata_of_the_message() {
         let headers = headers(&record(&[("traceparent", "00-1-2-01")]));
         for (name, value) in [
             ("x-kb-messageid", "orders.v1/2/7"),
@@ -413,7 +363,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_refused_connection_is_not_the_fault_of_a_message() {
+    async fn refused_connection_counts_as_unreachable() {
         // A port that belongs to this test, but does not listen.
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();

@@ -1,4 +1,4 @@
-//! Reads what the requests to an endpoint contain: secrets, certificates and access tokens.
+//! Reads the credentials for the requests to an endpoint: secrets, certificates and access tokens.
 
 use std::sync::Arc;
 
@@ -6,9 +6,9 @@ use flotilla_client::{SubscriptionConfig, SubscriptionSecret};
 use flotilla_net::{NamedPem, OutboundCertificates, OutboundClient, TlsError};
 use flotilla_types::ErrorChain;
 
-use crate::endpoint::access_token::{AccessTokens, TokenSource};
-use crate::endpoint::recipient::Recipient;
-use crate::endpoint::secret::{SecretError, Secrets};
+use super::access_token::{AccessTokens, TokenSource};
+use super::recipient::Recipient;
+use super::secret::{SecretError, Secrets};
 
 /// Reads recipients. Keeps what can be used again while the configuration and the secrets are the same.
 pub(crate) struct Recipients {

@@ -4,7 +4,7 @@ use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::endpoint::secret::Secret;
+use super::secret::Secret;
 
 /// Prefix of secrets in the Standard Webhooks format.
 const SECRET_PREFIX: &str = "whsec_";
@@ -34,7 +34,7 @@ mod tests {
 
     /// Example from the specification.
     #[test]
-    fn the_signature_is_that_of_standard_webhooks() {
+    fn signature_matches_the_standard_webhooks_example() {
         let secret = Secret::from("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw");
         let id = "msg_p5jXN8AQM9LWM0D4loKWxJek";
         let body = br#"{"test": 2432232314}"#;

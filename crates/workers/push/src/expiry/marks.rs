@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use flotilla_client::{Offset, PartitionIndex, Timestamp};
 
-use crate::progress::ledger::{MARKED_OFFSETS_MAX, MARKS_MAX};
-use crate::topic::survey::TimestampsOfExpiry;
+use crate::progress::{MARKED_OFFSETS_MAX, MARKS_MAX};
+use crate::topic::{Kept, TimestampsOfExpiry};
 
 /// Messages are saved this long before their retention ends, or a tenth of the retention if that is less.
 const AHEAD_MAX: Duration = Duration::from_secs(60 * 60);
@@ -18,13 +18,6 @@ const AHEAD_MAX: Duration = Duration::from_secs(60 * 60);
 const SLACK: Duration = Duration::from_secs(2);
 
 type Marks = BTreeMap<i64, BTreeMap<PartitionIndex, Offset>>;
-
-/// How long messages are kept, and in how many partitions.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Kept {
-    pub(crate) retention: Duration,
-    pub(crate) partitions: u32,
-}
 
 /// Whether a new mark is due.
 pub(crate) fn needs_mark(marks: &Marks, kept: Kept, now: Timestamp) -> bool {

@@ -1,3 +1,249 @@
-//! Messages that are about to expire.
+//! Moves unfinished messages to the dead-letter topic before retention deletes them, even while the subscription is
+//! paused.
 
-pub(crate) mod marks;
+mod marks;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flotilla_client::{ClientError, FetchedRecords, Offset, PartitionIndex};
+use flotilla_filter::Filter;
+use tokio::task::JoinSet;
+
+use self::marks::{expiring, expiring_by_timestamp, needs_mark};
+use crate::backlog::{Backlog, Message};
+use crate::context::Context;
+use crate::dead_letters::DeadLetters;
+use crate::endpoint::{Ended, Health, Verdict};
+use crate::filtering::accepts;
+use crate::progress::{Event, Ledger, MessagePlace, Origin, Progress, Source, SourceProgress};
+use crate::reading::Reading;
+use crate::report::Report;
+use crate::topic::{LagMeter, Measured, Survey, TimestampsOfExpiry, fetch_again};
+
+/// Number of partitions in a report whose records can be deleted.
+const REPORTED_MAX: usize = 1_000;
+
+/// Reads expiring messages, one partition at a time.
+pub(crate) struct Expiry {
+    context: Arc<Context>,
+    tasks: JoinSet<Expiring>,
+}
+
+/// Messages before `end`, read because they expire soon.
+pub(crate) struct Expiring {
+    source: Source,
+    start: Offset,
+    end: Offset,
+    fetched: Result<FetchedRecords, ClientError>,
+}
+
+impl Expiry {
+    pub(crate) fn new(context: Arc<Context>) -> Self {
+        let tasks = JoinSet::new();
+        Self { context, tasks }
+    }
+
+    /// The timestamps of expiring messages, if there are unfinished messages from before the first mark.
+    pub(crate) fn timestamps(
+        &self,
+        survey: &Survey,
+        backlog: &Backlog,
+        lag: &LagMeter,
+    ) -> Option<TimestampsOfExpiry> {
+        let (kept, marks) = (survey.kept()?, &backlog.ledger().marks);
+        let (_, ends) = marks.first_key_value()?;
+        first_expiring(ends, backlog, lag)?;
+        expiring_by_timestamp(marks, kept, self.context.now())
+    }
+
+    /// Starts to read messages that are about to expire, unless a read is in progress. `is_stuck` means that no
+    /// messages are delivered at present.
+    pub(crate) fn start(
+        &mut self,
+        survey: &Survey,
+        backlog: &Backlog,
+        lag: &LagMeter,
+        is_stuck: bool,
+    ) {
+        if !self.tasks.is_empty() {
+            return;
+        }
+        let (marks, now) = (&backlog.ledger().marks, self.context.now());
+        let first_before = |ends| first_expiring(ends, backlog, lag);
+        let marked = survey.kept().and_then(|kept| expiring(marks, kept, now));
+        let first = marked
+            .and_then(first_before)
+            .or_else(|| first_before(&survey.expiring))
+            .or_else(|| first_before(&survey.forced))
+            // They would not be delivered before they are deleted.
+            .or_else(|| is_stuck.then(|| first_before(&survey.surplus))?);
+        if let Some((source, start, end)) = first {
+            let (client, topic) = self.context.read_from(Origin::Topic);
+            self.tasks.spawn(async move {
+                let fetched = fetch_again(&client, topic, source.partition, start).await;
+                Expiring {
+                    source,
+                    start,
+                    end,
+                    fetched,
+                }
+            });
+        }
+    }
+
+    /// Cancels the read in progress.
+    pub(crate) fn abort(&mut self) {
+        self.tasks.abort_all();
+    }
+
+    /// The next result, or `None` if nothing is being read. Cancel safe.
+    pub(crate) async fn next(&mut self) -> Option<Expiring> {
+        self.tasks.join_next().await?.ok()
+    }
+}
+
+impl Expiring {
+    /// Writes dead letters for the messages that the filter selects, and finishes the others.
+    pub(crate) fn save(
+        self,
+        filter: Option<&Arc<Filter>>,
+        backlog: &mut Backlog,
+        reading: &mut Reading,
+        dead_letters: &mut DeadLetters,
+        report: &mut Report,
+    ) {
+        let Self {
+            source,
+            start,
+            end,
+            fetched,
+        } = self;
+        let fetched = match fetched {
+            // The partition was rewound in the meantime.
+            _ if start > backlog.ledger().next(source) => return,
+            Ok(fetched) => fetched,
+            Err(error) => return report.note_failure(format!("cannot read the topic: {error}")),
+        };
+        let ended = Ended {
+            verdict: Verdict::DeadLetter,
+            health: Health::Refuses,
+            status: None,
+            detail: "expired: the message was about to outlive the retention of its topic"
+                .to_owned(),
+        };
+        reading.drop_gone(source, &fetched, backlog, report);
+        let first = fetched.records.first();
+        let gone_to = first.map_or(fetched.next, |record| record.offset);
+        let gone_to = gone_to
+            .max(fetched.log_start)
+            .min(end.max(fetched.log_start));
+        if gone_to > backlog.ledger().next(source) {
+            // Otherwise, a partition without records would be checked forever.
+            reading.stop_at(source, gone_to, backlog, report);
+        }
+        for record in fetched.records {
+            let offset = record.offset;
+            let place = MessagePlace { source, offset };
+            if offset >= end {
+                break;
+            }
+            if offset >= backlog.ledger().next(source) {
+                // Prevents the reader from returning the message again.
+                reading.stop_at(source, offset, backlog, report);
+                backlog.progress_mut().note_read(place);
+            }
+            let open = backlog.ledger().open(place);
+            let Some(open) = open.filter(|_| !backlog.is_busy(place)) else {
+                continue;
+            };
+            if filter.is_none_or(|filter| accepts(filter, &record)) {
+                let message = Message {
+                    record: Arc::new(record),
+                    redrives: 0,
+                };
+                dead_letters.write(backlog.begin(place), open, &message, &ended);
+            } else {
+                report.note_filtered();
+                reading.finish(place, backlog);
+            }
+        }
+        reading.read_on(source, backlog.ledger());
+    }
+}
+
+/// Records the end offsets of the partitions at regular intervals.
+pub(crate) fn mark(survey: &Survey, measured: &Measured, lag: &LagMeter, progress: &mut Progress) {
+    let (kept, marks) = (survey.kept(), &progress.ledger().marks);
+    if !kept.is_some_and(|kept| needs_mark(marks, kept, measured.at)) {
+        return;
+    }
+    // Partitions without a leader were not measured. Their latest known ends are still valid.
+    let mut ends = BTreeMap::new();
+    if let Some((_, earlier)) = marks.last_key_value() {
+        ends.clone_from(earlier);
+        ends.retain(|partition, _| !measured.high_watermarks.contains_key(partition));
+    }
+    ends.extend(lag.missing_in(measured));
+    ends.extend(&measured.ends);
+    if !ends.is_empty() {
+        progress.change(Event::Mark(measured.at.as_millis(), ends));
+    }
+}
+
+/// The offsets before which records can be deleted because of their size: all messages before them are finished.
+pub(crate) fn saved_before(
+    survey: Option<&Survey>,
+    ledger: &Ledger,
+) -> BTreeMap<PartitionIndex, Offset> {
+    let surplus = survey.into_iter().flat_map(|survey| &survey.surplus);
+    let saved = surplus.map(|(partition, end)| {
+        let source = Source {
+            origin: Origin::Topic,
+            partition: *partition,
+        };
+        let progress = ledger.progress(source);
+        let first = progress.map_or(Offset::new(0), SourceProgress::first_unfinished);
+        let saved = first.min(*end);
+        (saved < *end, *partition, saved)
+    });
+    let mut saved: Vec<_> = saved.collect();
+    // The others follow when these are deleted.
+    saved.sort_unstable();
+    let reported = saved.into_iter().take(REPORTED_MAX);
+    reported
+        .map(|(_, partition, saved)| (partition, saved))
+        .collect()
+}
+
+/// Finds a partition with unfinished messages before its offset in `ends`. Returns the first of them and this offset.
+fn first_expiring(
+    ends: &BTreeMap<PartitionIndex, Offset>,
+    backlog: &Backlog,
+    lag: &LagMeter,
+) -> Option<(Source, Offset, Offset)> {
+    ends.iter().find_map(|(partition, end)| {
+        // A partition without a leader must not delay the others.
+        if !lag.is_readable(*partition) {
+            return None;
+        }
+        let source = Source {
+            origin: Origin::Topic,
+            partition: *partition,
+        };
+        Some((source, first_idle(source, *end, backlog)?, *end))
+    })
+}
+
+/// The first message before `end` that is neither finished nor being sent.
+fn first_idle(source: Source, end: Offset, backlog: &Backlog) -> Option<Offset> {
+    let progress = backlog.ledger().progress(source).into_iter();
+    let open = progress.flat_map(|progress| progress.open.range(..end));
+    let mut idle = open.map(|(offset, _)| *offset).filter(|offset| {
+        let offset = *offset;
+        !backlog.is_busy(MessagePlace { source, offset })
+    });
+    let next = backlog.ledger().next(source);
+    idle.next()
+        .or_else(|| Some(next).filter(|next| *next < end))
+}

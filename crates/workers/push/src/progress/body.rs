@@ -8,14 +8,12 @@ use minicbor::{Decode, Encode};
 
 use flotilla_worker::{Entry, Incarnation, Progress};
 
-use crate::progress::failing::Failing;
-use crate::progress::ledger::{
-    Event, Ledger, MessagePlace, OpenMessage, Origin, Source, SourceProgress,
-};
-use crate::progress::redrive_body::{
+use super::catch_up::CatchUp;
+use super::failing::Failing;
+use super::ledger::{Event, Ledger, MessagePlace, OpenMessage, Origin, Source, SourceProgress};
+use super::redrive_body::{
     LettersBody, RedriveBody, letters_body, read_letters, read_redrive, redrive_body,
 };
-use crate::throttle::recovery::CatchUp;
 
 #[derive(Encode, Decode)]
 struct SnapshotBody {
@@ -168,11 +166,23 @@ fn snapshot_body(incarnation: Incarnation, ledger: Ledger) -> SnapshotBody {
         created_ms: incarnation.0.as_millis(),
         topic: topic(Origin::Topic),
         dead_letter_topic: topic(Origin::DeadLetters),
-        sources: ledger.sources.into_iter().map(progress_body).collect(),
+        sources: ledger
+            .sources
+            .into_iter()
+            .map(|(source, progress)| progress_body(source, progress))
+            .collect(),
         redrive: ledger.redrive.map(redrive_body),
-        letters: ledger.letters.into_iter().map(letters_body).collect(),
+        letters: ledger
+            .letters
+            .into_iter()
+            .map(|(partition, letters)| letters_body(partition, &letters))
+            .collect(),
         last_request: ledger.last_request,
-        marks: ledger.marks.into_iter().map(mark_body).collect(),
+        marks: ledger
+            .marks
+            .into_iter()
+            .map(|(at_ms, ends)| mark_body(at_ms, ends))
+            .collect(),
         failing: ledger.failing.map(failing_body),
         catch_up: ledger.catch_up,
     }
@@ -225,7 +235,7 @@ fn event_body(event: Event) -> EventBody {
             is_dead_letter: origin == Origin::DeadLetters,
             topic: topic.get(),
         },
-        Event::Mark(at_ms, ends) => EventBody::Mark(mark_body((at_ms, ends))),
+        Event::Mark(at_ms, ends) => EventBody::Mark(mark_body(at_ms, ends)),
         Event::Failing(failing) => EventBody::Failing(failing.map(failing_body)),
         Event::Hold(place) => EventBody::Hold(place_body(place)),
         Event::CatchUp(catch_up) => EventBody::CatchUp(catch_up),
@@ -289,7 +299,7 @@ fn read_failing(failing: FailingBody) -> Failing {
     }
 }
 
-fn mark_body((at_ms, ends): (i64, BTreeMap<PartitionIndex, Offset>)) -> MarkBody {
+fn mark_body(at_ms: i64, ends: BTreeMap<PartitionIndex, Offset>) -> MarkBody {
     let ends = numbers(ends);
     MarkBody { at_ms, ends }
 }
@@ -340,7 +350,7 @@ fn read_message(message: &MessageBody) -> OpenMessage {
     }
 }
 
-fn progress_body((source, progress): (Source, SourceProgress)) -> ProgressBody {
+fn progress_body(source: Source, progress: SourceProgress) -> ProgressBody {
     let open = progress.open.into_iter();
     ProgressBody {
         next: place_body(MessagePlace {
@@ -385,7 +395,7 @@ mod tests {
     use crate::progress::letters::{Ranges, Selection};
 
     #[test]
-    fn entries_are_read_as_they_are_written() {
+    fn entries_round_trip() {
         let place = |is_dead_letter, offset| {
             read_place(&PlaceBody {
                 is_dead_letter,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flotilla_client::Timestamp;
 
-use crate::endpoint::recipient::rfc_3339;
+use crate::endpoint::rfc_3339;
 
 /// A period without attempts ends after this part of `pause_after_ms`. Rare messages that fail one by one do not show
 /// that the endpoint fails all the time.
@@ -29,7 +29,7 @@ pub(crate) struct Failing {
 
 /// A failed attempt.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Failure<'a> {
+pub(crate) struct FailedAttempt<'a> {
     pub(crate) at: Timestamp,
     pub(crate) version: u64,
     pub(crate) reason: &'a str,
@@ -39,7 +39,7 @@ impl Failing {
     /// The period after another failure, or `None` if there is nothing new to record.
     pub(crate) fn after(
         known: Option<&Self>,
-        failure: Failure<'_>,
+        failure: FailedAttempt<'_>,
         pause_after: Duration,
     ) -> Option<Self> {
         let gap_max = (pause_after / GAP_PART).max(GAP_MIN);
@@ -90,7 +90,7 @@ mod tests {
     fn paused_at(failures: impl IntoIterator<Item = (i64, u64)>) -> Option<i64> {
         let mut failing = None;
         for (hour, version) in failures {
-            let failure = Failure {
+            let failure = FailedAttempt {
                 at: Timestamp::from_millis(hour * HOUR_MS),
                 version,
                 reason: "timeout",
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn only_failures_that_go_on_pause_a_subscription() {
+    fn only_continuous_failures_pause_a_subscription() {
         let every = |hours: i64| (0..400).map(move |nth| (nth * hours, 1));
         assert_eq!(paused_at(every(1)), Some(120));
         assert_eq!(paused_at(every(24)), Some(120), "the longest usual retry");
@@ -121,7 +121,7 @@ mod tests {
         let mut failing = None;
         let mut recorded_count = 0;
         for second in 0..24 * 60 * 60 {
-            let failure = Failure {
+            let failure = FailedAttempt {
                 at: Timestamp::from_millis(second * 1_000),
                 version: 1,
                 reason: "timeout",

@@ -14,9 +14,9 @@ use std::ops::Range;
 
 use flotilla_types::{Offset, PartitionIndex, TopicId};
 
-use crate::progress::failing::Failing;
-use crate::progress::letters::{Letters, Ranges, Selections};
-use crate::throttle::recovery::CatchUp;
+use super::catch_up::CatchUp;
+use super::failing::Failing;
+use super::letters::{Letters, Ranges, Selections};
 
 /// Maximum number of marks. A mark records the end offsets of the partitions at one point in time.
 pub(crate) const MARKS_MAX: usize = 400;
@@ -181,6 +181,26 @@ impl Ledger {
     pub(crate) fn open_count(&self) -> usize {
         let sources = self.sources.values();
         sources.map(|progress| progress.open.len()).sum()
+    }
+
+    pub(crate) fn open_count_of(&self, source: Source) -> usize {
+        self.progress(source)
+            .map_or(0, |progress| progress.open.len())
+    }
+
+    /// The dead letters of a partition that the current redrive delivers.
+    pub(crate) fn redriven_offsets(&self, partition: PartitionIndex) -> Option<&Ranges> {
+        self.redrive.as_ref()?.offsets(partition)
+    }
+
+    pub(crate) fn is_paused_by_failure(&self) -> bool {
+        let failing = self.failing.as_ref();
+        failing.is_some_and(|failing| failing.pause.is_some())
+    }
+
+    /// Why the subscription has paused itself.
+    pub(crate) fn pause_detail(&self, subscription: &str) -> Option<String> {
+        self.failing.as_ref()?.pause_detail(subscription)
     }
 
     /// Number of dead letters that wait for a forced redrive.
@@ -379,7 +399,7 @@ mod tests {
         /// A successor has every unfinished message, and repeats no message that was finished since the last
         /// rewind.
         #[test]
-        fn a_successor_goes_on_where_the_events_end(steps in prop::collection::vec(step(), 0..60)) {
+        fn replayed_events_restore_the_unfinished_messages(steps in prop::collection::vec(step(), 0..60)) {
             let (mut ledger, mut events) = (Ledger::default(), Vec::new());
             for step in steps {
                 let open = |ledger: &Ledger, partition, nth: usize| {
@@ -434,7 +454,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redrive_counts_what_is_done() {
+    fn redrive_counts_finished_messages() {
         let mut ledger = Ledger::default();
         let letter = |offset| MessagePlace {
             source: Source {
@@ -477,7 +497,7 @@ mod tests {
     }
 
     #[test]
-    fn progress_ends_with_its_topic() {
+    fn recreated_topic_discards_the_progress() {
         let mut ledger = Ledger::default();
         ledger.apply(&Event::Follow(Origin::Topic, TopicId::new(3)));
         ledger.apply(&Event::Done(place(0, 7)));

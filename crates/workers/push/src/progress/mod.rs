@@ -1,7 +1,86 @@
-//! The stored progress of a subscription.
+//! The progress of a subscription: the ledger in memory, and the journal that stores its events for the next owner.
 
-pub(crate) mod body;
-pub(crate) mod failing;
-pub(crate) mod ledger;
-pub(crate) mod letters;
-pub(crate) mod redrive_body;
+mod body;
+mod catch_up;
+mod failing;
+mod ledger;
+mod letters;
+mod redrive_body;
+
+use flotilla_client::{Client, ClientError, ProducerOwner};
+use flotilla_worker::{Journal, JournalPlace};
+
+pub(crate) use self::catch_up::CatchUp;
+pub(crate) use self::failing::{FailedAttempt, Failing};
+pub(crate) use self::ledger::{
+    Event, Ledger, MARKED_OFFSETS_MAX, MARKS_MAX, MessagePlace, OpenMessage, Origin, Redrive,
+    Source, SourceProgress,
+};
+pub(crate) use self::letters::{Letters, Ranges, Selection, Selections};
+
+/// Adds each event that changes the ledger to the journal.
+pub(crate) struct Progress {
+    ledger: Ledger,
+    journal: Journal<Ledger>,
+    /// The journal's number of the event that has completed the latest request.
+    completed: u64,
+}
+
+impl Progress {
+    /// Fences earlier owners and restores their progress.
+    pub(crate) async fn take_over(
+        client: Client,
+        place: JournalPlace,
+        owner: ProducerOwner,
+    ) -> Result<Self, ClientError> {
+        let (journal, ledger) = Journal::take_over(client, place, owner).await?;
+        Ok(Self {
+            ledger,
+            journal,
+            completed: 0,
+        })
+    }
+
+    pub(crate) fn ledger(&self) -> &Ledger {
+        &self.ledger
+    }
+
+    /// Applies an event to the ledger and adds it to the journal.
+    pub(crate) fn change(&mut self, event: Event) {
+        let completes = matches!(event, Event::Rewind { .. } | Event::EndRedrive);
+        self.ledger.apply(&event);
+        let number = self.journal.note(event);
+        if completes {
+            self.completed = number;
+        }
+    }
+
+    /// Records that the next message was read. This is no event, because a successor reads the message again.
+    pub(crate) fn note_read(&mut self, place: MessagePlace) {
+        self.ledger.read(place);
+    }
+
+    /// Returns when an append has completed. An error means that another node has taken over. Cancel safe.
+    pub(crate) async fn save(&mut self) -> Result<(), ClientError> {
+        self.journal.save(&self.ledger).await
+    }
+
+    pub(crate) fn is_saved(&self) -> bool {
+        self.journal.is_saved()
+    }
+
+    /// Whether the completion of the latest request is saved.
+    pub(crate) fn is_request_saved(&self) -> bool {
+        self.journal.saved() >= self.completed
+    }
+
+    /// Whether the limit of unsaved events is reached.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.journal.is_behind()
+    }
+
+    /// Why the latest append failed.
+    pub(crate) fn failure(&self) -> Option<&str> {
+        self.journal.failure()
+    }
+}

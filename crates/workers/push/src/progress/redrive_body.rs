@@ -3,8 +3,8 @@
 use flotilla_types::{Offset, PartitionIndex, TopicId};
 use minicbor::{Decode, Encode};
 
-use crate::progress::ledger::Redrive;
-use crate::progress::letters::{Letters, Ranges, Selection};
+use super::ledger::Redrive;
+use super::letters::{Letters, Ranges, Selection};
 
 /// Start and end offsets of ranges.
 type RangesBody = Vec<(u64, u64)>;
@@ -82,7 +82,7 @@ pub(crate) fn read_redrive(redrive: RedriveBody) -> Redrive {
     }
 }
 
-pub(crate) fn letters_body((partition, letters): (PartitionIndex, Letters)) -> LettersBody {
+pub(crate) fn letters_body(partition: PartitionIndex, letters: &Letters) -> LettersBody {
     LettersBody {
         partition: partition.get(),
         seen: letters.seen.get(),

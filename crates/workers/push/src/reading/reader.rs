@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::future::pending;
 
 use flotilla_client::{
-    Client, ClientError, Consumer, ConsumerConfig, ConsumerRecord, Offset, OffsetSpec, OutOfRange,
+    ClientError, Consumer, ConsumerConfig, ConsumerRecord, Offset, OffsetSpec, OutOfRange,
     TopicName,
 };
 
-use crate::progress::ledger::{Origin, Source};
+use crate::context::Context;
+use crate::progress::{Origin, Source};
 
 const READ_AT_A_TIME: usize = 250;
 
@@ -20,18 +21,21 @@ pub(crate) struct Reader {
 
 impl Reader {
     /// Each topic has its own client.
-    pub(crate) fn new(
-        (topic, client): (TopicName, &Client),
-        (dead_letters, node_client): (TopicName, &Client),
-    ) -> Result<Self, ClientError> {
+    pub(crate) fn new(context: &Context) -> Result<Self, ClientError> {
         let config = ConsumerConfig {
             out_of_range: OutOfRange::Earliest,
             prefetch_bytes: 4 << 20,
             ..ConsumerConfig::default()
         };
         Ok(Self {
-            topic: (topic, client.consumer(config.clone())?),
-            dead_letters: (dead_letters, node_client.consumer(config)?),
+            topic: (
+                context.topic.clone(),
+                context.client.consumer(config.clone())?,
+            ),
+            dead_letters: (
+                context.dead_letters.clone(),
+                context.node_client.consumer(config)?,
+            ),
             sources: BTreeSet::new(),
         })
     }

@@ -4,25 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::time::Duration;
 
-use flotilla_client::{
-    ApiError, Client, ClientError, ErrorCode, FetchOptions, FetchedRecords, Offset, OffsetSpec,
-    PartitionIndex, TopicName,
-};
+use flotilla_client::{Client, ClientError, FetchedRecords, Offset, TopicName};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 
-use crate::progress::ledger::{MessagePlace, Source};
+use crate::progress::{MessagePlace, Source};
+use crate::topic::fetch_again;
 
 /// Maximum number of partitions that are read concurrently, and of others that are tried at the same time.
 const CONCURRENT_MAX: usize = 4;
 const TRIED_MAX: usize = 32;
 /// Lower bound for the limit of wanted messages.
 const WANTED_MIN: usize = 16;
-/// Time limit for one read. The partition may have no leader.
-const READ_LIMIT: Duration = Duration::from_secs(5);
 /// How long a message waits for the first read of its partition.
-const FIRST_PAUSE: Duration = Duration::from_millis(200);
-const FAILED_PAUSE: Duration = Duration::from_secs(1);
+const FIRST_READ_DELAY: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Partitions without a leader must not delay the messages of the others. Therefore, only one message of a partition is wanted
 /// until the partition was read.
@@ -57,8 +52,8 @@ impl Refetches {
             return None;
         }
         let tried = *self.tried.entry(place.source).or_insert(place.offset);
-        let pause = outcome.map_or(FIRST_PAUSE, |_| FAILED_PAUSE);
-        (tried != place.offset).then_some(pause)
+        let delay = outcome.map_or(FIRST_READ_DELAY, |_| RETRY_DELAY);
+        (tried != place.offset).then_some(delay)
     }
 
     /// Returns whether the message was wanted.
@@ -141,59 +136,5 @@ impl Refetches {
         self.trying -= usize::from(refetched.is_tried);
         self.outcomes.insert(source, refetched.fetched.is_ok());
         Some(refetched)
-    }
-}
-
-/// Reads from `start`, or from the log start offset if that is greater.
-pub(crate) async fn fetch_again(
-    client: &Client,
-    topic: TopicName,
-    partition: PartitionIndex,
-    start: Offset,
-) -> Result<FetchedRecords, ClientError> {
-    let options = |start| FetchOptions::new(topic.clone(), partition, start);
-    let fetched = async {
-        match client.fetch(options(OffsetSpec::Offset(start))).await {
-            Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
-                client.fetch(options(OffsetSpec::Earliest)).await
-            }
-            fetched => fetched,
-        }
-    };
-    let fetched = timeout(READ_LIMIT, fetched).await;
-    fetched.unwrap_or_else(|_| {
-        let problem = format!("partition {partition} cannot be read at present");
-        Err(ApiError::new(ErrorCode::Timeout, problem).into())
-    })
-}
-
-/// Whether the message at `offset` was deleted. A message that a lagging node does not have yet is not considered
-/// deleted.
-pub(crate) fn is_gone(fetched: &FetchedRecords, offset: Offset) -> bool {
-    let was_read = (fetched.start..fetched.next).contains(&offset);
-    let is_there = || {
-        let records = &fetched.records;
-        records
-            .binary_search_by_key(&offset, |record| record.offset)
-            .is_ok()
-    };
-    offset < fetched.log_start || (was_read && !is_there())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_messages_before_the_log_start_offset_are_gone() {
-        let fetched = FetchedRecords {
-            records: Vec::new(),
-            start: Offset::new(5),
-            next: Offset::new(5),
-            log_start: Offset::new(5),
-            high_watermark: Offset::new(5),
-        };
-        assert!(is_gone(&fetched, Offset::new(4)));
-        assert!(!is_gone(&fetched, Offset::new(5)), "not there yet");
     }
 }

@@ -1,4 +1,4 @@
-//! Requests of operators: rewinds and redrives.
+//! Converts rewinds and redrives to events of the ledger.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,37 +13,56 @@ use flotilla_filter::Filter;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::delivery::accepts;
-use crate::progress::ledger::{Event, Origin, Redrive};
-use crate::progress::letters::{Letters, Ranges, Selection, Selections};
-use crate::reading::refetches::fetch_again;
-use crate::topic::survey::offsets;
+use crate::context::Context;
+use crate::filtering::accepts;
+use crate::progress::{Event, Ledger, Letters, Origin, Ranges, Redrive, Selection, Selections};
+use crate::topic::{fetch_again, offsets};
 
 /// Maximum number of ranges in the selection of a redrive and in what it leaves, so that the progress fits into a record.
 const RANGES_MAX: usize = 100_000;
-/// Before dead letters are read again that a node does not have yet.
-const PAUSE: Duration = Duration::from_millis(200);
+/// Delay before dead letters are read again that a node does not have yet.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The topics of a subscription, and the client to query them.
 #[derive(Clone)]
 pub(crate) struct Topics {
-    pub(crate) client: Client,
+    client: Client,
     /// The topic of the subscription.
-    pub(crate) source: TopicName,
-    pub(crate) dead_letters: TopicName,
+    source: TopicName,
+    dead_letters: TopicName,
 }
 
 /// Progress of earlier redrives, and the dead-letter topic that it refers to.
 #[derive(Clone, Debug)]
 pub(crate) struct Redriven {
-    pub(crate) topic: Option<TopicId>,
-    pub(crate) letters: BTreeMap<PartitionIndex, Letters>,
+    topic: Option<TopicId>,
+    letters: BTreeMap<PartitionIndex, Letters>,
+}
+
+impl Topics {
+    pub(crate) fn of(context: &Context) -> Self {
+        Self {
+            client: context.node_client.clone(),
+            source: context.topic.clone(),
+            dead_letters: context.dead_letters.clone(),
+        }
+    }
+}
+
+impl Redriven {
+    pub(crate) fn of(ledger: &Ledger) -> Self {
+        Self {
+            topic: ledger.topics.get(&Origin::DeadLetters).copied(),
+            letters: ledger.letters.clone(),
+        }
+    }
 }
 
 /// Converts a request to a ledger event.
 pub(crate) async fn prepare(
     topics: Topics,
-    (number, request): (u64, SubscriptionRequest),
+    number: u64,
+    request: SubscriptionRequest,
     redriven: Redriven,
 ) -> Result<Event, ClientError> {
     let Topics { client, source, .. } = &topics;
@@ -61,10 +80,10 @@ pub(crate) async fn prepare(
         SubscriptionRequest::RewindToTime(at) => {
             offsets(client, source, OffsetSpec::Timestamp(at)).await?
         }
-        // These are answered without an event.
+        // These are handled without an event.
         SubscriptionRequest::RedriveDryRun(_) | SubscriptionRequest::Test => BTreeMap::new(),
         SubscriptionRequest::Redrive(options) => {
-            let redrive = redrive(&topics, (number, options), redriven).await?;
+            let redrive = redrive(&topics, number, options, redriven).await?;
             return Ok(Event::StartRedrive(redrive));
         }
     };
@@ -78,7 +97,8 @@ pub(crate) async fn prepare(
 /// Selects the dead letters that a redrive delivers: those that no redrive has delivered yet.
 pub(crate) async fn redrive(
     topics: &Topics,
-    (number, options): (u64, RedriveOptions),
+    number: u64,
+    options: RedriveOptions,
     redriven: Redriven,
 ) -> Result<Redrive, ClientError> {
     let mut redrive = Redrive {
@@ -116,8 +136,7 @@ pub(crate) async fn redrive(
             None => select_first(&open, room, end),
             Some(filter) => {
                 let ranges_max = RANGES_MAX.saturating_sub(known.left.range_count());
-                let limits = (room, ranges_max);
-                select_by_filter(topics, (partition, &open, end), filter, limits).await?
+                select_by_filter(topics, partition, &open, end, filter, room, ranges_max).await?
             }
         };
         room -= selection.offsets.count();
@@ -144,9 +163,12 @@ fn select_first(open: &Ranges, room: u64, end: Offset) -> Selection {
 /// Reads the dead letters, and selects those for which the filter is true, as they are in the dead-letter topic.
 async fn select_by_filter(
     topics: &Topics,
-    (partition, open, end): (PartitionIndex, &Ranges, Offset),
+    partition: PartitionIndex,
+    open: &Ranges,
+    end: Offset,
     filter: &Arc<Filter>,
-    (room, ranges_max): (u64, usize),
+    room: u64,
+    ranges_max: usize,
 ) -> Result<Selection, ClientError> {
     let mut selection = Selection {
         seen: Offset::new(0),
@@ -170,7 +192,7 @@ async fn select_by_filter(
             count += 1;
         }
         if fetched.next <= next {
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         selection.seen = selection.seen.max(fetched.next).min(end);
     }

@@ -14,9 +14,9 @@ pub(crate) fn retry_delay(config: &SubscriptionConfig, attempts: u32) -> Duratio
     let doubled = config
         .backoff_min
         .saturating_mul(1_u32.checked_shl(nth).unwrap_or(u32::MAX));
-    let limit = doubled.min(config.backoff_max);
+    let ceiling = doubled.min(config.backoff_max);
     // Full jitter: messages that failed together are not retried together.
-    limit.mul_f64(rand::rng().random_range(0.0..=1.0))
+    ceiling.mul_f64(rand::rng().random_range(0.0..=1.0))
 }
 
 #[cfg(test)]
@@ -24,19 +24,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_the_limit_and_are_a_random_part_of_it() {
+    fn delays_double_up_to_the_maximum_with_full_jitter() {
         let config = SubscriptionConfig::default();
-        for (attempts, limit_s) in [(1, 1), (2, 2), (4, 8), (9, 256), (10, 300), (900, 300)] {
+        for (attempts, ceiling_s) in [(1, 1), (2, 2), (4, 8), (9, 256), (10, 300), (900, 300)] {
             let delays: Vec<_> = (0..200).map(|_| retry_delay(&config, attempts)).collect();
-            let limit = Duration::from_secs(limit_s);
-            assert!(delays.iter().all(|delay| *delay <= limit), "{attempts}");
-            assert!(delays.iter().any(|delay| *delay > limit / 2), "{attempts}");
-            assert!(delays.iter().any(|delay| *delay < limit / 2), "{attempts}");
+            let ceiling = Duration::from_secs(ceiling_s);
+            assert!(delays.iter().all(|delay| *delay <= ceiling), "{attempts}");
+            assert!(
+                delays.iter().any(|delay| *delay > ceiling / 2),
+                "{attempts}"
+            );
+            assert!(
+                delays.iter().any(|delay| *delay < ceiling / 2),
+                "{attempts}"
+            );
         }
     }
 
     #[test]
-    fn fixed_delays_take_the_place_of_random_ones() {
+    fn fixed_delays_replace_random_ones() {
         let retry_delays = vec![Duration::ZERO, Duration::from_secs(5)];
         let config = SubscriptionConfig {
             retry_delays,

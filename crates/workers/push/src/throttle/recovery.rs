@@ -8,8 +8,9 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use flotilla_client::Timestamp;
-use minicbor::{Decode, Encode};
 use tokio::time::Instant;
+
+use crate::progress::CatchUp;
 
 /// The limit as a multiple of the usual rate.
 const FACTOR: f64 = 1.56;
@@ -36,7 +37,7 @@ pub(crate) struct Recovery {
     /// Responses per second in the last periods.
     rates: VecDeque<f64>,
     period_since: Instant,
-    answers: u32,
+    responses: u32,
     latest: Option<Arrived>,
     /// The latest measurement before the outage, or the first one of this node.
     before: Option<Arrived>,
@@ -58,33 +59,11 @@ struct Arrived {
 #[derive(Clone, Copy, Debug)]
 struct Limit {
     /// Responses per second before the outage.
-    answers: f64,
+    responses: f64,
     /// Messages per second that arrived during the outage, including those that the filter does not select. `None` until it
     /// is measured.
     arrivals: Option<f64>,
     until: Instant,
-}
-
-/// What a successor has to know of a limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(array)]
-pub(crate) struct CatchUp {
-    /// Number of attempts that the endpoint is used to, in 1,000 seconds.
-    #[n(0)]
-    pub(crate) usual_rate: u64,
-    /// End of the limit, in milliseconds since 1970.
-    #[n(1)]
-    pub(crate) until_ms: i64,
-}
-
-impl CatchUp {
-    /// Whether the difference matters to a successor.
-    pub(crate) fn is_like(&self, other: &Self) -> bool {
-        let is_near = |one: i64, other: i64, tolerance: i64| (one - other).abs() <= tolerance;
-        let rate = self.usual_rate.cast_signed();
-        is_near(rate, other.usual_rate.cast_signed(), rate / 10)
-            && is_near(self.until_ms, other.until_ms, 1_000)
-    }
 }
 
 impl Recovery {
@@ -92,7 +71,7 @@ impl Recovery {
         Self {
             rates: VecDeque::new(),
             period_since: now,
-            answers: 0,
+            responses: 0,
             latest: None,
             before: None,
             down_since: None,
@@ -108,17 +87,17 @@ impl Recovery {
     }
 
     /// Applies the limit of a predecessor.
-    pub(crate) fn resume(&mut self, limit: CatchUp, (now, clock): (Instant, Timestamp)) {
+    pub(crate) fn resume(&mut self, limit: CatchUp, now: Instant, clock: Timestamp) {
         let left = limit.until_ms.saturating_sub(clock.as_millis());
         let left = Duration::from_millis(u64::try_from(left).unwrap_or_default());
         self.limit = now.checked_add(left).map(|until| Limit {
-            answers: limit.usual_rate as f64 / 1_000.0,
+            responses: limit.usual_rate as f64 / 1_000.0,
             arrivals: Some(0.0),
             until,
         });
     }
 
-    pub(crate) fn limit(&self, (now, clock): (Instant, Timestamp)) -> Option<CatchUp> {
+    pub(crate) fn limit(&self, now: Instant, clock: Timestamp) -> Option<CatchUp> {
         let limit = self.limit.filter(|limit| limit.arrivals.is_some())?;
         let left = i64::try_from(limit.until.duration_since(now).as_millis()).unwrap_or(i64::MAX);
         Some(CatchUp {
@@ -133,7 +112,7 @@ impl Recovery {
     }
 
     /// The endpoint responds as usual.
-    pub(crate) fn on_answer(&mut self, now: Instant) {
+    pub(crate) fn on_response(&mut self, now: Instant) {
         if self.down_since.is_some() {
             return self.on_return(None, now);
         }
@@ -141,7 +120,7 @@ impl Recovery {
             return;
         }
         self.before = None;
-        self.answers += 1;
+        self.responses += 1;
         if now.duration_since(self.period_since) >= PERIOD {
             self.end_period(now);
         }
@@ -162,7 +141,7 @@ impl Recovery {
             self.end_period(since);
         }
         let limit = Limit {
-            answers: self.rates.iter().sum::<f64>() / self.rates.len().max(1) as f64,
+            responses: self.rates.iter().sum::<f64>() / self.rates.len().max(1) as f64,
             arrivals: self.arrivals(),
             until: now + now.duration_since(since).max(OUTAGE_MIN) * LASTS,
         };
@@ -170,7 +149,7 @@ impl Recovery {
         let earlier = self.limit.unwrap_or(limit);
         let arrivals = limit.arrivals.into_iter().chain(earlier.arrivals);
         self.limit = Some(Limit {
-            answers: limit.answers.max(earlier.answers),
+            responses: limit.responses.max(earlier.responses),
             arrivals: arrivals.reduce(f64::max),
             until: limit.until.max(earlier.until),
         });
@@ -210,7 +189,7 @@ impl Recovery {
             .is_some_and(|limit| messages == 0 || now >= limit.until)
         {
             self.limit = None;
-            (self.period_since, self.answers) = (now, 0);
+            (self.period_since, self.responses) = (now, 0);
         }
     }
 
@@ -235,7 +214,7 @@ impl Recovery {
     /// Attempts per second that the endpoint is used to.
     fn usual(&self, limit: Limit) -> f64 {
         let arrivals = limit.arrivals.unwrap_or_default() * self.selected_share();
-        limit.answers.max(arrivals).max(RATE_MIN)
+        limit.responses.max(arrivals).max(RATE_MIN)
     }
 
     /// Messages that arrived per second during the outage, if it has been measured for long enough.
@@ -249,11 +228,11 @@ impl Recovery {
     fn end_period(&mut self, at: Instant) {
         let lasted = at.duration_since(self.period_since).max(PERIOD_MIN);
         self.rates
-            .push_back(f64::from(self.answers) / lasted.as_secs_f64());
+            .push_back(f64::from(self.responses) / lasted.as_secs_f64());
         if self.rates.len() > PERIODS_MAX {
             self.rates.pop_front();
         }
-        (self.period_since, self.answers) = (at, 0);
+        (self.period_since, self.responses) = (at, 0);
     }
 }
 
@@ -262,14 +241,14 @@ mod tests {
     use super::*;
 
     /// An endpoint and its messages, second by second.
-    struct Story {
+    struct Simulation {
         recovery: Recovery,
         now: Instant,
         arrived: u64,
         lag: f64,
     }
 
-    impl Story {
+    impl Simulation {
         fn new() -> Self {
             // Instants before the start of the machine do not exist.
             let now = Instant::now() + Duration::from_secs(100_000);
@@ -293,7 +272,7 @@ mod tests {
             }
             for nth in 0..attempts as u32 {
                 let at = self.now + Duration::from_secs(1) * nth / attempts as u32;
-                self.recovery.on_answer(at);
+                self.recovery.on_response(at);
             }
             self.now += Duration::from_secs(1);
             self.arrived += messages;
@@ -314,48 +293,48 @@ mod tests {
     }
 
     #[test]
-    fn an_endpoint_that_returns_gets_little_more_than_before_until_it_has_caught_up() {
-        let mut story = Story::new();
-        (0..60).for_each(|_| story.second(200, true));
-        assert_eq!(story.recovery.rate_max(), None);
-        (0..600).for_each(|_| story.second(200, false));
-        story.return_after(600);
+    fn rate_after_an_outage_is_limited_until_the_lag_is_gone() {
+        let mut simulation = Simulation::new();
+        (0..60).for_each(|_| simulation.second(200, true));
+        assert_eq!(simulation.recovery.rate_max(), None);
+        (0..600).for_each(|_| simulation.second(200, false));
+        simulation.return_after(600);
         let mut caught_up_after_s = 0;
-        while let Some(limit) = story.recovery.rate_max() {
+        while let Some(limit) = simulation.recovery.rate_max() {
             assert!(limit > 300.0 && limit < 320.0, "{limit}");
-            story.second(200, true);
+            simulation.second(200, true);
             caught_up_after_s += 1;
         }
         assert!(caught_up_after_s < 1_200, "{caught_up_after_s}");
-        assert!(story.lag < 1.0, "{} are sent at once", story.lag);
+        assert!(simulation.lag < 1.0, "{} are sent at once", simulation.lag);
     }
 
     #[test]
     fn a_quiet_subscription_catches_up_at_once() {
-        let mut story = Story::new();
-        (0..8).for_each(|_| story.second(1, false));
-        story.return_after(3_600);
-        assert!(story.recovery.rate_max() > Some(10.0));
-        story.second(1, true);
-        assert_eq!(story.recovery.rate_max(), None);
+        let mut simulation = Simulation::new();
+        (0..8).for_each(|_| simulation.second(1, false));
+        simulation.return_after(3_600);
+        assert!(simulation.recovery.rate_max() > Some(10.0));
+        simulation.second(1, true);
+        assert_eq!(simulation.recovery.rate_max(), None);
     }
 
     #[test]
-    fn the_usual_rate_is_known_a_moment_after_a_node_has_taken_over() {
-        let mut story = Story::new();
-        (0..4).for_each(|_| story.second(200, true));
-        story.return_after(0);
-        assert!(story.recovery.rate_max() > Some(200.0));
+    fn usual_rate_is_known_soon_after_a_takeover() {
+        let mut simulation = Simulation::new();
+        (0..4).for_each(|_| simulation.second(200, true));
+        simulation.return_after(0);
+        assert!(simulation.recovery.rate_max() > Some(200.0));
     }
 
     #[test]
     fn the_limit_ends_even_if_more_messages_arrive_than_it_allows() {
-        let mut story = Story::new();
-        (0..60).for_each(|_| story.second(1, false));
-        story.return_after(60);
+        let mut simulation = Simulation::new();
+        (0..60).for_each(|_| simulation.second(1, false));
+        simulation.return_after(60);
         let seconds = (1..).find(|_| {
-            story.second(1_000, true);
-            story.recovery.rate_max().is_none()
+            simulation.second(1_000, true);
+            simulation.recovery.rate_max().is_none()
         });
         assert_eq!(seconds, Some(120));
     }
@@ -363,90 +342,95 @@ mod tests {
     /// The messages of a pause, a rewind or an earlier outage have not arrived during this one.
     #[test]
     fn only_messages_that_arrive_during_an_outage_count() {
-        let mut story = Story::new();
-        story.lag = 360_000.0;
-        story.note_lag();
-        (0..7).for_each(|_| story.second(100, false));
-        story.return_after(7);
-        let limit = story.recovery.rate_max().unwrap();
+        let mut simulation = Simulation::new();
+        simulation.lag = 360_000.0;
+        simulation.note_lag();
+        (0..7).for_each(|_| simulation.second(100, false));
+        simulation.return_after(7);
+        let limit = simulation.recovery.rate_max().unwrap();
         assert!(limit > 150.0 && limit < 160.0, "{limit}");
     }
 
     #[test]
-    fn messages_that_the_filter_leaves_out_do_not_count() {
-        let mut story = Story::new();
+    fn filtered_messages_do_not_count() {
+        let mut simulation = Simulation::new();
         for nth in 0..5_000 {
-            story.recovery.note_filtered(nth % 50 == 0);
+            simulation.recovery.note_filtered(nth % 50 == 0);
         }
-        (0..600).for_each(|_| story.second(1_000, false));
-        story.return_after(600);
-        let limit = story.recovery.rate_max().unwrap();
+        (0..600).for_each(|_| simulation.second(1_000, false));
+        simulation.return_after(600);
+        let limit = simulation.recovery.rate_max().unwrap();
         assert!(limit > 28.0 && limit < 36.0, "{limit}");
     }
 
     #[test]
     fn a_short_failure_does_not_end_the_limit_of_a_long_outage() {
-        let mut story = Story::new();
-        (0..600).for_each(|_| story.second(200, false));
-        story.return_after(600);
-        let limit = story.recovery.rate_max();
-        (0..100).for_each(|_| story.second(0, true));
-        story.second(0, false);
-        story.return_after(1);
-        story.second(0, true);
-        assert_eq!(story.recovery.rate_max(), limit);
+        let mut simulation = Simulation::new();
+        (0..600).for_each(|_| simulation.second(200, false));
+        simulation.return_after(600);
+        let limit = simulation.recovery.rate_max();
+        (0..100).for_each(|_| simulation.second(0, true));
+        simulation.second(0, false);
+        simulation.return_after(1);
+        simulation.second(0, true);
+        assert_eq!(simulation.recovery.rate_max(), limit);
     }
 
     #[test]
-    fn a_node_that_takes_over_when_the_endpoint_returns_soon_knows_the_usual_rate() {
-        let mut story = Story::new();
-        story
+    fn takeover_at_the_end_of_an_outage_measures_the_usual_rate() {
+        let mut simulation = Simulation::new();
+        simulation
             .recovery
-            .note_outage(Duration::from_secs(600), story.now);
-        story.lag = 120_000.0;
-        story.recovery.on_answer(story.now);
-        (0..3).for_each(|_| story.second(200, true));
-        let limit = story.recovery.rate_max().unwrap();
+            .note_outage(Duration::from_secs(600), simulation.now);
+        simulation.lag = 120_000.0;
+        simulation.recovery.on_response(simulation.now);
+        (0..3).for_each(|_| simulation.second(200, true));
+        let limit = simulation.recovery.rate_max().unwrap();
         assert!(limit > 300.0 && limit < 320.0, "{limit}");
     }
 
     #[test]
-    fn a_message_that_was_refused_long_ago_limits_nothing() {
-        let mut story = Story::new();
+    fn old_refusal_does_not_limit_the_rate() {
+        let mut simulation = Simulation::new();
         let refused = Duration::from_secs(43_200);
-        story.recovery.note_outage(refused, story.now);
-        (0..20).for_each(|_| story.second(0, false));
-        story.second(1_000, true);
-        assert_eq!(story.recovery.rate_max(), None);
+        simulation.recovery.note_outage(refused, simulation.now);
+        (0..20).for_each(|_| simulation.second(0, false));
+        simulation.second(1_000, true);
+        assert_eq!(simulation.recovery.rate_max(), None);
     }
 
     #[test]
-    fn a_successor_goes_on_with_the_limit() {
-        let mut story = Story::new();
-        (0..600).for_each(|_| story.second(200, false));
-        story.return_after(600);
+    fn successor_keeps_the_limit() {
+        let mut simulation = Simulation::new();
+        (0..600).for_each(|_| simulation.second(200, false));
+        simulation.return_after(600);
         let clock = Timestamp::from_millis(5_000);
-        let limit = story.recovery.limit((story.now, clock)).unwrap();
-        let mut successor = Recovery::new(story.now);
-        successor.resume(limit, (story.now, clock));
-        assert_eq!(successor.rate_max(), story.recovery.rate_max());
-        assert!(successor.limit((story.now, clock)).unwrap().is_like(&limit));
-        successor.note_lag(100_000, 0, story.now + Duration::from_secs(1_200));
+        let limit = simulation.recovery.limit(simulation.now, clock).unwrap();
+        let mut successor = Recovery::new(simulation.now);
+        successor.resume(limit, simulation.now, clock);
+        assert_eq!(successor.rate_max(), simulation.recovery.rate_max());
+        assert!(
+            successor
+                .limit(simulation.now, clock)
+                .unwrap()
+                .is_like(&limit)
+        );
+        successor.note_lag(100_000, 0, simulation.now + Duration::from_secs(1_200));
         assert_eq!(successor.rate_max(), None);
     }
 
     #[test]
-    fn a_node_that_takes_over_during_an_outage_knows_how_long_it_has_lasted() {
-        let mut story = Story::new();
+    fn takeover_during_an_outage_keeps_its_duration() {
+        let mut simulation = Simulation::new();
         let outage = Duration::from_secs(590);
-        story.recovery.note_outage(outage, story.now);
+        simulation.recovery.note_outage(outage, simulation.now);
         // Earlier ones were moved to the dead-letter topic.
-        story.lag = 1_000.0;
-        (0..10).for_each(|_| story.second(200, false));
-        story.recovery.on_return(None, story.now);
-        let limit = story.recovery.rate_max().unwrap();
+        simulation.lag = 1_000.0;
+        (0..10).for_each(|_| simulation.second(200, false));
+        simulation.recovery.on_return(None, simulation.now);
+        let limit = simulation.recovery.rate_max().unwrap();
         assert!(limit > 300.0 && limit < 320.0, "{limit}");
-        (0..1_100).for_each(|_| story.second(200, true));
-        assert!(story.recovery.rate_max().is_none());
+        (0..1_100).for_each(|_| simulation.second(200, true));
+        assert!(simulation.recovery.rate_max().is_none());
     }
 }

@@ -5,13 +5,14 @@ use std::time::Duration;
 use flotilla_client::Timestamp;
 use tokio::time::Instant;
 
-use crate::progress::ledger::MessagePlace;
-use crate::throttle::recovery::{CatchUp, Recovery};
+use super::recovery::Recovery;
+use crate::endpoint::Health;
+use crate::progress::{CatchUp, MessagePlace};
 
 /// Initial limit of open requests.
 const START: f64 = 8.0;
 /// Period over which the failure rate is measured.
-const JUDGED_OVER: Duration = Duration::from_secs(10);
+const FAILURE_RATE_PERIOD: Duration = Duration::from_secs(10);
 /// Minimum number of attempts for a meaningful failure rate.
 const ATTEMPTS_MIN: u32 = 20;
 /// Number of failures in a row that show that the endpoint is down, at any rate of attempts.
@@ -28,7 +29,7 @@ pub(crate) struct Window {
     limit: f64,
     max: f64,
     halved_at: Option<Instant>,
-    judged_since: Instant,
+    period_since: Instant,
     attempts: u32,
     failures: u32,
     /// The failures since the last response.
@@ -55,25 +56,12 @@ enum Breaker {
     /// No attempts until this time, then a single probe.
     Open {
         until: Instant,
-        pause: Duration,
+        delay: Duration,
     },
     /// The probe is in progress.
     Probing {
-        pause: Duration,
+        delay: Duration,
     },
-}
-
-/// Health of the endpoint as shown by an attempt, regardless of the outcome for the message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Health {
-    /// The endpoint accepted the message.
-    Answers,
-    /// The endpoint responded, but did not accept the message.
-    Refuses,
-    /// The endpoint asked for fewer requests or did not respond. The message can be the cause.
-    Unavailable,
-    /// No connection was opened, so the message cannot be the cause.
-    Unreachable,
 }
 
 impl Row {
@@ -93,7 +81,7 @@ impl Window {
             limit: START.min(max),
             max,
             halved_at: None,
-            judged_since: now,
+            period_since: now,
             attempts: 0,
             failures: 0,
             row: None,
@@ -108,13 +96,13 @@ impl Window {
     }
 
     /// Applies the limit of a previous node, see [`limit`](Self::limit).
-    pub(crate) fn resume(&mut self, limit: CatchUp, now: (Instant, Timestamp)) {
-        self.recovery.resume(limit, now);
+    pub(crate) fn resume(&mut self, limit: CatchUp, now: Instant, clock: Timestamp) {
+        self.recovery.resume(limit, now, clock);
     }
 
     /// The limit after an outage, if there is one.
-    pub(crate) fn limit(&self, now: (Instant, Timestamp)) -> Option<CatchUp> {
-        self.recovery.limit(now)
+    pub(crate) fn limit(&self, now: Instant, clock: Timestamp) -> Option<CatchUp> {
+        self.recovery.limit(now, clock)
     }
 
     pub(crate) fn set_max(&mut self, max: u32) {
@@ -159,33 +147,33 @@ impl Window {
     }
 
     pub(crate) fn on_start(&mut self) {
-        if let Breaker::Open { pause, .. } = self.breaker {
-            self.breaker = Breaker::Probing { pause };
+        if let Breaker::Open { delay, .. } = self.breaker {
+            self.breaker = Breaker::Probing { delay };
         }
     }
 
     /// Records the outcome of an attempt. Returns false if the endpoint was already known to be down, in which
     /// case the attempt does not count for the message.
     pub(crate) fn on_end(&mut self, message: MessagePlace, health: Health, now: Instant) -> bool {
-        if now.duration_since(self.judged_since) >= JUDGED_OVER {
-            (self.judged_since, self.attempts, self.failures) = (now, 0, 0);
+        if now.duration_since(self.period_since) >= FAILURE_RATE_PERIOD {
+            (self.period_since, self.attempts, self.failures) = (now, 0, 0);
         }
         self.attempts += 1;
         let down_since = self.row.map(|row| row.since);
         self.note_row(message, health, now);
         match (health, self.breaker) {
-            (Health::Answers | Health::Refuses, Breaker::Closed) => {
-                self.recovery.on_answer(now);
-                if health == Health::Answers {
+            (Health::Accepts | Health::Refuses, Breaker::Closed) => {
+                self.recovery.on_response(now);
+                if health == Health::Accepts {
                     self.limit = (self.limit + 1.0 / self.limit.sqrt()).min(self.max);
                 }
                 true
             }
-            (Health::Answers | Health::Refuses, Breaker::Open { .. } | Breaker::Probing { .. }) => {
+            (Health::Accepts | Health::Refuses, Breaker::Open { .. } | Breaker::Probing { .. }) => {
                 self.recovery.on_return(down_since, now);
                 self.breaker = Breaker::Closed;
                 self.limit = START.min(self.max);
-                (self.judged_since, self.attempts, self.failures) = (now, 0, 0);
+                (self.period_since, self.attempts, self.failures) = (now, 0, 0);
                 true
             }
             (Health::Unavailable | Health::Unreachable, Breaker::Closed) => {
@@ -198,8 +186,8 @@ impl Window {
                 }
                 true
             }
-            (Health::Unavailable | Health::Unreachable, Breaker::Probing { pause }) => {
-                self.open((pause * 2).min(OPEN_MAX), now);
+            (Health::Unavailable | Health::Unreachable, Breaker::Probing { delay }) => {
+                self.open((delay * 2).min(OPEN_MAX), now);
                 false
             }
             (Health::Unavailable | Health::Unreachable, Breaker::Open { .. }) => false,
@@ -212,7 +200,7 @@ impl Window {
     }
 
     fn note_row(&mut self, message: MessagePlace, health: Health, now: Instant) {
-        if matches!(health, Health::Answers | Health::Refuses) {
+        if matches!(health, Health::Accepts | Health::Refuses) {
             self.row = None;
             return;
         }
@@ -238,9 +226,9 @@ impl Window {
         }
     }
 
-    fn open(&mut self, pause: Duration, now: Instant) {
-        let until = now + pause;
-        self.breaker = Breaker::Open { until, pause };
+    fn open(&mut self, delay: Duration, now: Instant) {
+        let until = now + delay;
+        self.breaker = Breaker::Open { until, delay };
     }
 }
 
@@ -249,7 +237,7 @@ mod tests {
     use flotilla_types::{Offset, PartitionIndex};
 
     use super::*;
-    use crate::progress::ledger::{Origin, Source};
+    use crate::progress::{Origin, Source};
 
     fn message(offset: u64) -> MessagePlace {
         MessagePlace {
@@ -273,12 +261,12 @@ mod tests {
     }
 
     #[test]
-    fn the_window_grows_with_good_answers_and_halves_once_for_a_burst() {
+    fn window_grows_with_successes_and_halves_once_per_burst_of_failures() {
         let now = Instant::now();
         let mut window = Window::new(64, now);
         assert_eq!(window.size(now), 8);
         for _ in 0..1_000 {
-            assert!(window.on_end(message(0), Health::Answers, now));
+            assert!(window.on_end(message(0), Health::Accepts, now));
         }
         assert_eq!(window.size(now), 64);
         for offset in 0..9 {
@@ -288,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endpoint_that_is_down_gets_single_attempts_that_do_not_count() {
+    fn open_breaker_permits_single_probes_that_do_not_count() {
         let start = Instant::now();
         let mut window = Window::new(64, start);
         for _ in 0..ATTEMPTS_MIN {
@@ -306,13 +294,13 @@ mod tests {
         assert_eq!(window.closed_until().unwrap() - now, OPEN_MAX);
         now = window.closed_until().unwrap();
         window.on_start();
-        assert!(window.on_end(message(0), Health::Answers, now));
+        assert!(window.on_end(message(0), Health::Accepts, now));
         assert!(!window.is_open() && window.size(now) == 8);
     }
 
     #[test]
-    fn a_few_failures_in_a_row_are_an_outage_unless_one_message_can_be_the_cause() {
-        use Health::{Answers, Unavailable, Unreachable};
+    fn consecutive_failures_open_the_breaker_unless_one_message_causes_them() {
+        use Health::{Accepts, Unavailable, Unreachable};
         let row = |health| (0..5).map(move |offset| (offset, health));
         assert!(opens_after(row(Unavailable)));
         assert!(!opens_after(row(Unavailable).take(4)));
@@ -322,7 +310,7 @@ mod tests {
         assert!(!opens_after(hangs), "the message uses up its attempts");
         let crashes = [(7, Unavailable), (7, Unreachable), (7, Unreachable)];
         assert!(!opens_after(crashes.into_iter().cycle().take(50)));
-        let others_arrive = [(7, Unavailable), (8, Answers), (7, Unavailable)];
+        let others_arrive = [(7, Unavailable), (8, Accepts), (7, Unavailable)];
         assert!(!opens_after(others_arrive.into_iter().cycle().take(50)));
         assert!(opens_after(hangs.into_iter().chain([(8, Unavailable)])));
     }

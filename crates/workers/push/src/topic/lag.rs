@@ -8,7 +8,7 @@ use flotilla_client::{
 };
 use tokio::time::Instant;
 
-use crate::progress::ledger::{Ledger, Origin, SourceProgress};
+use crate::progress::{Ledger, Origin, SourceProgress};
 
 /// Number of recent samples used to estimate the catch-up time.
 const SAMPLES_MAX: usize = 10;
@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_to_catch_up_follows_the_speed() {
+    fn catch_up_time_depends_on_the_delivery_rate() {
         let mut history = LagHistory::default();
         let start = Instant::now();
         let lag = |messages| Lag {

@@ -1,4 +1,13 @@
-//! Queries the topics of a subscription.
+//! Queries the topics of a subscription: their properties, the lag, and records at given offsets.
 
-pub(crate) mod lag;
-pub(crate) mod survey;
+mod fetch;
+mod lag;
+mod lag_meter;
+mod survey;
+mod surveyor;
+
+pub(crate) use self::fetch::{fetch_again, is_gone};
+pub(crate) use self::lag::{Lag, LagHistory, Measured};
+pub(crate) use self::lag_meter::LagMeter;
+pub(crate) use self::survey::{Kept, Survey, TimestampsOfExpiry, offsets};
+pub(crate) use self::surveyor::Surveyor;

@@ -9,8 +9,6 @@ use flotilla_client::{
 };
 use flotilla_config::CleanupPolicy;
 
-use crate::expiry::marks::Kept;
-
 #[derive(Clone, Debug)]
 pub(crate) struct Survey {
     pub(crate) topic: TopicId,
@@ -37,6 +35,13 @@ impl Survey {
             partitions: self.partitions,
         })
     }
+}
+
+/// How long messages are kept, and in how many partitions.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Kept {
+    pub(crate) retention: Duration,
+    pub(crate) partitions: u32,
 }
 
 /// Optional parts of a survey.

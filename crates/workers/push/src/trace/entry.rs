@@ -318,13 +318,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn entries_are_read_as_they_are_written(steps in prop::collection::vec(recorded(), 0..9), lost in any::<u64>()) {
+        fn entries_round_trip(steps in prop::collection::vec(recorded(), 0..9), lost in any::<u64>()) {
             let entry = Entry { steps, lost };
             prop_assert_eq!(Entry::decode(&entry.encode()), Some(entry));
         }
 
         #[test]
-        fn other_bytes_are_no_entry_and_cause_no_panic(bytes in any::<Vec<u8>>()) {
+        fn invalid_bytes_are_rejected_without_a_panic(bytes in any::<Vec<u8>>()) {
             let read = Entry::decode(&bytes);
             prop_assert!(bytes.first() == Some(&FORMAT) || read.is_none());
         }

@@ -1,9 +1,9 @@
-//! Records what happened to messages, and answers questions about one of them.
+//! Records what happened to messages, and replies to questions about one of them.
 //!
 //! ```text
 //!   Delivery ──► Recorder ──► Recording, once a second ──► attempts topic
 //!      ▲                                                        │
-//!      └── state ──────────── Answers ◄── recent steps ─────────┘
+//!      └── state ──────────── Replies ◄── recent steps ─────────┘
 //! ```
 //!
 //! Recording never delays deliveries: if there are too many steps, or the topic cannot be written, steps are counted
@@ -13,6 +13,8 @@ mod entry;
 mod log;
 mod recorder;
 mod replies;
+mod state;
 
 pub(crate) use recorder::{Recorder, Recording};
-pub(crate) use replies::{Answers, StateQuestion};
+pub(crate) use replies::Replies;
+pub(crate) use state::StateQuestion;

@@ -15,7 +15,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use super::entry::{Block, Entry, Recorded};
-use crate::progress::ledger::{MessagePlace, Origin};
+use crate::progress::{MessagePlace, Origin};
 
 /// How often steps are appended.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ const BLOCKS_MAX: usize = 2 * STEPS_MAX;
 /// Maximum size of a response or a reason in a step, in bytes.
 const TEXT_BYTES_MAX: usize = 256;
 /// Steps that cannot be stored in this time are lost.
-const APPEND_LIMIT: Duration = Duration::from_secs(10);
+const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 const BUFFER_BYTES: usize = 16 << 20;
 const BATCH_BYTES: usize = 1 << 20;
 
@@ -60,7 +60,8 @@ impl Recorder {
     /// Records a step of the message that was published as `record`, and is delivered from `place`.
     pub(crate) fn note(
         &self,
-        (place, record): (MessagePlace, &ConsumerRecord),
+        place: MessagePlace,
+        record: &ConsumerRecord,
         at: Timestamp,
         kind: DeliveryStepKind,
     ) {
@@ -139,7 +140,7 @@ impl Recording {
             compression: Compression::Zstd,
             buffer_bytes: BUFFER_BYTES,
             batch_bytes: BATCH_BYTES,
-            delivery_timeout: APPEND_LIMIT,
+            delivery_timeout: APPEND_TIMEOUT,
             ..ProducerConfig::default()
         })?;
         Ok(Self {

@@ -1,4 +1,4 @@
-//! Answers questions about single messages, on the node that delivers.
+//! Replies to questions about single messages, on the node that delivers.
 
 use std::sync::Arc;
 
@@ -17,20 +17,13 @@ use tokio_util::task::AbortOnDropHandle;
 use super::entry::Block;
 use super::log::{History, read};
 use super::recorder::Recorder;
-use crate::delivery::accepts;
-use crate::progress::ledger::{MessagePlace, Origin, Source};
+use super::state::StateQuestion;
+use crate::filtering::accepts;
+use crate::progress::{MessagePlace, Origin, Source};
 
 const QUESTIONS_MAX: usize = 16;
 
-/// Asks the delivery for the state of a message.
-pub(crate) struct StateQuestion {
-    pub(crate) message: MessagePosition,
-    /// The latest dead letter of the message.
-    pub(crate) letter: Option<MessagePlace>,
-    pub(crate) answer: oneshot::Sender<(DeliveryState, Option<Arc<Filter>>)>,
-}
-
-pub(crate) struct Answers {
+pub(crate) struct Replies {
     pub(crate) ownership: Arc<JobOwnership>,
     /// Client with the identity of the node.
     pub(crate) node_client: Client,
@@ -41,30 +34,30 @@ pub(crate) struct Answers {
     pub(crate) states: mpsc::Sender<StateQuestion>,
 }
 
-impl Answers {
-    /// Answers until it is dropped.
+impl Replies {
+    /// Replies until it is dropped.
     pub(crate) async fn run(self) {
         let (sender, mut questions) = mpsc::channel(QUESTIONS_MAX);
         let receiving = receive_questions(Arc::clone(&self.ownership), sender);
-        let answering = async {
+        let replying = async {
             while let Some(question) = questions.recv().await {
-                let answer = match MessagePosition::from_question(&question.question) {
-                    Some(message) => self.answer(message).await,
+                let reply = match MessagePosition::from_question(&question.question) {
+                    Some(message) => self.trace(message).await,
                     None => Ok(Bytes::new()),
                 };
-                let answered = match answer {
-                    Ok(answer) => self.ownership.answer(&question, answer).await,
+                let replied = match reply {
+                    Ok(reply) => self.ownership.answer(&question, reply).await,
                     Err(error) => Err(error),
                 };
-                if let Err(error) = answered {
+                if let Err(error) = replied {
                     tracing::debug!(%error, "a question about a message was not answered");
                 }
             }
         };
-        tokio::join!(receiving, answering);
+        tokio::join!(receiving, replying);
     }
 
-    async fn answer(&self, message: MessagePosition) -> Result<Bytes, ClientError> {
+    async fn trace(&self, message: MessagePosition) -> Result<Bytes, ClientError> {
         let subscription = self.recorder.subscription().clone();
         let reading = read(
             self.node_client.clone(),
@@ -118,15 +111,15 @@ impl Answers {
             }),
             DeliveryStepKind::Attempt { .. } => None,
         });
-        let (answer, answered) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let question = StateQuestion {
             message: message.clone(),
             letter,
-            answer,
+            sender,
         };
         // Fails only while the delivery ends.
         let _ = self.states.send(question).await;
-        let (state, filter) = answered.await.unwrap_or((DeliveryState::Finished, None));
+        let (state, filter) = receiver.await.unwrap_or((DeliveryState::Finished, None));
         (refined(state, history), filter)
     }
 

@@ -1,17 +1,17 @@
-//! Queues open messages that are delivered in the order of their keys. The ledger does not contain the keys, so a new owner
-//! reads the messages again.
+//! Reads the keys of open messages that are delivered in the order of their keys. The ledger does not contain the keys, so a
+//! new owner needs this before it can queue the messages.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_client::{Client, ClientError, Offset, PartitionIndex, TopicName};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::{Delivery, PAUSE};
-use crate::backlog::queue::Group;
-use crate::progress::ledger::{MessagePlace, Source};
-use crate::reading::refetches::{fetch_again, is_gone};
+use crate::context::Context;
+use crate::progress::{Ledger, Source};
+use crate::topic::{LagMeter, fetch_again, is_gone};
 
 /// Maximum number of partitions that are read concurrently.
 const CONCURRENT_MAX: usize = 16;
@@ -27,20 +27,25 @@ pub(super) struct Sorting {
 /// The open messages of a partition, in their order.
 #[derive(Debug)]
 pub(super) struct Sorted {
-    source: Source,
-    found: Result<Vec<(Offset, Found)>, ClientError>,
+    pub(super) source: Source,
+    pub(super) found: Result<Vec<(Offset, Found)>, ClientError>,
 }
 
 #[derive(Debug)]
-enum Found {
+pub(super) enum Found {
     Key(Option<Bytes>),
     /// Deleted by retention.
     Gone,
 }
 
 impl Sorting {
-    pub(super) fn add(&mut self, source: Source) {
-        self.sources.insert(source, Some(Instant::now()));
+    /// Adds a partition that can be read after this delay.
+    pub(super) fn add(&mut self, source: Source, delay: Duration) {
+        self.sources.insert(source, Some(Instant::now() + delay));
+    }
+
+    pub(super) fn remove(&mut self, source: Source) {
+        self.sources.remove(&source);
     }
 
     pub(super) fn has(&self, source: Source) -> bool {
@@ -51,18 +56,15 @@ impl Sorting {
     pub(super) async fn next(&mut self) -> Option<Sorted> {
         self.tasks.join_next().await?.ok()
     }
-}
 
-impl Delivery {
     /// Reads as many partitions as possible.
-    pub(super) fn sort_on(&mut self) {
+    pub(super) fn start(&mut self, context: &Context, ledger: &Ledger, lag: &LagMeter) {
         let now = Instant::now();
-        let (ledger, tools, topic) = (&self.ledger, &self.tools, &self.subscription.topic);
-        let Sorting { sources, tasks } = &mut self.sorting;
+        let Self { sources, tasks } = self;
         let ready = sources.iter().filter_map(|(source, can_start)| {
             let can_start = can_start.filter(|at| *at <= now)?;
-            // One without a leader has to fail first.
-            let is_readable = self.readable.contains(&source.partition);
+            // Partitions without a leader come last, because their reads take long to fail.
+            let is_readable = lag.is_readable(source.partition);
             Some((!is_readable, can_start, *source))
         });
         let mut ready: Vec<_> = ready.collect();
@@ -76,46 +78,12 @@ impl Delivery {
             let open: Vec<_> = progress
                 .flat_map(|progress| progress.open.keys().copied())
                 .collect();
-            let (client, topic) = tools.read_from(source.origin, topic);
+            let (client, topic) = context.read_from(source.origin);
             tasks.spawn(async move {
                 let found = find_keys(&client, &topic, source.partition, open).await;
                 Sorted { source, found }
             });
         }
-    }
-
-    pub(super) fn on_sorted(&mut self, sorted: Sorted) {
-        let source = sorted.source;
-        let found = match sorted.found {
-            Ok(found) => found,
-            Err(error) => {
-                self.note_unreadable(&error);
-                self.sorting
-                    .sources
-                    .insert(source, Some(Instant::now() + PAUSE));
-                return;
-            }
-        };
-        self.sorting.sources.remove(&source);
-        for (offset, found) in found {
-            let place = MessagePlace { source, offset };
-            // It may have been saved as a dead letter meanwhile.
-            let Some(open) = self.ledger.open(place) else {
-                continue;
-            };
-            match found {
-                Found::Key(key) => {
-                    self.queue.insert(place, key.map(Group::Key), open.due_ms);
-                }
-                Found::Gone if self.busy.contains_key(&place) => {}
-                Found::Gone => {
-                    self.report.note_expired(1);
-                    self.finish(place);
-                }
-            }
-        }
-        self.read_on(source);
-        self.sort_on();
     }
 }
 

@@ -1,0 +1,38 @@
+//! The clients, the clock and the names that all parts of a delivery use.
+
+use flotilla_client::{Client, Timestamp, TopicName};
+use flotilla_net::OutboundClient;
+use flotilla_otlp::Tracer;
+use flotilla_types::WorkName;
+use flotilla_worker::Clock;
+
+use crate::progress::Origin;
+
+/// Does not change while a delivery runs.
+pub(crate) struct Context {
+    pub(crate) subscription: WorkName,
+    pub(crate) topic: TopicName,
+    pub(crate) dead_letters: TopicName,
+    /// Client with the identity of the node.
+    pub(crate) node_client: Client,
+    /// Client with the identity of the subscription's creator.
+    pub(crate) client: Client,
+    pub(crate) outbound: OutboundClient,
+    pub(crate) tracer: Option<Tracer>,
+    pub(crate) clock: Clock,
+}
+
+impl Context {
+    /// The cluster time.
+    pub(crate) fn now(&self) -> Timestamp {
+        (self.clock)()
+    }
+
+    /// Returns the client and the topic name for an origin.
+    pub(crate) fn read_from(&self, origin: Origin) -> (Client, TopicName) {
+        match origin {
+            Origin::Topic => (self.client.clone(), self.topic.clone()),
+            Origin::DeadLetters => (self.node_client.clone(), self.dead_letters.clone()),
+        }
+    }
+}

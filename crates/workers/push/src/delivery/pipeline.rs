@@ -1,0 +1,191 @@
+//! Moves messages between the parts: from the backlog through the filter to an attempt, and from there to the next step.
+
+use std::time::Duration;
+
+use flotilla_client::admin::AttemptOutcome;
+use tokio::time::Instant;
+
+use super::{Delivery, TICK};
+use crate::attempts::Attempted;
+use crate::backlog::Message;
+use crate::dead_letters::Written;
+use crate::expiry::Expiring;
+use crate::filtering::{Check, Filtered};
+use crate::pausing;
+use crate::progress::MessagePlace;
+use crate::reading::Read;
+use crate::retries::{self, NextStep};
+
+impl Delivery {
+    pub(super) fn may_read(&self) -> bool {
+        let window = self.window.size(Instant::now());
+        !self.is_paused() && self.reading.has_room(&self.backlog, window)
+    }
+
+    pub(super) fn on_read(&mut self, read: Read) {
+        self.reading
+            .on_read(read, &mut self.backlog, &self.lag, &mut self.report);
+    }
+
+    /// Starts attempts for due messages until a limit is reached.
+    pub(super) fn start_attempts(&mut self) {
+        let now_ms = self.context.now().as_millis();
+        loop {
+            let now = Instant::now();
+            if self.is_full(now) || now < self.attempts.next_start() {
+                break;
+            }
+            let Some(place) = self.backlog.take_due(now_ms) else {
+                break;
+            };
+            // The outcome of the current operation determines the next step.
+            if self.backlog.is_busy(place) {
+                continue;
+            }
+            let Some(open) = self.backlog.ledger().open(place) else {
+                self.backlog.dequeue(place);
+                continue;
+            };
+            let Some(message) = self.backlog.message(place).cloned() else {
+                self.reading.refetch(place, now_ms, &mut self.backlog);
+                continue;
+            };
+            if self.apply_filter(place, &message) {
+                let (operation, attempt) = (self.backlog.begin(place), open.attempts + 1);
+                let recipient = self.settings.recipient();
+                self.attempts
+                    .start(operation, message, attempt, recipient, &mut self.window);
+            }
+        }
+        self.reading.start_refetches();
+    }
+
+    /// When to check again for attempts that can be started.
+    pub(super) fn wakes_at(&self) -> Instant {
+        let now = Instant::now();
+        let due = self.backlog.queue().next_due_ms().map(|due_ms| {
+            let left = due_ms.saturating_sub(self.context.now().as_millis());
+            now + Duration::from_millis(u64::try_from(left).unwrap_or_default())
+        });
+        let due = due.unwrap_or(now + TICK).max(self.attempts.next_start());
+        match self.window.closed_until() {
+            Some(until) if until > now => due.max(until),
+            _ if self.is_full(now) => now + TICK,
+            _ => due,
+        }
+    }
+
+    pub(super) fn on_filtered(&mut self, filtered: &Filtered) {
+        if !self.backlog.end(filtered.operation) {
+            return;
+        }
+        let place = filtered.operation.place();
+        self.note_filtered(place, filtered.is_selected);
+        if filtered.is_selected {
+            self.backlog.note_selected(place);
+            self.reading.requeue(place, 0, &mut self.backlog);
+        }
+    }
+
+    pub(super) fn on_attempted(&mut self, attempted: &Attempted) {
+        let (place, ended) = (attempted.operation.place(), &attempted.ended);
+        let counts = self.window.on_end(place, ended.health, Instant::now());
+        let (at, duration) = (attempted.started_at, attempted.duration);
+        self.report
+            .note_attempt(place, attempted.attempt, at, duration, ended);
+        let (progress, metadata) = (self.backlog.progress_mut(), &mut self.metadata);
+        pausing::note_attempt(ended, &self.context, &self.settings, progress, metadata);
+        let is_current = self.backlog.end(attempted.operation);
+        let Some(open) = self.backlog.ledger().open(place).filter(|_| is_current) else {
+            // The message is delivered again.
+            let at = self.context.now();
+            return self
+                .attempts
+                .record(attempted, AttemptOutcome::Retry { at });
+        };
+        let config = self.settings.config();
+        let step = NextStep::after(attempted, open, counts, config, &self.context);
+        self.attempts.record(attempted, step.outcome());
+        match step {
+            NextStep::Finish => self.reading.finish(place, &mut self.backlog),
+            NextStep::Retry(open) => {
+                retries::schedule(place, open, &mut self.backlog, &self.reading)
+            }
+            NextStep::DeadLetter(open) => {
+                let operation = self.backlog.begin(place);
+                self.dead_letters
+                    .write(operation, open, &attempted.message, ended);
+            }
+        }
+    }
+
+    pub(super) fn on_dead_letter(&mut self, written: Written) {
+        let stored = self
+            .dead_letters
+            .on_written(written, &self.backlog, &mut self.report);
+        let Some(operation) = stored else {
+            return;
+        };
+        if self.backlog.end(operation) {
+            self.reading.finish(operation.place(), &mut self.backlog);
+        }
+        self.read_expiring();
+    }
+
+    pub(super) fn read_expiring(&mut self) {
+        if let Some(survey) = self.surveyor.latest()
+            && !self.dead_letters.is_behind()
+        {
+            let is_stuck = self.is_paused() || self.window.is_open();
+            self.expiry
+                .start(survey, &self.backlog, &self.lag, is_stuck);
+        }
+    }
+
+    pub(super) fn on_expiring(&mut self, expiring: Expiring) {
+        expiring.save(
+            self.settings.filter(),
+            &mut self.backlog,
+            &mut self.reading,
+            &mut self.dead_letters,
+            &mut self.report,
+        );
+    }
+
+    /// Whether no attempt can be started, even if messages are due.
+    fn is_full(&self, now: Instant) -> bool {
+        let window = self.window.size(now);
+        self.is_paused()
+            || self.attempts.in_flight() >= window
+            || self.reading.has_enough_refetches(window)
+            || self.filtering.is_full()
+            || self.backlog.progress().is_behind()
+    }
+
+    /// Returns whether an attempt can start now. A large message is filtered first, and is due again afterwards.
+    fn apply_filter(&mut self, place: MessagePlace, message: &Message) -> bool {
+        let Some(filter) = self.settings.filter() else {
+            return true;
+        };
+        match self
+            .filtering
+            .check(filter, place, message, &mut self.backlog)
+        {
+            Check::Evaluated { is_selected } => {
+                self.note_filtered(place, is_selected);
+                is_selected
+            }
+            Check::SelectedEarlier => true,
+            Check::Pending => false,
+        }
+    }
+
+    /// Counts a result of the filter, and finishes the message if it is not selected.
+    fn note_filtered(&mut self, place: MessagePlace, is_selected: bool) {
+        self.window.note_filtered(is_selected);
+        if !is_selected {
+            self.report.note_filtered();
+            self.reading.finish(place, &mut self.backlog);
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Moves the positions at which partitions are read: for new topics, rewinds, redrives and deleted messages.
+
+use std::collections::BTreeMap;
+
+use flotilla_client::{Offset, PartitionIndex, TopicId};
+
+use super::Reading;
+use crate::backlog::Backlog;
+use crate::progress::{Event, MessagePlace, Origin, Ranges, Source};
+use crate::report::Report;
+
+impl Reading {
+    /// Returns whether the topic was created again. Then the queue has to be rebuilt. `start_offsets` apply to the first
+    /// topic of the subscription.
+    pub(crate) fn follow(
+        &mut self,
+        origin: Origin,
+        topic: TopicId,
+        start_offsets: &BTreeMap<PartitionIndex, Offset>,
+        backlog: &mut Backlog,
+    ) -> bool {
+        let known = backlog.ledger().topics.get(&origin).copied();
+        match known {
+            // Topic ids are ascending. A lower id comes from a node with outdated metadata.
+            Some(known) if known >= topic => return false,
+            Some(_) => {
+                tracing::warn!(subscription = %self.context.subscription, ?origin, "the topic was created anew: starting at its beginning");
+                self.reader.stop_all(origin);
+                let sources = backlog.ledger().sources.keys().copied();
+                let sources: Vec<_> = sources.filter(|source| source.origin == origin).collect();
+                for source in sources {
+                    self.forget_from(source, Offset::new(0), backlog);
+                }
+                if origin == Origin::DeadLetters && backlog.ledger().redrive.is_some() {
+                    backlog.progress_mut().change(Event::EndRedrive);
+                }
+            }
+            None if origin == Origin::Topic => {
+                for (&partition, &end) in start_offsets {
+                    let (source, start) = (Source { origin, partition }, Offset::new(0));
+                    backlog
+                        .progress_mut()
+                        .change(Event::Skip { source, start, end });
+                }
+            }
+            None => {}
+        }
+        backlog.progress_mut().change(Event::Follow(origin, topic));
+        known.is_some()
+    }
+
+    /// Stops reading the partitions and moves back to these offsets, for the request with this number.
+    pub(crate) fn rewind(
+        &mut self,
+        number: u64,
+        origin: Origin,
+        offsets: BTreeMap<PartitionIndex, Offset>,
+        backlog: &mut Backlog,
+    ) {
+        for &partition in offsets.keys() {
+            self.reader.stop(Source { origin, partition });
+        }
+        self.move_back(number, origin, offsets, backlog);
+    }
+
+    /// Stops reading a partition, and skips the messages before `offset`.
+    pub(crate) fn stop_at(
+        &mut self,
+        source: Source,
+        offset: Offset,
+        backlog: &mut Backlog,
+        report: &Report,
+    ) {
+        self.reader.stop(source);
+        self.skip_to(source, offset, backlog, report);
+    }
+
+    /// Skips dead letters before `start`, which are past their retention.
+    pub(crate) fn skip_expired_letters(
+        &mut self,
+        partition: PartitionIndex,
+        start: Offset,
+        backlog: &mut Backlog,
+        report: &Report,
+    ) {
+        let (origin, ledger) = (Origin::DeadLetters, backlog.ledger());
+        let source = Source { origin, partition };
+        let (offsets, next) = (ledger.redriven_offsets(partition), ledger.next(source));
+        if offsets.is_some_and(|offsets| offsets.count_in(next..start) > 0) {
+            self.stop_at(source, start, backlog, report);
+        }
+    }
+
+    /// Ends the redrive if all its messages are finished.
+    pub(crate) fn finish_redrive(&mut self, backlog: &mut Backlog) {
+        let redriven = backlog.ledger().redriven();
+        if redriven.is_some_and(|(done, total)| done == total) {
+            self.reader.stop_all(Origin::DeadLetters);
+            backlog.progress_mut().change(Event::EndRedrive);
+        }
+    }
+
+    /// Returns whether the redrive delivers a dead letter that was read. Stops reading after the last one.
+    pub(super) fn check_redriven(
+        &mut self,
+        place: MessagePlace,
+        backlog: &mut Backlog,
+        report: &Report,
+    ) -> bool {
+        let MessagePlace { source, offset } = place;
+        let offsets = backlog.ledger().redriven_offsets(source.partition);
+        let end = offsets.and_then(Ranges::end).unwrap_or(Offset::new(0));
+        let is_redriven = offsets.is_some_and(|offsets| offsets.contains(offset));
+        if offset.advance(1) >= end {
+            self.stop_at(source, offset.min(end), backlog, report);
+        }
+        is_redriven
+    }
+
+    /// Moves back to these offsets. Ignores offsets that have not been reached yet.
+    pub(super) fn move_back(
+        &mut self,
+        number: u64,
+        origin: Origin,
+        mut offsets: BTreeMap<PartitionIndex, Offset>,
+        backlog: &mut Backlog,
+    ) {
+        offsets.retain(|&partition, offset| {
+            *offset < backlog.ledger().next(Source { origin, partition })
+        });
+        for (&partition, &offset) in &offsets {
+            self.forget_from(Source { origin, partition }, offset, backlog);
+        }
+        backlog.progress_mut().change(Event::Rewind {
+            number,
+            origin,
+            offsets,
+        });
+    }
+
+    /// Skips to `offset`: the log has no messages between the next offset and this one.
+    pub(super) fn skip_to(
+        &self,
+        source: Source,
+        offset: Offset,
+        backlog: &mut Backlog,
+        report: &Report,
+    ) {
+        let start = backlog.ledger().next(source);
+        if start >= offset {
+            return;
+        }
+        let count = match source.origin {
+            // Messages deleted before the subscription started are not counted.
+            Origin::Topic if start == Offset::new(0) => 0,
+            Origin::Topic => offset.get() - start.get(),
+            Origin::DeadLetters => {
+                let offsets = backlog.ledger().redriven_offsets(source.partition);
+                let count = offsets.map_or(0, |offsets| offsets.count_in(start..offset));
+                if count == 0 {
+                    return;
+                }
+                count
+            }
+        };
+        if count > 0 && !(self.has_gaps && source.origin == Origin::Topic) {
+            report.note_expired(count);
+        }
+        let end = offset;
+        backlog
+            .progress_mut()
+            .change(Event::Skip { source, start, end });
+    }
+
+    fn forget_from(&mut self, source: Source, offset: Offset, backlog: &mut Backlog) {
+        for place in backlog.forget_from(source, offset) {
+            self.refetches.take(place);
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Measures the lag, one measurement at a time, and keeps what the measurements show about the partitions.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use flotilla_client::{ClientError, Offset, PartitionIndex};
+use tokio::task::JoinSet;
+
+use super::lag::{self, Arrivals, Measured};
+use crate::context::Context;
+use crate::progress::Ledger;
+
+pub(crate) struct LagMeter {
+    context: Arc<Context>,
+    tasks: JoinSet<Result<Measured, ClientError>>,
+    arrivals: Arrivals,
+    readable: BTreeSet<PartitionIndex>,
+}
+
+impl LagMeter {
+    pub(crate) fn new(context: Arc<Context>) -> Self {
+        Self {
+            context,
+            tasks: JoinSet::new(),
+            arrivals: Arrivals::default(),
+            readable: BTreeSet::new(),
+        }
+    }
+
+    /// Starts a measurement, unless one is in progress.
+    pub(crate) fn start(&mut self, ledger: &Ledger) {
+        if !self.tasks.is_empty() {
+            return;
+        }
+        let (client, topic) = (self.context.client.clone(), self.context.topic.clone());
+        let (unfinished, now) = (lag::unfinished(ledger), self.context.now());
+        self.tasks
+            .spawn(lag::measure(client, topic, unfinished, now));
+    }
+
+    /// The next measurement, or `None` if it failed or none is in progress. Cancel safe.
+    pub(crate) async fn next(&mut self) -> Option<Measured> {
+        self.tasks.join_next().await?.ok()?.ok()
+    }
+
+    /// Applies a measurement. Returns the number of messages that have arrived since the first one.
+    pub(crate) fn note(&mut self, measured: &Measured) -> u64 {
+        self.readable = measured.ends.keys().copied().collect();
+        self.arrivals.note(&measured.high_watermarks)
+    }
+
+    /// Whether the partition had a leader and unfinished messages in the latest measurement.
+    pub(crate) fn is_readable(&self, partition: PartitionIndex) -> bool {
+        self.readable.contains(&partition)
+    }
+
+    /// The latest known high watermarks of the partitions that had no leader in this measurement.
+    pub(crate) fn missing_in<'a>(
+        &'a self,
+        measured: &'a Measured,
+    ) -> impl Iterator<Item = (PartitionIndex, Offset)> + 'a {
+        self.arrivals.missing_in(&measured.high_watermarks)
+    }
+
+    /// Discards the offsets of a topic that was created again.
+    pub(crate) fn forget_offsets(&mut self) {
+        self.arrivals.forget_offsets();
+    }
+}

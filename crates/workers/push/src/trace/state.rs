@@ -1,0 +1,84 @@
+//! Determines the delivery state of a message.
+
+use std::sync::Arc;
+
+use flotilla_client::Timestamp;
+use flotilla_client::admin::{DeliveryState, MessagePosition, SubscriptionDescription};
+use flotilla_filter::Filter;
+use tokio::sync::oneshot;
+
+use crate::backlog::Backlog;
+use crate::progress::{Ledger, MessagePlace, Origin, Source};
+use crate::settings::Settings;
+
+/// Asks the delivery for the state of a message.
+pub(crate) struct StateQuestion {
+    pub(super) message: MessagePosition,
+    /// The latest dead letter of the message.
+    pub(super) letter: Option<MessagePlace>,
+    pub(super) sender: oneshot::Sender<(DeliveryState, Option<Arc<Filter>>)>,
+}
+
+impl StateQuestion {
+    pub(crate) fn reply(self, settings: &Settings, backlog: &Backlog) {
+        let state = match self.letter {
+            Some(letter) => state_at(letter, backlog),
+            None => state_of(&self.message, settings.subscription(), backlog),
+        };
+        // Fails if the caller no longer waits for the reply.
+        let _ = self.sender.send((state, settings.filter().cloned()));
+    }
+}
+
+fn state_of(
+    message: &MessagePosition,
+    subscription: &SubscriptionDescription,
+    backlog: &Backlog,
+) -> DeliveryState {
+    let (partition, offset) = (message.source.partition, message.offset);
+    let source = Source {
+        origin: Origin::Topic,
+        partition,
+    };
+    let state = state_at(MessagePlace { source, offset }, backlog);
+    let start = subscription.start_offsets.get(&partition);
+    let is_older = start.is_some_and(|start| offset < *start);
+    if subscription.topic != message.source.topic || (is_older && state == DeliveryState::Finished)
+    {
+        return DeliveryState::NotSubscribed;
+    }
+    state
+}
+
+fn state_at(place: MessagePlace, backlog: &Backlog) -> DeliveryState {
+    let ledger = backlog.ledger();
+    match ledger.open(place) {
+        Some(_) if backlog.is_busy(place) => DeliveryState::InFlight,
+        Some(open) if open.first_attempt_ms > 0 => DeliveryState::WaitingForRetry {
+            next_attempt_at: Timestamp::from_millis(open.due_ms),
+        },
+        Some(_) => DeliveryState::Waiting,
+        None if place.source.origin == Origin::DeadLetters => state_of_letter(place, ledger),
+        None if place.offset < ledger.next(place.source) => DeliveryState::Finished,
+        None => DeliveryState::Waiting,
+    }
+}
+
+/// The state of a dead letter that is not being delivered at the moment.
+fn state_of_letter(place: MessagePlace, ledger: &Ledger) -> DeliveryState {
+    let MessagePlace { source, offset } = place;
+    let selected = ledger.redriven_offsets(source.partition);
+    let is_selected = selected.is_some_and(|offsets| offsets.contains(offset));
+    if is_selected && offset >= ledger.next(source) {
+        return DeliveryState::Waiting;
+    }
+    let letters = ledger.letters.get(&source.partition);
+    let is_redriven = letters.is_some_and(|letters| {
+        offset < letters.seen && !letters.left.contains(offset) && !letters.held.contains(offset)
+    });
+    if is_redriven {
+        DeliveryState::Finished
+    } else {
+        DeliveryState::DeadLettered
+    }
+}
