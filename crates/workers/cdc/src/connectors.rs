@@ -19,9 +19,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::capture::{Capture, Ended, Tools, needs_restart};
 use crate::copy::Delivered;
+use crate::error::Problem;
 use crate::own_thread::on_own_thread;
 use crate::paused;
-use crate::problem::Problem;
 use crate::progress::Progress;
 use crate::questions::Questions;
 use crate::report::{self, Report};

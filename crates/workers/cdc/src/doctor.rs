@@ -4,7 +4,7 @@ use flotilla_cdc_config::{ConnectorSettings, PublicationMode};
 use flotilla_client::admin::{ConnectorFinding, FindingLevel};
 use flotilla_postgres::{PostgresError, Session, Source, quote_identifier, quote_literal};
 
-use crate::problem::Problem;
+use crate::error::Problem;
 use crate::progress::OwnSlot;
 use crate::publication::{self, Publication, SelectedTable, selected_tables};
 

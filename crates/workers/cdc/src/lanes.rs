@@ -11,8 +11,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::dead_letter::DeadLetters;
+use crate::error::is_takeover;
 use crate::position::Position;
-use crate::problem::is_takeover;
 use crate::queue::{Group, Queue, Stored};
 
 /// Number of groups that are taken over at a time.

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use crate::problem::Problem;
+use crate::error::Problem;
 
 /// Stops the work when it is dropped, and waits for its current step. A timer that is used after the end of the runtime
 /// panics, and the runtime drops its tasks before that.

@@ -7,7 +7,7 @@ use flotilla_client::admin::{ConnectorDescription, ConnectorPhase};
 use flotilla_postgres::Lsn;
 
 use crate::capture::Tools;
-use crate::problem::Problem;
+use crate::error::Problem;
 use crate::report::Report;
 use crate::{resolve, setup};
 

@@ -3,7 +3,7 @@
 use flotilla_cdc_config::{ConnectorSettings, PublicationMode};
 use flotilla_postgres::{PostgresError, Session, quote_identifier, quote_literal, quote_table};
 
-use crate::problem::Problem;
+use crate::error::Problem;
 use crate::progress::Progress;
 
 pub(crate) const LOCK_NOT_AVAILABLE: &str = "55P03";

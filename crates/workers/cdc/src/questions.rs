@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::capture::Tools;
-use crate::problem::Problem;
+use crate::error::Problem;
 use crate::report::Report;
 use crate::{doctor, resolve, setup};
 

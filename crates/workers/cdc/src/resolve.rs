@@ -10,7 +10,7 @@ use flotilla_postgres::{Session, Source, TlsMode as PostgresTls, TlsSettings};
 use flotilla_secrets::{connector_place, is_sealed, read_secret_file, read_secret_variable};
 
 use crate::capture::Tools;
-use crate::problem::Problem;
+use crate::error::Problem;
 use crate::progress::OwnSlot;
 
 /// Variables that connectors can read begin with this, so that a connector cannot send others to its database.

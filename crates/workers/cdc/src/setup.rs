@@ -6,7 +6,7 @@ use flotilla_cdc_config::{RetainedLog, RetainedLogAction};
 use flotilla_postgres::{Lsn, PostgresError, Session, Source, quote_literal};
 use tokio::time::{Instant, sleep};
 
-use crate::problem::Problem;
+use crate::error::Problem;
 use crate::progress::OwnSlot;
 
 /// The SQL state of a slot that another connection uses.

@@ -9,10 +9,10 @@ use flotilla_client::{
 };
 use flotilla_types::{PrincipalKind, partition_of_key};
 
+use crate::error::Problem;
 use crate::event::Event;
 use crate::lanes::Lanes;
 use crate::position::Part;
-use crate::problem::Problem;
 use crate::queue::Group;
 
 /// Size of a record apart from its key, value and headers.

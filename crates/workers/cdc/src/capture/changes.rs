@@ -10,9 +10,9 @@ use flotilla_postgres::{Lsn, ReplicationEvent};
 
 use super::Capture;
 use crate::change::{Change, ChangeKind, Origin};
+use crate::error::Problem;
 use crate::event::Event;
 use crate::position::Part;
-use crate::problem::Problem;
 use crate::row_events;
 use crate::steps::StepEnd;
 use crate::tables::Captured;

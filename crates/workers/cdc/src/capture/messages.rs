@@ -9,9 +9,9 @@ use super::Capture;
 use super::changes::letter_topic;
 use crate::change::Origin;
 use crate::copy::MESSAGE_PREFIX;
+use crate::error::Problem;
 use crate::event::Event;
 use crate::position::Part;
-use crate::problem::Problem;
 use crate::steps::StepEnd;
 
 /// Content of the heartbeats of a connector. Others can capture the same database.

@@ -5,7 +5,7 @@ use flotilla_postgres::{Session, VisibleTransactions};
 
 use super::Capture;
 use crate::copy::Delivered;
-use crate::problem::Problem;
+use crate::error::Problem;
 use crate::progress::{Event, TableProgress};
 use crate::setup;
 

@@ -7,7 +7,7 @@ use flotilla_worker::Journal;
 
 use super::new_tables::{Published, copy_event, copy_of_new};
 use crate::copy::Delivered;
-use crate::problem::Problem;
+use crate::error::Problem;
 use crate::progress::{Event, Progress};
 use crate::publication::{self, Publication, publish, selected_tables};
 use crate::report::Report;

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::Capture;
 use crate::change::{ChangeKind, Table};
-use crate::problem::Problem;
+use crate::error::Problem;
 use crate::publication::LOCK_NOT_AVAILABLE;
 
 /// Number of rows that are deleted by one statement.

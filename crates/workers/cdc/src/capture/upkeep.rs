@@ -11,7 +11,7 @@ use super::Capture;
 use super::messages::heartbeat;
 use super::new_tables::{copy_of_new, outboxes_of};
 use crate::copy::emit_message;
-use crate::problem::Problem;
+use crate::error::Problem;
 use crate::progress::Event;
 use crate::publication::{self, publish, selected_tables};
 use crate::setup;
