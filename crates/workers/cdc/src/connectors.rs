@@ -17,9 +17,10 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::capture::{Capture, Ended, Tools, needs_restart};
+use crate::capture::{Capture, Ended, StartOptions, needs_restart};
+use crate::context::Context;
 use crate::copy::Delivered;
-use crate::error::Problem;
+use crate::error::CaptureError;
 use crate::own_thread::on_own_thread;
 use crate::paused;
 use crate::progress::Progress;
@@ -27,12 +28,12 @@ use crate::questions::Questions;
 use crate::report::{self, Report};
 use crate::{resolve, setup};
 
-/// How long a change of the configuration is waited for at a time.
-const WATCH_LIMIT: Duration = Duration::from_secs(30);
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// Timeout of one call that waits for a change of the configuration.
+const WATCH_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 
-/// What change capture needs of its node.
+/// The settings and clients that change capture needs from its node.
 #[derive(Clone)]
 pub struct CaptureConfig {
     pub node: NodeId,
@@ -50,7 +51,7 @@ struct Connectors {
     config: CaptureConfig,
 }
 
-/// Captures the changes of the connectors that fall to this node, until `stop` is cancelled. The client has to act for the
+/// Captures the changes of the connectors that are assigned to this node, until `stop` is cancelled. The client has to act for the
 /// node.
 pub async fn run(client: Client, config: CaptureConfig, stop: CancellationToken) {
     report::describe_metrics();
@@ -75,7 +76,7 @@ async fn watch_connectors(
     loop {
         match client
             .admin()
-            .watch_connectors(version, WATCH_LIMIT, true)
+            .watch_connectors(version, WATCH_TIMEOUT, true)
             .await
         {
             Ok(view) if view.version == version => {}
@@ -87,7 +88,7 @@ async fn watch_connectors(
             }
             Err(error) => {
                 tracing::debug!(%error, "cannot watch the connectors: trying again");
-                tokio::time::sleep(PAUSE_MIN).await;
+                tokio::time::sleep(RETRY_DELAY_MIN).await;
             }
         }
     }
@@ -104,9 +105,10 @@ impl Connectors {
     async fn capture(
         &self,
         assignment: &Assignment<ConnectorDescription>,
-        (report, delivered): (&Report, &Delivered),
+        report: &Report,
+        delivered: &Delivered,
         captures: &watch::Sender<CancellationToken>,
-    ) -> Result<Ended, Problem> {
+    ) -> Result<Ended, CaptureError> {
         let stop = assignment.stop.child_token();
         captures.send_replace(stop.clone());
         let mut config = assignment.config.clone();
@@ -118,24 +120,33 @@ impl Connectors {
             incarnation: Incarnation(connector.created_at),
         };
         let owner = assignment.ownership.producer_owner();
-        let taken_over =
+        let (journal, progress) =
             Journal::<Progress>::take_over(self.client.clone(), place, owner.clone()).await?;
-        report.note_slot(taken_over.1.own_slot());
+        report.note_slot(progress.own_slot());
         let creator =
             Principal::parse(&connector.creator).unwrap_or_else(|_| Principal::anonymous());
-        let tools = self.tools(creator);
+        let context = self.context(creator);
         if connector.is_paused {
-            let watching = paused::watch_log(&connector, &tools, report);
+            let watching = paused::watch_log(&connector, &context, report);
             return tokio::select! {
                 ended = wait(&mut config, &stop) => Ok(ended),
-                problem = watching => Err(problem),
+                error = watching => Err(error),
             };
         }
-        let resolved = resolve::resolve(&connector, &tools, &report.slot())?;
+        let (settings, source) = resolve::resolve(&connector, &context, &report.slot())?;
         // The creation of a slot can take long.
         let reconfigured = wait_for_restart(connector, config.clone());
-        let tools = (tools, owner, delivered.clone());
-        let starting = Capture::start(tools, resolved, config, taken_over, report.clone());
+        let starting = Capture::start(StartOptions {
+            context,
+            owner,
+            delivered: delivered.clone(),
+            settings,
+            source,
+            config,
+            journal,
+            progress,
+            report: report.clone(),
+        });
         let _end = stop.clone().drop_guard();
         let capturing = Box::pin(async move {
             let capture = tokio::select! {
@@ -148,8 +159,8 @@ impl Connectors {
         on_own_thread(capturing).await
     }
 
-    fn tools(&self, creator: Principal) -> Tools {
-        Tools {
+    fn context(&self, creator: Principal) -> Context {
+        Context {
             client: self.client.clone(),
             creator,
             outbound: self.config.outbound.clone(),
@@ -159,7 +170,7 @@ impl Connectors {
         }
     }
 
-    /// A restart is carried out by the start that follows.
+    /// The start that follows fulfils these requests.
     async fn finish_restarts(&self, connector: &ConnectorDescription) -> Result<(), ClientError> {
         for (number, request) in &connector.requests {
             if *request == ConnectorRequest::Restart {
@@ -177,9 +188,9 @@ impl Connectors {
         &self,
         connector: &ConnectorDescription,
         report: &Report,
-    ) -> Result<(), Problem> {
-        let (tools, slot) = (self.tools(Principal::anonymous()), report.slot());
-        let (session, settings) = resolve::connect(connector, &tools, &slot).await?;
+    ) -> Result<(), CaptureError> {
+        let (context, slot) = (self.context(Principal::anonymous()), report.slot());
+        let (session, settings) = resolve::connect(connector, &context, &slot).await?;
         if setup::is_here(&session, &slot).await? {
             setup::drop_slot(&session, resolve::own_name(&settings, &slot)).await?;
         }
@@ -220,42 +231,43 @@ impl Work for Connectors {
         let report = Report::new(
             Arc::clone(&ownership),
             clock,
-            (self.config.node, name.to_string()),
+            self.config.node,
+            name.to_string(),
         );
         let captures = Arc::new(watch::Sender::default());
         let questions = Questions {
             ownership,
             config: assignment.config.clone(),
-            tools: self.tools(Principal::anonymous()),
+            context: self.context(Principal::anonymous()),
             report: report.clone(),
             captures: Arc::clone(&captures),
         };
         tokio::select! {
             () = report.clone().repeat() => {}
-            () = questions.answer() => {}
+            () = questions.serve() => {}
             () = self.capture_all(&assignment, &report, &captures) => {}
         }
     }
 }
 
 impl Connectors {
-    /// Starts the capture again and again, until the assignment ends. A database can be corrected at any time, so all problems
-    /// are looked at again, with growing intervals.
+    /// Restarts the capture until the assignment ends. A database can be corrected at any time, so all errors are retried, with
+    /// growing delays.
     async fn capture_all(
         &self,
         assignment: &Assignment<ConnectorDescription>,
         report: &Report,
         captures: &watch::Sender<CancellationToken>,
     ) {
-        let mut pause = PAUSE_MIN;
+        let mut retry_delay = RETRY_DELAY_MIN;
         let delivered = Delivered::default();
         let mut config = assignment.config.clone();
         while !assignment.stop.is_cancelled() {
             config.mark_unchanged();
             let started = Instant::now();
-            let ended = Box::pin(self.capture(assignment, (report, &delivered), captures)).await;
-            if started.elapsed() > PAUSE_MAX {
-                pause = PAUSE_MIN;
+            let ended = Box::pin(self.capture(assignment, report, &delivered, captures)).await;
+            if started.elapsed() > RETRY_DELAY_MAX {
+                retry_delay = RETRY_DELAY_MIN;
             }
             let waits_for = match ended {
                 Ok(Ended::Configured) => Duration::ZERO,
@@ -265,30 +277,30 @@ impl Connectors {
                     Duration::MAX
                 }
                 // It should have been dropped.
-                Ok(Ended::Stopped) => pause,
-                Err(Problem::Lost(error)) => {
+                Ok(Ended::Stopped) => retry_delay,
+                Err(CaptureError::Lost(error)) => {
                     tracing::warn!(connector = %config.borrow().name, %error, "another node has taken over");
                     return;
                 }
-                Err(Problem::Transient(problem)) => {
-                    report.set_phase(ConnectorPhase::Failing, &problem);
-                    pause
+                Err(CaptureError::Transient(error)) => {
+                    report.set_phase(ConnectorPhase::Failing, &error);
+                    retry_delay
                 }
-                Err(Problem::Lasting(problem)) => {
-                    report.set_phase(ConnectorPhase::Stopped, &problem);
-                    pause
+                Err(CaptureError::Permanent(error)) => {
+                    report.set_phase(ConnectorPhase::Stopped, &error);
+                    retry_delay
                 }
-                Err(problem @ Problem::DropSlot) => {
+                Err(error @ CaptureError::DropSlot) => {
                     let connector = config.borrow().clone();
                     match self.release_log(&connector, report).await {
                         Ok(()) => {
-                            report.set_phase(ConnectorPhase::Stopped, &problem.to_string());
+                            report.set_phase(ConnectorPhase::Stopped, &error.to_string());
                             Duration::MAX
                         }
-                        Err(error) => {
-                            let detail = format!("cannot drop the replication slot: {error}");
+                        Err(cause) => {
+                            let detail = format!("cannot drop the replication slot: {cause}");
                             report.set_phase(ConnectorPhase::Failing, &detail);
-                            pause
+                            retry_delay
                         }
                     }
                 }
@@ -297,9 +309,9 @@ impl Connectors {
             let waited = tokio::time::timeout(waits_for, waiting);
             if waits_for.is_zero() || matches!(waited.await, Ok(Ended::Configured)) {
                 report.set_phase(ConnectorPhase::Starting, "");
-                pause = PAUSE_MIN;
+                retry_delay = RETRY_DELAY_MIN;
             } else {
-                pause = (2 * pause).min(PAUSE_MAX);
+                retry_delay = (2 * retry_delay).min(RETRY_DELAY_MAX);
             }
         }
     }

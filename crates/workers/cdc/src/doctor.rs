@@ -4,7 +4,7 @@ use flotilla_cdc_config::{ConnectorSettings, PublicationMode};
 use flotilla_client::admin::{ConnectorFinding, FindingLevel};
 use flotilla_postgres::{PostgresError, Session, Source, quote_identifier, quote_literal};
 
-use crate::error::Problem;
+use crate::error::CaptureError;
 use crate::progress::OwnSlot;
 use crate::publication::{self, Publication, SelectedTable, selected_tables};
 
@@ -42,7 +42,7 @@ pub(crate) async fn diagnose(
 ) -> Vec<ConnectorFinding> {
     let session = match Session::connect(source).await {
         Ok(session) => session,
-        Err(problem) => return vec![error(Problem::from(problem).to_string(), "")],
+        Err(problem) => return vec![error(CaptureError::from(problem).to_string(), "")],
     };
     let mut findings = vec![ok(format!("connected to {source:?}"))];
     let checked = async {
@@ -51,8 +51,8 @@ pub(crate) async fn diagnose(
         check_tables(&session, settings, &mut findings).await?;
         check_slots(&session, settings, slot, &mut findings).await
     };
-    if let Err(problem) = checked.await {
-        findings.push(error(format!("the checks ended early: {problem}"), ""));
+    if let Err(cause) = checked.await {
+        findings.push(error(format!("the checks ended early: {cause}"), ""));
     }
     findings
 }

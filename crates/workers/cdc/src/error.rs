@@ -4,13 +4,13 @@ use flotilla_client::{ClientError, ErrorCode};
 use flotilla_postgres::PostgresError;
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Problem {
-    /// It can go away by itself.
+pub(crate) enum CaptureError {
+    /// A retry can succeed.
     #[error("{0}")]
     Transient(String),
-    /// Somebody has to change something.
+    /// Requires operator action.
     #[error("{0}")]
-    Lasting(String),
+    Permanent(String),
     /// The database keeps too much of its log for the slot, which therefore has to be dropped.
     #[error(
         "the replication slot is dropped, because the database has kept more of its log than retained.wal.max.bytes"
@@ -21,7 +21,7 @@ pub(crate) enum Problem {
     Lost(ClientError),
 }
 
-impl From<PostgresError> for Problem {
+impl From<PostgresError> for CaptureError {
     fn from(error: PostgresError) -> Self {
         let advice = match error.state() {
             Some("28P01") => ": check database.user and database.password",
@@ -35,16 +35,16 @@ impl From<PostgresError> for Problem {
         if error.is_transient() {
             Self::Transient(text)
         } else {
-            Self::Lasting(text)
+            Self::Permanent(text)
         }
     }
 }
 
-impl From<ClientError> for Problem {
+impl From<ClientError> for CaptureError {
     fn from(error: ClientError) -> Self {
         match error.code() {
             code if is_takeover(code) => Self::Lost(error),
-            ErrorCode::PermissionDenied => Self::Lasting(error.to_string()),
+            ErrorCode::PermissionDenied => Self::Permanent(error.to_string()),
             _ => Self::Transient(error.to_string()),
         }
     }

@@ -15,12 +15,12 @@ use crate::error::is_takeover;
 use crate::position::Position;
 use crate::queue::{Group, Queue, Stored};
 
-/// Number of groups that are taken over at a time.
+/// Number of groups that a lane takes from its channel at a time.
 const QUEUED_MAX: usize = 10_000;
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
-/// What a lane has to say.
+/// A message from a lane to the capture.
 #[derive(Debug)]
 pub(crate) enum LaneReport {
     Stored(Stored),
@@ -33,9 +33,9 @@ pub(crate) enum LaneReport {
     Lost(ClientError),
 }
 
-/// What all lanes have in common.
+/// Shared by all lanes.
 #[derive(Clone)]
-pub(crate) struct LaneTools {
+pub(crate) struct LaneContext {
     pub(crate) client: Client,
     pub(crate) owner: ProducerOwner,
     pub(crate) slot: u64,
@@ -45,15 +45,15 @@ pub(crate) struct LaneTools {
 
 /// The tasks, which end when this is dropped.
 pub(crate) struct Lanes {
-    tools: LaneTools,
+    context: LaneContext,
     lanes: BTreeMap<(TopicName, PartitionIndex), mpsc::UnboundedSender<Group>>,
     tasks: JoinSet<()>,
 }
 
 impl Lanes {
-    pub(crate) fn new(tools: LaneTools) -> Self {
+    pub(crate) fn new(context: LaneContext) -> Self {
         Self {
-            tools,
+            context,
             lanes: BTreeMap::new(),
             tasks: JoinSet::new(),
         }
@@ -71,7 +71,7 @@ impl Lanes {
                 )]
                 let (sender, receiver) = mpsc::unbounded_channel();
                 let lane = Lane {
-                    tools: self.tools.clone(),
+                    context: self.context.clone(),
                     topic: topic.clone(),
                     partition: *partition,
                     receiver,
@@ -86,7 +86,7 @@ impl Lanes {
 }
 
 struct Lane {
-    tools: LaneTools,
+    context: LaneContext,
     topic: TopicName,
     partition: PartitionIndex,
     receiver: mpsc::UnboundedReceiver<Group>,
@@ -96,12 +96,12 @@ struct Lane {
 impl Lane {
     async fn run(mut self) {
         let mut writer = None;
-        let mut pause = PAUSE_MIN;
+        let mut retry_delay = RETRY_DELAY_MIN;
         while self.fill().await {
             let written = self.write(&mut writer).await;
             self.report_stored();
             let Err(error) = written else {
-                pause = PAUSE_MIN;
+                retry_delay = RETRY_DELAY_MIN;
                 continue;
             };
             // It is unknown what the partition has.
@@ -125,8 +125,8 @@ impl Lane {
                 "cannot write to {}/{}: {error}",
                 self.topic, self.partition
             )));
-            tokio::time::sleep(pause).await;
-            pause = (2 * pause).min(PAUSE_MAX);
+            tokio::time::sleep(retry_delay).await;
+            retry_delay = (2 * retry_delay).min(RETRY_DELAY_MAX);
         }
     }
 
@@ -151,13 +151,13 @@ impl Lane {
         let writer = match writer {
             Some(writer) => writer,
             None => {
-                let (owner, topic) = (&self.tools.owner, self.topic.clone());
+                let (owner, topic) = (&self.context.owner, self.topic.clone());
                 let opening = self
-                    .tools
+                    .context
                     .client
                     .source_writer(owner, topic, self.partition);
                 let opened = opening.await?;
-                let position = Position::read(opened.position(), self.tools.slot);
+                let position = Position::read(opened.position(), self.context.slot);
                 self.queue.open(position);
                 writer.insert(opened)
             }
@@ -178,7 +178,7 @@ impl Lane {
             return;
         };
         let reason = error.to_string();
-        match self.tools.dead_letters.store(&[refused], &reason).await {
+        match self.context.dead_letters.store(&[refused], &reason).await {
             Ok(()) => {
                 self.queue.skip_refused();
                 self.report(LaneReport::DeadLettered);
@@ -186,7 +186,7 @@ impl Lane {
             }
             Err(error) => {
                 self.report(LaneReport::Failing(error));
-                tokio::time::sleep(PAUSE_MAX).await;
+                tokio::time::sleep(RETRY_DELAY_MAX).await;
             }
         }
     }
@@ -200,6 +200,6 @@ impl Lane {
 
     fn report(&self, report: LaneReport) {
         // Without a receiver, the capture has ended.
-        let _ = self.tools.reports.send(report);
+        let _ = self.context.reports.send(report);
     }
 }

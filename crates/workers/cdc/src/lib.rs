@@ -14,6 +14,7 @@
 mod capture;
 mod change;
 mod connectors;
+mod context;
 mod copy;
 mod dead_letter;
 mod doctor;

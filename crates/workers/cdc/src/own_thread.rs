@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use crate::error::Problem;
+use crate::error::CaptureError;
 
 /// Stops the work when it is dropped, and waits for its current step. A timer that is used after the end of the runtime
 /// panics, and the runtime drops its tasks before that.
@@ -27,8 +27,8 @@ impl Drop for StopOnDrop {
 
 /// The caller has to make sure that the work ends.
 pub(crate) async fn on_own_thread<T: Send + 'static>(
-    work: impl Future<Output = Result<T, Problem>> + Send + 'static,
-) -> Result<T, Problem> {
+    work: impl Future<Output = Result<T, CaptureError>> + Send + 'static,
+) -> Result<T, CaptureError> {
     let (mut sender, result) = oneshot::channel();
     let node = Handle::current();
     let is_stopped = Arc::new(Mutex::new(false));
@@ -54,11 +54,11 @@ pub(crate) async fn on_own_thread<T: Send + 'static>(
                 let _ = sender.send(ended);
             }
         });
-    started.map_err(|error| Problem::Transient(format!("cannot start a thread: {error}")))?;
+    started.map_err(|error| CaptureError::Transient(format!("cannot start a thread: {error}")))?;
     let failed = "the capture has failed: the log of the node contains the reason";
     match result.await {
         Ok(Ok(ended)) => ended,
-        _ => Err(Problem::Transient(failed.to_owned())),
+        _ => Err(CaptureError::Transient(failed.to_owned())),
     }
 }
 
@@ -95,6 +95,6 @@ mod tests {
         let name = on_own_thread(async { Ok(thread::current().name().map(str::to_owned)) });
         assert_eq!(name.await.unwrap().as_deref(), Some("capture"));
         let failed = on_own_thread::<()>(async { panic!("on purpose") }).await;
-        assert!(matches!(failed, Err(Problem::Transient(_))));
+        assert!(matches!(failed, Err(CaptureError::Transient(_))));
     }
 }

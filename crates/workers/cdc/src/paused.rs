@@ -6,8 +6,8 @@ use std::time::Duration;
 use flotilla_client::admin::{ConnectorDescription, ConnectorPhase};
 use flotilla_postgres::Lsn;
 
-use crate::capture::Tools;
-use crate::error::Problem;
+use crate::context::Context;
+use crate::error::CaptureError;
 use crate::report::Report;
 use crate::{resolve, setup};
 
@@ -16,26 +16,26 @@ const INTERVAL: Duration = Duration::from_secs(30);
 /// Returns only if the slot has to be dropped.
 pub(crate) async fn watch_log(
     connector: &ConnectorDescription,
-    tools: &Tools,
+    context: &Context,
     report: &Report,
-) -> Problem {
-    match look_at_intervals(connector, tools, report).await {
+) -> CaptureError {
+    match check_periodically(connector, context, report).await {
         Ok(never) => match never {},
-        Err(problem) => problem,
+        Err(error) => error,
     }
 }
 
-async fn look_at_intervals(
+async fn check_periodically(
     connector: &ConnectorDescription,
-    tools: &Tools,
+    context: &Context,
     report: &Report,
-) -> Result<Infallible, Problem> {
+) -> Result<Infallible, CaptureError> {
     report.set_phase(ConnectorPhase::Paused, "");
     loop {
-        let warning = match look(connector, tools, report).await {
-            Err(problem @ Problem::DropSlot) => return Err(problem),
-            Err(problem) => {
-                format!("it is unknown how much of its log the database keeps: {problem}")
+        let warning = match check(connector, context, report).await {
+            Err(error @ CaptureError::DropSlot) => return Err(error),
+            Err(error) => {
+                format!("it is unknown how much of its log the database keeps: {error}")
             }
             Ok(warning) => warning.unwrap_or_default(),
         };
@@ -45,16 +45,16 @@ async fn look_at_intervals(
 }
 
 /// Returns a warning if the database keeps too much of its log.
-async fn look(
+async fn check(
     connector: &ConnectorDescription,
-    tools: &Tools,
+    context: &Context,
     report: &Report,
-) -> Result<Option<String>, Problem> {
+) -> Result<Option<String>, CaptureError> {
     let own = report.slot();
     if !own.exists {
         return Ok(None);
     }
-    let (session, settings) = resolve::connect(connector, tools, &own).await?;
+    let (session, settings) = resolve::connect(connector, context, &own).await?;
     if !setup::is_here(&session, &own).await? {
         return Ok(None);
     }

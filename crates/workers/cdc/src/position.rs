@@ -35,14 +35,14 @@ pub(crate) struct Position {
     piece: u64,
     /// The change after the latest one, if it does not fit into one batch.
     #[n(4)]
-    begun_change: Option<Begun>,
+    partial_change: Option<Partial>,
     #[n(5)]
-    begun_piece: Option<Begun>,
+    partial_piece: Option<Partial>,
 }
 
 /// A part of which the partition has only the first records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-struct Begun {
+struct Partial {
     #[n(0)]
     part: (u64, u64),
     #[n(1)]
@@ -71,14 +71,14 @@ impl Position {
         }
     }
 
-    /// Whether the partition already has this part. Earlier ones than a begun part are complete.
+    /// Whether the partition already has this part. Parts before a partial one are complete.
     pub(crate) fn has(mut self, part: Part) -> bool {
         let complete = match part {
             Part::Change { .. } => (self.commit, self.number),
             Part::Piece(_) => (self.piece, 0),
         };
-        let begun = *self.begun_mut(part);
-        part.numbers() <= complete || begun.is_some_and(|begun| part.numbers() < begun.part)
+        let partial = *self.partial_mut(part);
+        part.numbers() <= complete || partial.is_some_and(|partial| part.numbers() < partial.part)
     }
 
     /// After all records of a part.
@@ -88,14 +88,14 @@ impl Position {
             Part::Change { .. } => (self.commit, self.number) = part.numbers(),
             Part::Piece(piece) => self.piece = piece,
         }
-        *self.begun_mut(part) = None;
+        *self.partial_mut(part) = None;
         self
     }
 
     /// After the first records of a part.
     #[must_use]
     pub(crate) fn within(mut self, part: Part, first: &[ProducerRecord]) -> Self {
-        *self.begun_mut(part) = Some(Begun {
+        *self.partial_mut(part) = Some(Partial {
             part: part.numbers(),
             records: first.len() as u64,
             digest: digest(first),
@@ -105,20 +105,20 @@ impl Position {
 
     /// The number of records at the beginning of a part that the partition already has.
     pub(crate) fn records_of(mut self, part: Part, records: &[ProducerRecord]) -> usize {
-        let begun = self
-            .begun_mut(part)
-            .filter(|begun| begun.part == part.numbers());
-        let first = begun.and_then(|begun| {
-            let first = records.get(..usize::try_from(begun.records).ok()?)?;
-            (digest(first) == begun.digest).then_some(first)
+        let partial = self
+            .partial_mut(part)
+            .filter(|partial| partial.part == part.numbers());
+        let first = partial.and_then(|partial| {
+            let first = records.get(..usize::try_from(partial.records).ok()?)?;
+            (digest(first) == partial.digest).then_some(first)
         });
         first.map_or(0, <[_]>::len)
     }
 
-    fn begun_mut(&mut self, part: Part) -> &mut Option<Begun> {
+    fn partial_mut(&mut self, part: Part) -> &mut Option<Partial> {
         match part {
-            Part::Change { .. } => &mut self.begun_change,
-            Part::Piece(_) => &mut self.begun_piece,
+            Part::Change { .. } => &mut self.partial_change,
+            Part::Piece(_) => &mut self.partial_piece,
         }
     }
 

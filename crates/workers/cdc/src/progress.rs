@@ -1,4 +1,4 @@
-//! What a successor needs to know: the slot, the partitions of topics, and how far tables are copied.
+//! The state that a successor needs: the slot, the partitions of topics, and how far tables are copied.
 //!
 //! How far changes are stored is not part of it: the partitions know that, see [`Position`](crate::position::Position).
 
@@ -33,7 +33,7 @@ pub(crate) struct Progress {
     /// The latest piece of a copy.
     #[n(6)]
     pub(crate) last_piece: u64,
-    /// The latest request that was carried out.
+    /// The latest request that was handled.
     #[n(7)]
     pub(crate) last_request: u64,
     /// The transactions that were committed before the slot existed, as PostgreSQL writes them. The stream has all others.
@@ -136,7 +136,7 @@ pub(crate) enum Event {
         #[n(1)]
         partitions: u32,
     },
-    /// Tables have to be copied, also if they were copied before.
+    /// Tables have to be copied, even if they were copied before.
     #[n(3)]
     Copy {
         #[n(0)]
@@ -186,7 +186,7 @@ pub(crate) enum Event {
         #[n(0)]
         begins: bool,
     },
-    /// The rows of these tables have no events of an outbox any more.
+    /// The rows of these tables are no longer written as outbox events.
     #[n(8)]
     NoOutboxes {
         #[n(0)]
@@ -194,7 +194,7 @@ pub(crate) enum Event {
     },
 }
 
-/// What is known of the replication slot of a connector.
+/// The saved state of the replication slot of a connector.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct OwnSlot {
     /// Empty if it was created before names were recorded.
@@ -244,7 +244,8 @@ impl Progress {
 
     fn start_copies(
         &mut self,
-        (tables, outboxes): (&[String], &[String]),
+        tables: &[String],
+        outboxes: &[String],
         copy: &TableProgress,
         request: u64,
     ) {
@@ -343,7 +344,7 @@ impl flotilla_worker::Progress for Progress {
                     published: published.clone(),
                     ..TableProgress::default()
                 };
-                self.start_copies((tables, outboxes), &copy, *request);
+                self.start_copies(tables, outboxes, &copy, *request);
             }
             Event::Skip { tables } => {
                 self.complete.retain(|table| !tables.contains(table));

@@ -3,7 +3,7 @@
 use flotilla_cdc_config::{ConnectorSettings, PublicationMode};
 use flotilla_postgres::{PostgresError, Session, quote_identifier, quote_literal, quote_table};
 
-use crate::error::Problem;
+use crate::error::CaptureError;
 use crate::progress::Progress;
 
 pub(crate) const LOCK_NOT_AVAILABLE: &str = "55P03";
@@ -164,7 +164,7 @@ pub(crate) async fn publish(
     session: &Session,
     settings: &ConnectorSettings,
     selected: &[SelectedTable],
-) -> Result<Published, Problem> {
+) -> Result<Published, CaptureError> {
     let name = quote_identifier(&settings.publication);
     let Some(found) = Publication::find(session, &settings.publication).await? else {
         return create(session, settings.publication_mode, &name, selected).await;
@@ -224,7 +224,7 @@ async fn create(
     mode: PublicationMode,
     name: &str,
     selected: &[SelectedTable],
-) -> Result<Published, Problem> {
+) -> Result<Published, CaptureError> {
     let (tables, left_out): (Vec<_>, Vec<_>) = selected
         .iter()
         .partition(|table| mode == PublicationMode::AllTables || table.obstacle().is_none());
@@ -243,7 +243,7 @@ async fn create(
         PublicationMode::Filtered if tables.is_empty() => String::new(),
         PublicationMode::Filtered => format!(" FOR {}", list(&tables)),
         PublicationMode::Disabled => {
-            return Err(Problem::Lasting(format!(
+            return Err(CaptureError::Permanent(format!(
                 "there is no publication {name}: create it, or let the connector do it with \
                  publication.autocreate.mode=filtered"
             )));
@@ -267,9 +267,9 @@ pub(crate) fn list(tables: &[&SelectedTable]) -> String {
 
 impl Published {
     /// Fails if tables are selected and none of them can be captured.
-    fn checked(self) -> Result<Self, Problem> {
+    fn checked(self) -> Result<Self, CaptureError> {
         if self.tables.is_empty() && !self.left_out.is_empty() {
-            return Err(Problem::Lasting(self.left_out));
+            return Err(CaptureError::Permanent(self.left_out));
         }
         Ok(self)
     }

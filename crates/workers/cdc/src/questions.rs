@@ -1,4 +1,4 @@
-//! Answers questions to the node that captures the changes of a connector.
+//! Replies to questions to the node that captures the changes of a connector.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,43 +11,43 @@ use flotilla_protocol::ConnectorQuestion;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::capture::Tools;
-use crate::error::Problem;
+use crate::context::Context;
+use crate::error::CaptureError;
 use crate::report::Report;
 use crate::{doctor, resolve, setup};
 
-const PAUSE: Duration = Duration::from_secs(1);
-/// Publications with other names may have been created by somebody else.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Publications with other names may have been created by other programs.
 const OWN_PREFIX: &str = "flotilla_";
 
 pub(crate) struct Questions {
     pub(crate) ownership: Arc<JobOwnership>,
     pub(crate) config: watch::Receiver<ConnectorDescription>,
-    pub(crate) tools: Tools,
+    pub(crate) context: Context,
     pub(crate) report: Report,
     /// Ends the capture that is running.
     pub(crate) captures: Arc<watch::Sender<CancellationToken>>,
 }
 
 impl Questions {
-    /// Answers until it is dropped.
-    pub(crate) async fn answer(&self) {
+    /// Replies to questions until it is dropped.
+    pub(crate) async fn serve(&self) {
         loop {
             let questions = match self.ownership.questions().await {
                 Ok(questions) => questions,
                 Err(error) => {
                     tracing::debug!(%error, "cannot get questions about a connector: trying again");
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
             };
             for question in questions {
-                let answer = match ConnectorQuestion::from_bytes(&question.question) {
+                let reply = match ConnectorQuestion::from_bytes(&question.question) {
                     Some(ConnectorQuestion::Diagnose) => self.diagnose().await,
                     Some(ConnectorQuestion::Drop) => self.drop_slot().await.into(),
                     None => Bytes::new(),
                 };
-                if let Err(error) = self.ownership.answer(&question, answer).await {
+                if let Err(error) = self.ownership.answer(&question, reply).await {
                     tracing::debug!(%error, "a question about a connector was not answered");
                 }
             }
@@ -56,9 +56,9 @@ impl Questions {
 
     async fn diagnose(&self) -> Bytes {
         let (connector, slot) = (self.config.borrow().clone(), self.report.slot());
-        let findings = match resolve::resolve(&connector, &self.tools, &slot) {
+        let findings = match resolve::resolve(&connector, &self.context, &slot) {
             Ok((settings, source)) => doctor::diagnose(&source, &settings, &slot).await,
-            Err(problem) => vec![doctor::error(problem.to_string(), "")],
+            Err(error) => vec![doctor::error(error.to_string(), "")],
         };
         ConnectorFinding::to_answer(&findings)
     }
@@ -74,7 +74,7 @@ impl Questions {
         }
         let connector = self.config.borrow().clone();
         let dropped = async {
-            let (session, settings) = resolve::connect(&connector, &self.tools, &slot).await?;
+            let (session, settings) = resolve::connect(&connector, &self.context, &slot).await?;
             if !setup::is_here(&session, &slot).await? {
                 return Ok(format!(
                     "dropped nothing, because replication slot {} belongs to another database cluster than the one that is \
@@ -106,8 +106,8 @@ impl Questions {
             if parts.is_empty() {
                 parts.push("nothing".to_owned());
             }
-            Ok::<_, Problem>(format!("dropped {}{rest}", parts.join(" and ")))
+            Ok::<_, CaptureError>(format!("dropped {}{rest}", parts.join(" and ")))
         };
-        dropped.await.unwrap_or_else(|problem| problem.to_string())
+        dropped.await.unwrap_or_else(|error| error.to_string())
     }
 }

@@ -20,10 +20,10 @@ struct Partition {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Answer {
-    Arrives,
-    /// The batch is stored, but nobody hears of it.
-    IsLost,
+enum Outcome {
+    Acknowledged,
+    /// The batch is stored, but the response is lost.
+    ResponseIsLost,
     /// The batch does not arrive.
     BatchIsLost,
     /// Another node begins again with all groups. Changes and pieces alternate in another way.
@@ -56,7 +56,7 @@ fn change(number: u64) -> Part {
 
 impl Partition {
     /// Writes the next batch. Returns whether the queue has more.
-    fn write(&mut self, queue: &mut Queue, answer: Answer) -> bool {
+    fn write(&mut self, queue: &mut Queue, outcome: Outcome) -> bool {
         let Some(batch) = queue.next() else {
             return false;
         };
@@ -72,12 +72,12 @@ impl Partition {
             self.open(queue);
             return true;
         }
-        if !matches!(answer, Answer::BatchIsLost) && !batch.records.is_empty() {
+        if !matches!(outcome, Outcome::BatchIsLost) && !batch.records.is_empty() {
             self.records.extend(batch.records.iter().map(key));
             self.position = Some(batch.position.write());
         }
-        match answer {
-            Answer::Arrives => queue.on_stored(&batch),
+        match outcome {
+            Outcome::Acknowledged => queue.on_stored(&batch),
             _ => self.open(queue),
         }
         true
@@ -98,11 +98,15 @@ fn the_group_after_a_lost_answer_is_written_from_its_beginning() {
     partition.open(&mut queue);
     queue.push(group(change(1), &named(&["a", "b", "c"], true)));
     queue.push(group(change(2), &named(&["d", "e", "f"], false)));
-    for answer in [Answer::Arrives, Answer::Arrives, Answer::IsLost] {
-        assert!(partition.write(&mut queue, answer));
+    for outcome in [
+        Outcome::Acknowledged,
+        Outcome::Acknowledged,
+        Outcome::ResponseIsLost,
+    ] {
+        assert!(partition.write(&mut queue, outcome));
     }
     assert_eq!(partition.records, ["a", "b", "c"]);
-    while partition.write(&mut queue, Answer::Arrives) {}
+    while partition.write(&mut queue, Outcome::Acknowledged) {}
     assert_eq!(partition.records, ["a", "b", "c", "d", "e", "f"]);
 }
 
@@ -116,12 +120,12 @@ fn a_begun_piece_is_written_again_if_its_rows_have_changed() {
     partition.open(&mut queue);
     queue.push(rows(&["1", "2", "3"]));
     for _ in 0..2 {
-        partition.write(&mut queue, Answer::Arrives);
+        partition.write(&mut queue, Outcome::Acknowledged);
     }
     let mut queue = Queue::default();
     partition.open(&mut queue);
     queue.push(rows(&["2", "3"]));
-    while partition.write(&mut queue, Answer::Arrives) {}
+    while partition.write(&mut queue, Outcome::Acknowledged) {}
     assert_eq!(partition.records, ["1", "2", "2", "3"]);
 }
 
@@ -162,35 +166,35 @@ fn sizes() -> impl Strategy<Value = Vec<Vec<(bool, bool)>>> {
     prop::collection::vec(prop::collection::vec(record, 1..6), 0..6)
 }
 
-fn answers() -> impl Strategy<Value = Vec<Answer>> {
-    let answer = prop_oneof![
-        4 => Just(Answer::Arrives),
-        2 => Just(Answer::IsLost),
-        1 => Just(Answer::BatchIsLost),
-        1 => any::<u64>().prop_map(Answer::TakeOver),
+fn outcomes() -> impl Strategy<Value = Vec<Outcome>> {
+    let outcome = prop_oneof![
+        4 => Just(Outcome::Acknowledged),
+        2 => Just(Outcome::ResponseIsLost),
+        1 => Just(Outcome::BatchIsLost),
+        1 => any::<u64>().prop_map(Outcome::TakeOver),
     ];
-    prop::collection::vec(answer, 0..40)
+    prop::collection::vec(outcome, 0..40)
 }
 
 proptest! {
     #[test]
     fn each_record_is_stored_once_and_in_order(
-        (changes, pieces) in (sizes(), sizes()), answers in answers(), order in any::<u64>(),
+        (changes, pieces) in (sizes(), sizes()), outcomes in outcomes(), order in any::<u64>(),
     ) {
         let changes = groups("change", change, &changes);
         let pieces = groups("piece", Part::Piece, &pieces);
         let mut partition = Partition::default();
         let mut queue = merged(&changes, &pieces, order);
         partition.open(&mut queue);
-        for answer in answers {
-            if let Answer::TakeOver(order) = answer {
+        for outcome in outcomes {
+            if let Outcome::TakeOver(order) = outcome {
                 queue = merged(&changes, &pieces, order);
                 partition.open(&mut queue);
             } else {
-                partition.write(&mut queue, answer);
+                partition.write(&mut queue, outcome);
             }
         }
-        while partition.write(&mut queue, Answer::Arrives) {}
+        while partition.write(&mut queue, Outcome::Acknowledged) {}
 
         prop_assert_eq!(queue.len(), 0);
         let mut refused = BTreeSet::new();

@@ -24,7 +24,7 @@ const LAG_SECONDS: &str = "flotilla_connector_lag_seconds";
 const RETAINED: &str = "flotilla_connector_retained_wal_bytes";
 const RUNNING: &str = "flotilla_connector_running";
 /// How long to wait for the progress of the previous node.
-const SLOT_LIMIT: Duration = Duration::from_secs(15);
+const SLOT_TIMEOUT: Duration = Duration::from_secs(15);
 /// PostgreSQL reads its log with the catalog of that time, and the publication did not exist then.
 const UNDEFINED_OBJECT: &str = "42704";
 /// A state with more tables would be too large.
@@ -107,7 +107,8 @@ impl Report {
     pub(crate) fn new(
         ownership: Arc<JobOwnership>,
         clock: Clock,
-        (node, name): (NodeId, String),
+        node: NodeId,
+        name: String,
     ) -> Self {
         let state = ConnectorState {
             node,
@@ -145,11 +146,11 @@ impl Report {
     /// Waits until it is known which slot belongs to the connector.
     pub(crate) async fn known_slot(&self) -> Option<OwnSlot> {
         let mut slot = self.0.slot.subscribe();
-        let known = timeout(SLOT_LIMIT, slot.wait_for(Option::is_some)).await;
+        let known = timeout(SLOT_TIMEOUT, slot.wait_for(Option::is_some)).await;
         known.ok()?.ok()?.clone()
     }
 
-    /// Earlier problems do not concern a new slot.
+    /// Earlier errors do not concern a new slot.
     pub(crate) fn note_new_slot(&self, slot: OwnSlot) {
         self.note_slot(slot);
         self.0.is_slot_dropped.store(false, Ordering::Release);

@@ -9,41 +9,41 @@ use flotilla_client::admin::ConnectorDescription;
 use flotilla_postgres::{Session, Source, TlsMode as PostgresTls, TlsSettings};
 use flotilla_secrets::{connector_place, is_sealed, read_secret_file, read_secret_variable};
 
-use crate::capture::Tools;
-use crate::error::Problem;
+use crate::context::Context;
+use crate::error::CaptureError;
 use crate::progress::OwnSlot;
 
 /// Variables that connectors can read begin with this, so that a connector cannot send others to its database.
 const VARIABLE_PREFIX: &str = "FLOTILLA_SECRET_";
-const CONNECT_LIMIT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The settings, and the database that they name.
 pub(crate) fn resolve(
     connector: &ConnectorDescription,
-    tools: &Tools,
+    context: &Context,
     slot: &OwnSlot,
-) -> Result<(ConnectorSettings, Source), Problem> {
+) -> Result<(ConnectorSettings, Source), CaptureError> {
     let name = connector.name.as_str();
-    let opened = open(name, &connector.properties, tools)?;
-    let resolved = substitute(&opened, |placeholder| value(placeholder, tools));
-    let resolved = resolved.map_err(|error| Problem::Lasting(error.to_string()))?;
+    let opened = open(name, &connector.properties, context)?;
+    let resolved = substitute(&opened, |placeholder| value(placeholder, context));
+    let resolved = resolved.map_err(|error| CaptureError::Permanent(error.to_string()))?;
     let parsed = ConnectorSettings::parse(name, &resolved);
-    let parsed = parsed.map_err(|error| Problem::Lasting(error.to_string()))?;
+    let parsed = parsed.map_err(|error| CaptureError::Permanent(error.to_string()))?;
     let mut settings = parsed.settings;
     if slot.has_plain_name {
         settings.use_plain_name();
     }
-    let source = source(name, &settings, tools);
+    let source = source(name, &settings, context);
     Ok((settings, source))
 }
 
 /// Connects to the database of a connector.
 pub(crate) async fn connect(
     connector: &ConnectorDescription,
-    tools: &Tools,
+    context: &Context,
     slot: &OwnSlot,
-) -> Result<(Session, ConnectorSettings), Problem> {
-    let (settings, source) = resolve(connector, tools, slot)?;
+) -> Result<(Session, ConnectorSettings), CaptureError> {
+    let (settings, source) = resolve(connector, context, slot)?;
     let session = Session::connect(&source).await?;
     Ok((session, settings))
 }
@@ -57,25 +57,29 @@ pub(crate) fn own_name<'a>(settings: &'a ConnectorSettings, slot: &'a OwnSlot) -
 }
 
 /// Decrypts the secrets.
-fn open(name: &str, properties: &Properties, tools: &Tools) -> Result<Properties, Problem> {
+fn open(
+    name: &str,
+    properties: &Properties,
+    context: &Context,
+) -> Result<Properties, CaptureError> {
     let opened = properties.iter().map(|(key, value)| {
         if !is_sealed(value) {
             return Ok((key.clone(), value.clone()));
         }
-        let Some(keys) = &tools.secret_keys else {
-            return Err(Problem::Lasting(format!(
+        let Some(keys) = &context.secret_keys else {
+            return Err(CaptureError::Permanent(format!(
                 "{key} is encrypted, and this node has no secrets.key_file"
             )));
         };
         let opened = keys.open(&connector_place(name, key), value);
-        let opened =
-            opened.map_err(|error| Problem::Lasting(format!("cannot decrypt {key}: {error}")))?;
+        let opened = opened
+            .map_err(|error| CaptureError::Permanent(format!("cannot decrypt {key}: {error}")))?;
         Ok((key.clone(), opened))
     });
     opened.collect()
 }
 
-fn value(placeholder: &Placeholder, tools: &Tools) -> Result<String, String> {
+fn value(placeholder: &Placeholder, context: &Context) -> Result<String, String> {
     match &placeholder.source {
         PlaceholderSource::Variable { name } => {
             let name = if name.starts_with(VARIABLE_PREFIX) {
@@ -87,7 +91,7 @@ fn value(placeholder: &Placeholder, tools: &Tools) -> Result<String, String> {
                 .map_err(|_| format!("set the environment variable {name} of the nodes"))
         }
         PlaceholderSource::File { path, key } => {
-            let text = read_secret_file(path, &tools.secrets_directory)?;
+            let text = read_secret_file(path, &context.secrets_directory)?;
             let Some(key) = key else {
                 return Ok(text);
             };
@@ -99,9 +103,12 @@ fn value(placeholder: &Placeholder, tools: &Tools) -> Result<String, String> {
     }
 }
 
-fn source(name: &str, settings: &ConnectorSettings, tools: &Tools) -> Source {
+fn source(name: &str, settings: &ConnectorSettings, context: &Context) -> Source {
     let database = &settings.database;
-    let file = |name: &Option<String>| name.as_ref().map(|name| tools.secrets_directory.join(name));
+    let file = |name: &Option<String>| {
+        name.as_ref()
+            .map(|name| context.secrets_directory.join(name))
+    };
     Source {
         host: database.host.clone(),
         port: database.port,
@@ -121,7 +128,7 @@ fn source(name: &str, settings: &ConnectorSettings, tools: &Tools) -> Source {
             key: file(&database.key),
         },
         application: format!("flotilla connector {name}"),
-        connect_limit: CONNECT_LIMIT,
-        outbound: tools.outbound.clone(),
+        connect_limit: CONNECT_TIMEOUT,
+        outbound: context.outbound.clone(),
     }
 }

@@ -6,14 +6,14 @@ use flotilla_cdc_config::{RetainedLog, RetainedLogAction};
 use flotilla_postgres::{Lsn, PostgresError, Session, Source, quote_literal};
 use tokio::time::{Instant, sleep};
 
-use crate::error::Problem;
+use crate::error::CaptureError;
 use crate::progress::OwnSlot;
 
 /// The SQL state of a slot that another connection uses.
 const IN_USE: &str = "55006";
 /// How long a slot in use is tried to be dropped.
-const SLOT_LIMIT: Duration = Duration::from_secs(5);
-const SLOT_PAUSE: Duration = Duration::from_millis(100);
+const SLOT_TIMEOUT: Duration = Duration::from_secs(5);
+const SLOT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The state of a replication slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,10 +29,10 @@ pub(crate) struct Slot {
 }
 
 /// Checks that logical replication is possible, and returns the identifier of the database cluster.
-pub(crate) async fn check_server(session: &Session) -> Result<String, Problem> {
+pub(crate) async fn check_server(session: &Session) -> Result<String, CaptureError> {
     let level = session.value("SHOW wal_level").await?.unwrap_or_default();
     if level != "logical" {
-        return Err(Problem::Lasting(format!(
+        return Err(CaptureError::Permanent(format!(
             "the database has wal_level={level}: run `ALTER SYSTEM SET wal_level = logical` and restart PostgreSQL"
         )));
     }
@@ -100,12 +100,12 @@ pub(crate) async fn find_slot(
 pub(crate) fn check_retained(
     retained_bytes: u64,
     limit: &RetainedLog,
-) -> Result<Option<String>, Problem> {
+) -> Result<Option<String>, CaptureError> {
     if retained_bytes <= limit.bytes_max {
         return Ok(None);
     }
     if limit.action == RetainedLogAction::DropSlot {
-        return Err(Problem::DropSlot);
+        return Err(CaptureError::DropSlot);
     }
     Ok(Some(format!(
         "the database keeps {} MiB of its log for this connector, more than retained.wal.max.bytes",
@@ -114,9 +114,9 @@ pub(crate) fn check_retained(
 }
 
 /// Why a slot cannot be created.
-pub(crate) fn creation_problem(error: PostgresError) -> Problem {
+pub(crate) fn creation_error(error: PostgresError) -> CaptureError {
     match error.state() {
-        Some("53400") => Problem::Lasting(format!(
+        Some("53400") => CaptureError::Permanent(format!(
             "{error}: drop a slot that is not used, or increase max_replication_slots"
         )),
         _ => error.into(),
@@ -140,14 +140,14 @@ pub(crate) async fn free_slot(
     session.rows(&end).await.map(std::mem::drop)
 }
 
-/// Drops the slot, also if its connection has not ended yet. Returns whether there was one.
+/// Drops the slot, even if its connection has not ended yet. Returns whether there was one.
 pub(crate) async fn drop_slot(session: &Session, name: &str) -> Result<bool, PostgresError> {
-    let gives_up_at = Instant::now() + SLOT_LIMIT;
+    let gives_up_at = Instant::now() + SLOT_TIMEOUT;
     loop {
         match try_to_drop_slot(session, name).await {
             // A connection that the capture had just begun uses the slot once more.
             Err(error) if error.state() == Some(IN_USE) && Instant::now() < gives_up_at => {
-                sleep(SLOT_PAUSE).await;
+                sleep(SLOT_POLL_INTERVAL).await;
             }
             dropped => return dropped,
         }

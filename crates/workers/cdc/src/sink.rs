@@ -9,7 +9,7 @@ use flotilla_client::{
 };
 use flotilla_types::{PrincipalKind, partition_of_key};
 
-use crate::error::Problem;
+use crate::error::CaptureError;
 use crate::event::Event;
 use crate::lanes::Lanes;
 use crate::position::Part;
@@ -22,7 +22,18 @@ pub(crate) struct Sink {
     lanes: Lanes,
     topics: BTreeMap<String, (TopicName, u32)>,
     /// Bytes that are sent and not stored yet.
-    pub(crate) in_flight: usize,
+    in_flight: usize,
+}
+
+/// What the events of one change or piece have in common.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Placement {
+    pub(crate) part: Part,
+    pub(crate) step: u64,
+    /// Selects the partition of records without a key.
+    pub(crate) number: u64,
+    /// For events without a timestamp of their own.
+    pub(crate) timestamp_ms: i64,
 }
 
 impl Sink {
@@ -34,6 +45,14 @@ impl Sink {
         }
     }
 
+    pub(crate) fn in_flight_bytes(&self) -> usize {
+        self.in_flight
+    }
+
+    pub(crate) fn on_stored(&mut self, bytes: usize) {
+        self.in_flight = self.in_flight.saturating_sub(bytes);
+    }
+
     pub(crate) fn knows(&self, topic: &str) -> bool {
         self.topics.contains_key(topic)
     }
@@ -42,15 +61,14 @@ impl Sink {
         self.topics.insert(topic.to_string(), (topic, partitions));
     }
 
-    /// Sends the events of one change or piece. The topics must be known. `number` distributes records without a key.
-    /// Returns the number of groups.
-    pub(crate) fn send(
-        &mut self,
-        events: Vec<Event>,
-        part: Part,
-        (step, number): (u64, u64),
-        timestamp_ms: i64,
-    ) -> u64 {
+    /// Sends the events of one change or piece. The topics must be known. Returns the number of groups.
+    pub(crate) fn send(&mut self, events: Vec<Event>, placement: Placement) -> u64 {
+        let Placement {
+            part,
+            step,
+            number,
+            timestamp_ms,
+        } = placement;
         let mut groups: Vec<((TopicName, PartitionIndex), Group)> = Vec::with_capacity(1);
         for event in events {
             let Some((topic, partitions)) = self.topics.get(&event.topic) else {
@@ -119,8 +137,9 @@ pub(crate) async fn open_topic(
     client: &Client,
     creator: &flotilla_client::Principal,
     settings: &ConnectorSettings,
-    (name, has_keys): (&TopicName, bool),
-) -> Result<u32, Problem> {
+    name: &TopicName,
+    has_keys: bool,
+) -> Result<u32, CaptureError> {
     let admin = client.on_behalf_of(creator.clone()).admin();
     let described = match admin.describe_topic(name).await {
         Err(error) if error.code() == ErrorCode::UnknownTopic => {
@@ -153,9 +172,9 @@ pub(crate) async fn open_topic(
             action: "publish".to_owned(),
             resource: format!("topic:{name}"),
         };
-        let answer = client.admin().test_access(question).await?;
-        if !answer.allowed {
-            return Err(Problem::Lasting(format!(
+        let decision = client.admin().test_access(question).await?;
+        if !decision.allowed {
+            return Err(CaptureError::Permanent(format!(
                 "{creator}, who has created this connector, may not publish to {name}"
             )));
         }

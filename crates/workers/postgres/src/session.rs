@@ -58,8 +58,8 @@ impl Session {
     }
 
     /// Ends statements that take longer than this.
-    pub async fn limit_statements(&self, limit: Duration) -> Result<(), PostgresError> {
-        self.execute(&format!("SET statement_timeout = {}", limit.as_millis()))
+    pub async fn set_statement_timeout(&self, timeout: Duration) -> Result<(), PostgresError> {
+        self.execute(&format!("SET statement_timeout = {}", timeout.as_millis()))
             .await
     }
 

@@ -1,38 +1,33 @@
-//! Handles the events of the replication stream.
+//! Moves changes, logical messages and copied rows from their source to the writer.
 
-use std::collections::BTreeMap;
-
-use bytes::Bytes;
-use flotilla_cdc_config::{CopyMode, valid_topic_name};
-use flotilla_client::{ProducerRecord, TopicName};
-use flotilla_postgres::pgoutput::{Begin, Message, OldRow, RelationId, decode};
+use flotilla_cdc_config::CopyMode;
+use flotilla_client::admin::ConnectorDescription;
+use flotilla_postgres::pgoutput::{Begin, LogicalMessage, Message, RelationId, decode};
 use flotilla_postgres::{Lsn, ReplicationEvent};
 
 use super::Capture;
-use crate::change::{Change, ChangeKind, Origin};
-use crate::error::Problem;
+use super::ready_chunk::ReadyChunk;
+use super::stream::CountedChange;
+use crate::change::{Change, ChangeKind};
+use crate::copy::MESSAGE_PREFIX;
+use crate::error::CaptureError;
 use crate::event::Event;
 use crate::position::Part;
-use crate::row_events;
+use crate::sink::Placement;
 use crate::steps::StepEnd;
 use crate::tables::Captured;
 
-/// The transaction whose changes are being received.
-pub(super) struct Transaction {
-    begin: Begin,
-    step: u64,
-    /// Number of its changes, also of those that are not selected.
-    pub(super) number: u64,
-    /// Number of its changes by table.
-    tables: BTreeMap<RelationId, u64>,
+/// Content of the heartbeats of a connector. Other connectors can capture the same database.
+pub(super) fn heartbeat(connector: &ConnectorDescription) -> String {
+    format!("heartbeat {}", connector.name)
 }
 
 impl Capture {
-    pub(super) async fn on_event(&mut self, event: ReplicationEvent) -> Result<(), Problem> {
+    pub(super) async fn on_event(&mut self, event: ReplicationEvent) -> Result<(), CaptureError> {
         match event {
             ReplicationEvent::Data { start, message } => {
                 let message =
-                    decode(message).map_err(|error| Problem::Lasting(error.to_string()))?;
+                    decode(message).map_err(|error| CaptureError::Permanent(error.to_string()))?;
                 self.on_message(start, message).await
             }
             ReplicationEvent::Reached(position) => {
@@ -42,33 +37,54 @@ impl Capture {
         }
     }
 
+    /// Starts the query for the next chunk of a copy, if that is possible now.
+    pub(super) fn read_next_chunk(&mut self) {
+        // The window of the chunk would lack the first changes of an open transaction.
+        if !self.stream.is_in_transaction() {
+            let recent = self.stream.recent_transactions();
+            self.copier.start_read(self.progress.current(), recent);
+        }
+    }
+
+    /// Writes the rows of chunks whose bounds are saved, as soon as the stream has what their queries saw.
+    pub(super) async fn write_copied(&mut self) -> Result<(), CaptureError> {
+        while !self.stream.is_in_transaction()
+            && let Some(ready) = self
+                .copier
+                .next_ready(self.stream.reached(), &self.progress)
+        {
+            self.write_chunk(&ready).await?;
+        }
+        Ok(())
+    }
+
     /// There is nothing more to capture before this position.
-    pub(super) fn on_reached(&mut self, position: Lsn) {
-        if self.transaction.is_some() || position <= self.reached {
+    fn on_reached(&mut self, position: Lsn) {
+        if self.stream.is_in_transaction() || position <= self.stream.reached() {
             return;
         }
-        self.reached = position;
-        let now = (self.tools.clock)().as_millis();
-        self.steps.reach(position, now.saturating_mul(1_000));
+        self.stream.advance(position);
+        let now_ms = (self.clock)().as_millis();
+        self.writer.skip_to(position, now_ms.saturating_mul(1_000));
         self.finish_steps();
     }
 
-    async fn on_message(&mut self, lsn: Lsn, message: Message) -> Result<(), Problem> {
+    async fn on_message(&mut self, lsn: Lsn, message: Message) -> Result<(), CaptureError> {
         match message {
             Message::Begin(begin) => self.on_begin(begin).await?,
             Message::Commit(commit) => self.on_commit(commit.end).await?,
             Message::Relation(relation) => {
-                self.tables
-                    .learn(&relation, &self.settings, &self.session)
+                self.stream
+                    .learn_table(&relation, &self.settings, &self.session)
                     .await?;
             }
             Message::Insert { relation, new } => {
-                self.counts.inserts += 1;
+                self.status.counts().inserts += 1;
                 self.on_change(relation, lsn, ChangeKind::Insert { new: &new })
                     .await?;
             }
             Message::Update { relation, old, new } => {
-                self.counts.updates += 1;
+                self.status.counts().updates += 1;
                 let kind = ChangeKind::Update {
                     old: old.as_ref(),
                     new: &new,
@@ -76,12 +92,12 @@ impl Capture {
                 self.on_change(relation, lsn, kind).await?;
             }
             Message::Delete { relation, old } => {
-                self.counts.deletes += 1;
+                self.status.counts().deletes += 1;
                 self.on_change(relation, lsn, ChangeKind::Delete { old: &old })
                     .await?;
             }
             Message::Truncate { relations } => {
-                self.counts.truncates += 1;
+                self.status.counts().truncates += 1;
                 for relation in relations {
                     self.on_change(relation, lsn, ChangeKind::Truncate).await?;
                 }
@@ -92,48 +108,34 @@ impl Capture {
         Ok(())
     }
 
-    async fn on_begin(&mut self, begin: Begin) -> Result<(), Problem> {
-        let transaction = Transaction {
-            begin,
-            step: self.steps.begin(begin.committed_at_micros),
-            number: 0,
-            tables: BTreeMap::new(),
-        };
-        let origin = self.origin(&transaction, begin.commit);
-        self.transaction = Some(transaction);
-        match self.writer.begin(&origin) {
-            Some(event) if self.captures_changes() => self.send(vec![event], 0).await,
+    async fn on_begin(&mut self, begin: Begin) -> Result<(), CaptureError> {
+        let step = self.writer.begin_step(begin.committed_at_micros);
+        let origin = self.stream.begin(begin, step);
+        match self.router.begin_event(&origin) {
+            Some(event) if self.captures_changes() => {
+                self.write_in_transaction(vec![event], 0).await
+            }
             _ => Ok(()),
         }
     }
 
-    async fn on_commit(&mut self, end: Lsn) -> Result<(), Problem> {
-        let Some(transaction) = &self.transaction else {
+    async fn on_commit(&mut self, end: Lsn) -> Result<(), CaptureError> {
+        let Some(committed) = self.stream.commit() else {
             return Ok(());
         };
-        let (step, number) = (transaction.step, transaction.number);
-        let mut origin = self.origin(transaction, transaction.begin.commit);
-        origin.order = number;
-        let tables = transaction.tables.iter().filter_map(|(relation, count)| {
-            let captured = self.tables.get(*relation)?;
-            Some((captured.table().full_name(), *count))
-        });
-        let tables: Vec<_> = tables.collect();
-        self.recent.push(transaction.begin.transaction);
-        if let Some(event) = self.writer.end(&origin, &tables)
+        if let Some(event) = self.router.end_event(&committed.origin, &committed.tables)
             && self.captures_changes()
         {
-            self.send(vec![event], number + 1).await?;
+            self.write_in_transaction(vec![event], committed.origin.order + 1)
+                .await?;
         }
-        self.transaction = None;
-        self.previous_end = Some(end);
-        self.reached = self.reached.max(end);
-        self.counts.transactions += 1;
-        self.steps.end(step, StepEnd::Captured(end));
+        self.stream.end_transaction(end);
+        self.status.counts().transactions += 1;
+        self.writer.end_step(committed.step, StepEnd::Captured(end));
         self.finish_steps();
-        // The next transaction may have begun when the capture gets to copying by itself.
+        // The next transaction may be open by the time the main loop continues the copy.
         self.write_copied().await?;
-        self.copy_on();
+        self.read_next_chunk();
         Ok(())
     }
 
@@ -142,33 +144,23 @@ impl Capture {
         relation: RelationId,
         lsn: Lsn,
         kind: ChangeKind<'_>,
-    ) -> Result<(), Problem> {
-        let Some(transaction) = &mut self.transaction else {
-            return Err(Problem::Transient(
-                "the database has sent a change without its transaction".to_owned(),
-            ));
-        };
-        transaction.number += 1;
-        let Some(captured) = self.tables.get(relation).cloned() else {
+    ) -> Result<(), CaptureError> {
+        let Some(CountedChange {
+            captured,
+            origin,
+            begin,
+        }) = self.stream.count_change(relation, lsn)?
+        else {
             return Ok(());
         };
-        let in_table = transaction.tables.entry(relation).or_default();
-        *in_table += 1;
-        let (number, order_in_table) = (transaction.number, *in_table);
-        let transaction_id = (transaction.begin.transaction, transaction.begin.commit);
         if !self.captures_changes() {
             return Ok(());
         }
-        self.copying
-            .note_change(captured.table(), transaction_id, &kind);
-        let transaction = self
-            .transaction
-            .as_ref()
-            .expect("invariant: it was there a moment ago");
-        let mut origin = self.origin(transaction, lsn);
-        (origin.order, origin.order_in_table) = (number, order_in_table);
+        let table = captured.table();
+        self.copier
+            .note_change(table, begin.transaction, begin.commit, &kind);
         let change = Change {
-            table: captured.table(),
+            table,
             kind,
             origin,
         };
@@ -176,112 +168,136 @@ impl Capture {
         if events.is_empty() {
             return Ok(());
         }
-        self.send(events, number).await
+        self.write_in_transaction(events, origin.order).await
     }
 
-    /// The events of a change. One that cannot be written as an event goes to the dead-letter topic.
-    pub(super) async fn events_of(
+    /// Handles a message that an application or a connector has written into the log of the database.
+    async fn on_logical_message(&mut self, message: LogicalMessage) -> Result<(), CaptureError> {
+        if message.prefix == MESSAGE_PREFIX {
+            return self.on_own_message(&message).await;
+        }
+        if !self.captures_changes() {
+            return Ok(());
+        }
+        // Messages without an event count too, so that changes keep their numbers if the configuration changes.
+        let origin = self.stream.count_message(message.lsn);
+        let counts = self.status.counts();
+        let events = self.router.route_message(message, &origin, counts).await?;
+        if events.is_empty() {
+            Ok(())
+        } else if self.stream.is_in_transaction() {
+            self.write_in_transaction(events, origin.order).await
+        } else {
+            self.write_alone(events, origin.lsn).await
+        }
+    }
+
+    async fn on_own_message(&mut self, message: &LogicalMessage) -> Result<(), CaptureError> {
+        if !self.stream.is_in_transaction()
+            && message.content == heartbeat(&self.connector)
+            && let Some(event) = self.router.heartbeat_event((self.clock)().as_millis())
+        {
+            if self.writer.knows_topic(&event.topic) {
+                return self.write_alone(vec![event], message.lsn).await;
+            }
+            match self.writer.open_topic(&event, &mut self.progress).await {
+                // The creator of the connector has no permission to write to this topic.
+                Err(CaptureError::Permanent(error)) => {
+                    tracing::warn!(error, "heartbeats have no events")
+                }
+                opened => {
+                    opened?;
+                    return self.write_alone(vec![event], message.lsn).await;
+                }
+            }
+        }
+        self.on_reached(message.lsn);
+        self.write_copied().await
+    }
+
+    async fn events_of(
         &mut self,
         captured: &Captured,
         change: &Change<'_>,
-    ) -> Result<Vec<Event>, Problem> {
+    ) -> Result<Vec<Event>, CaptureError> {
         if let Captured::Outbox(table) = captured {
-            self.note_stored_row(table, &change.kind);
+            self.cleaner
+                .note_row(table, &change.kind, self.stream.position());
         }
-        let events = match (captured, &self.outbox) {
-            (Captured::Outbox(_), Some(outbox)) => outbox.route(change),
-            _ => match (self.writer.write(change), &self.settings.rows) {
-                (Ok(events), Some(rows)) => row_events::rows(rows, events),
-                (events, _) => events,
-            },
-        };
-        match events {
-            Ok(events) => Ok(events),
-            Err(error) => {
-                let letter = letter(change);
-                let stored = self.dead_letters.store(&[letter], &error.to_string()).await;
-                stored.map_err(Problem::Lasting)?;
-                self.counts.dead_lettered += 1;
-                Ok(Vec::new())
-            }
-        }
-    }
-
-    /// What is captured at present belongs to this position.
-    pub(super) fn position(&self) -> Lsn {
-        let transaction = self.transaction.as_ref();
-        transaction.map_or(self.reached, |transaction| transaction.begin.commit)
-    }
-
-    /// Sends the events of a change of the present transaction.
-    pub(super) async fn send(&mut self, events: Vec<Event>, number: u64) -> Result<(), Problem> {
-        let Some(transaction) = &self.transaction else {
-            return Ok(());
-        };
-        let (begin, step) = (transaction.begin, transaction.step);
-        let part = Part::Change {
-            commit: begin.commit,
-            number,
-        };
-        let committed_at_ms = begin.committed_at_micros / 1_000;
-        self.write(events, part, (step, number), committed_at_ms)
+        self.router
+            .route_change(captured, change, self.status.counts())
             .await
     }
 
-    /// Writes the events of one change or piece. `number` distributes records without a key.
-    pub(super) async fn write(
+    /// Writes the events of the change with this number in the open transaction.
+    async fn write_in_transaction(
         &mut self,
         events: Vec<Event>,
-        part: Part,
-        (step, number): (u64, u64),
-        timestamp_ms: i64,
-    ) -> Result<(), Problem> {
-        for event in &events {
-            if !self.sink.knows(&event.topic) {
-                self.open_topic(event).await?;
-            }
-        }
-        let groups = self.sink.send(events, part, (step, number), timestamp_ms);
-        self.steps.add(step, groups);
+        number: u64,
+    ) -> Result<(), CaptureError> {
+        let Some(placement) = self.stream.placement(number) else {
+            return Ok(());
+        };
+        self.writer
+            .write(events, placement, &mut self.progress)
+            .await
+    }
+
+    /// Writes events that do not belong to a transaction. `lsn` is the end of their message, where the next transaction can
+    /// begin.
+    async fn write_alone(&mut self, events: Vec<Event>, lsn: Lsn) -> Result<(), CaptureError> {
+        let now_ms = (self.clock)().as_millis();
+        let step = self.writer.begin_step(now_ms.saturating_mul(1_000));
+        let placement = Placement {
+            part: Part::Change {
+                commit: Lsn::new(lsn.get().saturating_sub(1)),
+                number: u64::MAX,
+            },
+            step,
+            number: 0,
+            timestamp_ms: now_ms,
+        };
+        self.writer
+            .write(events, placement, &mut self.progress)
+            .await?;
+        self.stream.advance(lsn);
+        self.writer.end_step(step, StepEnd::Captured(lsn));
+        self.finish_steps();
         Ok(())
     }
 
-    pub(super) fn origin(&self, transaction: &Transaction, lsn: Lsn) -> Origin {
-        Origin {
-            lsn,
-            previous_end: self.previous_end,
-            transaction: Some(transaction.begin.transaction),
-            committed_at_micros: transaction.begin.committed_at_micros,
-            captured_at_ms: (self.tools.clock)().as_millis(),
-            order: 0,
-            order_in_table: 0,
+    /// Each piece is a step.
+    async fn write_chunk(&mut self, ready: &ReadyChunk) -> Result<(), CaptureError> {
+        let now_ms = (self.clock)().as_millis();
+        let mut begin = 0;
+        for (piece, end) in ready.pieces() {
+            let step = self.writer.begin_step(now_ms * 1_000);
+            let mut events = Vec::with_capacity(end - begin);
+            for index in begin..*end {
+                if let Some(change) = ready.change(index, now_ms) {
+                    events.extend(self.events_of(ready.captured(), &change).await?);
+                }
+            }
+            self.status.counts().copied_rows += events.len() as u64;
+            let placement = Placement {
+                part: Part::Piece(piece.number),
+                step,
+                number: piece.number,
+                timestamp_ms: now_ms,
+            };
+            self.writer
+                .write(events, placement, &mut self.progress)
+                .await?;
+            self.writer.end_step(step, StepEnd::Piece(piece.number));
+            tokio::task::yield_now().await;
+            begin = *end;
         }
+        self.copier.on_written(ready.chunk());
+        self.finish_steps();
+        Ok(())
     }
 
-    pub(super) fn captures_changes(&self) -> bool {
+    fn captures_changes(&self) -> bool {
         self.settings.copy != CopyMode::InitialOnly
     }
-}
-
-/// The values of a row as JSON, for the dead-letter topic.
-fn letter(change: &Change<'_>) -> ProducerRecord {
-    let row = match change.kind {
-        ChangeKind::Read { row, .. } => Some(row),
-        ChangeKind::Insert { new } | ChangeKind::Update { new, .. } => Some(new),
-        ChangeKind::Delete { old } => Some(OldRow::row(old)),
-        ChangeKind::Truncate => None,
-    };
-    let values = row.map(|row| {
-        let values = change.table.columns.iter().zip(&row.0);
-        let values = values.map(|(column, value)| (column.name.clone(), value.text().into()));
-        values.collect::<serde_json::Map<_, _>>()
-    });
-    let text = serde_json::Value::from(values.unwrap_or_default()).to_string();
-    ProducerRecord::new(letter_topic(&change.table.full_name()), Bytes::from(text))
-}
-
-/// A topic name for the place where a letter comes from.
-pub(super) fn letter_topic(place: &str) -> TopicName {
-    let name = TopicName::parse(&valid_topic_name(place));
-    name.unwrap_or_else(|_| TopicName::parse("unknown").expect("invariant: it is a name"))
 }

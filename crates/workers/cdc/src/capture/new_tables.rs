@@ -1,13 +1,11 @@
 //! Tables that are published while the capture runs.
 
 use flotilla_cdc_config::{ConnectorSettings, CopyMode};
-use flotilla_postgres::{Session, VisibleTransactions};
+use flotilla_postgres::{Lsn, Session, VisibleTransactions};
 
-use super::Capture;
 use crate::copy::Delivered;
-use crate::error::Problem;
-use crate::progress::{Event, TableProgress};
-use crate::setup;
+use crate::error::CaptureError;
+use crate::progress::{Event, Progress, TableProgress};
 
 /// When tables were published.
 pub(super) enum Published {
@@ -18,7 +16,7 @@ pub(super) enum Published {
 }
 
 impl Published {
-    async fn now(session: &Session) -> Result<Self, Problem> {
+    async fn now(session: &Session) -> Result<Self, CaptureError> {
         // All transactions that are open have lower numbers than this one, so the snapshot covers them.
         session.value("SELECT pg_current_xact_id()").await?;
         let snapshot = session.value("SELECT pg_current_snapshot()").await?;
@@ -49,70 +47,65 @@ pub(super) fn copy_event(
     }
 }
 
+/// All rows of the tables have to be copied, including those that the stream has. `request` is 0 if there is no request.
+pub(super) fn full_copy_event(
+    settings: &ConnectorSettings,
+    tables: Vec<String>,
+    request: u64,
+) -> Event {
+    Event::Copy {
+        outboxes: outboxes_of(settings, &tables),
+        tables,
+        request,
+        with_slot: false,
+        published: String::new(),
+    }
+}
+
 /// The copy of tables that were published a moment ago.
 pub(super) async fn copy_of_new(
     session: &Session,
-    (settings, delivered): (&ConnectorSettings, &Delivered),
+    settings: &ConnectorSettings,
+    delivered: &Delivered,
     tables: Vec<String>,
-) -> Result<Event, Problem> {
+) -> Result<Event, CaptureError> {
     tables.iter().for_each(|table| delivered.forget(table));
     let published = Published::now(session).await?;
     Ok(copy_event(settings, tables, 0, published))
 }
 
 /// Those of the tables that are outboxes.
-pub(super) fn outboxes_of(settings: &ConnectorSettings, tables: &[String]) -> Vec<String> {
+fn outboxes_of(settings: &ConnectorSettings, tables: &[String]) -> Vec<String> {
     let outboxes = tables.iter().filter(|table| settings.is_outbox(table));
     outboxes.cloned().collect()
 }
 
-impl Capture {
-    /// Remembers which rows of new outboxes the stream delivers before they are copied.
-    pub(super) fn watch_new_outboxes(&mut self) {
-        let copies = self.progress.copies.iter();
-        let waiting = copies.filter(|copy| copy.is_outbox && !copy.with_slot && !copy.has_begun());
-        for copy in waiting {
-            self.copying.delivered.watch(&copy.table);
-        }
+/// Older servers go on leaving out a new table if a transaction had written to it before it was published. Then the stream has
+/// to start again.
+pub(super) struct Renewal {
+    position: Lsn,
+    visible: VisibleTransactions,
+}
+
+impl Renewal {
+    /// The arguments describe the snapshot of the first query that has read the new table.
+    pub(super) fn new(position: Lsn, visible: VisibleTransactions) -> Self {
+        Self { position, visible }
     }
 
-    /// Older servers go on leaving out a new table if a transaction had written to it before it was published.
-    pub(super) fn needs_renewal(&self, table: &str) -> bool {
-        let copy = self.progress.copy_of(table);
-        self.forgets_new_tables && copy.is_some_and(|copy| !copy.published.is_empty())
+    /// The stream can start again when this position is confirmed.
+    pub(super) fn position(&self) -> Lsn {
+        self.position
     }
 
-    /// Returns whether the stream has to start again now, so that it has the new tables.
-    pub(super) async fn renew(&mut self) -> Result<bool, Problem> {
-        let confirmed = self.replication.confirmed();
-        let renewal = self.copying.renewal.as_ref();
-        let Some((position, visible)) = renewal.filter(|(position, _)| confirmed >= *position)
-        else {
-            return Ok(false);
-        };
-        // The new stream begins there, and must not read the transactions from before the publication again.
-        let slot = setup::find_slot(&self.session, &self.settings.slot).await?;
-        if slot.is_none_or(|slot| slot.confirmed < *position) {
-            return Ok(false);
-        }
-        // The copies of the others wait for their own transactions.
+    /// The new tables that the next stream has. The copies of the others wait for their own transactions.
+    pub(super) fn settled_tables(&self, progress: &Progress) -> Vec<String> {
         let is_settled = |copy: &&TableProgress| {
             let published = VisibleTransactions::parse(&copy.published);
-            published.is_some_and(|published| visible.is_after(&published)) && !copy.has_begun()
+            published.is_some_and(|published| self.visible.is_after(&published))
+                && !copy.has_begun()
         };
-        let settled = self.progress.copies.iter().filter(is_settled);
-        let tables: Vec<_> = settled.map(|copy| copy.table.clone()).collect();
-        tracing::info!(connector = %self.connector.name, tables = tables.join(", "), "the stream starts again, so that it has the new tables");
-        // It is unknown which of the later rows the server has left out, so all are copied.
-        self.change(Event::Copy {
-            outboxes: outboxes_of(&self.settings, &tables),
-            tables,
-            request: 0,
-            with_slot: false,
-            published: String::new(),
-        });
-        self.save().await?;
-        self.drain().await;
-        Ok(true)
+        let settled = progress.copies.iter().filter(is_settled);
+        settled.map(|copy| copy.table.clone()).collect()
     }
 }

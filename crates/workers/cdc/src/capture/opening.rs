@@ -3,106 +3,124 @@
 use flotilla_cdc_config::{ConnectorSettings, CopyMode};
 use flotilla_client::admin::{ConnectorDescription, ConnectorPhase, ConnectorRequest};
 use flotilla_postgres::{Lsn, Session, Source};
-use flotilla_worker::Journal;
 
 use super::new_tables::{Published, copy_event, copy_of_new};
+use super::progress_log::ProgressLog;
 use crate::copy::Delivered;
-use crate::error::Problem;
+use crate::error::CaptureError;
 use crate::progress::{Event, Progress};
 use crate::publication::{self, Publication, publish, selected_tables};
 use crate::report::Report;
 use crate::setup::{self, Slot};
 
-/// The progress of a connector, and where it is saved.
-type Saved<'a> = (&'a mut Journal<Progress>, &'a mut Progress);
+pub(super) struct SlotOpener<'a> {
+    pub(super) session: &'a Session,
+    pub(super) source: &'a Source,
+    pub(super) report: &'a Report,
+    pub(super) settings: &'a ConnectorSettings,
+    pub(super) delivered: &'a Delivered,
+}
 
-/// Creates a slot only at the first start, or if all tables are to be copied again: a new slot lacks the changes since the old
-/// one was lost. Returns which selected tables are not captured.
-pub(super) async fn open_slot(
-    (session, source, report): (&Session, &Source, &Report),
-    (settings, delivered): (&ConnectorSettings, &Delivered),
-    connector: &ConnectorDescription,
-    (journal, progress): Saved<'_>,
-) -> Result<String, Problem> {
-    let system = setup::check_server(session).await?;
-    let found = setup::find_slot(session, &settings.slot).await?;
-    let publication = Publication::find(session, &settings.publication).await?;
-    let has_publication = publication.is_some() && !report.had_no_publication();
-    let loss = loss(
-        progress,
-        settings,
-        (found.as_ref(), has_publication),
-        &system,
-    );
-    let copy_request = copy_request(progress, connector);
-    if let Some(loss) = &loss
-        && copy_request.is_none()
-    {
-        let name = &connector.name;
-        let advice = format!("`flotilla connector resnapshot {name}` copies all tables again");
-        let message = format!("{loss}, so changes may be missing: {advice}");
-        return Err(Problem::Lasting(message));
-    }
-    check_owner(progress, (&settings.slot, found.as_ref()), &system)?;
-    // A failure may have interrupted the creation of a slot. Then it is unknown which rows the stream has.
-    let is_new = loss.is_some() || !progress.has_slot;
-    if is_new {
-        drop_former_slot(session, progress, (&settings.slot, &system)).await?;
-        if found.is_some() {
-            setup::drop_slot(session, &settings.slot).await?;
+impl SlotOpener<'_> {
+    /// Creates a slot only at the first start, or if all tables are to be copied again: a new slot lacks the changes since the old
+    /// one was lost. Returns which selected tables are not captured.
+    pub(super) async fn open(
+        &self,
+        connector: &ConnectorDescription,
+        progress: &mut ProgressLog,
+    ) -> Result<String, CaptureError> {
+        let (session, settings, report) = (self.session, self.settings, self.report);
+        let system = setup::check_server(session).await?;
+        let found = setup::find_slot(session, &settings.slot).await?;
+        let publication = Publication::find(session, &settings.publication).await?;
+        let has_publication = publication.is_some() && !report.had_no_publication();
+        let before = progress.current();
+        let loss = loss(before, settings, found.as_ref(), has_publication, &system);
+        let copy_request = copy_request(before, connector);
+        if let Some(loss) = &loss
+            && copy_request.is_none()
+        {
+            let name = &connector.name;
+            let advice = format!("`flotilla connector resnapshot {name}` copies all tables again");
+            let message = format!("{loss}, so changes may be missing: {advice}");
+            return Err(CaptureError::Permanent(message));
         }
-        let new = Event::NewSlot {
-            system,
-            has_hashed_names: true,
-            name: settings.slot.clone(),
-        };
-        note(new, (journal, progress));
-    }
-    save(journal, progress).await?;
-    report.note_slot(progress.own_slot());
-    let selected = selected_tables(session, settings).await?;
-    let published = publish(session, settings, &selected).await?;
-    if is_new {
-        delivered.clear();
-        let detail =
-            "creating the replication slot, which waits until open transactions have ended";
-        report.set_phase(ConnectorPhase::Starting, detail);
-        let earlier = create_slot(
-            (session, source, report),
-            &settings.slot,
-            (journal, progress),
-        )
-        .await?;
-        let request = copy_request.unwrap_or_default();
-        let copy = copy_event(settings, published.tables, request, Published::WithSlot);
-        note(copy, (journal, progress));
-        note(Event::SlotCreated { earlier }, (journal, progress));
-        report.note_new_slot(progress.own_slot());
-    } else {
-        delivered.keep_before(found.map_or_else(Lsn::default, |slot| slot.confirmed));
-        let new = new_tables(settings, &published, progress);
-        if !new.is_empty() {
-            let copy = copy_of_new(session, (settings, delivered), new).await?;
-            note(copy, (journal, progress));
+        check_owner(before, &settings.slot, found.as_ref(), &system)?;
+        // A failure may have interrupted the creation of a slot. Then it is unknown which rows the stream has.
+        let is_new = loss.is_some() || !before.has_slot;
+        if is_new {
+            drop_former_slot(session, before, &settings.slot, &system).await?;
+            if found.is_some() {
+                setup::drop_slot(session, &settings.slot).await?;
+            }
+            progress.apply(Event::NewSlot {
+                system,
+                has_hashed_names: true,
+                name: settings.slot.clone(),
+            });
         }
+        self.save(progress).await?;
+        let selected = selected_tables(session, settings).await?;
+        let published = publish(session, settings, &selected).await?;
+        if is_new {
+            self.delivered.clear();
+            let detail =
+                "creating the replication slot, which waits until open transactions have ended";
+            report.set_phase(ConnectorPhase::Starting, detail);
+            let earlier = self.create_slot(progress).await?;
+            let request = copy_request.unwrap_or_default();
+            let copy = copy_event(settings, published.tables, request, Published::WithSlot);
+            progress.apply(copy);
+            progress.apply(Event::SlotCreated { earlier });
+            report.note_new_slot(progress.current().own_slot());
+        } else {
+            let confirmed = found.map_or_else(Lsn::default, |slot| slot.confirmed);
+            self.delivered.keep_before(confirmed);
+            let new = new_tables(settings, &published, progress.current());
+            if !new.is_empty() {
+                let copy = copy_of_new(session, settings, self.delivered, new).await?;
+                progress.apply(copy);
+            }
+        }
+        forget_former_outboxes(settings, progress);
+        self.save(progress).await?;
+        Ok(published.left_out)
     }
-    forget_former_outboxes(settings, (journal, progress));
-    save(journal, progress).await?;
-    report.note_slot(progress.own_slot());
-    Ok(published.left_out)
+
+    /// Returns which transactions the slot leaves out. From the moment before the attempt, a slot with this name belongs to the
+    /// connector, unless the server refuses to create it.
+    async fn create_slot(&self, progress: &mut ProgressLog) -> Result<String, CaptureError> {
+        progress.apply(Event::CreateSlot { begins: true });
+        self.save(progress).await?;
+        let created =
+            flotilla_postgres::create_slot(self.source, self.session, &self.settings.slot).await;
+        if created.as_ref().is_err_and(|error| error.state().is_some()) {
+            progress.apply(Event::CreateSlot { begins: false });
+            self.save(progress).await?;
+        }
+        created.map_err(setup::creation_error)
+    }
+
+    /// Saves the progress, and then reports the slot.
+    async fn save(&self, progress: &mut ProgressLog) -> Result<(), CaptureError> {
+        progress.save_all().await?;
+        self.report.note_slot(progress.current().own_slot());
+        Ok(())
+    }
 }
 
 /// Fails if there is a slot with this name that the connector has not created.
 fn check_owner(
     progress: &Progress,
-    (name, found): (&str, Option<&Slot>),
+    name: &str,
+    found: Option<&Slot>,
     system: &str,
-) -> Result<(), Problem> {
+) -> Result<(), CaptureError> {
     let own = progress.own_slot();
     let has_own = own.is_own && setup::is_same_system(system, &own.system);
     let is_own = has_own && (own.name.is_empty() || own.name == name);
     match found {
-        Some(slot) if !is_own => Err(Problem::Lasting(format!(
+        Some(slot) if !is_own => Err(CaptureError::Permanent(format!(
             "replication slot {name} exists already (database {}, plug-in {}): set slot.name to another name, or drop \
              it with SELECT pg_drop_replication_slot('{name}')",
             slot.database, slot.plugin
@@ -111,12 +129,13 @@ fn check_owner(
     }
 }
 
-/// Nobody would ever read it again.
+/// Drops the slot that the connector had under another name, because it would never be read again.
 async fn drop_former_slot(
     session: &Session,
     progress: &Progress,
-    (name, system): (&str, &str),
-) -> Result<(), Problem> {
+    name: &str,
+    system: &str,
+) -> Result<(), CaptureError> {
     let former = &progress.slot_name;
     let has_own = progress.own_slot().is_own;
     if has_own
@@ -142,30 +161,11 @@ fn new_tables(
     new
 }
 
-/// Returns which transactions the slot leaves out. From the moment before the attempt, a slot with this name belongs to the
-/// connector, unless the server refuses to create it.
-async fn create_slot(
-    (session, source, report): (&Session, &Source, &Report),
-    name: &str,
-    (journal, progress): Saved<'_>,
-) -> Result<String, Problem> {
-    note(Event::CreateSlot { begins: true }, (journal, progress));
-    save(journal, progress).await?;
-    report.note_slot(progress.own_slot());
-    let created = flotilla_postgres::create_slot(source, session, name).await;
-    if created.as_ref().is_err_and(|error| error.state().is_some()) {
-        note(Event::CreateSlot { begins: false }, (journal, progress));
-        save(journal, progress).await?;
-        report.note_slot(progress.own_slot());
-    }
-    created.map_err(setup::creation_problem)
-}
-
-/// Nobody routes the rows of these tables now, so they must not count as stored later.
-fn forget_former_outboxes(settings: &ConnectorSettings, saved: Saved<'_>) {
-    let copies = saved.1.copies.iter().filter(|copy| copy.is_outbox);
-    let outboxes = saved
-        .1
+/// The rows of these tables are no longer routed, so they must not count as stored later.
+fn forget_former_outboxes(settings: &ConnectorSettings, progress: &mut ProgressLog) {
+    let current = progress.current();
+    let copies = current.copies.iter().filter(|copy| copy.is_outbox);
+    let outboxes = current
         .complete
         .iter()
         .chain(copies.map(|copy| &copy.table));
@@ -173,7 +173,7 @@ fn forget_former_outboxes(settings: &ConnectorSettings, saved: Saved<'_>) {
         |table: &&String| !settings.is_outbox(table) || settings.copy == CopyMode::InitialOnly;
     let tables: Vec<_> = outboxes.filter(is_left).cloned().collect();
     if !tables.is_empty() {
-        note(Event::NoOutboxes { tables }, saved);
+        progress.apply(Event::NoOutboxes { tables });
     }
 }
 
@@ -181,7 +181,8 @@ fn forget_former_outboxes(settings: &ConnectorSettings, saved: Saved<'_>) {
 fn loss(
     progress: &Progress,
     settings: &ConnectorSettings,
-    (found, has_publication): (Option<&Slot>, bool),
+    found: Option<&Slot>,
+    has_publication: bool,
     system: &str,
 ) -> Option<String> {
     if !progress.has_slot {
@@ -228,17 +229,4 @@ fn copy_request(progress: &Progress, connector: &ConnectorDescription) -> Option
         is_new && matches!(request, ConnectorRequest::CopyAgain { tables } if tables.is_empty())
     });
     requests.next().map(|(number, _)| *number)
-}
-
-fn note(event: Event, (journal, progress): Saved<'_>) {
-    flotilla_worker::Progress::apply(progress, &event);
-    journal.note(event);
-}
-
-async fn save(journal: &mut Journal<Progress>, progress: &Progress) -> Result<(), Problem> {
-    let noted = journal.noted();
-    while journal.saved() < noted {
-        journal.save(progress).await?;
-    }
-    Ok(())
 }

@@ -1,61 +1,72 @@
 //! Starts a capture where the previous one has ended.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_cdc_config::ConnectorSettings;
 use flotilla_client::ProducerOwner;
-use flotilla_client::admin::{ChangeCounts, ConnectorDescription};
+use flotilla_client::admin::ConnectorDescription;
 use flotilla_postgres::{Lsn, PostgresError, Replication, Session, Source, StartReplication};
 use flotilla_worker::Journal;
-use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::sync::watch;
 
-use super::copying::Copying;
-use super::opening::open_slot;
-use super::upkeep::Times;
-use super::{Capture, Tools};
+use super::copier::Copier;
+use super::opening::SlotOpener;
+use super::outbox_cleaner::OutboxCleaner;
+use super::progress_log::ProgressLog;
+use super::requests::Requests;
+use super::router::Router;
+use super::status::Status;
+use super::stream::Stream;
+use super::upkeep::Timers;
+use super::writer::Writer;
+use super::{Capture, SET_LOCK_TIMEOUT};
+use crate::context::Context;
 use crate::copy::Delivered;
 use crate::dead_letter::DeadLetters;
-use crate::error::Problem;
-use crate::events::EventWriter;
-use crate::lanes::{LaneTools, Lanes};
-use crate::outbox::OutboxRouter;
+use crate::error::CaptureError;
 use crate::position::slot_id;
 use crate::progress::Progress;
 use crate::report::Report;
 use crate::setup;
-use crate::sink::Sink;
-use crate::steps::Steps;
-use crate::tables::Tables;
 
 /// Statements of the control connection are short.
-const STATEMENT_LIMIT: Duration = Duration::from_secs(30);
-/// A table that is locked must not hold up the others.
-pub(super) const LOCK_LIMIT: &str = "SET lock_timeout = '2s'";
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The arguments of [`Capture::start`].
+pub(crate) struct StartOptions {
+    pub(crate) context: Context,
+    pub(crate) owner: ProducerOwner,
+    /// Shared by all captures of the connector on this node.
+    pub(crate) delivered: Delivered,
+    pub(crate) settings: ConnectorSettings,
+    pub(crate) source: Source,
+    pub(crate) config: watch::Receiver<ConnectorDescription>,
+    pub(crate) journal: Journal<Progress>,
+    /// The state that was restored from the journal.
+    pub(crate) progress: Progress,
+    pub(crate) report: Report,
+}
 
 impl Capture {
-    pub(crate) async fn start(
-        (tools, owner, delivered): (Tools, ProducerOwner, Delivered),
-        (settings, source): (ConnectorSettings, Source),
-        config: watch::Receiver<ConnectorDescription>,
-        (mut journal, mut progress): (Journal<Progress>, Progress),
-        report: Report,
-    ) -> Result<Self, Problem> {
+    pub(crate) async fn start(options: StartOptions) -> Result<Self, CaptureError> {
+        let (context, source, report) = (&options.context, &options.source, &options.report);
+        let settings = Arc::new(options.settings);
+        let mut progress = ProgressLog::new(options.journal, options.progress);
         report.set_names(&settings.slot, &settings.publication);
-        let connector = config.borrow().clone();
-        let session = connect(&source).await?;
-        session.limit_statements(STATEMENT_LIMIT).await?;
+        let connector = options.config.borrow().clone();
+        let session = connect(source).await?;
+        session.set_statement_timeout(STATEMENT_TIMEOUT).await?;
         let forgets_new_tables = setup::forgets_new_tables(&session).await?;
-        let left_out = open_slot(
-            (&session, &source, &report),
-            (&settings, &delivered),
-            &connector,
-            (&mut journal, &mut progress),
-        )
-        .await?;
-        setup::free_slot(&session, &source, &settings.slot).await?;
+        let opener = SlotOpener {
+            session: &session,
+            source,
+            report,
+            settings: &settings,
+            delivered: &options.delivered,
+        };
+        let left_out = opener.open(&connector, &mut progress).await?;
+        setup::free_slot(&session, source, &settings.slot).await?;
         let start = StartReplication {
             slot: &settings.slot,
             publication: &settings.publication,
@@ -63,59 +74,45 @@ impl Capture {
             start: Lsn::default(),
             messages: true,
         };
-        let replication = Replication::start(&source, start).await?;
-        let copying = Copying::new(connect(&source).await?, delivered);
-        let dead_letters =
-            DeadLetters::new(tools.client.clone(), &settings.on_error).map_err(Problem::Lasting)?;
-        let dead_letters = Arc::new(dead_letters);
-        #[expect(
-            clippy::disallowed_methods,
-            reason = "there are at most as many reports as records on the way, which are limited"
-        )]
-        let (reports, lane_reports) = mpsc::unbounded_channel();
-        let lanes = Lanes::new(LaneTools {
-            client: tools.client.clone(),
-            owner,
-            slot: slot_of(&connector, &progress),
-            reports,
-            dead_letters: Arc::clone(&dead_letters),
-        });
-        let mut capture = Self {
-            tools,
-            config,
+        let replication = Replication::start(source, start).await?;
+        let copier = Copier::new(
+            connect(source).await?,
+            Arc::clone(&settings),
+            options.delivered,
+            forgets_new_tables,
+        );
+        let dead_letters = DeadLetters::new(context.client.clone(), &settings.on_error);
+        let dead_letters = Arc::new(dead_letters.map_err(CaptureError::Permanent)?);
+        let slot = slot_of(&connector, progress.current());
+        copier.watch_new_outboxes(progress.current());
+        Ok(Self {
+            clock: Arc::clone(&context.clock),
+            config: options.config,
             connector,
-            journal,
             progress,
             session,
-            replication,
-            tables: Tables::default(),
-            writer: EventWriter::new(settings.clone()),
-            outbox: settings.outbox.clone().map(OutboxRouter::new),
-            settings: Arc::new(settings),
-            sink: Sink::new(lanes),
-            lane_reports,
-            dead_letters,
-            steps: Steps::default(),
-            transaction: None,
-            previous_end: None,
-            reached: Lsn::default(),
-            recent: Vec::new(),
-            copying,
-            forgets_new_tables,
-            stored_rows: VecDeque::new(),
-            counts: ChangeCounts::default(),
-            report,
-            requests: JoinSet::new(),
-            upkeep: Times::new(left_out),
-        };
-        capture.watch_new_outboxes();
-        Ok(capture)
+            stream: Stream::new(replication, Arc::clone(&context.clock), report.clone()),
+            router: Router::new(Arc::clone(&settings), Arc::clone(&dead_letters)),
+            writer: Writer::new(
+                context,
+                Arc::clone(&settings),
+                options.owner,
+                slot,
+                dead_letters,
+            ),
+            copier,
+            cleaner: OutboxCleaner::new(Arc::clone(&settings)),
+            status: Status::new(report.clone(), left_out),
+            requests: Requests::new(context.client.clone(), Arc::clone(&settings)),
+            timers: Timers::new(),
+            settings,
+        })
     }
 }
 
 async fn connect(source: &Source) -> Result<Session, PostgresError> {
     let session = Session::connect(source).await?;
-    session.execute(LOCK_LIMIT).await?;
+    session.execute(SET_LOCK_TIMEOUT).await?;
     Ok(session)
 }
 

@@ -17,8 +17,8 @@ use crate::publication::LOCK_NOT_AVAILABLE;
 /// Rows without a key are read by their place in the table, this many pages at a time.
 const PAGES: u64 = 64;
 /// How long to wait until a committed transaction is visible.
-const VISIBLE_LIMIT: Duration = Duration::from_secs(60);
-const VISIBLE_PAUSE: Duration = Duration::from_millis(10);
+const VISIBLE_TIMEOUT: Duration = Duration::from_secs(60);
+const VISIBLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Prefix of messages in the log of the database that belong to connectors.
 pub(crate) const MESSAGE_PREFIX: &str = "flotilla";
 
@@ -134,7 +134,7 @@ async fn begin(
     name: &str,
     captured: &[TransactionId],
 ) -> Result<Result<VisibleTransactions, ChunkRead>, PostgresError> {
-    let deadline = Instant::now() + VISIBLE_LIMIT;
+    let deadline = Instant::now() + VISIBLE_TIMEOUT;
     loop {
         session
             .execute("BEGIN TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY")
@@ -165,9 +165,9 @@ async fn begin(
         }
         session.execute("ROLLBACK").await?;
         if Instant::now() >= deadline {
-            return Err(PostgresError::TimedOut(VISIBLE_LIMIT.as_secs()));
+            return Err(PostgresError::TimedOut(VISIBLE_TIMEOUT.as_secs()));
         }
-        sleep(VISIBLE_PAUSE).await;
+        sleep(VISIBLE_POLL_INTERVAL).await;
     }
 }
 

@@ -62,7 +62,7 @@ fn messages_in_the_log_have_the_events_of_debezium() {
                 captured_at_ms: value["ts_ms"].as_i64().unwrap(),
                 ..Origin::default()
             };
-            let event = writer.message((prefix, &Bytes::from(content)), &origin);
+            let event = writer.message(prefix, &Bytes::from(content), &origin);
             assert_equal(&event.unwrap(), &expected);
         }
     }

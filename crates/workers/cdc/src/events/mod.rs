@@ -106,7 +106,8 @@ impl EventWriter {
     /// The event of a message in the log of the database, if it is selected.
     pub(crate) fn message(
         &mut self,
-        (prefix, content): (&str, &Bytes),
+        prefix: &str,
+        content: &Bytes,
         origin: &Origin,
     ) -> Option<Event> {
         let selection = self.settings.messages.as_ref();
@@ -114,11 +115,12 @@ impl EventWriter {
             self.count.skip();
             return None;
         }
-        let (message, origin) = ((prefix, content), self.count.shift(origin));
+        let origin = self.count.shift(origin);
         Some(message_event(
             &self.settings,
             self.schemas,
-            message,
+            prefix,
+            content,
             &origin,
         ))
     }

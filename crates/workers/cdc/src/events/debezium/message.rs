@@ -19,7 +19,8 @@ use crate::events::topic::renamed;
 pub(in crate::events) fn message_event(
     settings: &ConnectorSettings,
     schemas: Schemas,
-    (prefix, content): (&str, &Bytes),
+    prefix: &str,
+    content: &Bytes,
     origin: &Origin,
 ) -> Event {
     let mut out = b"{\"op\":\"m\",\"ts_ms\":".to_vec();

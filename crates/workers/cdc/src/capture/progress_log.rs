@@ -1,0 +1,57 @@
+//! The progress of a connector, together with the journal that saves it.
+
+use flotilla_client::ClientError;
+use flotilla_worker::Journal;
+
+use crate::progress::{Event, Progress};
+
+/// Every change of the progress is also queued in the journal.
+pub(super) struct ProgressLog {
+    journal: Journal<Progress>,
+    progress: Progress,
+}
+
+impl ProgressLog {
+    pub(super) fn new(journal: Journal<Progress>, progress: Progress) -> Self {
+        Self { journal, progress }
+    }
+
+    /// Includes the events that are not saved yet.
+    pub(super) fn current(&self) -> &Progress {
+        &self.progress
+    }
+
+    /// Applies an event to the progress and adds it to the journal. Returns its number.
+    pub(super) fn apply(&mut self, event: Event) -> u64 {
+        flotilla_worker::Progress::apply(&mut self.progress, &event);
+        self.journal.note(event)
+    }
+
+    /// Returns when one append to the journal has completed. Cancel safe.
+    pub(super) async fn save_some(&mut self) -> Result<(), ClientError> {
+        self.journal.save(&self.progress).await
+    }
+
+    /// Waits until all events are saved.
+    pub(super) async fn save_all(&mut self) -> Result<(), ClientError> {
+        let noted = self.journal.noted();
+        while self.journal.saved() < noted {
+            self.save_some().await?;
+        }
+        Ok(())
+    }
+
+    /// All events up to this number are saved.
+    pub(super) fn saved(&self) -> u64 {
+        self.journal.saved()
+    }
+
+    pub(super) fn is_saved(&self) -> bool {
+        self.journal.is_saved()
+    }
+
+    /// Why events cannot be saved at present.
+    pub(super) fn failure(&self) -> Option<&str> {
+        self.journal.failure()
+    }
+}

@@ -1,0 +1,98 @@
+//! Collects the counts and warnings of a capture, and publishes them with its phase.
+
+use flotilla_cdc_config::{ConnectorSettings, CopyMode};
+use flotilla_client::admin::{ChangeCounts, ConnectorPhase, TableCopy};
+use flotilla_postgres::Lsn;
+
+use crate::error::CaptureError;
+use crate::report::Report;
+use crate::setup;
+
+pub(super) struct Status {
+    report: Report,
+    /// Counts since the last call of [`Self::publish`].
+    counts: ChangeCounts,
+    /// The retained log is above its limit.
+    log_warning: Option<String>,
+    /// Selected tables that are not captured. Empty if there are none.
+    left_out: String,
+}
+
+/// The state of the other parts of the capture.
+pub(super) struct Observed<'a> {
+    /// The commit time of the oldest change that is not stored.
+    pub(super) oldest_micros: Option<i64>,
+    /// The tables that are not copied completely.
+    pub(super) copies: Vec<TableCopy>,
+    /// Why records or the progress cannot be written.
+    pub(super) failure: Option<&'a str>,
+    /// A table whose copy has to wait.
+    pub(super) early_table: Option<&'a str>,
+    /// A table of a request that is not captured.
+    pub(super) unknown_table: Option<&'a str>,
+}
+
+impl Status {
+    pub(super) fn new(report: Report, left_out: String) -> Self {
+        Self {
+            report,
+            counts: ChangeCounts::default(),
+            log_warning: None,
+            left_out,
+        }
+    }
+
+    pub(super) fn counts(&mut self) -> &mut ChangeCounts {
+        &mut self.counts
+    }
+
+    pub(super) fn set_left_out(&mut self, left_out: String) {
+        self.left_out = left_out;
+    }
+
+    /// `end` is the end of the database's log, which is kept from `kept_from` on. Fails if the slot has to be dropped.
+    pub(super) fn check_log(
+        &mut self,
+        settings: &ConnectorSettings,
+        confirmed: Lsn,
+        end: Lsn,
+        kept_from: Lsn,
+    ) -> Result<(), CaptureError> {
+        self.report.note_log(confirmed, end, kept_from);
+        let retained = end.bytes_since(kept_from);
+        self.log_warning = setup::check_retained(retained, &settings.retained_log)?;
+        Ok(())
+    }
+
+    pub(super) fn publish(&mut self, settings: &ConnectorSettings, observed: Observed<'_>) {
+        let warning = self.warning(&observed);
+        let is_copying = !observed.copies.is_empty();
+        self.report.count(std::mem::take(&mut self.counts));
+        self.report.note_lag(observed.oldest_micros);
+        self.report.note_copies(observed.copies);
+        let (phase, detail) = match observed.failure {
+            Some(failure) => (ConnectorPhase::Failing, failure),
+            None if is_copying => (ConnectorPhase::Copying, warning.as_str()),
+            None if settings.copy == CopyMode::InitialOnly => (
+                ConnectorPhase::Stopped,
+                "all rows are copied, and snapshot.mode is initial_only",
+            ),
+            None => (ConnectorPhase::Streaming, warning.as_str()),
+        };
+        self.report.set_phase(phase, detail);
+    }
+
+    fn warning(&self, observed: &Observed<'_>) -> String {
+        let early = observed
+            .early_table
+            .map(|table| format!("the copy of {table} waits until older transactions have ended"));
+        let unknown = observed.unknown_table.map(|table| {
+            format!("{table} was not copied again: name a captured table with its schema, as in public.orders")
+        });
+        let left_out = Some(self.left_out.clone());
+        let warnings = [early, self.log_warning.clone(), left_out, unknown];
+        let warnings = warnings.into_iter().flatten();
+        let warnings = warnings.filter(|warning| !warning.is_empty());
+        warnings.collect::<Vec<_>>().join("; ")
+    }
+}

@@ -1,0 +1,198 @@
+//! Writes events to their topics, and tracks which steps are stored.
+//!
+//! A step is a transaction or a piece of a copy. It counts as stored when its records and those of all earlier steps are
+//! stored. Only then may its position be confirmed.
+
+use std::sync::Arc;
+
+use flotilla_cdc_config::ConnectorSettings;
+use flotilla_client::admin::ChangeCounts;
+use flotilla_client::{Client, Principal, ProducerOwner, TopicName};
+use flotilla_postgres::Lsn;
+use tokio::sync::mpsc;
+
+use super::progress_log::ProgressLog;
+use crate::context::Context;
+use crate::dead_letter::DeadLetters;
+use crate::error::CaptureError;
+use crate::event::Event;
+use crate::lanes::{LaneContext, LaneReport, Lanes};
+use crate::progress;
+use crate::sink::{Placement, Sink, open_topic};
+use crate::steps::{StepEnd, Steps};
+
+/// Limit of the records that are read and not stored yet. The database waits while it is reached.
+const IN_FLIGHT_BYTES_MAX: usize = 16 << 20;
+
+pub(super) struct Writer {
+    client: Client,
+    /// Topics are created with the permissions of this principal.
+    creator: Principal,
+    settings: Arc<ConnectorSettings>,
+    sink: Sink,
+    reports: mpsc::UnboundedReceiver<LaneReport>,
+    steps: Steps,
+    /// Why records cannot be written at present.
+    failure: Option<String>,
+}
+
+impl Writer {
+    /// `slot` identifies the replication slot in the positions of partitions.
+    pub(super) fn new(
+        context: &Context,
+        settings: Arc<ConnectorSettings>,
+        owner: ProducerOwner,
+        slot: u64,
+        dead_letters: Arc<DeadLetters>,
+    ) -> Self {
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "there are at most as many reports as records in flight, which are limited"
+        )]
+        let (sender, reports) = mpsc::unbounded_channel();
+        let lanes = Lanes::new(LaneContext {
+            client: context.client.clone(),
+            owner,
+            slot,
+            reports: sender,
+            dead_letters,
+        });
+        Self {
+            client: context.client.clone(),
+            creator: context.creator.clone(),
+            settings,
+            sink: Sink::new(lanes),
+            reports,
+            steps: Steps::default(),
+            failure: None,
+        }
+    }
+
+    /// Whether more changes may be read.
+    pub(super) fn has_room(&self) -> bool {
+        self.sink.in_flight_bytes() < IN_FLIGHT_BYTES_MAX
+    }
+
+    pub(super) fn has_records_in_flight(&self) -> bool {
+        self.sink.in_flight_bytes() > 0
+    }
+
+    /// Why records cannot be written at present.
+    pub(super) fn failure(&self) -> Option<&str> {
+        self.failure.as_deref()
+    }
+
+    /// Begins a step and returns its number.
+    pub(super) fn begin_step(&mut self, committed_at_micros: i64) -> u64 {
+        self.steps.begin(committed_at_micros)
+    }
+
+    /// All records of the step have been passed to [`Self::write`].
+    pub(super) fn end_step(&mut self, step: u64, end: StepEnd) {
+        self.steps.end(step, end);
+    }
+
+    /// Adds a step without records, which ends at this position.
+    pub(super) fn skip_to(&mut self, position: Lsn, now_micros: i64) {
+        self.steps.reach(position, now_micros);
+    }
+
+    /// Removes the oldest step if it is stored.
+    pub(super) fn next_stored_step(&mut self) -> Option<StepEnd> {
+        self.steps.next_done()
+    }
+
+    /// The commit time of the oldest step that is not stored.
+    pub(super) fn oldest_step_micros(&self) -> Option<i64> {
+        self.steps.oldest_micros()
+    }
+
+    /// Queues the events of one change or piece. It waits only for new topics.
+    pub(super) async fn write(
+        &mut self,
+        events: Vec<Event>,
+        placement: Placement,
+        progress: &mut ProgressLog,
+    ) -> Result<(), CaptureError> {
+        for event in &events {
+            if !self.sink.knows(&event.topic) {
+                self.open_topic(event, progress).await?;
+            }
+        }
+        let groups = self.sink.send(events, placement);
+        self.steps.add(placement.step, groups);
+        Ok(())
+    }
+
+    pub(super) fn knows_topic(&self, topic: &str) -> bool {
+        self.sink.knows(topic)
+    }
+
+    /// Makes sure that the topic of an event exists and that its number of partitions is saved, before the first record is
+    /// sent to it.
+    pub(super) async fn open_topic(
+        &mut self,
+        event: &Event,
+        progress: &mut ProgressLog,
+    ) -> Result<(), CaptureError> {
+        let name = event.topic.as_str();
+        let topic =
+            TopicName::parse(name).map_err(|error| CaptureError::Permanent(error.to_string()))?;
+        let has_keys = event.key.is_some();
+        let opened = open_topic(
+            &self.client,
+            &self.creator,
+            &self.settings,
+            &topic,
+            has_keys,
+        )
+        .await?;
+        let partitions = match progress.current().partitions.get(name) {
+            Some(known) if *known <= opened => *known,
+            // The topic is new, or it was recreated with fewer partitions.
+            _ => {
+                progress.apply(progress::Event::Topic {
+                    name: name.to_owned(),
+                    partitions: opened,
+                });
+                progress.save_all().await?;
+                opened
+            }
+        };
+        self.sink.learn(topic, partitions);
+        Ok(())
+    }
+
+    /// Waits for the next report of a lane. Cancel safe.
+    pub(super) async fn next_report(&mut self) -> Option<LaneReport> {
+        self.reports.recv().await
+    }
+
+    /// Handles this report and all others that have arrived.
+    pub(super) fn on_report(
+        &mut self,
+        report: LaneReport,
+        counts: &mut ChangeCounts,
+    ) -> Result<(), CaptureError> {
+        let mut next = Some(report);
+        while let Some(report) = next {
+            match report {
+                LaneReport::Stored(stored) => {
+                    self.sink.on_stored(stored.bytes);
+                    for (step, count) in stored.steps {
+                        self.steps.store(step, count);
+                    }
+                    self.failure = None;
+                }
+                LaneReport::Failing(message) => self.failure = Some(message),
+                LaneReport::DeadLettered => counts.dead_lettered += 1,
+                LaneReport::NoTopic(error) => {
+                    return Err(CaptureError::Transient(error.to_string()));
+                }
+                LaneReport::Lost(error) => return Err(CaptureError::Lost(error)),
+            }
+            next = self.reports.try_recv().ok();
+        }
+        Ok(())
+    }
+}
