@@ -1,5 +1,7 @@
 //! `database.url`, which stands for the other properties of the database.
 
+use percent_encoding::percent_decode_str;
+
 use crate::placeholders;
 use crate::reader::Reader;
 
@@ -78,17 +80,5 @@ fn read_parameters(reader: &mut Reader, parameters: &str) {
 
 /// Replaces `%40` with `@`, and so on.
 fn decoded(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        let digits = after
-            .get(..2)
-            .and_then(|digits| std::str::from_utf8(digits).ok());
-        let byte = digits
-            .filter(|_| *first == b'%')
-            .and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.unwrap_or(*first));
-        rest = if byte.is_some() { &after[2..] } else { after };
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }

@@ -1,6 +1,7 @@
 //! What the forms of events have in common when they write values.
 
 use base64::Engine as _;
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use flotilla_postgres::pgoutput::OldRow;
 use flotilla_postgres::{Row, Value};
 
@@ -65,21 +66,11 @@ pub(super) fn read_bytea(text: &str) -> Result<Vec<u8>, ValueError> {
 }
 
 pub(super) fn read_hex(digits: &str) -> Option<Vec<u8>> {
-    let half = |digit: u8| char::from(digit).to_digit(16).map(|value| value as u8);
-    let pairs = digits.as_bytes().chunks(2).map(|pair| match pair {
-        [high, low] => Some(half(*high)? << 4 | half(*low)?),
-        _ => None,
-    });
-    pairs.collect()
+    HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).ok()
 }
 
 pub(super) fn write_hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    let mut text = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        write!(text, "{byte:02x}").expect("invariant: writing to a text cannot fail");
-    }
-    text
+    HEXLOWER.encode(bytes)
 }
 
 pub(super) fn base64_url(bytes: &[u8]) -> String {

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use data_encoding::HEXLOWER_PERMISSIVE;
 use flotilla_cdc_config::OutboxForm;
 use flotilla_json::{Node, NodeKind, quoted};
 use flotilla_postgres::{Row, Value};
@@ -237,10 +238,6 @@ pub(super) fn named(mut schema: serde_json::Value, field: &str) -> serde_json::V
 
 /// Reads `bytea`, as in `\x00ff10`.
 fn decode_hex(text: &str) -> Option<Vec<u8>> {
-    let digits = text.strip_prefix("\\x")?.as_bytes().chunks(2);
-    let bytes = digits.map(|pair| {
-        let pair = std::str::from_utf8(pair).ok()?;
-        u8::from_str_radix(pair, 16).ok()
-    });
-    bytes.collect()
+    let digits = text.strip_prefix("\\x")?;
+    HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).ok()
 }

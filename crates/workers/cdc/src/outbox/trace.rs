@@ -1,6 +1,7 @@
 //! The trace that an event belongs to, as headers. Consumers continue it.
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use flotilla_cdc_config::Outbox;
 use sha2::{Digest, Sha256};
 
@@ -38,10 +39,6 @@ fn read(context: &str) -> Headers {
 /// A sampled trace in the form of the W3C. An event that is written again has the same one.
 fn new_trace(id: &[u8]) -> String {
     let hash = Sha256::digest(id);
-    let digits: Vec<_> = hash.iter().map(|byte| format!("{byte:02x}")).collect();
-    format!(
-        "00-{}-{}-01",
-        digits[..16].concat(),
-        digits[16..24].concat()
-    )
+    let (trace, span) = (HEXLOWER.encode(&hash[..16]), HEXLOWER.encode(&hash[16..24]));
+    format!("00-{trace}-{span}-01")
 }
