@@ -108,14 +108,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waiting_and_idling_are_not_busy() {
+    fn busy_time_excludes_idle_and_io_wait() {
         let stat = "cpu  100 20 30 4000 500 6 7 8 9 0\ncpu0 1 2 3 4\n";
         assert_eq!(parse_busy(stat), Some(1.71));
         assert_eq!(parse_busy("intr 5"), None);
     }
 
     #[test]
-    fn half_of_the_cores_busy_is_the_limit() {
+    fn machine_is_calm_up_to_half_of_its_cores() {
         let load = |busy_cores| Load {
             average: 9.0,
             busy_cores,

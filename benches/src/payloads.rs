@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_have_the_size_and_differ_in_their_first_half_only() {
+    fn values_have_the_requested_size_and_a_random_first_half() {
         let values = Payloads::new(7, 99).pool(2);
         assert_eq!(values[0].len(), 99);
         assert_eq!(values[0][50..], values[1][50..]);

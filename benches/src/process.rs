@@ -121,14 +121,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_found_behind_a_name_with_blanks() {
+    fn cpu_times_are_parsed_after_a_process_name_with_spaces() {
         let stat = "7 (a ) b) S 1 7 7 0 -1 4194560 1 0 0 0 250 75 9 9 20 0 1 0 5";
         let cpu = parse_cpu(stat).unwrap();
         assert_eq!((cpu.user, cpu.system), (2.5, 0.75));
     }
 
     #[test]
-    fn fields_are_found_by_their_whole_name() {
+    fn fields_are_matched_by_their_full_name() {
         let io = "write_bytes: 12\ncancelled_write_bytes: 3\nVmRSS:\t  40 kB\n";
         assert_eq!(field(io, "write_bytes"), Some(12));
         assert_eq!(field(io, "VmRSS"), Some(40));
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process_uses_something() {
+    fn own_resource_usage_is_readable() {
         assert!(Process::Own.memory().unwrap().resident_bytes > 0);
         assert!(Process::Own.cpu().is_ok());
         assert!(Process::Own.written().is_ok());

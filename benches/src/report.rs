@@ -312,7 +312,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_judged_reading_decides() {
+    fn verdict_uses_the_configured_statistic() {
         let figure = || Figure::new("failover.gap", "s", vec![0.4, 0.5, 4.0]);
         let verdict = |judged, must, aim| figure().judged(judged, must, aim).verdict;
         assert_eq!(verdict(Judged::Median, 1.5, 0.5), Some(Verdict::Aimed));
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_rate_more_is_better() {
+    fn higher_rates_are_better() {
         let verdict = |judged, must, aim| {
             let figure = Figure::new("compare.produce", "x", vec![4.0, 5.0, 6.0]);
             let better = Better::Higher;
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn figures_are_rounded_to_what_matters() {
+    fn figures_are_rounded_to_significant_digits() {
         let rounded = [1_234.5, 12.345, 1.5, 0.012_34, 0.0, 100.0].map(round);
         assert_eq!(rounded, ["1234", "12.3", "1.5", "0.012", "0", "100"]);
     }

@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everything_goes_with_the_directory() {
+    fn scratch_directory_is_deleted_with_its_content() {
         let directory = TempDir::new().unwrap();
         let scratch = Scratch {
             directory: TempDir::new_in(directory.path()).unwrap(),

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_summary_is_the_middle_and_the_ends() {
+    fn summary_has_median_minimum_and_maximum() {
         let odd = Summary::of(&[3.0, 1.0, 2.0]).unwrap();
         assert_eq!((odd.median, odd.min, odd.max), (2.0, 1.0, 3.0));
         assert_eq!(Summary::of(&[4.0, 1.0, 2.0, 3.0]).unwrap().median, 2.5);
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn quantiles_are_values_that_occurred() {
+    fn quantiles_are_not_interpolated() {
         let sorted: Vec<u64> = (1..=100).collect();
         assert_eq!(quantile_of_sorted(&sorted, 0.5), Some(50));
         assert_eq!(quantile_of_sorted(&sorted, 0.99), Some(99));

@@ -105,17 +105,18 @@ impl Chart {
             for (column, panel) in line.iter().enumerate() {
                 panel.draw(
                     &mut drawing,
-                    (MARGIN + column as f64 * (PANEL_WIDTH + GAP), top),
+                    MARGIN + column as f64 * (PANEL_WIDTH + GAP),
+                    top,
                 );
             }
             top += line.iter().map(Panel::height).fold(0.0, f64::max) + PANEL_GAP;
         }
         let height = top - PANEL_GAP + FOOT_HEIGHT;
-        drawing.text((MARGIN, 42.0), "title", "Flotilla and its peers");
-        drawing.text((MARGIN, 66.0), "note", &self.caption);
+        drawing.text(MARGIN, 42.0, "title", "Flotilla and its peers");
+        drawing.text(MARGIN, 66.0, "note", &self.caption);
         if !self.was_idle {
             let warning = "measured on a busy machine";
-            drawing.text((WIDTH - MARGIN, 42.0), "warning end", warning);
+            drawing.text(WIDTH - MARGIN, 42.0, "warning end", warning);
         }
         draw_legend(&mut drawing, height - 30.0);
         format!(
@@ -133,10 +134,11 @@ impl Chart {
     fn description(&self) -> String {
         let mut text = String::from("Bar charts.");
         for panel in &self.panels {
-            write!(text, " {}:", panel.title).expect("text takes more text");
+            write!(text, " {}:", panel.title).expect("invariant: writing to a string cannot fail");
             for bar in &panel.bars {
                 let (label, value) = (bar.system.label(), panel.row.show(bar.summary.median));
-                write!(text, " {label} {value};").expect("text takes more text");
+                write!(text, " {label} {value};")
+                    .expect("invariant: writing to a string cannot fail");
             }
         }
         text
@@ -190,9 +192,9 @@ impl Panel {
         PANEL_HEAD_HEIGHT + self.bars.len() as f64 * BAR_STEP
     }
 
-    fn draw(&self, drawing: &mut Drawing, (left, top): (f64, f64)) {
-        drawing.text((left, top + 16.0), "head", self.title);
-        drawing.text((left, top + 34.0), "note", self.unit);
+    fn draw(&self, drawing: &mut Drawing, left: f64, top: f64) {
+        drawing.text(left, top + 16.0, "head", self.title);
+        drawing.text(left, top + 34.0, "note", self.unit);
         let longest = self
             .bars
             .iter()
@@ -201,13 +203,13 @@ impl Panel {
         let scale = (PANEL_WIDTH - VALUE_WIDTH) / longest;
         for (position, bar) in self.bars.iter().enumerate() {
             let top = top + PANEL_HEAD_HEIGHT + position as f64 * BAR_STEP;
-            bar.draw(drawing, (left, top), (self.row, scale));
+            bar.draw(drawing, left, top, self.row, scale);
         }
     }
 }
 
 impl Bar {
-    fn draw(&self, drawing: &mut Drawing, (left, top): (f64, f64), (row, scale): (Row, f64)) {
+    fn draw(&self, drawing: &mut Drawing, left: f64, top: f64, row: Row, scale: f64) {
         let class = match self.system {
             System::Flotilla => "ours",
             _ => "theirs",
@@ -215,12 +217,17 @@ impl Bar {
         let Summary {
             median, min, max, ..
         } = self.summary;
-        draw_sync_mark(drawing, (left + 5.0, top + 9.0), self.system.syncs());
-        let label = (left + 16.0, top + 13.0);
-        drawing.text(label, &format!("label {class}-label"), self.system.label());
+        draw_sync_mark(drawing, left + 5.0, top + 9.0, self.system.syncs());
+        drawing.text(
+            left + 16.0,
+            top + 13.0,
+            &format!("label {class}-label"),
+            self.system.label(),
+        );
         if let Some(ratio) = self.ratio {
             drawing.text(
-                (left + PANEL_WIDTH, top + 13.0),
+                left + PANEL_WIDTH,
+                top + 13.0,
                 "note end",
                 &show_ratio(row, ratio),
             );
@@ -238,8 +245,13 @@ impl Bar {
             "<path class=\"ends\" d=\"M{start:.1} {upper:.1}V{lower:.1}M{start:.1} {middle:.1}H{end:.1}\
              M{end:.1} {upper:.1}V{lower:.1}\"/>"
         ));
-        let value = (left + width.max(max * scale) + 8.0, bar_top + 11.5);
-        drawing.text(value, &format!("value {class}-label"), &row.show(median));
+        let value_left = left + width.max(max * scale) + 8.0;
+        drawing.text(
+            value_left,
+            bar_top + 11.5,
+            &format!("value {class}-label"),
+            &row.show(median),
+        );
     }
 }
 
@@ -266,7 +278,7 @@ fn show_ratio(row: Row, ratio: f64) -> String {
     format!("Flotilla × {times:.digits$}")
 }
 
-fn draw_sync_mark(drawing: &mut Drawing, (x, y): (f64, f64), syncs: bool) {
+fn draw_sync_mark(drawing: &mut Drawing, x: f64, y: f64, syncs: bool) {
     let class = if syncs { "synced" } else { "unsynced" };
     drawing.line(format_args!(
         "<circle class=\"{class}\" cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"4\"/>"
@@ -279,8 +291,8 @@ fn draw_legend(drawing: &mut Drawing, top: f64) {
         (false, "acknowledged before any fsync", MARGIN + 262.0),
     ];
     for (syncs, text, left) in texts {
-        draw_sync_mark(drawing, (left + 5.0, top - 4.0), syncs);
-        drawing.text((left + 16.0, top), "note", text);
+        draw_sync_mark(drawing, left + 5.0, top - 4.0, syncs);
+        drawing.text(left + 16.0, top, "note", text);
     }
     let ends = MARGIN + 472.0;
     let (upper, middle, lower) = (top - 8.0, top - 4.0, top);
@@ -288,7 +300,7 @@ fn draw_legend(drawing: &mut Drawing, top: f64) {
     drawing.line(format_args!(
         "<path class=\"ends\" d=\"M{ends} {upper}V{lower}M{ends} {middle}H{end}M{end} {upper}V{lower}\"/>"
     ));
-    drawing.text((end + 8.0, top), "note", "slowest and fastest run");
+    drawing.text(end + 8.0, top, "note", "slowest and fastest run");
 }
 
 /// The SVG elements of the chart.
@@ -297,10 +309,10 @@ struct Drawing(String);
 
 impl Drawing {
     fn line(&mut self, element: std::fmt::Arguments<'_>) {
-        writeln!(self.0, "{element}").expect("text takes more text");
+        writeln!(self.0, "{element}").expect("invariant: writing to a string cannot fail");
     }
 
-    fn text(&mut self, (x, y): (f64, f64), class: &str, text: &str) {
+    fn text(&mut self, x: f64, y: f64, class: &str, text: &str) {
         self.line(format_args!(
             "<text class=\"{class}\" x=\"{x:.1}\" y=\"{y:.1}\">{text}</text>"
         ));
@@ -374,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chart_shows_every_system_and_how_much_faster_we_are() {
+    fn chart_shows_every_system_with_its_ratio() {
         let svg = chart(0.0).to_svg();
         for part in [
             "NATS JetStream",
@@ -388,12 +400,12 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_machine_is_told_of() {
+    fn chart_warns_of_a_busy_machine() {
         assert!(chart(1.0).to_svg().contains("busy machine"));
     }
 
     #[test]
-    fn values_are_rounded_to_what_can_be_read() {
+    fn chart_values_are_rounded() {
         assert_eq!(Row::Produce1KiB.show(234_567.0), "235 k/s");
         assert_eq!(Row::Produce128B.show(1_234_567.0), "1.23 M/s");
         assert_eq!(Row::Replay.show(978.4), "978 MB/s");

@@ -21,8 +21,8 @@ use crate::summary::quantile_of_sorted;
 
 /// Number of different values. They are used in rotation.
 const VALUE_COUNT: usize = 4_096;
-/// Time limit for the next acknowledgement or record.
-const SILENCE_LIMIT: Duration = Duration::from_secs(60);
+/// Timeout for the next acknowledgement or record.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Writes to one log: a topic, a stream or a queue.
 pub(super) trait Writer: Send + 'static {
@@ -119,7 +119,7 @@ pub(super) async fn read(mut reader: impl Reader, expected: u64) -> Result<Repla
         let begun = Instant::now();
         let mut volume = Volume::default();
         while volume.records < expected {
-            volume += timeout(SILENCE_LIMIT, reader.read()).await??;
+            volume += timeout(SILENCE_TIMEOUT, reader.read()).await??;
         }
         let seconds = begun.elapsed().as_secs_f64();
         ensure!(
@@ -180,7 +180,7 @@ impl Writing {
                 return self.finish();
             }
             writer.flush().await?;
-            timeout(SILENCE_LIMIT, writer.acknowledged(&mut numbers)).await??;
+            timeout(SILENCE_TIMEOUT, writer.acknowledged(&mut numbers)).await??;
             let now = Instant::now();
             for number in numbers.drain(..) {
                 self.on_acknowledged(number, now)?;
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_record_is_counted_in_whatever_order_they_are_acknowledged() {
+    async fn records_acknowledged_out_of_order_are_counted() {
         let written = write(Odd::default(), load(Until::Records(100)))
             .await
             .unwrap();
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_acknowledgement_that_comes_twice_is_an_error() {
+    async fn duplicate_acknowledgement_is_an_error() {
         let mut writing = Writing::begin(load(Until::Records(2)));
         writing.sent_at.push_back(Some(Instant::now()));
         writing.open = 1;
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn records_too_many_are_an_error() {
+    async fn surplus_records_are_an_error() {
         struct Threes;
         impl Reader for Threes {
             async fn read(&mut self) -> Result<Volume> {

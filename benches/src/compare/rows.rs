@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_aim_is_better_than_what_must_be_reached() {
+    fn goals_are_stricter_than_required_ratios() {
         for comparison in &COMPARISONS {
             let Comparison { must, aim, .. } = *comparison;
             let is_better = match comparison.row.better() {
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_compared_in_one_go() {
+    fn comparisons_are_grouped_by_peer() {
         let mut peers: Vec<_> = COMPARISONS
             .iter()
             .map(|comparison| comparison.peer)

@@ -13,9 +13,9 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
-/// Time limit for the start of a server. RabbitMQ needs half of it on two cores.
-const START_LIMIT: Duration = Duration::from_secs(90);
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+/// Timeout for the start of a server. RabbitMQ needs half of it on two cores.
+const START_TIMEOUT: Duration = Duration::from_secs(90);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(crate) struct Server {
     child: Child,
@@ -54,11 +54,11 @@ impl Server {
             if let Some(status) = self.child.try_wait()? {
                 bail!("a server ended with {status}: {}", self.log_tail());
             }
-            if begun.elapsed() > START_LIMIT {
+            if begun.elapsed() > START_TIMEOUT {
                 bail!("a server does not start: {}", self.log_tail());
             }
             // The state of another process can only be polled.
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_family_is_everyone_below() {
+    fn process_family_includes_descendants() {
         let mut child = Command::new("sleep").arg("30").spawn().unwrap();
         let family = families(&[std::process::id()]);
         assert!(family.contains(&std::process::id()) && family.contains(&child.id()));
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_that_ends_says_why() {
+    async fn early_exit_error_contains_the_server_log() {
         let directory = tempfile::tempdir().unwrap();
         let mut command = Command::new("sh");
         command.args(["-c", "echo no room; exit 3"]);

@@ -22,8 +22,9 @@ use crate::scenarios::Context;
 
 const SERVICE: &str = "echo";
 const PAYLOAD: Bytes = Bytes::from_static(&[7; 128]);
-const LIMIT: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(2);
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Time between a reply and the next request, in the runs with a pause.
+const THINK_TIME: Duration = Duration::from_millis(2);
 
 pub(crate) async fn run(context: &Context, args: &ServiceCallsArgs) -> Result<Report> {
     let (turns, count) = (
@@ -45,29 +46,28 @@ pub(crate) async fn run(context: &Context, args: &ServiceCallsArgs) -> Result<Re
 
     let caller = Broker::new(config(cluster.bootstrap()))?;
     let request = Message::new(ServiceType::parse(SERVICE)?, SERVICE, PAYLOAD);
-    until("the responder runs", LIMIT, async || {
+    until("the responder runs", TIMEOUT, async || {
         caller.call_direct(request.clone()).await.ok()
     })
     .await;
     for (name, pause) in [
         ("service_calls", Duration::ZERO),
-        ("service_calls.paused", PAUSE),
+        ("service_calls.paused", THINK_TIME),
     ] {
         let mut medians: [Vec<f64>; 4] = Default::default();
         // The first turn warms up.
         for turn in 0..=turns {
-            let pace = (count, pause);
             let readings = [
-                median_ms(pace, async || {
+                median_ms(count, pause, async || {
                     Ok(caller.call(request.clone()).await.map(drop)?)
                 })
                 .await?,
-                median_ms(pace, async || stored.call(&PAYLOAD).await).await?,
-                median_ms(pace, async || {
+                median_ms(count, pause, async || stored.call(&PAYLOAD).await).await?,
+                median_ms(count, pause, async || {
                     Ok(caller.call_direct(request.clone()).await.map(drop)?)
                 })
                 .await?,
-                median_ms(pace, async || plain.call(&PAYLOAD).await).await?,
+                median_ms(count, pause, async || plain.call(&PAYLOAD).await).await?,
             ];
             phase(format_args!("{name}: turn {turn}: {readings:.3?} ms"));
             for (all, reading) in medians.iter_mut().zip(readings).filter(|_| turn > 0) {
@@ -81,7 +81,7 @@ pub(crate) async fn run(context: &Context, args: &ServiceCallsArgs) -> Result<Re
          Flotilla syncs the request on a majority before it is handled, and the reply while the caller receives it. \
          JetStream replicates both without a sync, and its consumers have one replica and no acknowledgements",
         PAYLOAD.len(),
-        PAUSE.as_millis()
+        THINK_TIME.as_millis()
     ));
     Ok(report)
 }
@@ -102,7 +102,8 @@ fn figures(name: &str, [ours, jetstream, direct, core]: [Vec<f64>; 4]) -> [Figur
 }
 
 async fn median_ms(
-    (count, pause): (usize, Duration),
+    count: usize,
+    pause: Duration,
     mut call: impl AsyncFnMut() -> Result<()>,
 ) -> Result<f64> {
     let mut durations = Vec::new();
@@ -112,7 +113,7 @@ async fn median_ms(
             sleep(pause).await;
         }
         let began = Instant::now();
-        timeout(LIMIT, call()).await??;
+        timeout(TIMEOUT, call()).await??;
         durations.push(began.elapsed());
     }
     durations.sort();
@@ -140,7 +141,7 @@ impl Service for Echo {
     }
 }
 
-/// Answers the requests of all systems until the process is killed.
+/// Responds to the requests of all systems until the process is killed.
 #[tokio::main]
 pub async fn respond(args: &ResponderArgs) -> Result<()> {
     let responding = requests::respond((args.requests_port, args.replies_port)).await?;

@@ -19,8 +19,8 @@ use crate::scratch::settle_disk;
 /// Maximum CPU usage of both clusters together when idle, in cores. JetStream and RabbitMQ are never completely idle.
 const REST_CORES: f64 = 0.2;
 const REST_TIME: Duration = Duration::from_millis(500);
-/// Time limit for the clusters to become idle.
-const REST_LIMIT: Duration = Duration::from_secs(30);
+/// Timeout for the clusters to become idle.
+const REST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Number and duration of the runs.
 #[derive(Clone, Copy, Debug)]
@@ -142,8 +142,8 @@ impl<A: Peer, B: Peer> Turns<'_, A, B> {
         self.readings.push(reading);
     }
 
-    /// Syncs all disks, and waits until both clusters have finished their background work. Returns false if the time
-    /// limit is exceeded.
+    /// Syncs all disks, and waits until both clusters have finished their background work. Returns false after a
+    /// timeout.
     async fn rest(&self) -> Result<bool> {
         settle_disk();
         let begun = Instant::now();
@@ -155,7 +155,7 @@ impl<A: Peer, B: Peer> Turns<'_, A, B> {
             if cores.system + cores.other <= REST_CORES {
                 return Ok(true);
             }
-            if begun.elapsed() > REST_LIMIT {
+            if begun.elapsed() > REST_TIMEOUT {
                 return Ok(false);
             }
         }
@@ -175,14 +175,14 @@ impl<A: Replayable, B: Replayable> Turns<'_, A, B> {
         self.fill(self.theirs, &theirs).await?;
         for pair in 0..self.sizes.pair_count {
             if pair % 2 == 0 {
-                self.replay_on((System::Flotilla, self.ours), &ours, pair)
+                self.replay_on(System::Flotilla, self.ours, &ours, pair)
                     .await?;
-                self.replay_on((self.comparison.peer, self.theirs), &theirs, pair)
+                self.replay_on(self.comparison.peer, self.theirs, &theirs, pair)
                     .await?;
             } else {
-                self.replay_on((self.comparison.peer, self.theirs), &theirs, pair)
+                self.replay_on(self.comparison.peer, self.theirs, &theirs, pair)
                     .await?;
-                self.replay_on((System::Flotilla, self.ours), &ours, pair)
+                self.replay_on(System::Flotilla, self.ours, &ours, pair)
                     .await?;
             }
         }
@@ -211,7 +211,8 @@ impl<A: Replayable, B: Replayable> Turns<'_, A, B> {
     /// Reads the whole log repeatedly until the time is over.
     async fn replay_on<P: Replayable>(
         &mut self,
-        (system, peer): (System, &P),
+        system: System,
+        peer: &P,
         log: &str,
         pair: usize,
     ) -> Result<()> {
@@ -368,7 +369,7 @@ impl Used {
 mod tests {
     use super::*;
 
-    fn reading(system: System, beside: System, (pair, value): (usize, f64)) -> Reading {
+    fn reading(system: System, beside: System, pair: usize, value: f64) -> Reading {
         Reading {
             row: Row::Produce1KiB,
             system,
@@ -390,15 +391,15 @@ mod tests {
     }
 
     #[test]
-    fn ratios_are_those_of_pairs() {
+    fn ratios_are_computed_per_pair() {
         let (us, them) = (System::Flotilla, System::Streams);
         let readings = [
-            reading(us, System::JetStream, (0, 99.0)),
-            reading(us, them, (0, 6.0)),
-            reading(them, us, (0, 3.0)),
-            reading(them, us, (1, 4.0)),
-            reading(us, them, (1, 2.0)),
-            reading(us, them, (2, 2.0)),
+            reading(us, System::JetStream, 0, 99.0),
+            reading(us, them, 0, 6.0),
+            reading(them, us, 0, 3.0),
+            reading(them, us, 1, 4.0),
+            reading(us, them, 1, 2.0),
+            reading(us, them, 2, 2.0),
         ];
         let comparison = Comparison {
             row: Row::Produce1KiB,

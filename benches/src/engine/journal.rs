@@ -13,9 +13,9 @@ use parking_lot::Mutex;
 
 use super::{Account, AtRest, Done, Engine};
 
-/// Time limit for sealing all data.
-const DRAIN_LIMIT: Duration = Duration::from_secs(120);
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+/// Timeout for sealing all data.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// After this time without progress, the sealer counts as idle. It looks for work four times per second.
 const REST_TIME: Duration = Duration::from_secs(2);
 
@@ -115,7 +115,7 @@ impl Engine for JournalEngine {
         if self.at_rest == AtRest::Sealed {
             self.end_intervals();
         }
-        let end = Instant::now() + DRAIN_LIMIT;
+        let end = Instant::now() + DRAIN_TIMEOUT;
         let (mut unsealed, mut since) = (self.unsealed_bytes(), Instant::now());
         loop {
             let is_done = match self.at_rest {
@@ -126,10 +126,10 @@ impl Engine for JournalEngine {
                 return Ok(());
             }
             if Instant::now() >= end {
-                bail!("{unsealed} bytes are not sealed after {DRAIN_LIMIT:?}");
+                bail!("{unsealed} bytes are not sealed after {DRAIN_TIMEOUT:?}");
             }
             // The sealer does not report when it is done, so its state is polled.
-            let _ = after(LOOK_INTERVAL).recv();
+            let _ = after(POLL_INTERVAL).recv();
             let now = self.unsealed_bytes();
             if now != unsealed {
                 (unsealed, since) = (now, Instant::now());
@@ -166,7 +166,7 @@ mod tests {
     use crate::payloads::Payloads;
 
     #[test]
-    fn a_drained_journal_has_everything_in_segments() -> Result<()> {
+    fn drained_journal_has_sealed_all_data() -> Result<()> {
         let directory = TempDir::new()?;
         let engine = JournalEngine::open(directory.path(), 2, AtRest::Sealed)?;
         let shape = Shape {

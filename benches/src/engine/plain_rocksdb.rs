@@ -209,7 +209,7 @@ mod tests {
     use crate::payloads::Payloads;
 
     #[test]
-    fn everything_that_was_acknowledged_is_there_in_order_after_a_reopening() -> Result<()> {
+    fn acknowledged_batches_survive_reopening_in_order() -> Result<()> {
         let directory = TempDir::new()?;
         let shape = Shape {
             batch_bytes: 5_000,

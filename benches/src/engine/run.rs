@@ -115,7 +115,7 @@ pub fn run(plan: &RunPlan, directory: &Path) -> Result<RunOutcome> {
         EngineName::Journal => Box::new(JournalEngine::open(&data, shape.groups, plan.at_rest)?),
         EngineName::Rocksdb => Box::new(PlainRocksDb::open(&data)?),
     };
-    let phases = run_phases(engine.as_ref(), plan, (directory, before), &batches);
+    let phases = run_phases(engine.as_ref(), plan, directory, before, &batches);
     engine.close();
     Ok(RunOutcome {
         plan: plan.clone(),
@@ -126,7 +126,8 @@ pub fn run(plan: &RunPlan, directory: &Path) -> Result<RunOutcome> {
 fn run_phases(
     engine: &dyn Engine,
     plan: &RunPlan,
-    (directory, mut before): (&Path, Counters),
+    directory: &Path,
+    mut before: Counters,
     batches: &[Bytes],
 ) -> Result<Vec<Phase>> {
     let shape = &plan.shape;
@@ -208,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_engines_account_for_what_they_accept() -> Result<()> {
+    fn both_engines_count_accepted_bytes() -> Result<()> {
         for engine in EngineName::ALL {
             let directory = TempDir::new()?;
             let plan = RunPlan {

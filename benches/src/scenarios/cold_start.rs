@@ -22,9 +22,9 @@ use crate::report::{Figure, Judged, Report};
 use crate::scratch::{drop_page_cache, stored_bytes};
 
 const RECORD_BYTES: usize = 1_024;
-/// Time limit for the start of a node.
-const START_LIMIT: Duration = Duration::from_secs(120);
-const LOOK_INTERVAL: Duration = Duration::from_millis(2);
+/// Timeout for the start of a node.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 pub(super) async fn run(context: &Context, args: &ColdStartArgs) -> Result<Report> {
     let start_count = context.common.or(args.starts, 5, 2);
@@ -142,7 +142,7 @@ impl Start {
     async fn watch(node: &Node, stored: &Stored, begun: Instant) -> Result<Self> {
         let writing = write_everywhere(node, stored, begun);
         let watching = async { tokio::join!(ready(node, begun), writing) };
-        let ended = tokio::time::timeout(START_LIMIT, watching).await;
+        let ended = tokio::time::timeout(START_TIMEOUT, watching).await;
         let (ready, acknowledged) = ended.context("the node does not start")?;
         let acknowledged = acknowledged?;
         let process = Process::Other(node.process_id().context("the node runs")?);
@@ -176,12 +176,12 @@ async fn ready(node: &Node, begun: Instant) -> f64 {
     loop {
         if get(&address, "/readyz")
             .await
-            .is_ok_and(|answer| answer.status == 200)
+            .is_ok_and(|response| response.status == 200)
         {
             return begun.elapsed().as_secs_f64();
         }
         // The state of another process can only be polled.
-        sleep(LOOK_INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -189,9 +189,9 @@ async fn ready(node: &Node, begun: Instant) -> f64 {
 async fn write_everywhere(node: &Node, stored: &Stored, begun: Instant) -> Result<Vec<f64>> {
     let config = ClientConfig {
         // Short retry intervals, so that the client does not delay the measurement.
-        backoff_min: LOOK_INTERVAL,
-        backoff_max: 4 * LOOK_INTERVAL,
-        deadline: START_LIMIT,
+        backoff_min: POLL_INTERVAL,
+        backoff_max: 4 * POLL_INTERVAL,
+        deadline: START_TIMEOUT,
         ..ClientConfig::new([node.client_address()])
     };
     let client = Client::connect(config).await?;

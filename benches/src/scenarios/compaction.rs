@@ -34,10 +34,10 @@ const RATE_TIME_QUICK: Duration = Duration::from_secs(2);
 /// The nodes look for partitions to compact at this interval.
 const CHECK: Duration = Duration::from_millis(500);
 /// How often the state of a compaction is read.
-const PAUSE: Duration = Duration::from_millis(250);
-const COMPACTION_LIMIT: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const COMPACTION_TIMEOUT: Duration = Duration::from_secs(600);
 /// The old log must be deleted within this time after a compaction.
-const DELETION_LIMIT: Duration = Duration::from_secs(60);
+const DELETION_TIMEOUT: Duration = Duration::from_secs(60);
 const PARTITION: PartitionIndex = PartitionIndex::new(0);
 
 pub(super) async fn run(context: &Context, args: &CompactionArgs) -> Result<Report> {
@@ -137,7 +137,7 @@ struct Beside {
 
 impl Compaction {
     async fn beside_producers(&self, load: &TopicName, records: u64, keys: u64) -> Result<Beside> {
-        let topic = self.fill("beside", (records, keys), RECORD_BYTES).await?;
+        let topic = self.fill("beside", records, keys, RECORD_BYTES).await?;
         settle_disk();
         let rate_without = self.rate(load).await?;
         settle_disk();
@@ -162,7 +162,7 @@ impl Compaction {
 
     /// Megabytes that are compacted for each second of processor time.
     async fn alone(&self, records: u64, keys: u64) -> Result<f64> {
-        let topic = self.fill("alone", (records, keys), RECORD_BYTES).await?;
+        let topic = self.fill("alone", records, keys, RECORD_BYTES).await?;
         settle_disk();
         let leader = self.leader(&topic).await?;
         let before = leader.cpu()?;
@@ -175,27 +175,28 @@ impl Compaction {
 
     /// By how much the memory of the leader grows during a compaction, in MiB.
     async fn memory(&self, keys: u64) -> Result<f64> {
-        let topic = self.fill("keys", (keys, keys), SMALL_RECORD_BYTES).await?;
+        let topic = self.fill("keys", keys, keys, SMALL_RECORD_BYTES).await?;
         let leader = self.leader(&topic).await?;
         let before = leader.memory()?.anonymous_bytes;
         self.begin(&topic).await?;
         let mut most = before;
-        let end = Instant::now() + COMPACTION_LIMIT;
+        let end = Instant::now() + COMPACTION_TIMEOUT;
         while self.state(&topic).await?.ended_at.is_none() {
             ensure!(Instant::now() < end, "the compaction does not end");
             most = most.max(leader.memory()?.anonymous_bytes);
             // The state of other processes can only be polled.
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.client.admin().delete_topic(&topic).await?;
         Ok((most - before) as f64 / f64::from(1 << 20))
     }
 
-    /// Creates a topic with these records, whose keys take turns.
+    /// Creates a topic with these records, whose keys repeat in rotation.
     async fn fill(
         &self,
         name: &str,
-        (records, keys): (u64, u64),
+        records: u64,
+        keys: u64,
         value_bytes: usize,
     ) -> Result<TopicName> {
         let topic = TopicName::parse(name)?;
@@ -256,7 +257,7 @@ impl Compaction {
     }
 
     async fn wait_until_compacted(&self, topic: &TopicName) -> Result<CompactionDescription> {
-        let end = Instant::now() + COMPACTION_LIMIT;
+        let end = Instant::now() + COMPACTION_TIMEOUT;
         loop {
             let state = self.state(topic).await?;
             if state.ended_at.is_some() {
@@ -264,7 +265,7 @@ impl Compaction {
             }
             ensure!(Instant::now() < end, "the compaction does not end");
             // The state of other processes can only be polled.
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -277,7 +278,7 @@ impl Compaction {
 
     /// The disk space of the partition when its old log is deleted.
     async fn stored_bytes(&self, topic: &TopicName, left: u64) -> Result<u64> {
-        let end = Instant::now() + DELETION_LIMIT;
+        let end = Instant::now() + DELETION_TIMEOUT;
         let mut least = u64::MAX;
         // It cannot become much smaller than what is left.
         while least > left + left / 10 && Instant::now() < end {
@@ -287,7 +288,7 @@ impl Compaction {
             let stored = found.and_then(|found| found.stored_bytes);
             least = stored.context("the leader knows its size")?.min(least);
             // The state of other processes can only be polled.
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(least)
     }

@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ratio_is_that_of_each_pair() {
+    fn engine_ratio_is_computed_per_pair() {
         let pair = |ours, theirs| {
             vec![
                 outcome(EngineName::Journal, ours),

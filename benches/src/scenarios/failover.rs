@@ -40,8 +40,8 @@ const NODE_COUNT: u64 = 3;
 const PARTITION_COUNT: u32 = 12;
 /// Time to continue after every partition has an acknowledgement, to detect a second interruption.
 const WATCH_TIME: Duration = Duration::from_secs(1);
-/// Time limit for the cluster to become complete and balanced again.
-const RECOVERY_LIMIT: Duration = Duration::from_secs(90);
+/// Timeout for the cluster to become complete and balanced again.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 /// Maximum lag of a replica that counts as up to date, in entries.
 const LAG_ENTRIES_MAX: u64 = 64;
 
@@ -70,12 +70,7 @@ pub(super) async fn run(context: &Context, args: &FailoverArgs) -> Result<Report
 
     let producer = client.producer(ProducerConfig::default())?;
     let period = Duration::from_secs(1) / rate;
-    let load = SteadyLoad::start(
-        &producer,
-        &topic,
-        PARTITION_COUNT,
-        (period, args.record_size),
-    );
+    let load = SteadyLoad::start(&producer, &topic, PARTITION_COUNT, period, args.record_size);
     let (mut kills, mut freezes) = (Vec::new(), Vec::new());
     let losses = [Loss::Killed].repeat(kill_count).into_iter();
     for (number, loss) in losses
@@ -84,7 +79,7 @@ pub(super) async fn run(context: &Context, args: &FailoverArgs) -> Result<Report
     {
         restore(&client, &topic, &wanted, &load).await;
         let victim = NodeId::new(number as u64 % NODE_COUNT + 1);
-        let outcome = Outcome::inflict(&mut cluster, &client, (victim, loss), &load).await?;
+        let outcome = Outcome::inflict(&mut cluster, &client, victim, loss, &load).await?;
         phase(format_args!("failover: {}: {outcome}", number + 1));
         report.detail(&outcome)?;
         match loss {
@@ -123,7 +118,7 @@ type Leaders = BTreeMap<PartitionIndex, NodeId>;
 /// partitions.
 async fn wanted_leaders(client: &Client, topic: &TopicName) -> Leaders {
     let share = PARTITION_COUNT as usize / NODE_COUNT as usize;
-    until("leaders are spread evenly", RECOVERY_LIMIT, async || {
+    until("leaders are spread evenly", RECOVERY_TIMEOUT, async || {
         let cluster = client.admin().describe_cluster().await.ok()?;
         let leaders: Leaders = cluster
             .partitions
@@ -143,7 +138,7 @@ async fn wanted_leaders(client: &Client, topic: &TopicName) -> Leaders {
 async fn restore(client: &Client, topic: &TopicName, wanted: &Leaders, load: &SteadyLoad) {
     until(
         "the cluster is whole and balanced",
-        RECOVERY_LIMIT,
+        RECOVERY_TIMEOUT,
         async || {
             let cluster = client.admin().describe_cluster().await.ok()?;
             if !is_whole(&cluster, topic) {
@@ -178,9 +173,9 @@ async fn restore(client: &Client, topic: &TopicName, wanted: &Leaders, load: &St
     let since = Instant::now();
     until(
         "every partition is acknowledged",
-        RECOVERY_LIMIT,
+        RECOVERY_TIMEOUT,
         async || {
-            let is_fresh = |partition| load.answered_since(partition, since);
+            let is_fresh = |partition| load.responded_since(partition, since);
             (0..PARTITION_COUNT)
                 .map(PartitionIndex::new)
                 .all(is_fresh)
@@ -249,7 +244,8 @@ impl Outcome {
     async fn inflict(
         cluster: &mut Cluster,
         client: &Client,
-        (victim, loss): (NodeId, Loss),
+        victim: NodeId,
+        loss: Loss,
         load: &SteadyLoad,
     ) -> Result<Self> {
         let before = client.admin().describe_cluster().await?;
@@ -268,7 +264,7 @@ impl Outcome {
             let first = first_after(&load.acknowledgements(*partition), killed_at);
             first.is_some_and(|first| first.elapsed() >= WATCH_TIME)
         };
-        let acknowledged = until("all partitions go on", RECOVERY_LIMIT, async || {
+        let acknowledged = until("all partitions go on", RECOVERY_TIMEOUT, async || {
             led.iter().all(goes_on).then_some(())
         });
         let (led_again_at, ()) =
@@ -355,7 +351,7 @@ async fn observer(cluster: &Cluster, victim: NodeId) -> Result<Client> {
 async fn led_again(observer: &Client, topic: &TopicName, victim: NodeId) -> Instant {
     until(
         "every partition has a new leader",
-        RECOVERY_LIMIT,
+        RECOVERY_TIMEOUT,
         async || {
             let described = observer.admin().describe_topic(topic).await.ok()?;
             let mut partitions = described.partitions.iter();

@@ -36,8 +36,8 @@ const RECORD_BYTES: usize = 1_024;
 /// Duration of the measurement before the node joins.
 const BEFORE_TIME: Duration = Duration::from_secs(30);
 const BEFORE_TIME_QUICK: Duration = Duration::from_secs(5);
-const JOIN_LIMIT: Duration = Duration::from_secs(60);
-const BALANCE_LIMIT: Duration = Duration::from_secs(600);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+const BALANCE_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub(super) async fn run(context: &Context, args: &GrowArgs) -> Result<Report> {
     let run_count = context.common.or(args.runs, 3, 1);
@@ -85,7 +85,7 @@ impl Growth {
         settle_disk();
         let producer = client.producer(ProducerConfig::default())?;
         let period = Duration::from_secs(1) * PARTITION_COUNT / rate;
-        let load = SteadyLoad::start(&producer, &topic, PARTITION_COUNT, (period, RECORD_BYTES));
+        let load = SteadyLoad::start(&producer, &topic, PARTITION_COUNT, period, RECORD_BYTES);
         // The measured period.
         sleep(context.common.or(None, BEFORE_TIME, BEFORE_TIME_QUICK)).await;
         let before = latencies(&load);
@@ -97,7 +97,7 @@ impl Growth {
         let joined_seconds = joining.elapsed().as_secs_f64();
         let adding = Instant::now();
         add_node(&cluster).await?;
-        until("every node has its share", BALANCE_LIMIT, async || {
+        until("every node has its share", BALANCE_TIMEOUT, async || {
             let described = client.admin().describe_cluster().await.ok()?;
             is_balanced(&described, &topic).then_some(())
         })
@@ -165,9 +165,9 @@ async fn join(client: &Client, directory: &TempDir) -> Result<Server> {
     let mut server = Server::start(command, directory.path())?;
     server.wait_listening(http).await?;
     let address = format!("127.0.0.1:{http}");
-    until("the new node is ready", JOIN_LIMIT, async || {
-        let answer = get(&address, "/readyz").await.ok()?;
-        (answer.status == 200).then_some(())
+    until("the new node is ready", JOIN_TIMEOUT, async || {
+        let response = get(&address, "/readyz").await.ok()?;
+        (response.status == 200).then_some(())
     })
     .await;
     Ok(server)

@@ -17,9 +17,9 @@ use crate::report::{Figure, Judged, Report};
 const STABLE_TIME: Duration = Duration::from_secs(10);
 const STABLE_TIME_QUICK: Duration = Duration::from_secs(2);
 const STABLE_BYTES: u64 = 256 << 10;
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
-/// Time limit for the memory to become stable. A node that exceeds it leaks memory or is not idle.
-const LIMIT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Timeout for the memory to become stable. A node that exceeds it leaks memory or is not idle.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) async fn run(context: &Context, args: &IdleArgs) -> Result<Report> {
     let run_count = context.common.or(args.runs, 3, 1);
@@ -116,10 +116,10 @@ async fn wait_until_stable(process: Process, time: Duration) -> Result<Idle> {
             });
         }
         anyhow::ensure!(
-            begun.elapsed() < LIMIT,
+            begun.elapsed() < TIMEOUT,
             "the memory of an idle node does not settle"
         );
         // The state of another process can only be polled.
-        sleep(LOOK_INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

@@ -25,8 +25,8 @@ const PARTITION_COUNT: u32 = 12;
 const RECORD_BYTES: usize = 1_024;
 /// Time to continue after a transfer, to detect a second interruption.
 const WATCH_TIME: Duration = Duration::from_millis(500);
-/// Time limit for a leadership transfer.
-const MOVE_LIMIT: Duration = Duration::from_secs(30);
+/// Timeout for a leadership transfer.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn run(context: &Context, args: &LeadershipMoveArgs) -> Result<Report> {
     let move_count = context.common.or(args.moves, 60, 12);
@@ -42,7 +42,7 @@ pub(super) async fn run(context: &Context, args: &LeadershipMoveArgs) -> Result<
     cluster.wait_for_leaders(&client).await;
     let producer = client.producer(ProducerConfig::default())?;
     let period = Duration::from_secs(1) / rate;
-    let load = SteadyLoad::start(&producer, &topic, PARTITION_COUNT, (period, RECORD_BYTES));
+    let load = SteadyLoad::start(&producer, &topic, PARTITION_COUNT, period, RECORD_BYTES);
 
     let mut moves = Vec::new();
     for number in 0..move_count {
@@ -102,7 +102,7 @@ impl Move {
             .await
             .with_context(|| format!("partition {partition} cannot go to node {to}"))?;
         let call_ms = millis(asked_at.elapsed());
-        until("the partition goes on", MOVE_LIMIT, async || {
+        until("the partition goes on", MOVE_TIMEOUT, async || {
             let first = first_after(&load.acknowledgements(partition), asked_at)?;
             (first.elapsed() >= WATCH_TIME).then_some(())
         })

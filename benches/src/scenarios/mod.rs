@@ -160,7 +160,7 @@ mod tests {
     use crate::arguments::Arguments;
 
     #[test]
-    fn everything_has_the_same_defaults_as_each_command_alone() {
+    fn command_all_uses_the_defaults_of_each_scenario() {
         let words = |debug: String| debug.split(['(', ' ']).next().map(str::to_owned);
         for command in everything() {
             let name = words(format!("{command:?}")).unwrap();

@@ -28,7 +28,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 const TRACED_INTERVAL: Duration = Duration::from_millis(100);
 const TRACE_PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-00ad6b7169203331-01";
 const SCRAPES: usize = 7;
-const LIMIT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) async fn run(context: &Context, args: &MonitoringArgs) -> Result<Report> {
     let pairs = context.common.or(args.pairs, 5, 1);
@@ -47,7 +47,7 @@ pub(super) async fn run(context: &Context, args: &MonitoringArgs) -> Result<Repo
             sleep(INTERVAL + INTERVAL / 2).await;
             if is_on {
                 let has_all = async || (scrape(&cluster).await.ok()?.lags == topics).then_some(());
-                until("the metrics have the lag of every group", LIMIT, has_all).await;
+                until("the metrics have the lag of every group", TIMEOUT, has_all).await;
                 for _ in 0..SCRAPES {
                     let scraped = scrape(&cluster).await?;
                     times.push(scraped.time.as_secs_f64() * 1e3);

@@ -26,8 +26,8 @@ const WINDOW: u32 = 4_096;
 const QUIET_TIME: Duration = Duration::from_secs(5);
 const WATCH_TIME: Duration = Duration::from_secs(10);
 const WATCH_TIME_QUICK: Duration = Duration::from_secs(2);
-/// Time limit for the election of all leaders.
-const CREATE_LIMIT: Duration = Duration::from_secs(180);
+/// Timeout for the election of all leaders.
+const CREATE_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(super) async fn run(context: &Context, args: &PartitionsArgs) -> Result<Report> {
     let pair_count = context.common.or(args.pairs, 3, 1);
@@ -84,7 +84,7 @@ impl Run {
         let new = NewTopic::new(topic.clone()).partitions(partition_count);
         let admin = client.admin();
         admin.create_topic(new.replication_factor(3)).await?;
-        until("every partition has a leader", CREATE_LIMIT, async || {
+        until("every partition has a leader", CREATE_TIMEOUT, async || {
             let described = client.admin().describe_topic(&topic).await.ok()?;
             let mut partitions = described.partitions.iter();
             partitions

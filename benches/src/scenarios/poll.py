@@ -10,12 +10,12 @@ source, target = http.client.HTTPConnection(node), http.client.HTTPConnection(ho
 offset = "earliest"
 while True:
     source.request("GET", f"/v1/topics/{topic}/records?partition=0&offset={offset}&limit=1000&wait_ms=30000")
-    answer = json.load(source.getresponse())
-    for record in answer["records"]:
+    page = json.load(source.getresponse())
+    for record in page["records"]:
         body = record["value"] if isinstance(record["value"], str) else json.dumps(record["value"])
         target.request("POST", "/" + path, body)
         response = target.getresponse()
         response.read()
         if response.status >= 300:
             sys.exit(f"the endpoint answered {response.status}")
-    offset = answer["next_offset"]
+    offset = page["next_offset"]

@@ -26,7 +26,7 @@ use crate::arguments::PushArgs;
 use crate::report::{Better, Figure, Goal, Judged, Report};
 use crate::summary::quantile_of_sorted;
 
-const LIMIT: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 const CONNECTIONS: usize = 64;
 const PAYLOAD_BYTES: usize = 1_024;
 /// How long the endpoint takes for each message when the throughput is measured.
@@ -163,7 +163,7 @@ impl Push {
             Way::Polling => Some(self.poll(&topic, &endpoint)?),
         };
         self.publish(&topic, &["warm-up".to_owned()]).await?;
-        let first = until("the first message arrives", LIMIT, async || {
+        let first = until("the first message arrives", TIMEOUT, async || {
             (endpoint.received_count() > 0).then_some(())
         });
         first.await;
@@ -180,7 +180,7 @@ impl Push {
     }
 
     async fn wait_for(&self, endpoint: &Endpoint, count: usize) {
-        until(&format!("{count} messages arrive"), LIMIT, async || {
+        until(&format!("{count} messages arrive"), TIMEOUT, async || {
             (endpoint.received_count() >= count).then_some(())
         })
         .await;
@@ -210,10 +210,10 @@ impl Push {
                 async move {
                     let mut connection = HttpConnection::open(&address).await?;
                     for text in texts {
-                        let answer = connection
+                        let response = connection
                             .ask(&HttpRequest::post("/hook", text.clone()))
                             .await?;
-                        ensure!(answer.status == 200, "the endpoint refused a message");
+                        ensure!(response.status == 200, "the endpoint refused a message");
                     }
                     Ok(())
                 }

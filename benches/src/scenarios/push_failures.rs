@@ -19,7 +19,7 @@ use super::Context;
 use crate::arguments::PushArgs;
 use crate::report::{Figure, Judged};
 
-const LIMIT: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 /// Messages per second before, during and after the outage.
 const RATE: usize = 100;
 const USUAL: Duration = Duration::from_secs(30);
@@ -113,7 +113,7 @@ impl Failures {
         publish(&self.client, &topic, count).await?;
         let letters = TopicName::parse("redriven_errors")?;
         let admin = self.client.admin();
-        until("all are dead letters", LIMIT, async || {
+        until("all are dead letters", TIMEOUT, async || {
             let ends = admin
                 .list_offsets(&letters, &[], OffsetSpec::Latest)
                 .await
@@ -123,7 +123,7 @@ impl Failures {
         })
         .await;
         endpoint.decide(|_| Reply::Status(200));
-        let node = until("a node delivers", LIMIT, async || {
+        let node = until("a node delivers", TIMEOUT, async || {
             Some(admin.describe_subscription(&name).await.ok()?.state?.node)
         })
         .await;
@@ -133,7 +133,7 @@ impl Failures {
         let arrived = async |wanted: usize| {
             until(
                 &format!("{wanted} are delivered again"),
-                LIMIT,
+                TIMEOUT,
                 async || (endpoint.accepted().len() >= wanted).then_some(()),
             )
             .await;
@@ -150,7 +150,7 @@ impl Failures {
         let topic = self.subscribe(&name, &endpoint, 1_000).await?;
         let publishing = tokio::spawn(publish_steadily(self.client.clone(), topic));
         let usual_count = RATE * USUAL.as_secs() as usize;
-        until("the usual rate is known", LIMIT, async || {
+        until("the usual rate is known", TIMEOUT, async || {
             (endpoint.received_count() >= usual_count).then_some(())
         })
         .await;
@@ -160,7 +160,7 @@ impl Failures {
         tokio::time::sleep(duration).await;
         endpoint.decide(|_| Reply::Status(200));
         let back_at = Instant::now();
-        until("it has caught up", LIMIT + 4 * duration, async || {
+        until("it has caught up", TIMEOUT + 4 * duration, async || {
             let lag = self.lag(&name).await?;
             (lag < RATE as u64).then_some(())
         })
@@ -168,7 +168,7 @@ impl Failures {
         let caught_up_after = back_at.elapsed();
         // The end of the limit is measured, too.
         let total = endpoint.received_count() + 2 * RATE * SPAN.as_secs() as usize;
-        until("the usual rate is back", LIMIT, async || {
+        until("the usual rate is back", TIMEOUT, async || {
             (endpoint.received_count() >= total).then_some(())
         })
         .await;

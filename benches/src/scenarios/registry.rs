@@ -21,7 +21,7 @@ const DEATHS: usize = 7;
 const SHORT_LEASE: Duration = Duration::from_secs(2);
 /// Twice the default lease of the live instances.
 const OBSERVED: Duration = Duration::from_secs(20);
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(context: &Context, args: &RegistryArgs) -> Result<Report> {
     let count = context.common.or(args.instances, 1_000, 100);
@@ -54,7 +54,7 @@ pub(super) async fn run(context: &Context, args: &RegistryArgs) -> Result<Report
         let ends_at = Instant::now() + SHORT_LEASE;
         registry.acquire_lease(&dead, None).await?;
         let watchers = nodes.iter().map(|node| wait_for_count(node, count));
-        timeout(LIMIT, try_join_all(watchers)).await??;
+        timeout(TIMEOUT, try_join_all(watchers)).await??;
         ensure!(
             Instant::now() >= ends_at,
             "an instance was removed before its lease had ended"
@@ -82,7 +82,7 @@ async fn wait_for_count(registry: &ServiceRegistry, count: usize) -> Result<()> 
     let mut etag = String::new();
     loop {
         let list = registry
-            .watch(&ServiceQuery::default(), &etag, LIMIT)
+            .watch(&ServiceQuery::default(), &etag, TIMEOUT)
             .await?;
         if list
             .services

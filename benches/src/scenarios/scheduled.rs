@@ -19,7 +19,7 @@ use crate::report::{Figure, Judged, Report};
 use crate::summary::quantile_of_sorted;
 
 const CONCURRENT: usize = 512;
-const SILENCE_LIMIT: Duration = Duration::from_secs(60);
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(context: &Context, args: &ScheduledArgs) -> Result<Report> {
     let messages = context.common.or(args.messages, 100_000, 2_000);
@@ -34,7 +34,7 @@ pub(super) async fn run(context: &Context, args: &ScheduledArgs) -> Result<Repor
 
     // The first message is due when all of them are scheduled.
     let lead = Duration::from_secs(messages as u64 / 2_000 + 15);
-    let due = schedule(&client, &topic, messages, (lead, time)).await?;
+    let due = schedule(&client, &topic, messages, lead, time).await?;
     phase(format_args!("scheduled: {messages} messages are waiting"));
     let mut consumer = client.consumer(ConsumerConfig::default())?;
     consumer.assign_topic(&topic, OffsetSpec::Earliest).await?;
@@ -42,7 +42,7 @@ pub(super) async fn run(context: &Context, args: &ScheduledArgs) -> Result<Repor
     let mut arrived = BTreeMap::new();
     let mut is_killed = false;
     while arrived.len() < due.len() {
-        let records = timeout(SILENCE_LIMIT, consumer.poll(10_000)).await;
+        let records = timeout(SILENCE_TIMEOUT, consumer.poll(10_000)).await;
         for record in records.context("messages are missing")?? {
             let value = record.value.as_deref().unwrap_or_default();
             let number: usize = std::str::from_utf8(value)?.parse()?;
@@ -98,7 +98,8 @@ async fn schedule(
     client: &Client,
     topic: &TopicName,
     messages: usize,
-    (lead, time): (Duration, Duration),
+    lead: Duration,
+    time: Duration,
 ) -> Result<BTreeMap<usize, Timestamp>> {
     let start = (client_clock()).as_millis() + i64::try_from(lead.as_millis())?;
     let scheduled = (0..messages).map(|number| {

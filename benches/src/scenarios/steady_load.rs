@@ -52,7 +52,8 @@ impl SteadyLoad {
         producer: &Producer,
         topic: &TopicName,
         partition_count: u32,
-        (period, record_bytes): (Duration, usize),
+        period: Duration,
+        record_bytes: usize,
     ) -> Self {
         let stop = CancellationToken::new();
         let mut lanes = JoinSet::new();
@@ -89,7 +90,7 @@ impl SteadyLoad {
     }
 
     /// Whether a record sent after `time` has been acknowledged.
-    pub(super) fn answered_since(&self, partition: PartitionIndex, time: Instant) -> bool {
+    pub(super) fn responded_since(&self, partition: PartitionIndex, time: Instant) -> bool {
         let acknowledged = self.partitions[partition.get() as usize].lock();
         acknowledged.last().is_some_and(|last| last.sent_at > time)
     }
@@ -190,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn late_answers_of_the_dead_node_do_not_end_the_outage() {
+    fn late_responses_of_the_dead_node_do_not_end_the_outage() {
         let begun = Instant::now();
         let killed_at = begun + Duration::from_millis(100);
         let times = [
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silence_before_the_kill_does_not_count() {
+    fn gaps_before_the_kill_are_ignored() {
         let begun = Instant::now();
         let all = acknowledgements(begun, &[(0, 10), (900, 990), (1_000, 1_010)]);
         let silence = longest_silence(&all, begun + Duration::from_secs(1));

@@ -35,8 +35,8 @@ use crate::summary::{Summary, quantile_of_sorted};
 const RECORD_BYTES: usize = 1_024;
 const RUN_TIME: Duration = Duration::from_secs(15);
 const RUN_TIME_QUICK: Duration = Duration::from_secs(3);
-/// Time limit for a consumer to receive records.
-const SILENCE_LIMIT: Duration = Duration::from_secs(30);
+/// Timeout for a consumer to receive records.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Size of the due time at the start of each value. It is in microseconds since the start of the run.
 const DUE_BYTES: usize = size_of::<u64>();
 const RATIO_MUST: f64 = 3.0;
@@ -67,7 +67,7 @@ pub(super) async fn run(context: &Context, args: &TailArgs) -> Result<Report> {
     };
     let (mut alone, mut beside) = (Vec::new(), Vec::new());
     for pair in 0..pair_count {
-        let mut order = [Beside::Nobody, Beside::Replay];
+        let mut order = [Beside::Nothing, Beside::Replay];
         if pair % 2 == 1 {
             order.reverse();
         }
@@ -77,7 +77,7 @@ pub(super) async fn run(context: &Context, args: &TailArgs) -> Result<Report> {
             phase(format_args!("tail: pair {}: {reading}", pair + 1));
             report.detail(&reading)?;
             match who {
-                Beside::Nobody => alone.push(reading),
+                Beside::Nothing => alone.push(reading),
                 Beside::Replay => beside.push(reading),
             }
         }
@@ -111,7 +111,7 @@ async fn store(client: &Client, topic: &TopicName, count: u64) -> Result<()> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Beside {
-    Nobody,
+    Nothing,
     Replay,
 }
 
@@ -154,7 +154,7 @@ impl Tail {
         // Wait for the first records: the consumer misses those that were sent before it had found the end of the log.
         take(&mut consumer, begun).await?;
         let mut replay = match beside {
-            Beside::Nobody => None,
+            Beside::Nothing => None,
             Beside::Replay => Some(self.replay()?),
         };
         let (mut micros, mut replays) = (Vec::new(), 0);
@@ -238,7 +238,7 @@ impl Feed {
 
 /// Waits for records, and returns their latencies since their due times, in microseconds.
 async fn take(consumer: &mut Consumer, begun: Instant) -> Result<Vec<u64>> {
-    let polled = timeout(SILENCE_LIMIT, consumer.poll(1_000)).await;
+    let polled = timeout(SILENCE_TIMEOUT, consumer.poll(1_000)).await;
     let records = polled.context("nothing comes to the tail")??;
     let now = u64::try_from(begun.elapsed().as_micros())?;
     let lateness = records.iter().map(|record| {
@@ -254,7 +254,7 @@ async fn take(consumer: &mut Consumer, begun: Instant) -> Result<Vec<u64>> {
 impl std::fmt::Display for Reading {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let who = match self.beside {
-            Beside::Nobody => "alone".to_owned(),
+            Beside::Nothing => "alone".to_owned(),
             Beside::Replay => format!("beside a replay, which ended {} times", self.replays),
         };
         write!(

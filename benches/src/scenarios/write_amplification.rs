@@ -65,7 +65,7 @@ pub(super) async fn run(context: &Context, args: &WriteAmplificationArgs) -> Res
         for (position, name) in case.phases.into_iter().enumerate() {
             if let Some(name) = name {
                 let phases: Vec<_> = runs.iter().map(|phases| &phases[position]).collect();
-                add_figures(&mut report, (case.engine, name), &phases);
+                add_figures(&mut report, case.engine, name, &phases);
             }
         }
     }
@@ -79,7 +79,7 @@ pub(super) async fn run(context: &Context, args: &WriteAmplificationArgs) -> Res
     Ok(report)
 }
 
-fn add_figures(report: &mut Report, (engine, name): (EngineName, &str), phases: &[&Phase]) {
+fn add_figures(report: &mut Report, engine: EngineName, name: &str, phases: &[&Phase]) {
     let prefix = format!("write_amplification.{}.{name}", engine.as_str());
     let add = |report: &mut Report, what, is_goal: bool, read: fn(&Phase) -> Option<u64>| {
         // Data that is not sealed yet will be written once more.

@@ -25,9 +25,9 @@ use super::servers::Server;
 use super::{Peer, Replayable};
 
 const NODE_COUNT: usize = 3;
-/// Time limit for the servers to form a cluster and elect a leader.
-const READY_LIMIT: Duration = Duration::from_secs(60);
-const CALL_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for the servers to form a cluster and elect a leader.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct JetStream {
@@ -73,7 +73,7 @@ impl JetStream {
     async fn call(&self, api: &str, arguments: Value) -> Result<Value> {
         let mut connection = Connection::open(self.nodes[0].port).await?;
         // Servers that are still electing a leader drop requests.
-        timeout(CALL_LIMIT, connection.call(api, &arguments)).await?
+        timeout(CALL_TIMEOUT, connection.call(api, &arguments)).await?
     }
 
     /// Returns the port of the server that is the leader according to an API response.
@@ -116,7 +116,7 @@ impl Peer for JetStream {
             };
             match led {
                 Ok(()) => return Ok(()),
-                Err(error) if begun.elapsed() > READY_LIMIT => return Err(error),
+                Err(error) if begun.elapsed() > READY_TIMEOUT => return Err(error),
                 // There is no leader yet for the metadata or for the stream.
                 Err(_) => sleep(RETRY_INTERVAL).await,
             }

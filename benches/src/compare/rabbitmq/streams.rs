@@ -21,8 +21,8 @@ const FRAME_BYTES: usize = 128 << 10;
 const FRAME_RECORDS_MAX: usize = 500;
 /// Maximum number of chunks in transit to the reader.
 const CREDIT: u16 = 64;
-/// Time limit for a new stream to elect a leader.
-const READY_LIMIT: Duration = Duration::from_secs(30);
+/// Timeout for a new stream to elect a leader.
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Size of the header before the entries of a chunk.
 const CHUNK_HEADER_BYTES: usize = 48;
@@ -61,7 +61,7 @@ impl Peer for Streams<'_> {
         loop {
             match self.find(log).await {
                 Ok(_) => return Ok(()),
-                Err(error) if begun.elapsed() > READY_LIMIT => return Err(error),
+                Err(error) if begun.elapsed() > READY_TIMEOUT => return Err(error),
                 // The stream has no leader yet.
                 Err(_) => sleep(RETRY_INTERVAL).await,
             }

@@ -10,8 +10,8 @@ use flotilla_harness::condition::until;
 use flotilla_harness::postgres::Postgres;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-pub(super) const LIMIT: Duration = Duration::from_secs(600);
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) struct Bench {
     pub(super) cluster: Cluster,
@@ -70,7 +70,7 @@ impl Bench {
     }
 
     pub(super) async fn wait_until_streaming(&self, name: &WorkName) {
-        until("the connector is streaming", LIMIT, async || {
+        until("the connector is streaming", TIMEOUT, async || {
             let state = self.state(name).await?;
             (state.phase == ConnectorPhase::Streaming).then_some(())
         })
@@ -100,12 +100,12 @@ impl Bench {
 
     /// Waits until the topics have this many records together.
     pub(super) async fn wait_for_records(&self, topics: &[TopicName], count: u64) -> Result<()> {
-        let deadline = Instant::now() + LIMIT;
-        let mut ticks = interval(LOOK_INTERVAL);
+        let deadline = Instant::now() + TIMEOUT;
+        let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            // While a node is down, there may be no answer.
+            // While a node is down, there may be no response.
             let found = self.record_count(topics).await.unwrap_or_default();
             if found >= count {
                 return Ok(());

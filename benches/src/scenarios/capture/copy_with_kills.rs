@@ -8,18 +8,18 @@ use flotilla_client::{ConsumerConfig, NodeId, OffsetSpec, TopicName, WorkName};
 use flotilla_harness::phase::phase;
 use tokio::time::{Instant, interval, sleep, timeout};
 
-use super::bench::{Bench, LIMIT};
+use super::bench::{Bench, TIMEOUT};
 use crate::arguments::CaptureCopyArgs;
 use crate::process::Process;
 use crate::report::{Figure, Judged, Report};
 use crate::scenarios::Context;
 
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Rows that a killed node has read, but that are not stored: a chunk that is being read, two that wait, and those on their way to
 /// the topics.
 const UNFINISHED_ROWS: usize = (3 * (4 << 20) + (16 << 20)) / 200;
 /// PostgreSQL counts the rows that a connection has read when the connection ends.
-const COUNT_LIMIT: Duration = Duration::from_secs(30);
+const COUNT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(in crate::scenarios) async fn run(context: &Context, args: &CaptureCopyArgs) -> Result<Report> {
     let rows = context.common.or(args.rows, 5_000_000, 100_000);
@@ -98,7 +98,7 @@ impl MemoryGrowth {
         topics: &[TopicName],
         count: u64,
     ) -> Result<()> {
-        let mut ticks = interval(LOOK_INTERVAL);
+        let mut ticks = interval(POLL_INTERVAL);
         let arriving = bench.wait_for_records(topics, count);
         tokio::pin!(arriving);
         loop {
@@ -121,7 +121,7 @@ async fn check(bench: &Bench, topics: &[TopicName], rows: usize) -> Result<()> {
     let mut seen = vec![false; rows + 1];
     let mut left = rows;
     while left > 0 {
-        let records = timeout(LIMIT, consumer.poll(50_000)).await;
+        let records = timeout(TIMEOUT, consumer.poll(50_000)).await;
         for record in records.context("records are missing")?? {
             let key = record.key.as_deref().unwrap_or_default();
             let key: serde_json::Value = serde_json::from_slice(key)?;
@@ -138,7 +138,7 @@ async fn check(bench: &Bench, topics: &[TopicName], rows: usize) -> Result<()> {
 /// The number of rows that the database has read from the table since it was filled.
 async fn rows_read(bench: &Bench, rows: usize) -> Result<usize> {
     let session = bench.postgres.session().await;
-    let deadline = Instant::now() + COUNT_LIMIT;
+    let deadline = Instant::now() + COUNT_TIMEOUT;
     let sql = "SELECT seq_tup_read + coalesce(idx_tup_fetch, 0) FROM pg_stat_user_tables WHERE relname = 'copied'";
     loop {
         let count = session.value(sql).await?.context("the table exists")?;
@@ -151,6 +151,6 @@ async fn rows_read(bench: &Bench, rows: usize) -> Result<usize> {
             "{count} of {rows} rows were read"
         );
         // PostgreSQL does not tell when it has counted.
-        sleep(LOOK_INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

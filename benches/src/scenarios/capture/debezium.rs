@@ -11,12 +11,12 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::{Instant, timeout};
 
-use super::bench::{LIMIT, selected};
+use super::bench::{TIMEOUT, selected};
 use crate::process::{Memory, Process};
 use crate::scratch::Scratch;
 
 const POM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/debezium/pom.xml");
-const STOP_LIMIT: Duration = Duration::from_secs(30);
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time between two rows that show whether Debezium is streaming.
 const MARKER_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -39,7 +39,7 @@ pub(super) struct RunningDebezium {
     pub(super) started: Instant,
 }
 
-/// What the program prints after each batch.
+/// The output of the program after each batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Received {
     pub(super) at: Instant,
@@ -76,7 +76,7 @@ impl Debezium {
         })
     }
 
-    /// Creates a slot for these tables. From now on, Debezium gets all their changes, also those made while it is not
+    /// Creates a slot for these tables. From now on, Debezium gets all their changes, including those made while it is not
     /// running.
     pub(super) async fn create_slot(
         &self,
@@ -98,7 +98,7 @@ impl Debezium {
             notes: self.output.path().join(name),
         };
         let mut running = self.start(postgres, &slot)?;
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + TIMEOUT;
         for id in 1.. {
             ensure!(Instant::now() < deadline, "Debezium receives nothing");
             let insert = format!("INSERT INTO {marker} VALUES (-{id})");
@@ -195,7 +195,7 @@ impl RunningDebezium {
     /// Ends the process, after it has noted its position.
     pub(super) async fn stop(mut self) -> Result<()> {
         drop(self.process.stdin.take());
-        let ended = timeout(STOP_LIMIT, self.process.wait()).await;
+        let ended = timeout(STOP_TIMEOUT, self.process.wait()).await;
         let status = ended.context("Debezium does not end")??;
         ensure!(status.success(), "Debezium has failed: {status}");
         Ok(())

@@ -15,9 +15,9 @@ use crate::arguments::CaptureIdleArgs;
 use crate::report::{Figure, Judged, Report};
 use crate::scenarios::Context;
 
-/// What the server writes in this time may be kept.
+/// The log that the server writes in this time may be kept.
 const WINDOW: Duration = Duration::from_secs(60);
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const WRITE_INTERVAL: Duration = Duration::from_millis(20);
 const BUSY: &str = "CREATE TABLE busy (id bigint, text text)";
 const WRITE: &str =
@@ -43,7 +43,7 @@ pub(in crate::scenarios) async fn run(context: &Context, args: &CaptureIdleArgs)
     let writing = AbortOnDropHandle::new(tokio::spawn(write(busy)));
 
     let started = Instant::now();
-    let mut ticks = interval(LOOK_INTERVAL);
+    let mut ticks = interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut written = VecDeque::new();
     let (mut retained_max, mut share_max) = (0.0_f64, 0.0_f64);

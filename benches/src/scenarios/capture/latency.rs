@@ -9,7 +9,7 @@ use serde::Serialize;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::bench::{Bench, LIMIT};
+use super::bench::{Bench, TIMEOUT};
 use super::debezium::Debezium;
 use crate::summary::quantile_of_sorted;
 
@@ -40,7 +40,7 @@ impl Bench {
         let mut received = vec![None; rows];
         let mut count = 0;
         while count < rows {
-            let records = timeout(LIMIT, consumer.poll(10_000)).await;
+            let records = timeout(TIMEOUT, consumer.poll(10_000)).await;
             for record in records.context("changes are missing")?? {
                 let key = record.key.as_deref().unwrap_or_default();
                 let key: serde_json::Value = serde_json::from_slice(key)?;
@@ -77,7 +77,7 @@ impl Bench {
         let writing = write(session, table, rows);
         let mut received = Vec::with_capacity(rows);
         while received.len() < rows {
-            let batch = timeout(LIMIT, running.next()).await;
+            let batch = timeout(TIMEOUT, running.next()).await;
             let batch = batch.context("changes are missing")??;
             // Rows arrive in the order of their ids.
             received.resize(usize::try_from(batch.id)? + 1, Some(batch.at));

@@ -22,7 +22,7 @@ pub(crate) fn read_rules(reader: &mut Reader) -> Vec<ColumnRule> {
     rules
 }
 
-/// What the name of a property says. `None` if it is about something else.
+/// Parses the name of a property. `None` if it is another kind of property.
 fn read_mask(name: &str) -> Option<Result<ColumnMask, String>> {
     let length = |text: &str| {
         let length = text

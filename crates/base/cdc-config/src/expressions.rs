@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn unsupported_expressions_are_refused_in_words() {
+    fn unsupported_expressions_are_rejected_with_a_reason() {
         for (expression, message) in [
             ("a*+", "possessive quantifier"),
             ("a{2}+", "possessive quantifier"),
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn replacements_have_the_groups_of_java() {
+    fn replacements_use_java_group_syntax() {
         let expression = whole("(a)(?<rest>.*)", Case::Sensitive).unwrap();
         for (text, expected) in [
             ("$1_x", "a_x"),

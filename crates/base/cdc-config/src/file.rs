@@ -220,7 +220,7 @@ mod tests {
         units.flat_map(u16::to_le_bytes).collect()
     }
 
-    /// What `curl -d @FILE` sends.
+    /// The body that `curl -d @FILE` sends.
     fn curl(file: &[u8]) -> Vec<u8> {
         let bytes = file.iter().copied();
         bytes.filter(|byte| !b"\r\n\0".contains(byte)).collect()
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_read_as_people_save_them() {
+    fn common_file_variants_are_parsed() {
         let expected = ConnectorFile::parse(FILE.as_bytes()).unwrap();
         assert_eq!(expected.name.as_deref(), Some("shop"));
         assert_eq!(expected.properties.set["tasks.max"], "1");
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn values_become_text() {
+    fn json_values_become_strings() {
         let config = br#"{"tasks.max": 1, "a": true, "b": "x", "c": null, "d": 0.5}"#;
         let changes = ConnectorFile::parse(config).unwrap().properties;
         let expected = [("a", "true"), ("b", "x"), ("d", "0.5"), ("tasks.max", "1")];
@@ -269,14 +269,14 @@ mod tests {
     }
 
     #[test]
-    fn only_last_commas_are_removed() {
+    fn only_trailing_commas_are_removed() {
         let text = r#"{"a": ",}", "b": "\",]", "c": [1, ], }"#;
         let expected = r#"{"a": ",}", "b": "\",]", "c": [1]}"#;
         assert_eq!(without_last_commas(text), expected);
     }
 
     #[test]
-    fn an_error_names_the_property_and_no_value() {
+    fn errors_name_the_property_but_not_its_value() {
         let text = br#"{"a": "b", "database.password": "hunter2" "database.port": 1}"#;
         let message = error(text);
         assert!(

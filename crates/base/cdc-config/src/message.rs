@@ -1,4 +1,4 @@
-//! What is said about properties.
+//! Errors and warnings about properties.
 
 use std::fmt;
 

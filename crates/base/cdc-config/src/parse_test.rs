@@ -76,7 +76,7 @@ const DEBEZIUM: &str = "
 ";
 
 #[test]
-fn few_properties_are_enough() {
+fn minimal_configuration_is_valid() {
     let settings = settings(OWN);
     assert_eq!(settings.slot, "flotilla_orders");
     assert_eq!(settings.publication, "flotilla_orders");
@@ -99,7 +99,7 @@ fn few_properties_are_enough() {
 }
 
 #[test]
-fn debezium_has_its_defaults() {
+fn debezium_connector_uses_debezium_defaults() {
     let settings = settings(DEBEZIUM);
     assert_eq!(settings.slot, "debezium");
     assert_eq!(settings.publication, "dbz_publication");
@@ -134,7 +134,7 @@ fn messages_and_heartbeats_have_events_as_configured() {
 }
 
 #[test]
-fn values_may_be_written_loosely() {
+fn values_are_parsed_leniently() {
     let lines = "
         database.url = jdbc:postgresql://app:p%40ss@[::1]:6432/shop?sslmode=require
         database.user =  other
@@ -168,7 +168,7 @@ fn values_may_be_written_loosely() {
 }
 
 #[test]
-fn placeholders_are_no_errors() {
+fn unresolved_placeholders_are_accepted() {
     let lines = "
         database.hostname=${env:DB_HOST}
         database.port=${DB_PORT:-5432}
@@ -223,7 +223,7 @@ fn other_connectors_are_refused() {
 }
 
 #[test]
-fn mistakes_are_reported_at_once() {
+fn all_errors_are_reported_together() {
     let lines = "
         database.host=db
         database.user=flotilla
@@ -258,7 +258,7 @@ fn mistakes_are_reported_at_once() {
 }
 
 #[test]
-fn properties_without_effect_are_named() {
+fn ignored_properties_are_reported() {
     let lines = format!(
         "{OWN}
         table.include.lst=public.orders
@@ -410,7 +410,7 @@ fn predicates_select_outboxes() {
 }
 
 #[test]
-fn events_can_be_rows() {
+fn events_can_be_flattened_to_rows() {
     let lines = format!(
         "{DEBEZIUM}
         transforms=unwrap
@@ -539,7 +539,7 @@ fn definitions_are_consistent() {
 
 proptest! {
     #[test]
-    fn nothing_panics(
+    fn arbitrary_properties_cause_no_panic(
         values in proptest::collection::vec((0_usize..200, "\\PC{0,12}|[a-z$\\\\{}().*+?:,\\[\\]|1-9]{0,12}"), 0..12),
     ) {
         let names: Vec<_> = documentation().map(|property| property.name.to_owned()).collect();

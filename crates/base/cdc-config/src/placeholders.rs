@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn placeholders_get_values() {
+    fn placeholders_are_substituted() {
         let resolve = |placeholder: &Placeholder| match &placeholder.source {
             PlaceholderSource::Variable { name } if name == "PASSWORD" => {
                 Ok("p@ss/w:rd".to_owned())

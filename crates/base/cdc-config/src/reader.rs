@@ -189,7 +189,7 @@ impl Reader {
             .is_some_and(|value| !value.eq_ignore_ascii_case(default))
     }
 
-    /// Options of a transformation have Debezium's defaults whatever the class of the connector is.
+    /// Options of a transformation have Debezium's defaults for every connector class.
     fn default(&self, name: &str) -> Option<&'static str> {
         let defaults = match name.split_once('.') {
             Some(("transforms", _)) => Defaults::Debezium,

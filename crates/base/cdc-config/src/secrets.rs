@@ -35,7 +35,7 @@ pub fn holds_secret(property: &str, value: &str) -> bool {
     }
 }
 
-/// Whether a text is empty, or one placeholder without a default.
+/// Whether a string is empty, or one placeholder without a default.
 fn is_reference(text: &str) -> bool {
     let only = match placeholders(text).as_slice() {
         [Placeholder { default: None, .. }] => text.starts_with("${") && text.ends_with('}'),
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_reference_can_be_shown() {
+    fn only_references_to_secrets_are_shown() {
         for (property, value, expected) in [
             ("database.password", "hunter2", true),
             ("database.password", "${DB:-hunter2}", true),

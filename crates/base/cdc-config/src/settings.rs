@@ -240,7 +240,7 @@ pub enum HstoreMode {
 /// Names of the topics of captured tables.
 #[derive(Clone, Debug)]
 pub struct TopicNames {
-    /// `topic.name.template`: a text with `${product}`, `${database}`, `${schema}` and `${table}`. Default:
+    /// `topic.name.template`: a string with `${product}`, `${database}`, `${schema}` and `${table}`. Default:
     /// `cdc_${product}-${database}_${table}`. With Debezium's connector class: `${product}.${schema}.${table}`.
     pub template: String,
     /// `topic.prefix`. It is also the name of the source in Debezium's events, and `${product}`.
@@ -268,7 +268,7 @@ pub enum Operation {
     Truncate,
 }
 
-/// What happens to a change that cannot be written.
+/// How to handle a change that cannot be written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OnError {
     /// It is written to this topic, with the reason.
@@ -304,7 +304,7 @@ pub struct RowEvents {
     pub headers: Vec<EventField>,
 }
 
-/// What is left of the deletion of a row.
+/// How the deletion of a row is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeletedRows {
     Nothing,

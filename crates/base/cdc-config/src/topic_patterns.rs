@@ -1,6 +1,6 @@
 //! The names that a connector can give to topics.
 //!
-//! Nobody keeps a list of its topics, and the names contain those of tables. So existing topics are recognized by the fixed
+//! There is no list of its topics, and the names contain those of tables. So existing topics are recognized by the fixed
 //! parts of their names.
 
 use crate::{ConnectorSettings, OnError};
@@ -35,7 +35,7 @@ impl TopicPatterns {
         Self(patterns.filter(is_specific).collect())
     }
 
-    /// Also the dead-letter topic.
+    /// Includes the dead-letter topic.
     pub fn with_dead_letters(settings: &ConnectorSettings) -> Self {
         let mut patterns = Self::of(settings);
         if let OnError::DeadLetter { topic } = &settings.on_error {
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn variables_match_any_text() {
+    fn pattern_variables_match_any_string() {
         for (pattern, name, expected) in [
             ("shop.${schema}.${table}", "shop.public.orders", true),
             ("shop.${schema}.${table}", "shop2.public.orders", false),

@@ -88,7 +88,7 @@ pub(crate) struct Origin {
 }
 
 impl Table {
-    /// The catalog may already be newer than the change. Columns that it does not have any more are optional.
+    /// The catalog may already be newer than the change. Columns that it no longer has are optional.
     pub(crate) fn new(
         relation: &Relation,
         definition: Option<&TableDefinition>,

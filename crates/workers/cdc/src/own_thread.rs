@@ -1,6 +1,6 @@
 //! Runs a capture on a thread of its own.
 //!
-//! Reading changes and writing events can keep a processor busy. The threads of the node have to answer other nodes in time,
+//! Reading changes and writing events can keep a processor busy. The threads of the node have to respond to other nodes in time,
 //! or the node loses its jobs. So only connections, timers and the tasks that the capture starts use these threads.
 
 use std::future::poll_fn;
@@ -50,7 +50,7 @@ pub(crate) async fn on_own_thread<T: Send + 'static>(
                 work.as_mut().poll(context).map(Some)
             }));
             if let Some(ended) = ended {
-                // Without a receiver, nobody needs the result.
+                // Without a receiver, the result is not needed.
                 let _ = sender.send(ended);
             }
         });
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_work_ends_with_the_runtime_without_a_panic() {
+    fn runtime_shutdown_stops_the_work_without_a_panic() {
         struct Report(std::sync::mpsc::SyncSender<bool>);
         impl Drop for Report {
             fn drop(&mut self) {
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_panic_is_a_problem_that_can_go_away() {
+    async fn panic_becomes_a_transient_error() {
         let name = on_own_thread(async { Ok(thread::current().name().map(str::to_owned)) });
         assert_eq!(name.await.unwrap().as_deref(), Some("capture"));
         let failed = on_own_thread::<()>(async { panic!("on purpose") }).await;

@@ -5,14 +5,14 @@ use flotilla_postgres::Lsn;
 use minicbor::{Decode, Encode};
 use sha2::{Digest, Sha256};
 
-/// Identifies a replication slot among all that a job has had, also those of deleted connectors with the same name.
+/// Identifies a replication slot among all that a job has had, including those of deleted connectors with the same name.
 pub(crate) fn slot_id(created_at: Timestamp, number: u64) -> u64 {
     const NUMBER_BITS: u32 = 16;
     let number = number & ((1 << NUMBER_BITS) - 1);
     (created_at.as_millis().unsigned_abs() << NUMBER_BITS) | number
 }
 
-/// What a group of records belongs to.
+/// The change or piece that a group of records belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Part {
     /// A change, with the position of its commit and its number within the transaction.
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_has_what_came_before_its_position() {
+    fn position_covers_earlier_changes_and_pieces() {
         let position = Position::start(3)
             .after(change(100, 2))
             .after(Part::Piece(7));

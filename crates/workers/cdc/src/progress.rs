@@ -400,7 +400,7 @@ impl flotilla_worker::Progress for Progress {
 
 const FORMAT: u8 = 1;
 
-/// A record of the progress topic. The numbers of variants and fields are permanent, also those of the types in it.
+/// A record of the progress topic. The numbers of variants and fields are permanent, including those of the types in it.
 #[derive(Encode, Decode)]
 enum EntryBody {
     #[n(0)]
@@ -484,7 +484,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_belong_to_their_table_whatever_the_order_is() {
+    fn pieces_are_assigned_to_their_table_in_any_order() {
         let copy = |tables: &[&str], request| Event::Copy {
             tables: tables.iter().map(|table| (*table).to_owned()).collect(),
             request,

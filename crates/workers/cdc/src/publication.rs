@@ -131,14 +131,14 @@ impl Publication {
     }
 }
 
-/// What the publication has after [`publish`].
+/// The tables of the publication after [`publish`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Published {
     /// The selected tables that it has.
     pub(crate) tables: Vec<String>,
     /// Those among them that it did not have before.
     added: Vec<String>,
-    /// It has all tables, also those that are created later.
+    /// It has all tables, including those that are created later.
     is_complete: bool,
     /// Selected tables that are not captured, with the reasons. Empty if there are none.
     pub(crate) left_out: String,

@@ -1,10 +1,10 @@
-//! Records that wait for a partition: what is written next, and what follows from each answer.
+//! Records that wait for a partition: the next batch, and the effect of each response.
 //!
 //! This is a state machine without I/O. The order of events is: [`open`](Queue::open), and then [`next`](Queue::next) with
 //! [`on_stored`](Queue::on_stored). After any error, the partition has to be opened again, because it is unknown whether it
 //! has the batch. Its position tells.
 //!
-//! Invariant: the partition gets each record once and in order, whichever answers are lost.
+//! Invariant: the partition gets each record once and in order, even if responses are lost.
 
 use std::collections::VecDeque;
 
@@ -48,7 +48,7 @@ pub(crate) struct Batch {
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     groups: VecDeque<Group>,
-    /// What the partition has.
+    /// The position of the partition.
     position: Position,
     /// Number of records at the beginning of the first group that are done.
     done: usize,
@@ -78,7 +78,7 @@ impl Queue {
         self.position = position;
     }
 
-    /// What has to be written next. `None` if the partition has everything.
+    /// The next batch to write. `None` if the partition has everything.
     pub(crate) fn next(&mut self) -> Option<Batch> {
         let groups = self.groups.iter();
         let known = groups

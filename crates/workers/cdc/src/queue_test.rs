@@ -89,7 +89,7 @@ impl Partition {
 }
 
 #[test]
-fn the_group_after_a_lost_answer_is_written_from_its_beginning() {
+fn group_after_a_lost_response_is_written_from_its_beginning() {
     let named = |names: &[&str], is_large| {
         let records = names.iter().map(|name| ((*name).to_owned(), is_large));
         records.collect::<Vec<_>>()
@@ -111,7 +111,7 @@ fn the_group_after_a_lost_answer_is_written_from_its_beginning() {
 }
 
 #[test]
-fn a_begun_piece_is_written_again_if_its_rows_have_changed() {
+fn partial_piece_is_rewritten_if_its_rows_have_changed() {
     let rows = |keys: &[&str]| {
         let rows = keys.iter().map(|key| ((*key).to_owned(), true));
         group(Part::Piece(1), &rows.collect::<Vec<_>>())

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_is_the_new_row() {
+    fn flattened_event_contains_the_new_row() {
         let expected = r#"{"id":1,"x":{"a":[[[[[[{"b":"]"}]]]]]]},"__at":5}"#;
         assert_eq!(
             values(DeletedRows::Tombstone, &[Some(INSERT)]),
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn the_schema_is_that_of_the_row() {
+    fn flattened_event_has_the_row_schema() {
         let row = r#"{"type":"struct","fields":[{"type":"int32","optional":false,"field":"id"}],"optional":true,"name":"t.Value","field":"after"}"#;
         let source = r#"{"type":"struct","fields":[{"type":"int64","optional":false,"field":"ts_ms"}],"optional":false,"field":"source"}"#;
         let schema = format!(

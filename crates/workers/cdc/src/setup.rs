@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn servers_without_the_correction_are_recognised() {
+    fn servers_without_the_publication_fix_are_recognised() {
         for (version, expected) in [
             (140_017, true),
             (140_018, false),

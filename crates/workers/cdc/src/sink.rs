@@ -25,7 +25,7 @@ pub(crate) struct Sink {
     in_flight: usize,
 }
 
-/// What the events of one change or piece have in common.
+/// Describes the events of one change or piece.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Placement {
     pub(crate) part: Part,

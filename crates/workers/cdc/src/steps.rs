@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use flotilla_postgres::Lsn;
 
-/// What is known when all records of a step are stored.
+/// The result of storing all records of a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StepEnd {
     /// The log of the database is not needed up to here.
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_position_without_changes_counts_after_the_steps_before_it() {
+    fn idle_position_waits_for_earlier_steps() {
         let mut steps = Steps::default();
         let piece = steps.begin(1);
         steps.add(piece, 1);

@@ -10,7 +10,7 @@ use flotilla_postgres::{PostgresError, Session};
 use crate::change::Table;
 use crate::publication::is_captured;
 
-/// What happens to the changes of a table.
+/// How the changes of a table are handled.
 #[derive(Clone, Debug)]
 pub(crate) enum Captured {
     Rows(Arc<Table>),

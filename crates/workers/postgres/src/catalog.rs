@@ -66,7 +66,7 @@ fn number<N: std::str::FromStr>(row: &ResultRow, column: usize) -> Result<N, Pos
 }
 
 impl Session {
-    /// The definition of a table, or `None` if it does not exist any more.
+    /// The definition of a table, or `None` if it no longer exists.
     pub async fn table(&self, id: RelationId) -> Result<Option<TableDefinition>, PostgresError> {
         let RelationId(oid) = id;
         let table = format!(
@@ -124,7 +124,7 @@ impl Session {
         }))
     }
 
-    /// The definition of a type, for a column that does not exist any more.
+    /// The definition of a type, for a column that no longer exists.
     pub async fn type_definition(&self, id: u32) -> Result<Arc<TypeDefinition>, PostgresError> {
         Ok(self.types(&format!("SELECT {id}::oid")).await?.find(id))
     }

@@ -76,7 +76,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn rows_are_read_as_they_were(values in prop::collection::vec(prop::option::of("[a-z\\\\\t\n\rN]{0,6}"), 1..5)) {
+        fn copied_rows_round_trip(values in prop::collection::vec(prop::option::of("[a-z\\\\\t\n\rN]{0,6}"), 1..5)) {
             let row = read_copy_row(&write(&values).into()).unwrap();
             let expected = values.into_iter().map(|value| match value {
                 None => Value::Null,
@@ -86,7 +86,7 @@ mod tests {
         }
 
         #[test]
-        fn nothing_that_is_sent_causes_a_panic(line in prop::collection::vec(any::<u8>(), 0..40)) {
+        fn arbitrary_copy_data_causes_no_panic(line in prop::collection::vec(any::<u8>(), 0..40)) {
             let _ = read_copy_row(&line.into());
         }
     }

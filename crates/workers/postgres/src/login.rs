@@ -33,7 +33,7 @@ pub(crate) struct Frame {
 pub(crate) struct Wire {
     socket: Socket,
     received: BytesMut,
-    /// What is not sent yet.
+    /// Output that is not sent yet.
     sending: BytesMut,
     host: String,
 }
@@ -135,9 +135,9 @@ pub(crate) async fn log_in(socket: Socket, source: &Source) -> Result<Wire, Post
         let frame = wire.next().await?;
         message.clear();
         match read_message(&frame)? {
-            Some(Message::ErrorResponse(body)) => return Err(refusal(&body)),
+            Some(Message::ErrorResponse(body)) => return Err(server_error(&body)),
             Some(Message::ReadyForQuery(_)) => return Ok(wire),
-            Some(question) => login.answer(question, &mut message)?,
+            Some(request) => login.respond(request, &mut message)?,
             None => {}
         }
         if !message.is_empty() {
@@ -152,16 +152,16 @@ struct Login<'a> {
 }
 
 impl Login<'_> {
-    /// Writes the answer to a question of the server, if it has asked one.
-    fn answer(&mut self, question: Message, answer: &mut BytesMut) -> Result<(), PostgresError> {
-        match question {
+    /// Writes the response to an authentication request. Ignores other messages.
+    fn respond(&mut self, request: Message, response: &mut BytesMut) -> Result<(), PostgresError> {
+        match request {
             Message::AuthenticationCleartextPassword => {
-                frontend::password_message(self.password()?.as_bytes(), answer).map_err(invalid)
+                frontend::password_message(self.password()?.as_bytes(), response).map_err(invalid)
             }
             Message::AuthenticationMd5Password(body) => {
                 let (user, password) = (self.source.user.as_bytes(), self.password()?.as_bytes());
                 let hash = md5_hash(user, password, body.salt());
-                frontend::password_message(hash.as_bytes(), answer).map_err(invalid)
+                frontend::password_message(hash.as_bytes(), response).map_err(invalid)
             }
             Message::AuthenticationSasl(body) => {
                 let mechanisms = body.mechanisms().map(|name| Ok(name.to_owned()));
@@ -173,13 +173,13 @@ impl Login<'_> {
                 let binding = sasl::ChannelBinding::unsupported();
                 let scram = sasl::ScramSha256::new(self.password()?.as_bytes(), binding);
                 let scram = self.scram.insert(scram);
-                frontend::sasl_initial_response(sasl::SCRAM_SHA_256, scram.message(), answer)
+                frontend::sasl_initial_response(sasl::SCRAM_SHA_256, scram.message(), response)
                     .map_err(invalid)
             }
             Message::AuthenticationSaslContinue(body) => {
                 let scram = self.scram.as_mut().ok_or_else(out_of_order)?;
                 scram.update(body.data()).map_err(invalid)?;
-                frontend::sasl_response(scram.message(), answer).map_err(invalid)
+                frontend::sasl_response(scram.message(), response).map_err(invalid)
             }
             Message::AuthenticationSaslFinal(body) => {
                 let scram = self.scram.as_mut().ok_or_else(out_of_order)?;
@@ -213,7 +213,7 @@ pub(crate) fn read_message(frame: &Frame) -> Result<Option<Message>, PostgresErr
     Message::parse(&mut bytes).map_err(invalid)
 }
 
-pub(crate) fn refusal(body: &ErrorResponseBody) -> PostgresError {
+pub(crate) fn server_error(body: &ErrorResponseBody) -> PostgresError {
     let (mut state, mut message, mut detail) = (String::new(), String::new(), None);
     let mut fields = body.fields();
     while let Ok(Some(field)) = fields.next() {

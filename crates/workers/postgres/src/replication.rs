@@ -7,7 +7,7 @@ use fallible_iterator::FallibleIterator;
 use postgres_protocol::message::backend::{DataRowBody, Message};
 use tokio::time::Instant;
 
-use crate::login::{Frame, Wire, log_in, read_message, refusal};
+use crate::login::{Frame, Wire, log_in, read_message, server_error};
 use crate::{Lsn, PostgresError, Session, Source, quote_identifier, quote_literal, socket};
 
 /// PostgreSQL ends a connection that is silent for `wal_sender_timeout`, by default a minute.
@@ -62,7 +62,7 @@ pub async fn create_slot(
         let frame = wire.next().await?;
         match read_message(&frame)? {
             Some(Message::DataRow(row)) => snapshot = third_value(&row),
-            Some(Message::ErrorResponse(body)) => return Err(refusal(&body)),
+            Some(Message::ErrorResponse(body)) => return Err(server_error(&body)),
             Some(Message::ReadyForQuery(_)) => break,
             _ => {}
         }
@@ -112,7 +112,7 @@ impl Replication {
             match read_message(&frame)? {
                 // The stream has started.
                 None => break,
-                Some(Message::ErrorResponse(body)) => return Err(refusal(&body)),
+                Some(Message::ErrorResponse(body)) => return Err(server_error(&body)),
                 Some(_) => {}
             }
         }
@@ -184,7 +184,7 @@ impl Replication {
     fn read(&mut self, frame: Frame) -> Result<Option<ReplicationEvent>, PostgresError> {
         if frame.tag != b'd' {
             return match read_message(&frame)? {
-                Some(Message::ErrorResponse(body)) => Err(refusal(&body)),
+                Some(Message::ErrorResponse(body)) => Err(server_error(&body)),
                 Some(Message::CopyDone | Message::CommandComplete(_)) => {
                     let source = std::io::ErrorKind::ConnectionAborted.into();
                     let host = "PostgreSQL".to_owned();

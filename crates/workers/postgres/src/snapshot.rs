@@ -38,7 +38,7 @@ impl VisibleTransactions {
         self.has_wrapped
     }
 
-    /// All transactions that had begun, also those that were open.
+    /// All transactions that had begun, including those that were open.
     #[must_use]
     pub fn with_open(mut self) -> Self {
         self.open.clear();

@@ -28,8 +28,8 @@ async fn connect(source: &Source) -> Result<Socket, PostgresError> {
         host: format!("{}:{}", source.host, source.port),
         source: error,
     };
-    let (host, limit) = (&source.host, source.connect_limit);
-    let mut stream = source.outbound.connect(host, source.port, limit).await?;
+    let (host, timeout) = (&source.host, source.connect_limit);
+    let mut stream = source.outbound.connect(host, source.port, timeout).await?;
     let Some(tls) = source.tls()? else {
         return Ok(Box::new(stream));
     };

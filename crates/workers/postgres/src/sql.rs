@@ -1,4 +1,4 @@
-//! Quoting of names and texts in SQL.
+//! Quoting of names and strings in SQL.
 
 /// A name in double quotes.
 pub fn quote_identifier(name: &str) -> String {
@@ -10,7 +10,7 @@ pub fn quote_table(schema: &str, table: &str) -> String {
     format!("{}.{}", quote_identifier(schema), quote_identifier(table))
 }
 
-/// A text in single quotes. It is correct for all values of `standard_conforming_strings`.
+/// A string in single quotes. It is correct for all values of `standard_conforming_strings`.
 pub fn quote_literal(text: &str) -> String {
     let quoted = text.replace('\'', "''");
     if quoted.contains('\\') {
@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quotes_cannot_be_left() {
+    fn quoting_escapes_embedded_quotes() {
         assert_eq!(quote_identifier(r#"a"b"#), r#""a""b""#);
         assert_eq!(quote_table("public", "a.b"), r#""public"."a.b""#);
         assert_eq!(quote_literal("it's"), "'it''s'");

@@ -15,7 +15,7 @@ pub(crate) use outbox::OPTIONS as OUTBOX_OPTIONS;
 pub(crate) use renamed::RENAMED;
 pub(crate) use rows::OPTIONS as ROW_OPTIONS;
 
-/// Properties that contain a number or a text of the user in their name, with their beginning.
+/// Properties that contain a number or a string of the user in their name, with their beginning.
 const FAMILIES: [&str; 6] = [
     "column.mask.hash.",
     "column.mask.with.",

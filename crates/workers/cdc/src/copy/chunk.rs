@@ -66,7 +66,7 @@ impl Chunk {
 #[derive(Debug)]
 pub(crate) enum ChunkRead {
     Rows(Box<Chunk>),
-    /// The table does not exist any more.
+    /// The table no longer exists.
     NoTable,
     /// Transactions are still open that had begun before the table was published, and the stream lacks their changes. Or the
     /// table is locked.

@@ -29,7 +29,7 @@ use crate::progress::{Piece, TableProgress};
 const PIECE_ROWS_MAX: usize = 1_000;
 const PIECE_BYTES_MAX: usize = 512 << 10;
 
-/// What has to be read next of a table. `read` are the pieces that are already in memory.
+/// The next range of a table to read. `read` are the pieces that are already in memory.
 pub(crate) fn next_range(
     copy: &TableProgress,
     read: &[u64],

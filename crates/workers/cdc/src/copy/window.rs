@@ -237,7 +237,7 @@ mod tests {
     const UNSEEN: TransactionId = TransactionId(10);
 
     #[test]
-    fn a_row_gives_way_to_a_change_of_the_same_key() {
+    fn change_supersedes_the_copied_row_with_its_key() {
         let table = table(&[0]);
         let rows = [row("1", "a"), row("2", "b"), row("3", "c"), row("4", "d")];
         let mut window = Window::default();
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_left_of_a_table_that_was_emptied_later() {
+    fn later_truncate_discards_copied_rows() {
         let table = table(&[0]);
         let mut window = Window::default();
         window.note_truncate(SEEN);
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_window_with_too_many_changes_needs_no_memory() {
+    fn overfull_window_frees_its_memory() {
         let (table, row) = (table(&[0]), row("1", "a"));
         let mut window = Window::default();
         for _ in 0..=CHANGES_MAX {

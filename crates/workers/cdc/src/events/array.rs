@@ -74,7 +74,7 @@ impl<'a> ArrayItems<'a> {
 
 const INVALID: ValueError = ValueError::Invalid("array");
 
-/// Reads a text in quotes, in which a backslash stands before quotes and backslashes. Also returns what follows it.
+/// Reads a string in quotes, in which a backslash stands before quotes and backslashes. Also returns what follows it.
 pub(super) fn read_quoted(text: &str) -> Option<(Cow<'_, str>, &str)> {
     let text = text.strip_prefix('"')?;
     let first = text.find(['"', '\\'])?;
@@ -148,7 +148,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn all_elements_are_read(elements: Vec<Option<String>>) {
+        fn array_elements_are_parsed(elements: Vec<Option<String>>) {
             let text = quoted(&elements);
             let found = items(&text).unwrap();
             let expected = elements.iter().map(|element| match element {
@@ -159,7 +159,7 @@ mod tests {
         }
 
         #[test]
-        fn no_text_stops_the_reader(text in "[\\[\\]{}\",\\\\=a]{0,30}") {
+        fn arbitrary_input_causes_no_panic(text in "[\\[\\]{}\",\\\\=a]{0,30}") {
             let _ = items(&text);
         }
     }

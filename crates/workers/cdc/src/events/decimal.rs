@@ -157,7 +157,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn numbers_have_the_bytes_of_their_twos_complement(number: i128, shift in 0_u32..127) {
+        fn decimals_are_encoded_as_twos_complement(number: i128, shift in 0_u32..127) {
             let number = number >> shift;
             let decimal = Decimal::parse(&number.to_string()).unwrap();
             prop_assert_eq!(decimal.unscaled(), expected(number));
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn edges_of_bytes_are_exact() {
+    fn decimals_at_byte_boundaries_are_exact() {
         for number in [
             0, 1, -1, 127, 128, -128, -129, 255, 256, -256, 32_767, 32_768, -32_768, -32_769,
         ] {

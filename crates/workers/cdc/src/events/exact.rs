@@ -30,7 +30,7 @@ pub(super) enum ExactType {
 }
 
 impl ExactType {
-    /// Types that JSON has no form for are texts, also `numeric`, which most readers of JSON would round.
+    /// Types that JSON has no form for are strings, also `numeric`, which most readers of JSON would round.
     pub(super) fn of(definition: &TypeDefinition) -> Self {
         match &definition.kind {
             TypeKind::Domain { base, .. } => Self::of(base),

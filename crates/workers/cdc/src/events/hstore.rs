@@ -56,7 +56,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn all_pairs_are_read(pairs: BTreeMap<String, Option<String>>) {
+        fn hstore_pairs_are_parsed(pairs: BTreeMap<String, Option<String>>) {
             let quote = |text: &String| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
             let texts = pairs.iter().map(|(key, value)| {
                 let value = value.as_ref().map_or_else(|| "NULL".to_owned(), quote);

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
-/// A text in quotes.
+/// A string in quotes.
 pub(super) fn write_text(text: &str, out: &mut Vec<u8>) {
     out.push(b'"');
     write_escaped(text, out);
@@ -31,7 +31,7 @@ pub(super) fn write_escaped(text: &str, out: &mut Vec<u8>) {
     out.extend_from_slice(rest);
 }
 
-/// The first byte that JSON does not allow in a text. Tests blocks at once, which is several times as fast.
+/// The first byte that JSON does not allow in a string. Tests blocks at once, which is several times as fast.
 fn find_special(text: &[u8]) -> Option<usize> {
     const BLOCK: usize = 32;
     let is_special = |byte: &u8| *byte < b' ' || *byte == b'"' || *byte == b'\\';
@@ -81,7 +81,7 @@ pub(super) fn write_padded(number: u64, width: usize, out: &mut Vec<u8>) {
     write_unsigned(number, out);
 }
 
-/// JSON has no infinite numbers and no NaN, so they become texts.
+/// JSON has no infinite numbers and no NaN, so they become strings.
 pub(super) fn write_float(number: f64, out: &mut Vec<u8>) {
     if number.is_finite() {
         out.extend_from_slice(format!("{number:?}").as_bytes());
@@ -156,12 +156,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn all_texts_are_valid(text in "[\\x00-\\x22a-z\\\\ü🙂]{0,100}") {
+        fn strings_are_written_as_valid_json(text in "[\\x00-\\x22a-z\\\\ü🙂]{0,100}") {
             prop_assert_eq!(written(|out| write_text(&text, out)), text);
         }
 
         #[test]
-        fn all_numbers_are_exact(integer: i64, unsigned: u64, float: f64) {
+        fn numbers_are_written_exactly(integer: i64, unsigned: u64, float: f64) {
             prop_assert_eq!(written(|out| write_integer(integer, out)), integer);
             prop_assert_eq!(written(|out| write_unsigned(unsigned, out)), unsigned);
             let mut out = Vec::new();

@@ -247,7 +247,7 @@ impl ExactColumn {
 
     fn write_value(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), ValueError> {
         let mask = self.mask.as_ref();
-        // Only texts can be truncated. The other masks replace values of all types with a text.
+        // Only strings can be truncated. The other masks replace values of all types with a string.
         let mask = mask.filter(|mask| !mask.only_truncates() || self.value_type == ExactType::Text);
         match (text_of(value)?, mask) {
             (Some(text), None) => return self.value_type.write(text, out),

@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 use super::value::{truncated, write_hex};
 use crate::change::{Column, Table};
 
-/// What happens to the values of a column.
+/// How the values of a column are masked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Mask {
     mask: ColumnMask,
@@ -49,7 +49,7 @@ impl Mask {
         }
     }
 
-    /// What all values become, also NULL.
+    /// The replacement for all values, including NULL.
     pub(super) fn constant(&self) -> Option<String> {
         match self.mask {
             ColumnMask::Asterisks(count) => Some("*".repeat(count)),
@@ -57,12 +57,12 @@ impl Mask {
         }
     }
 
-    /// Whether the value stays what it is, except that a text can become shorter.
+    /// Whether the value stays what it is, except that a string can become shorter.
     pub(super) fn only_truncates(&self) -> bool {
         matches!(self.mask, ColumnMask::Truncate(_))
     }
 
-    /// What Debezium's schemas say about it.
+    /// Its description in Debezium's schemas.
     pub(super) fn parameter(&self) -> (&'static str, String) {
         match self.mask {
             ColumnMask::Asterisks(_) | ColumnMask::Hash { .. } => ("masked", "true".to_owned()),

@@ -5,7 +5,7 @@
 //!                        └───► DebeziumForm   equal to Debezium's, with Kafka Connect's schemas or without
 //! ```
 //!
-//! What depends only on a table is decided once and kept (`TableCache`). Rows are then written as JSON without any steps
+//! Decisions that depend only on a table are made once and cached (`TableCache`). Rows are then written as JSON without any steps
 //! in between.
 
 mod array;

@@ -193,7 +193,7 @@ fn compare(
     differences
 }
 
-/// Differences of the values of one type in the modes that write texts.
+/// Differences of the values of one type in the modes that write strings.
 fn compare_texts(recording: &Recording, case: &str, expected: &[Value]) -> Vec<String> {
     let mut settings = debezium(false);
     settings.values.decimal = DecimalMode::String;

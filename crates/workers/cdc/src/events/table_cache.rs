@@ -1,4 +1,4 @@
-//! What depends only on a table, and so does not have to be decided for each change.
+//! Caches the decisions that depend only on a table, so that they are not made for each change.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;

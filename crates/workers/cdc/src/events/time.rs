@@ -205,7 +205,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn days_are_read_as_they_are_written(day in -2_000_000_i64..2_900_000) {
+        fn dates_round_trip(day in -2_000_000_i64..2_900_000) {
             let written = text(|out| Day(day).write(out));
             if !written.starts_with(['-', '+']) && !written.starts_with("0000") {
                 prop_assert_eq!(Day::parse(&written), Ok(Day(day)));
@@ -215,14 +215,14 @@ mod tests {
         }
 
         #[test]
-        fn times_are_read_as_they_are_written(micros in 0..=MICROS_PER_DAY) {
+        fn times_round_trip(micros in 0..=MICROS_PER_DAY) {
             let time = DayTime { micros, offset_seconds: None };
             prop_assert_eq!(DayTime::parse(&text(|out| time.write(None, out))), Ok(time));
             prop_assert_eq!(DayTime::parse(&text(|out| time.write(Some(6), out))), Ok(time));
         }
 
         #[test]
-        fn no_text_stops_the_reader(wrong in "[-+:. 0-9BCinfty]{0,30}") {
+        fn arbitrary_input_causes_no_panic(wrong in "[-+:. 0-9BCinfty]{0,30}") {
             let _ = (Moment::parse(&wrong), Day::parse(&wrong), DayTime::parse(&wrong));
         }
     }
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_change_their_day_with_their_zone() {
+    fn zone_conversion_can_change_the_date() {
         let moment = Moment::parse("2024-02-29 23:30:00.5-05:30")
             .unwrap()
             .in_utc();

@@ -1,4 +1,4 @@
-//! What the forms of events have in common when they write values.
+//! Value conversions that all forms of events share.
 
 use base64::Engine as _;
 use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
@@ -77,7 +77,7 @@ pub(super) fn base64_url(bytes: &[u8]) -> String {
     base64::engine::general_purpose::URL_SAFE.encode(bytes)
 }
 
-/// The first characters of a text.
+/// The first characters of a string.
 pub(super) fn truncated(text: &str, characters: usize) -> &str {
     let end = text
         .char_indices()

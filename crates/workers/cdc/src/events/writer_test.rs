@@ -1,4 +1,4 @@
-//! What the settings change in events.
+//! The effect of the settings on events.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -153,7 +153,7 @@ fn parts(event: &Event) -> (serde_json::Value, serde_json::Value) {
 }
 
 #[test]
-fn kbroker_events_contain_what_is_known() {
+fn kbroker_events_contain_the_known_values() {
     let mut writer = EventWriter::new(settings(EventFormat::Kbroker));
     let (new, old) = (row(["1", "~", "5"]), OldRow::Key(row(["1", "-", "-"])));
     let events = write(

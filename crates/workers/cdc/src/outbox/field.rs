@@ -15,7 +15,7 @@ use super::time;
 use crate::change::{Column, Table};
 use crate::event::EventError;
 
-/// What an event is made of.
+/// The source of the fields of an event.
 pub(super) enum Record<'a> {
     Row { table: &'a Table, row: &'a Row },
     Message(Vec<(String, Field<'a>)>),

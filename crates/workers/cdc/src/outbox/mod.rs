@@ -35,7 +35,7 @@ impl OutboxRouter {
         Self { settings }
     }
 
-    /// The event of a new row. None for other changes, such as the deletion of rows that are not needed any more.
+    /// The event of a new row. None for other changes, such as the deletion of rows that are no longer needed.
     pub(crate) fn route(&self, change: &Change<'_>) -> Result<Vec<Event>, EventError> {
         let table = change.table;
         match change.kind {

@@ -140,7 +140,7 @@ fn header<'a>(event: &'a Event, name: &str) -> Option<&'a str> {
 }
 
 #[test]
-fn a_row_is_an_event() {
+fn outbox_row_becomes_an_event() {
     let event = insert("", Some(PAYLOAD));
     assert_eq!(event.topic, "outbox.event.order");
     assert_eq!(text(&event.key), "order-3");
@@ -215,7 +215,7 @@ fn an_empty_payload_can_be_a_tombstone() {
 }
 
 #[test]
-fn other_columns_have_their_place() {
+fn additional_columns_follow_their_placement() {
     let options = "
         table.fields.additional.placement=type:header:kind,shard:partition,at:envelope,is_new:envelope:new
         value.converter=JsonConverter
@@ -321,7 +321,7 @@ fn schemas_can_have_a_version() {
 }
 
 #[test]
-fn traces_continue() {
+fn trace_context_is_propagated() {
     let traceparent = Some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01");
     for options in ["", "tracing.with.context.field.only=false"] {
         assert_eq!(header(&insert(options, None), "traceparent"), traceparent);
@@ -375,7 +375,7 @@ fn messages_need_no_table() {
 
 proptest::proptest! {
     #[test]
-    fn no_payload_panics(payload in "\\PC*|[\\[\\]{}\",:0-9a-z\\\\ ]*") {
+    fn arbitrary_payloads_cause_no_panic(payload in "\\PC*|[\\[\\]{}\",:0-9a-z\\\\ ]*") {
         insert("table.expand.json.payload=true", Some(&payload));
         let _ = router("").route_message(payload.as_bytes(), &Origin::default());
     }

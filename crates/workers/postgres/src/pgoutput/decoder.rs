@@ -126,7 +126,7 @@ impl Fields {
         Ok(self.0.split_to(length))
     }
 
-    /// A text that ends with a zero byte.
+    /// A string that ends with a zero byte.
     fn text(&mut self) -> Result<String, DecodeError> {
         let length = memchr(0, &self.0).ok_or(DecodeError::Incomplete)?;
         let text = self.0.split_to(length);

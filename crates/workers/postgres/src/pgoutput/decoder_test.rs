@@ -206,7 +206,7 @@ fn messages() -> impl Strategy<Value = Message> {
 
 proptest! {
     #[test]
-    fn messages_are_decoded_as_they_were_encoded(message in messages()) {
+    fn messages_round_trip(message in messages()) {
         prop_assert_eq!(decode(encode(&message)), Ok(message));
     }
 
@@ -218,13 +218,13 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_cause_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..60)) {
+    fn arbitrary_bytes_cause_no_panic(bytes in prop::collection::vec(any::<u8>(), 0..60)) {
         let _ = decode(bytes.into());
     }
 }
 
 #[test]
-fn an_error_names_what_is_unknown() {
+fn error_names_the_unknown_tag() {
     let error = decode(Bytes::from_static(b"S\0\0\0\0")).unwrap_err();
     let expected = DecodeError::Unknown {
         what: "kind of message",

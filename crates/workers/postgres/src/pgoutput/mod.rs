@@ -81,7 +81,7 @@ pub struct Relation {
     pub columns: Vec<Column>,
 }
 
-/// What the log contains of the old row when a row is updated or deleted.
+/// The part of the old row that the log contains when a row is updated or deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaIdentity {
     /// The primary key.

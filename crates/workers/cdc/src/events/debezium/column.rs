@@ -11,7 +11,7 @@ use crate::events::json::write_text;
 use crate::events::mask::Mask;
 use crate::events::value::{ColumnError, ValueError, text_of};
 
-/// What stands for an unchanged value in an array of `uuid`: the placeholder as a UUID of version 3.
+/// The replacement for an unchanged value in an array of `uuid`: the placeholder as a UUID of version 3.
 const UNCHANGED_UUID: &str = "b68a35a7-17ad-35b3-af2a-ae46edb4545a";
 
 /// A column, and the parts of its field that do not depend on the value.
@@ -24,9 +24,9 @@ pub(super) struct FieldWriter {
     value_type: ValueType,
     mask: Option<Mask>,
     is_required: bool,
-    /// What NULL becomes.
+    /// The replacement for NULL.
     null: Vec<u8>,
-    /// What a large value becomes that PostgreSQL did not send again.
+    /// The replacement for a large value that PostgreSQL did not send again.
     unchanged: Vec<u8>,
     pub(super) schema: serde_json::Value,
 }
@@ -107,7 +107,7 @@ impl FieldWriter {
 }
 
 impl ValueType {
-    /// Whether values are texts that can be masked.
+    /// Whether values are strings that can be masked.
     fn is_text(&self) -> bool {
         matches!(self, Self::Text { .. } | Self::Enum { .. })
     }

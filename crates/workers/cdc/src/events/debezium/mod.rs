@@ -52,7 +52,7 @@ struct DebeziumTable {
     topic: String,
     fields: Vec<FieldWriter>,
     key: Vec<FieldWriter>,
-    /// What comes before and after the key, and the same for the value: their schemas.
+    /// The bytes before and after the key, and the same for the value: their schemas.
     key_frame: Frame,
     value_frame: Frame,
     source: SourceWriter,

@@ -258,7 +258,7 @@ impl TimeForm {
 }
 
 impl Shape {
-    /// What Debezium calls it.
+    /// The name in Debezium.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Box => "box",

@@ -102,7 +102,7 @@ fn times_have_the_unit_of_the_mode() {
 }
 
 #[test]
-fn infinite_times_are_the_ends_of_javas_time() {
+fn infinite_times_map_to_java_limits() {
     let iso = ValueModes {
         time: TimeMode::IsoString,
         ..MODES
@@ -239,7 +239,7 @@ fn hstore_can_be_an_object() {
     );
 }
 
-/// Every type must be able to write what stands for its unknown values, and describe itself.
+/// Every type must be able to write the fallback for its unknown values, and describe itself.
 #[test]
 fn all_types_have_a_fallback_and_a_schema() {
     let names = [
