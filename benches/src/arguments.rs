@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use crate::compare::{Row, System};
 use crate::engine::{RunPlan, Shape};
 
 /// Measures the performance and resource usage of Flotilla on this machine
@@ -82,8 +81,6 @@ pub enum Command {
     Monitoring(MonitoringArgs),
     /// Backup and restore of 3 GB on one node, compared with cp and sync
     Backup(BackupArgs),
-    /// Latency of request and reply between two processes, through the cluster and directly, compared with NATS
-    ServiceCalls(ServiceCallsArgs),
     /// Throughput and latency of change capture from PostgreSQL, compared with pg_recvlogical and Debezium
     ///
     /// Debezium needs Java 17 and Maven. Without them, it is left out.
@@ -94,20 +91,11 @@ pub enum Command {
     CaptureIdle(CaptureIdleArgs),
     /// Duration of the demo after the build
     Demo(DemoArgs),
-    /// Compares Flotilla with NATS JetStream, RabbitMQ quorum queues and RabbitMQ Streams
-    ///
-    /// The other systems are Debian packages. `make compare` installs them. Takes about 25 minutes, or 3 with --quick.
-    Compare(CompareArgs),
-    /// Draws the chart of a comparison from saved results
-    Draw(DrawArgs),
-    /// All benchmarks except the comparison, with default settings
+    /// All benchmarks, with default settings
     All,
     /// Runs one engine once and prints its measurements
     #[command(hide = true)]
     EngineRun(EngineRunArgs),
-    /// The second process of `service-calls`
-    #[command(hide = true)]
-    Responder(ResponderArgs),
 }
 
 #[derive(Args, Clone, Debug)]
@@ -246,26 +234,6 @@ pub struct PushArgs {
 }
 
 #[derive(Args, Clone, Debug, Default)]
-pub struct ServiceCallsArgs {
-    /// Number of turns of each system, with 1000 requests each [default: 7]
-    #[arg(long, value_name = "N")]
-    pub turns: Option<usize>,
-}
-
-#[derive(Args, Clone, Debug)]
-pub struct ResponderArgs {
-    /// Nodes of Flotilla
-    #[arg(long, value_delimiter = ',')]
-    pub bootstrap: Vec<String>,
-    /// Port of the NATS server that delivers the requests
-    #[arg(long)]
-    pub requests_port: u16,
-    /// Port of the NATS server that leads the stream of replies
-    #[arg(long)]
-    pub replies_port: u16,
-}
-
-#[derive(Args, Clone, Debug, Default)]
 pub struct MonitoringArgs {
     /// Number of pairs of runs, with and without monitoring [default: 5]
     #[arg(long, value_name = "N")]
@@ -361,36 +329,6 @@ pub struct DemoArgs {
     /// Number of runs [default: 1]
     #[arg(long, value_name = "N")]
     pub runs: Option<usize>,
-}
-
-#[derive(Args, Clone, Debug, Default)]
-pub struct CompareArgs {
-    /// Rows to measure, separated by commas [default: all]
-    #[arg(long, value_name = "ROWS", value_delimiter = ',')]
-    pub rows: Vec<Row>,
-    /// Systems to compare with, separated by commas [default: all]
-    #[arg(long, value_name = "PEERS", value_delimiter = ',')]
-    pub peers: Vec<System>,
-    /// Number of pairs of runs, one run per system [default: 5]
-    #[arg(long, value_name = "N")]
-    pub pairs: Option<usize>,
-    /// Duration of a run after its warm-up, in seconds [default: 8]
-    #[arg(long, value_name = "N")]
-    pub seconds: Option<u64>,
-    /// File for the chart [default: compare.svg in the directory of the results]
-    #[arg(long, value_name = "FILE")]
-    pub svg: Option<PathBuf>,
-    /// Measure even if the machine is busy, and mark the results accordingly
-    #[arg(long)]
-    pub on_busy_machine: bool,
-}
-
-#[derive(Args, Clone, Debug)]
-pub struct DrawArgs {
-    /// JSON results of a comparison
-    pub results: PathBuf,
-    /// File for the chart
-    pub svg: PathBuf,
 }
 
 impl Common {

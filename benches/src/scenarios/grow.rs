@@ -23,9 +23,9 @@ use super::Context;
 use super::steady_load::SteadyLoad;
 use super::throughput::flotilla_bench;
 use crate::arguments::GrowArgs;
-use crate::compare::servers::Server;
 use crate::report::{Figure, Judged, Report};
 use crate::scratch::settle_disk;
+use crate::server::Server;
 use crate::summary::quantile_of_sorted;
 
 const NODE_COUNT: u64 = 3;

@@ -32,7 +32,6 @@ use crate::arguments::{
     MonitoringArgs, PartitionsArgs, PushArgs, RegistryArgs, ScheduledArgs, TailArgs,
     ThroughputArgs, Volume, WriteAmplificationArgs,
 };
-use crate::compare;
 use crate::engine::Shape;
 use crate::machine::Load;
 use crate::report::Report;
@@ -55,10 +54,7 @@ pub async fn run(context: &Context, command: &Command, reports: &mut Vec<Report>
         one => vec![one.clone()],
     };
     for command in &commands {
-        match command {
-            Command::Compare(args) => compare::run(context, args, reports).await?,
-            one => reports.push(run_one(context, one).await?),
-        }
+        reports.push(run_one(context, command).await?);
     }
     Ok(())
 }
@@ -84,13 +80,8 @@ async fn run_one(context: &Context, command: &Command) -> Result<Report> {
         Command::Registry(args) => registry::run(context, args).await,
         Command::Monitoring(args) => monitoring::run(context, args).await,
         Command::Backup(args) => backup::run(context, args).await,
-        Command::ServiceCalls(args) => compare::service_calls::run(context, args).await,
         Command::Demo(args) => demo::run(context, args).await,
-        Command::All
-        | Command::Compare(_)
-        | Command::Draw(_)
-        | Command::EngineRun(_)
-        | Command::Responder(_) => {
+        Command::All | Command::EngineRun(_) => {
             anyhow::bail!("this is no single scenario")
         }
     }

@@ -3,18 +3,18 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use flotilla_benches::machine::busy_seconds;
+use flotilla_benches::process::Process;
+use flotilla_benches::report::Better;
+use flotilla_benches::scratch::settle_disk;
+use flotilla_benches::server::families;
 use flotilla_harness::phase::phase;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::generator::{Replayed, Until, Volume, WriteLoad, read, write};
-use super::rows::{Comparison, Row, System};
-use super::servers::families;
-use super::{Peer, Replayable};
-use crate::machine::busy_seconds;
-use crate::process::Process;
-use crate::report::Better;
-use crate::scratch::settle_disk;
+use crate::generator::{Replayed, Until, Volume, WriteLoad, read, write};
+use crate::peer::{Peer, Replayable};
+use crate::rows::{Comparison, Row, System};
 
 /// Maximum CPU usage of both clusters together when idle, in cores. JetStream and RabbitMQ are never completely idle.
 const REST_CORES: f64 = 0.2;
@@ -24,56 +24,56 @@ const REST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Number and duration of the runs.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sizes {
-    pub(super) pair_count: usize,
-    pub(super) warm_up: Duration,
+pub(crate) struct Sizes {
+    pub(crate) pair_count: usize,
+    pub(crate) warm_up: Duration,
     /// Duration of one run, without the warm-up.
-    pub(super) time: Duration,
-    pub(super) replayed_records: u64,
+    pub(crate) time: Duration,
+    pub(crate) replayed_records: u64,
 }
 
 /// One run of one system.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Reading {
-    pub(super) row: Row,
-    pub(super) system: System,
+pub(crate) struct Reading {
+    pub(crate) row: Row,
+    pub(crate) system: System,
     /// The system that it is compared with.
-    pub(super) beside: System,
-    pub(super) pair: usize,
+    pub(crate) beside: System,
+    pub(crate) pair: usize,
     /// Measured value in the unit of the row.
-    pub(super) value: f64,
-    pub(super) seconds: f64,
-    pub(super) records: u64,
-    pub(super) latency_p50_ms: Option<f64>,
-    pub(super) latency_p99_ms: Option<f64>,
-    pub(super) cores: Cores,
+    pub(crate) value: f64,
+    pub(crate) seconds: f64,
+    pub(crate) records: u64,
+    pub(crate) latency_p50_ms: Option<f64>,
+    pub(crate) latency_p99_ms: Option<f64>,
+    pub(crate) cores: Cores,
     /// Whether both clusters were idle at the start of the run.
-    pub(super) was_at_rest: bool,
+    pub(crate) was_at_rest: bool,
 }
 
 /// CPU usage during a run, in cores.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Cores {
-    pub(super) system: f64,
+pub(crate) struct Cores {
+    pub(crate) system: f64,
     /// The inactive cluster.
-    pub(super) other: f64,
-    pub(super) generator: f64,
+    pub(crate) other: f64,
+    pub(crate) generator: f64,
     /// The rest of the machine: kernel threads and other processes.
-    pub(super) elsewhere: f64,
+    pub(crate) elsewhere: f64,
 }
 
 /// Alternating runs on both clusters, and their results.
-pub(super) struct Turns<'a, A, B> {
-    pub(super) ours: &'a A,
-    pub(super) theirs: &'a B,
-    pub(super) comparison: Comparison,
-    pub(super) sizes: Sizes,
-    pub(super) readings: &'a mut Vec<Reading>,
+pub(crate) struct Turns<'a, A, B> {
+    pub(crate) ours: &'a A,
+    pub(crate) theirs: &'a B,
+    pub(crate) comparison: Comparison,
+    pub(crate) sizes: Sizes,
+    pub(crate) readings: &'a mut Vec<Reading>,
 }
 
 impl<A: Peer, B: Peer> Turns<'_, A, B> {
     /// Measures writes. Each run uses a new log.
-    pub(super) async fn produce(&mut self) -> Result<()> {
+    pub(crate) async fn produce(&mut self) -> Result<()> {
         for pair in 0..self.sizes.pair_count {
             if pair % 2 == 0 {
                 self.produce_on(System::Flotilla, self.ours, pair).await?;
@@ -168,7 +168,7 @@ impl<A: Peer, B: Peer> Turns<'_, A, B> {
 
 impl<A: Replayable, B: Replayable> Turns<'_, A, B> {
     /// Measures replays. Both logs are written once, read once as a warm-up, and then read repeatedly.
-    pub(super) async fn replay(&mut self) -> Result<()> {
+    pub(crate) async fn replay(&mut self) -> Result<()> {
         let ours = self.log_name(System::Flotilla, 0);
         let theirs = self.log_name(self.comparison.peer, 0);
         self.fill(self.ours, &ours).await?;
@@ -247,7 +247,7 @@ impl<A: Replayable, B: Replayable> Turns<'_, A, B> {
 }
 
 /// Returns the ratio of Flotilla's value to that of the other system for each pair.
-pub(super) fn ratios(readings: &[Reading], comparison: &Comparison) -> Vec<f64> {
+pub(crate) fn ratios(readings: &[Reading], comparison: &Comparison) -> Vec<f64> {
     let value = |system, beside, pair| {
         let mut readings = readings.iter();
         let reading = readings.find(|reading| {

@@ -1,14 +1,13 @@
 //! The rows of the comparison: the measured value, the compared systems and the goals.
 
 use clap::ValueEnum;
+use flotilla_benches::report::{Better, Goal, Judged};
 use serde::{Deserialize, Serialize};
-
-use crate::report::{Better, Goal, Judged};
 
 /// A measured workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-pub enum Row {
+pub(crate) enum Row {
     /// Records of 1 KiB with a full window
     #[value(name = "produce-1kib")]
     #[serde(rename = "produce-1kib")]
@@ -27,7 +26,7 @@ pub enum Row {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-pub enum System {
+pub(crate) enum System {
     #[value(skip)]
     Flotilla,
     #[value(name = "streams")]
@@ -43,16 +42,16 @@ pub enum System {
 
 /// A comparison of Flotilla with one other system in one row.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Comparison {
-    pub(super) row: Row,
-    pub(super) peer: System,
+pub(crate) struct Comparison {
+    pub(crate) row: Row,
+    pub(crate) peer: System,
     /// Required ratio of Flotilla's value to that of the other system.
-    pub(super) must: f64,
-    pub(super) aim: f64,
+    pub(crate) must: f64,
+    pub(crate) aim: f64,
 }
 
 /// Grouped by system, so that each cluster is started only once.
-pub(super) const COMPARISONS: [Comparison; 10] = [
+pub(crate) const COMPARISONS: [Comparison; 10] = [
     compare(Row::Produce1KiB, System::JetStream, 4.0, 8.0),
     compare(Row::Produce128B, System::JetStream, 6.0, 12.0),
     compare(Row::Replay, System::JetStream, 3.0, 8.0),
@@ -75,7 +74,7 @@ const fn compare(row: Row, peer: System, must: f64, aim: f64) -> Comparison {
 }
 
 impl Row {
-    pub(super) const ALL: [Self; 5] = [
+    pub(crate) const ALL: [Self; 5] = [
         Self::Produce1KiB,
         Self::Produce128B,
         Self::Replay,
@@ -84,7 +83,7 @@ impl Row {
     ];
 
     /// Name used in figures.
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Produce1KiB => "produce_1KiB",
             Self::Produce128B => "produce_128B",
@@ -94,7 +93,7 @@ impl Row {
         }
     }
 
-    pub(super) const fn unit(self) -> &'static str {
+    pub(crate) const fn unit(self) -> &'static str {
         match self {
             Self::Produce1KiB | Self::Produce128B | Self::WithoutFsync => "records/s",
             Self::Replay => "MB/s",
@@ -102,7 +101,7 @@ impl Row {
         }
     }
 
-    pub(super) const fn better(self) -> Better {
+    pub(crate) const fn better(self) -> Better {
         match self {
             Self::OneAtATime => Better::Lower,
             Self::Produce1KiB | Self::Produce128B | Self::Replay | Self::WithoutFsync => {
@@ -111,7 +110,7 @@ impl Row {
         }
     }
 
-    pub(super) const fn record_bytes(self) -> usize {
+    pub(crate) const fn record_bytes(self) -> usize {
         match self {
             Self::Produce128B => 128,
             Self::Produce1KiB | Self::Replay | Self::OneAtATime | Self::WithoutFsync => 1_024,
@@ -119,7 +118,7 @@ impl Row {
     }
 
     /// Maximum number of unacknowledged records.
-    pub(super) const fn window(self) -> usize {
+    pub(crate) const fn window(self) -> usize {
         match self {
             Self::OneAtATime => 1,
             Self::Produce128B => 16_384,
@@ -130,7 +129,7 @@ impl Row {
 
 impl System {
     /// Name used in figures.
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Flotilla => "flotilla",
             Self::Streams => "streams",
@@ -141,7 +140,7 @@ impl System {
     }
 
     /// Display name.
-    pub(super) const fn label(self) -> &'static str {
+    pub(crate) const fn label(self) -> &'static str {
         match self {
             Self::Flotilla => "Flotilla",
             Self::Streams => "RabbitMQ Streams",
@@ -152,7 +151,7 @@ impl System {
     }
 
     /// Whether a record is synced to disk on a majority before it is acknowledged.
-    pub(super) const fn syncs(self) -> bool {
+    pub(crate) const fn syncs(self) -> bool {
         match self {
             Self::Flotilla | Self::QuorumQueues => true,
             Self::Streams | Self::JetStream | Self::FlotillaWithoutFsync => false,
@@ -161,7 +160,7 @@ impl System {
 }
 
 impl Comparison {
-    pub(super) const fn goal(&self) -> Goal {
+    pub(crate) const fn goal(&self) -> Goal {
         Goal {
             judged: Judged::Median,
             better: self.row.better(),
@@ -170,7 +169,7 @@ impl Comparison {
         }
     }
 
-    pub(super) fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         format!("compare.{}.to_{}", self.row.name(), self.peer.name())
     }
 }

@@ -14,8 +14,8 @@ use flotilla_client::{
 use flotilla_harness::cluster::{Cluster, ClusterOptions};
 use futures::FutureExt;
 
-use super::generator::{Reader, Volume, Writer};
-use super::{Peer, Replayable};
+use crate::generator::{Reader, Volume, Writer};
+use crate::peer::{Peer, Replayable};
 
 const NODE_COUNT: u64 = 3;
 /// Maximum number of records per poll.
@@ -23,18 +23,18 @@ const POLL_MAX: usize = 4_096;
 /// Disables fsync in every process that loads it. From the Debian package libeatmydata1.
 const NO_SYNC_LIBRARY: &str = "libeatmydata.so";
 
-pub(super) struct Flotilla {
+pub(crate) struct Flotilla {
     cluster: Cluster,
     client: Client,
 }
 
 impl Flotilla {
-    pub(super) async fn start() -> Self {
+    pub(crate) async fn start() -> Self {
         Self::start_in(&[]).await
     }
 
     /// Starts a cluster where fsync has no effect. The binary and its settings are the same.
-    pub(super) async fn start_without_sync() -> Result<Self> {
+    pub(crate) async fn start_without_sync() -> Result<Self> {
         let this = Self::start_in(&[("LD_PRELOAD", NO_SYNC_LIBRARY)]).await;
         for process in this.processes() {
             let mapped = std::fs::read_to_string(format!("/proc/{process}/maps"))?;
@@ -108,7 +108,7 @@ impl Replayable for Flotilla {
     }
 }
 
-pub(super) struct FlotillaWriter {
+pub(crate) struct FlotillaWriter {
     producer: Producer,
     topic: TopicName,
     open: VecDeque<Delivery>,
@@ -143,7 +143,7 @@ impl Writer for FlotillaWriter {
     }
 }
 
-pub(super) struct FlotillaReader {
+pub(crate) struct FlotillaReader {
     consumer: Consumer,
     /// The topic to assign with the first read. Fetching starts only then, so that all of it is measured.
     unassigned: Option<TopicName>,

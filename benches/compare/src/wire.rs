@@ -15,14 +15,14 @@ const READ_BYTES: usize = 1 << 20;
 /// Limit of the output buffer. Beyond it, the writer waits for the server.
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
 
-pub(super) struct Wire {
+pub(crate) struct Wire {
     stream: TcpStream,
     input: BytesMut,
     output: BytesMut,
 }
 
 impl Wire {
-    pub(super) async fn connect(port: u16) -> Result<Self> {
+    pub(crate) async fn connect(port: u16) -> Result<Self> {
         let stream = TcpStream::connect(("127.0.0.1", port)).await;
         let stream = stream.with_context(|| format!("nobody listens on port {port}"))?;
         stream.set_nodelay(true)?;
@@ -34,17 +34,17 @@ impl Wire {
     }
 
     /// Received data that has not been consumed yet.
-    pub(super) fn input(&mut self) -> &mut BytesMut {
+    pub(crate) fn input(&mut self) -> &mut BytesMut {
         &mut self.input
     }
 
     /// Buffer for data to send. [`Self::push`] sends it.
-    pub(super) fn output(&mut self) -> &mut BytesMut {
+    pub(crate) fn output(&mut self) -> &mut BytesMut {
         &mut self.output
     }
 
     /// Sends as much as possible without waiting.
-    pub(super) fn push(&mut self) -> Result<()> {
+    pub(crate) fn push(&mut self) -> Result<()> {
         while !self.output.is_empty() {
             match self.stream.try_write(&self.output) {
                 Ok(count) => self.output.advance(count),
@@ -58,7 +58,7 @@ impl Wire {
     }
 
     /// Sends and receives until there is room for more output.
-    pub(super) async fn relieve(&mut self) -> Result<()> {
+    pub(crate) async fn relieve(&mut self) -> Result<()> {
         while self.output.len() > OUTPUT_BYTES_MAX {
             self.turn().await?;
         }
@@ -66,7 +66,7 @@ impl Wire {
     }
 
     /// Sends the output, and waits for new input.
-    pub(super) async fn receive(&mut self) -> Result<()> {
+    pub(crate) async fn receive(&mut self) -> Result<()> {
         self.push()?;
         while !self.turn().await? {}
         Ok(())

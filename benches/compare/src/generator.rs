@@ -13,11 +13,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
+use flotilla_benches::payloads::Payloads;
+use flotilla_benches::summary::quantile_of_sorted;
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
-
-use crate::payloads::Payloads;
-use crate::summary::quantile_of_sorted;
 
 /// Number of different values. They are used in rotation.
 const VALUE_COUNT: usize = 4_096;
@@ -25,7 +24,7 @@ const VALUE_COUNT: usize = 4_096;
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Writes to one log: a topic, a stream or a queue.
-pub(super) trait Writer: Send + 'static {
+pub(crate) trait Writer: Send + 'static {
     /// Accepts a record. The writer may buffer it until [`Self::flush`], to send it together with others. Records are
     /// numbered in the order of these calls, starting at 0.
     fn send(&mut self, value: &Bytes) -> impl Future<Output = Result<()>> + Send;
@@ -39,31 +38,31 @@ pub(super) trait Writer: Send + 'static {
 }
 
 /// Reads one log from its start.
-pub(super) trait Reader: Send + 'static {
+pub(crate) trait Reader: Send + 'static {
     /// Waits for at least one record, and returns the volume of all that have arrived.
     fn read(&mut self) -> impl Future<Output = Result<Volume>> + Send;
 }
 
 /// Number of records, and total size of their values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub(super) struct Volume {
-    pub(super) records: u64,
-    pub(super) bytes: u64,
+pub(crate) struct Volume {
+    pub(crate) records: u64,
+    pub(crate) bytes: u64,
 }
 
 /// Parameters of a write load.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub(super) struct WriteLoad {
-    pub(super) record_bytes: usize,
+pub(crate) struct WriteLoad {
+    pub(crate) record_bytes: usize,
     /// Maximum number of unacknowledged records.
-    pub(super) window: usize,
+    pub(crate) window: usize,
     /// Time before the measurement starts.
-    pub(super) warm_up: Duration,
-    pub(super) until: Until,
+    pub(crate) warm_up: Duration,
+    pub(crate) until: Until,
 }
 
 #[derive(Clone, Copy, Debug, Serialize)]
-pub(super) enum Until {
+pub(crate) enum Until {
     /// Stops after this time, counted from the end of the warm-up.
     Elapsed(Duration),
     /// Stops after this total number of records.
@@ -72,28 +71,28 @@ pub(super) enum Until {
 
 /// Results of a write load, without the warm-up.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub(super) struct Written {
-    pub(super) volume: Volume,
-    pub(super) seconds: f64,
-    pub(super) p50_us: u64,
-    pub(super) p99_us: u64,
+pub(crate) struct Written {
+    pub(crate) volume: Volume,
+    pub(crate) seconds: f64,
+    pub(crate) p50_us: u64,
+    pub(crate) p99_us: u64,
 }
 
 /// Results of one or more replays from the start of the log.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub(super) struct Replayed {
-    pub(super) volume: Volume,
-    pub(super) seconds: f64,
+pub(crate) struct Replayed {
+    pub(crate) volume: Volume,
+    pub(crate) seconds: f64,
 }
 
 impl Written {
-    pub(super) fn records_per_second(&self) -> f64 {
+    pub(crate) fn records_per_second(&self) -> f64 {
         self.volume.records as f64 / self.seconds
     }
 }
 
 impl Replayed {
-    pub(super) fn mb_per_second(&self) -> f64 {
+    pub(crate) fn mb_per_second(&self) -> f64 {
         self.volume.bytes as f64 / self.seconds / 1e6
     }
 }
@@ -106,7 +105,7 @@ impl std::ops::AddAssign for Volume {
 }
 
 /// Writes with a window that is kept full.
-pub(super) async fn write(writer: impl Writer, load: WriteLoad) -> Result<Written> {
+pub(crate) async fn write(writer: impl Writer, load: WriteLoad) -> Result<Written> {
     let values = Payloads::new(1, load.record_bytes).pool(VALUE_COUNT);
     // A separate task is woken by the thread that reads the sockets. The main task would have to be woken across
     // threads.
@@ -114,7 +113,7 @@ pub(super) async fn write(writer: impl Writer, load: WriteLoad) -> Result<Writte
 }
 
 /// Reads exactly `expected` records.
-pub(super) async fn read(mut reader: impl Reader, expected: u64) -> Result<Replayed> {
+pub(crate) async fn read(mut reader: impl Reader, expected: u64) -> Result<Replayed> {
     let reading = async move {
         let begun = Instant::now();
         let mut volume = Volume::default();

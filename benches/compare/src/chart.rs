@@ -9,14 +9,14 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use flotilla_benches::machine::{Load, Machine};
+use flotilla_benches::report::Better;
+use flotilla_benches::summary::Summary;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::rows::{Comparison, Row, System};
-use super::turns::{Reading, ratios};
-use crate::machine::{Load, Machine};
-use crate::report::Better;
-use crate::summary::Summary;
+use crate::rows::{Comparison, Row, System};
+use crate::turns::{Reading, ratios};
 
 const WIDTH: f64 = 880.0;
 const MARGIN: f64 = 32.0;
@@ -32,7 +32,7 @@ const PANEL_GAP: f64 = 22.0;
 /// Space after the longest bar for its value.
 const VALUE_WIDTH: f64 = 100.0;
 
-pub(super) struct Chart {
+pub(crate) struct Chart {
     panels: Vec<Panel>,
     /// Description of the machine and the method.
     caption: String,
@@ -69,7 +69,7 @@ struct SavedReport {
 }
 
 /// Draws a chart from the saved results of an earlier run.
-pub fn draw(results: &Path, svg: &Path) -> Result<()> {
+pub(crate) fn draw(results: &Path, svg: &Path) -> Result<()> {
     let text = fs::read(results).with_context(|| format!("cannot read {}", results.display()))?;
     let saved: SavedResults = serde_json::from_slice(&text)?;
     let mut reports = saved.reports.into_iter();
@@ -82,7 +82,7 @@ pub fn draw(results: &Path, svg: &Path) -> Result<()> {
 }
 
 impl Chart {
-    pub(super) fn new(readings: &[Reading], machine: &Machine, load: Load) -> Self {
+    pub(crate) fn new(readings: &[Reading], machine: &Machine, load: Load) -> Self {
         let panels = Row::ALL.into_iter().map(|row| Panel::new(row, readings));
         let pair_count = readings.iter().map(|reading| reading.pair + 1).max();
         Self {
@@ -97,7 +97,7 @@ impl Chart {
         }
     }
 
-    pub(super) fn to_svg(&self) -> String {
+    pub(crate) fn to_svg(&self) -> String {
         let mut drawing = Drawing::default();
         let lines = self.panels.chunks(2);
         let mut top = HEAD_HEIGHT;
@@ -351,7 +351,7 @@ text { fill: #e6ebf0; }
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compare::turns::Cores;
+    use crate::turns::Cores;
 
     fn reading(system: System, beside: System, value: f64) -> Reading {
         Reading {

@@ -13,8 +13,8 @@ use super::stream_protocol::{
     Connection, Key, StreamLocation, parse_metadata, put_arguments, put_string,
 };
 use super::{NODE_COUNT, RabbitMq};
-use crate::compare::generator::{Reader, Volume, Writer};
-use crate::compare::{Peer, Replayable};
+use crate::generator::{Reader, Volume, Writer};
+use crate::peer::{Peer, Replayable};
 
 /// Maximum size of a frame, the same as the batch size of Flotilla's client.
 const FRAME_BYTES: usize = 128 << 10;
@@ -27,7 +27,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Size of the header before the entries of a chunk.
 const CHUNK_HEADER_BYTES: usize = 48;
 
-pub(in crate::compare) struct Streams<'a>(pub(in crate::compare) &'a RabbitMq);
+pub(crate) struct Streams<'a>(pub(crate) &'a RabbitMq);
 
 impl Streams<'_> {
     async fn connect(&self) -> Result<Connection> {
@@ -119,7 +119,7 @@ impl Replayable for Streams<'_> {
 const PUBLISHER: u8 = 1;
 const SUBSCRIPTION: u8 = 1;
 
-pub(in crate::compare) struct StreamWriter {
+pub(crate) struct StreamWriter {
     connection: Connection,
     kept: Vec<Bytes>,
     kept_bytes: usize,
@@ -188,7 +188,7 @@ fn take_confirmed(mut frame: &[u8], numbers: &mut Vec<u64>) -> Result<()> {
     Ok(())
 }
 
-pub(in crate::compare) struct StreamReader {
+pub(crate) struct StreamReader {
     connection: Connection,
 }
 

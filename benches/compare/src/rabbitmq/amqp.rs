@@ -8,7 +8,7 @@
 use anyhow::{Context, Result, bail, ensure};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::compare::wire::Wire;
+use crate::wire::Wire;
 
 const METHOD_FRAME: u8 = 1;
 const HEADER_FRAME: u8 = 2;

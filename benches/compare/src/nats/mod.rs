@@ -6,7 +6,7 @@
 //! server has to forward messages.
 
 mod protocol;
-pub(super) mod requests;
+pub(crate) mod requests;
 
 use std::fs;
 use std::path::Path;
@@ -15,14 +15,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::{BufMut, Bytes};
+use flotilla_benches::server::Server;
 use flotilla_harness::cluster::next_port;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use self::protocol::{Connection, Message};
-use super::generator::{Reader, Volume, Writer};
-use super::servers::Server;
-use super::{Peer, Replayable};
+use crate::generator::{Reader, Volume, Writer};
+use crate::peer::{Peer, Replayable};
 
 const NODE_COUNT: usize = 3;
 /// Timeout for the servers to form a cluster and elect a leader.
@@ -30,7 +30,7 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-pub(super) struct JetStream {
+pub(crate) struct JetStream {
     nodes: Vec<Node>,
 }
 
@@ -41,7 +41,7 @@ struct Node {
 }
 
 impl JetStream {
-    pub(super) async fn start(directory: &Path) -> Result<Self> {
+    pub(crate) async fn start(directory: &Path) -> Result<Self> {
         let routes: Vec<_> = (0..NODE_COUNT).map(|_| next_port()).collect();
         let urls: Vec<_> = routes
             .iter()
@@ -167,7 +167,7 @@ impl Replayable for JetStream {
     }
 }
 
-pub(super) struct JetStreamWriter {
+pub(crate) struct JetStreamWriter {
     connection: Connection,
     head: String,
     next: u64,
@@ -229,7 +229,7 @@ fn put_number(output: &mut impl BufMut, number: u64) {
     output.put_slice(&digits[start..]);
 }
 
-pub(super) struct JetStreamReader {
+pub(crate) struct JetStreamReader {
     connection: Connection,
 }
 

@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
+use flotilla_benches::report::{Figure, Judged, Report};
+use flotilla_benches::scenarios::Context;
+use flotilla_benches::server::Server;
 use flotilla_harness::cluster::Cluster;
 use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
@@ -14,11 +17,8 @@ use flotilla_services::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use super::nats::{JetStream, requests};
-use super::servers::Server;
 use crate::arguments::{ResponderArgs, ServiceCallsArgs};
-use crate::report::{Figure, Judged, Report};
-use crate::scenarios::Context;
+use crate::nats::{JetStream, requests};
 
 const SERVICE: &str = "echo";
 const PAYLOAD: Bytes = Bytes::from_static(&[7; 128]);
@@ -143,7 +143,7 @@ impl Service for Echo {
 
 /// Responds to the requests of all systems until the process is killed.
 #[tokio::main]
-pub async fn respond(args: &ResponderArgs) -> Result<()> {
+pub(crate) async fn respond(args: &ResponderArgs) -> Result<()> {
     let responding = requests::respond((args.requests_port, args.replies_port)).await?;
     let broker = Broker::new(config(args.bootstrap.clone()))?;
     broker.register_service(Echo)?;

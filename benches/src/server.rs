@@ -1,4 +1,4 @@
-//! The server processes of the other systems. Each runs in its own directory and is stopped when its handle is
+//! Server processes that the test harness does not start. Each runs in its own directory and is stopped when its handle is
 //! dropped.
 
 use std::collections::HashMap;
@@ -17,14 +17,14 @@ use tokio::time::{Instant, sleep};
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(crate) struct Server {
+pub struct Server {
     child: Child,
     log: PathBuf,
 }
 
 impl Server {
     /// Runs `command` in `directory`, in a new process group, so that its child processes end with it.
-    pub(crate) fn start(mut command: Command, directory: &Path) -> Result<Self> {
+    pub fn start(mut command: Command, directory: &Path) -> Result<Self> {
         let log = directory.join("log");
         let output = File::create(&log)?;
         command
@@ -40,12 +40,12 @@ impl Server {
         Ok(Self { child, log })
     }
 
-    pub(crate) fn process_id(&self) -> u32 {
+    pub fn process_id(&self) -> u32 {
         self.child.id()
     }
 
     /// Waits until the server listens on `port`, which must be free before.
-    pub(crate) async fn wait_listening(&mut self, port: u16) -> Result<()> {
+    pub async fn wait_listening(&mut self, port: u16) -> Result<()> {
         let begun = Instant::now();
         loop {
             if TcpStream::connect(("127.0.0.1", port)).await.is_ok() {
@@ -83,7 +83,7 @@ impl Drop for Server {
 
 /// Returns these processes and all their descendants. This is necessary because a server can be a script that starts
 /// the actual process.
-pub(crate) fn families(roots: &[u32]) -> Vec<u32> {
+pub fn families(roots: &[u32]) -> Vec<u32> {
     let mut children: HashMap<u32, Vec<u32>> = HashMap::new();
     for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
         let id = entry

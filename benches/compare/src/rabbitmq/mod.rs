@@ -14,18 +14,17 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
+use flotilla_benches::server::Server;
 use flotilla_harness::cluster::next_port;
 
-pub(super) use quorum_queues::QuorumQueues;
-pub(super) use streams::Streams;
-
-use super::servers::Server;
+pub(crate) use quorum_queues::QuorumQueues;
+pub(crate) use streams::Streams;
 
 const NODE_COUNT: usize = 3;
 /// Not the script in the search path, because that one switches to its own user.
 const PROGRAM: &str = "/usr/lib/rabbitmq/bin/rabbitmq-server";
 
-pub(super) struct RabbitMq {
+pub(crate) struct RabbitMq {
     nodes: Vec<Node>,
     port_mapper: Server,
 }
@@ -38,7 +37,7 @@ struct Node {
 
 impl RabbitMq {
     /// Starts three nodes and waits until they have formed a cluster.
-    pub(super) async fn start(directory: &Path) -> Result<Self> {
+    pub(crate) async fn start(directory: &Path) -> Result<Self> {
         let port_mapper_port = next_port();
         let home = directory.join("home");
         fs::create_dir_all(&home)?;

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::JetStream;
 use super::protocol::Connection;
-use crate::compare::Peer;
+use crate::peer::Peer;
 
 const REQUESTS: &str = "requests";
 const REPLIES: &str = "replies";
@@ -17,7 +17,7 @@ const PLAIN: &str = "plain";
 const PLAIN_REPLIES: &str = "_INBOX.plain";
 
 /// Sends to one subject, and receives from another.
-pub(in crate::compare) struct Exchange {
+pub(crate) struct Exchange {
     subject: &'static str,
     /// `None` if both use the same connection.
     output: Option<Connection>,
@@ -25,13 +25,11 @@ pub(in crate::compare) struct Exchange {
 }
 
 /// The ports for the responder: that of the consumer of requests, and that of the leader of replies.
-pub(in crate::compare) type ResponderPorts = (u16, u16);
+pub(crate) type ResponderPorts = (u16, u16);
 
 impl JetStream {
     /// Creates the streams. Returns a stored exchange and one that is not stored.
-    pub(in crate::compare) async fn prepare_requests(
-        &self,
-    ) -> Result<([Exchange; 2], ResponderPorts)> {
+    pub(crate) async fn prepare_requests(&self) -> Result<([Exchange; 2], ResponderPorts)> {
         let (requests_port, replies_port) =
             (self.deliver(REQUESTS).await?, self.deliver(REPLIES).await?);
         let stored = Exchange::open(
@@ -83,7 +81,7 @@ impl Exchange {
         })
     }
 
-    pub(in crate::compare) async fn call(&mut self, payload: &[u8]) -> Result<()> {
+    pub(crate) async fn call(&mut self, payload: &[u8]) -> Result<()> {
         self.send(payload)?;
         self.receive().await.map(drop)
     }
@@ -116,7 +114,7 @@ impl Exchange {
 }
 
 /// Answers both kinds of requests with their payload, until the process ends.
-pub(in crate::compare) async fn respond(
+pub(crate) async fn respond(
     (requests_port, replies_port): ResponderPorts,
 ) -> Result<impl Future<Output = Result<()>>> {
     let stored = Exchange::open(

@@ -8,7 +8,7 @@
 use anyhow::{Context, Result, bail, ensure};
 use bytes::{Buf, BufMut, BytesMut};
 
-use crate::compare::wire::Wire;
+use crate::wire::Wire;
 
 const VERSION: u16 = 1;
 const ANSWER: u16 = 0x8000;

@@ -1,27 +1,4 @@
-//! Compares Flotilla with other systems, with the same load generator.
-//!
-//! ```text
-//!   rows ─► turns: ours, theirs, theirs, ours ... ─► readings ─► ratios of pairs, JSON, chart
-//!             │ each run has a new log, and starts when both clusters are idle
-//!             ├─ generator ─► Writer, Reader ─► Flotilla's public client
-//!             │                               └► wire ─► a minimal client of each peer's protocol
-//!             └─ Peer: three server processes on loopback, files on the disk
-//! ```
-//!
-//! The clients of the other systems are part of this crate and do only what is measured. The cost of a client is
-//! therefore lower for the other systems. Flotilla and one other cluster run at the same time, because starting a
-//! cluster takes many seconds. Each reading contains the CPU time that the inactive cluster has used.
-
-mod chart;
-mod flotilla;
-mod generator;
-mod nats;
-mod rabbitmq;
-mod rows;
-pub(crate) mod servers;
-pub mod service_calls;
-mod turns;
-mod wire;
+//! Runs the requested comparisons, and turns their readings into a report and a chart.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -29,50 +6,29 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use flotilla_benches::machine::Machine;
+use flotilla_benches::report::{Figure, Report};
+use flotilla_benches::scenarios::Context;
 use flotilla_harness::phase::phase;
 
-pub use chart::draw;
-pub use rows::{Row, System};
-
-use self::chart::Chart;
-use self::flotilla::Flotilla;
-use self::generator::{Reader, Writer};
-use self::nats::JetStream;
-use self::rabbitmq::{QuorumQueues, RabbitMq, Streams};
-use self::rows::{COMPARISONS, Comparison};
-use self::turns::{Reading, Sizes, Turns, ratios};
 use crate::arguments::CompareArgs;
-use crate::machine::Machine;
-use crate::report::{Figure, Report};
-use crate::scenarios::Context;
+use crate::chart::Chart;
+use crate::flotilla::Flotilla;
+use crate::nats::JetStream;
+use crate::peer::Peer;
+use crate::rabbitmq::{QuorumQueues, RabbitMq, Streams};
+use crate::rows::{COMPARISONS, Comparison, Row, System};
+use crate::turns::{Reading, Sizes, Turns, ratios};
 
 /// Maximum disk space of a run on all nodes.
 const ROOM_BYTES: u64 = 20 << 30;
 
-/// A system with a cluster of three nodes and three replicas.
-trait Peer: Sync {
-    type Writer: Writer;
-
-    /// Creates a log, and waits until it is writable.
-    async fn create(&self, log: &str) -> Result<()>;
-
-    async fn writer(&self, log: &str) -> Result<Self::Writer>;
-
-    async fn delete(&self, log: &str) -> Result<()>;
-
-    /// Process IDs of the servers started by this benchmark. They may have child processes.
-    fn processes(&self) -> Vec<u32>;
-}
-
-/// A system whose logs can be read repeatedly.
-trait Replayable: Peer {
-    type Reader: Reader;
-
-    async fn reader(&self, log: &str) -> Result<Self::Reader>;
-}
-
 /// Runs the requested comparisons. The report is added to `reports` even if some of them fail.
-pub async fn run(context: &Context, args: &CompareArgs, reports: &mut Vec<Report>) -> Result<()> {
+pub(crate) async fn run(
+    context: &Context,
+    args: &CompareArgs,
+    reports: &mut Vec<Report>,
+) -> Result<()> {
     let comparisons = args.comparisons();
     ensure!(!comparisons.is_empty(), "no row has such a peer");
     context.scratch.ensure_room(ROOM_BYTES)?;

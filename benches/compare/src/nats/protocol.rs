@@ -4,7 +4,7 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::{Buf, BytesMut};
 use serde_json::{Value, json};
 
-use crate::compare::wire::Wire;
+use crate::wire::Wire;
 
 /// A connection to one server, after the handshake.
 pub(super) struct Connection {

@@ -11,10 +11,10 @@ use super::amqp::{
     put_short_string, put_table,
 };
 use super::{NODE_COUNT, RabbitMq};
-use crate::compare::Peer;
-use crate::compare::generator::Writer;
+use crate::generator::Writer;
+use crate::peer::Peer;
 
-pub(in crate::compare) struct QuorumQueues<'a>(pub(in crate::compare) &'a RabbitMq);
+pub(crate) struct QuorumQueues<'a>(pub(crate) &'a RabbitMq);
 
 impl QuorumQueues<'_> {
     /// Connects to the leader of the queues. This is the node where they were declared.
@@ -74,7 +74,7 @@ impl Peer for QuorumQueues<'_> {
     }
 }
 
-pub(in crate::compare) struct QueueWriter {
+pub(crate) struct QueueWriter {
     connection: Connection,
     queue: String,
     open: OpenTags,
