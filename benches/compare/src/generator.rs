@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout};
 /// Number of different values. They are used in rotation.
 const VALUE_COUNT: usize = 4_096;
 /// Timeout for the next acknowledgement or record.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Writes to one log: a topic, a stream or a queue.
 pub(crate) trait Writer: Send + 'static {

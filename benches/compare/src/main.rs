@@ -4,18 +4,18 @@
 //!   rows ─► turns: ours, theirs, theirs, ours ... ─► readings ─► ratios of pairs, JSON, chart
 //!             │ each run has a new log, and starts when both clusters are idle
 //!             ├─ generator ─► Writer, Reader ─► Flotilla's public client
-//!             │                               └► wire ─► a minimal client of each peer's protocol
+//!             │                               └► async-nats, lapin, rabbitmq-stream-client
 //!             └─ Peer: three server processes on loopback, files on the disk
 //! ```
 //!
-//! The clients of the other systems are part of this crate and do only what is measured. The cost of a client is
-//! therefore lower for the other systems. Flotilla and one other cluster run at the same time, because starting a
-//! cluster takes many seconds. Each reading contains the CPU time that the inactive cluster has used.
+//! Each system is used through its usual Rust client. Flotilla and one other cluster run at the same time, because
+//! starting a cluster takes many seconds. Each reading contains the CPU time that the inactive cluster has used.
 
 mod arguments;
 mod chart;
 mod flotilla;
 mod generator;
+mod in_flight;
 mod nats;
 mod peer;
 mod rabbitmq;
@@ -23,7 +23,6 @@ mod rows;
 mod service_calls;
 mod session;
 mod turns;
-mod wire;
 
 use std::process::ExitCode;
 

@@ -18,7 +18,8 @@ use flotilla_services::{
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::arguments::{ResponderArgs, ServiceCallsArgs};
-use crate::nats::{JetStream, requests};
+use crate::nats::JetStream;
+use crate::nats::requests::{self, ResponderPorts};
 
 const SERVICE: &str = "echo";
 const PAYLOAD: Bytes = Bytes::from_static(&[7; 128]);
@@ -35,12 +36,12 @@ pub(crate) async fn run(context: &Context, args: &ServiceCallsArgs) -> Result<Re
     let cluster = Cluster::start(3).await;
     let directory = context.scratch.fresh("service-calls")?;
     let nats = JetStream::start(directory.path()).await?;
-    let ([mut stored, mut plain], (requests_port, replies_port)) = nats.prepare_requests().await?;
+    let ([mut stored, mut plain], ports) = nats.prepare_requests().await?;
     let mut command = Command::new(std::env::current_exe()?);
     command.args(["responder", "--bootstrap", &cluster.bootstrap().join(",")]);
     command.args([
-        format!("--requests-port={requests_port}"),
-        format!("--replies-port={replies_port}"),
+        format!("--requests-port={}", ports.requests),
+        format!("--replies-port={}", ports.replies),
     ]);
     let _responder = Server::start(command, directory.path())?;
 
@@ -62,12 +63,12 @@ pub(crate) async fn run(context: &Context, args: &ServiceCallsArgs) -> Result<Re
                     Ok(caller.call(request.clone()).await.map(drop)?)
                 })
                 .await?,
-                median_ms(count, pause, async || stored.call(&PAYLOAD).await).await?,
+                median_ms(count, pause, async || stored.call(PAYLOAD).await).await?,
                 median_ms(count, pause, async || {
                     Ok(caller.call_direct(request.clone()).await.map(drop)?)
                 })
                 .await?,
-                median_ms(count, pause, async || plain.call(&PAYLOAD).await).await?,
+                median_ms(count, pause, async || plain.call(PAYLOAD).await).await?,
             ];
             phase(format_args!("{name}: turn {turn}: {readings:.3?} ms"));
             for (all, reading) in medians.iter_mut().zip(readings).filter(|_| turn > 0) {
@@ -144,7 +145,11 @@ impl Service for Echo {
 /// Responds to the requests of all systems until the process is killed.
 #[tokio::main]
 pub(crate) async fn respond(args: &ResponderArgs) -> Result<()> {
-    let responding = requests::respond((args.requests_port, args.replies_port)).await?;
+    let ports = ResponderPorts {
+        requests: args.requests_port,
+        replies: args.replies_port,
+    };
+    let responding = requests::respond(ports).await?;
     let broker = Broker::new(config(args.bootstrap.clone()))?;
     broker.register_service(Echo)?;
     broker.start().await?;

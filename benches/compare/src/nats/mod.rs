@@ -1,11 +1,9 @@
-//! NATS JetStream: `nats-server` from Debian, with a stream in files and three replicas.
+//! NATS JetStream: `nats-server` from Debian, with a stream in files and three replicas, and the client `async-nats`.
 //!
-//! This version does not sync files before an acknowledgement. The client is minimal: it publishes messages without
-//! waiting, each with its own inbox for the acknowledgement, and sends all queued messages in one write. Writers
-//! are connected to the server that leads the stream, and readers to the server with their consumer, so that no
-//! server has to forward messages.
+//! This version does not sync files before an acknowledgement. Messages are published without waiting, and each has its
+//! own acknowledgement. Writers are connected to the server that leads the stream, and readers to the server with their
+//! consumer, so that no server has to forward messages.
 
-mod protocol;
 pub(crate) mod requests;
 
 use std::fs;
@@ -13,22 +11,30 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
-use bytes::{BufMut, Bytes};
+use anyhow::{Context as _, Result, ensure};
+use async_nats::jetstream::consumer::Consumer;
+use async_nats::jetstream::consumer::push::{Ordered, OrderedConfig};
+use async_nats::jetstream::context::ContextBuilder;
+use async_nats::jetstream::stream::{self, ClusterInfo, StorageType};
+use async_nats::jetstream::{self, Context};
+use async_nats::{Client, ConnectOptions, Subject};
+use bytes::Bytes;
 use flotilla_benches::server::Server;
 use flotilla_harness::cluster::next_port;
-use serde_json::{Value, json};
-use tokio::time::{Instant, sleep, timeout};
+use futures::{FutureExt, StreamExt};
+use tokio::time::{Instant, sleep};
 
-use self::protocol::{Connection, Message};
-use crate::generator::{Reader, Volume, Writer};
+use crate::generator::{Reader, SILENCE_TIMEOUT, Volume, Writer};
+use crate::in_flight::InFlight;
 use crate::peer::{Peer, Replayable};
 
 const NODE_COUNT: usize = 3;
 /// Timeout for the servers to form a cluster and elect a leader.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
-const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// Capacity of the queues of the client. It is above every window and the flow control of the server, so that only
+/// those limit the rate.
+const QUEUED_MAX: usize = 1 << 20;
 
 pub(crate) struct JetStream {
     nodes: Vec<Node>,
@@ -70,51 +76,56 @@ impl JetStream {
         Ok(Self { nodes })
     }
 
-    async fn call(&self, api: &str, arguments: Value) -> Result<Value> {
-        let mut connection = Connection::open(self.nodes[0].port).await?;
-        // Servers that are still electing a leader drop requests.
-        timeout(CALL_TIMEOUT, connection.call(api, &arguments)).await?
+    /// For calls of the JetStream API.
+    async fn api(&self) -> Result<Context> {
+        Ok(jetstream::new(connect(self.nodes[0].port).await?))
     }
 
-    /// Returns the port of the server that is the leader according to an API response.
-    fn leader_port(&self, answer: &Value) -> Result<u16> {
-        let name = answer["cluster"]["leader"].as_str();
-        let name = name.context("nobody leads yet")?;
+    /// Returns the port of the server that leads a stream or a consumer.
+    fn leader_port(&self, cluster: Option<&ClusterInfo>) -> Result<u16> {
+        let name = cluster.and_then(|cluster| cluster.leader.as_deref());
+        let name = name.context("there is no leader yet")?;
         let node = self.nodes.iter().find(|node| node.name == name);
-        Ok(node.context("a stranger leads")?.port)
+        Ok(node.context("the leader is an unknown server")?.port)
     }
 
     async fn leader_of(&self, log: &str) -> Result<u16> {
-        let answer = self.call(&format!("STREAM.INFO.{log}"), json!({})).await?;
-        let replicas = answer["cluster"]["replicas"].as_array();
-        let others = replicas.map_or(0, Vec::len);
-        ensure!(
-            others + 1 == NODE_COUNT,
-            "the stream has {} replicas",
-            others + 1
-        );
-        self.leader_port(&answer)
+        let stream = self.api().await?.get_stream(log).await?;
+        let cluster = stream.cached_info().cluster.as_ref();
+        let replicas = 1 + cluster.map_or(0, |cluster| cluster.replicas.len());
+        ensure!(replicas == NODE_COUNT, "the stream has {replicas} replicas");
+        self.leader_port(cluster)
     }
+
+    async fn try_create(&self, log: &str) -> Result<()> {
+        let config = stream::Config {
+            name: log.to_owned(),
+            subjects: vec![log.to_owned()],
+            storage: StorageType::File,
+            num_replicas: NODE_COUNT,
+            ..stream::Config::default()
+        };
+        self.api().await?.create_stream(config).await?;
+        self.leader_of(log).await.map(drop)
+    }
+}
+
+/// Connects to one server, and never to another one.
+async fn connect(port: u16) -> Result<Client> {
+    let options = ConnectOptions::new()
+        .ignore_discovered_servers()
+        .client_capacity(QUEUED_MAX)
+        .subscription_capacity(QUEUED_MAX);
+    Ok(options.connect(format!("127.0.0.1:{port}")).await?)
 }
 
 impl Peer for JetStream {
     type Writer = JetStreamWriter;
 
     async fn create(&self, log: &str) -> Result<()> {
-        let settings = json!({
-            "name": log, "subjects": [log], "retention": "limits", "storage": "file",
-            "num_replicas": NODE_COUNT, "discard": "old", "max_consumers": -1, "max_msgs": -1,
-            "max_bytes": -1, "max_age": 0,
-        });
-        let api = format!("STREAM.CREATE.{log}");
         let begun = Instant::now();
         loop {
-            let created = self.call(&api, settings.clone()).await;
-            let led = match created {
-                Ok(_) => self.leader_of(log).await.map(drop),
-                Err(error) => Err(error),
-            };
-            match led {
+            match self.try_create(log).await {
                 Ok(()) => return Ok(()),
                 Err(error) if begun.elapsed() > READY_TIMEOUT => return Err(error),
                 // There is no leader yet for the metadata or for the stream.
@@ -124,18 +135,17 @@ impl Peer for JetStream {
     }
 
     async fn writer(&self, log: &str) -> Result<JetStreamWriter> {
-        let mut connection = Connection::open(self.leader_of(log).await?).await?;
-        connection.subscribe("_INBOX.w.*");
+        let client = connect(self.leader_of(log).await?).await?;
+        let builder = ContextBuilder::new().timeout(SILENCE_TIMEOUT);
         Ok(JetStreamWriter {
-            connection,
-            head: format!("PUB {log} _INBOX.w."),
-            next: 0,
+            context: builder.max_ack_inflight(QUEUED_MAX).build(client),
+            subject: Subject::from(log),
+            in_flight: InFlight::default(),
         })
     }
 
     async fn delete(&self, log: &str) -> Result<()> {
-        self.call(&format!("STREAM.DELETE.{log}"), json!({}))
-            .await?;
+        self.api().await?.delete_stream(log).await?;
         Ok(())
     }
 
@@ -148,167 +158,70 @@ impl Peer for JetStream {
 impl Replayable for JetStream {
     type Reader = JetStreamReader;
 
-    /// Creates what NATS clients call an ordered consumer: push delivery with flow control and without
-    /// acknowledgements.
+    /// Creates an ordered consumer: push delivery with flow control and without acknowledgements.
     async fn reader(&self, log: &str) -> Result<JetStreamReader> {
-        const DELIVERY: &str = "_INBOX.r";
-        let settings = json!({"stream_name": log, "config": {
-            "deliver_subject": DELIVERY, "ack_policy": "none", "deliver_policy": "all",
-            "replay_policy": "instant", "flow_control": true, "idle_heartbeat": 5_000_000_000_u64,
-            "num_replicas": 1, "mem_storage": true,
-        }});
-        let created = self
-            .call(&format!("CONSUMER.CREATE.{log}"), settings)
-            .await?;
-        // The delivery starts when there is a subscriber.
-        let mut connection = Connection::open(self.leader_port(&created)?).await?;
-        connection.subscribe(DELIVERY);
-        Ok(JetStreamReader { connection })
+        let api = self.api().await?;
+        let config = OrderedConfig {
+            deliver_subject: api.client().new_inbox(),
+            ..OrderedConfig::default()
+        };
+        let created = api.create_consumer_on_stream(config, log).await?;
+        let info = created.cached_info();
+        let leader = jetstream::new(connect(self.leader_port(info.cluster.as_ref())?).await?);
+        Ok(JetStreamReader {
+            unsubscribed: Some(leader.get_consumer_from_stream(&info.name, log).await?),
+            messages: None,
+        })
     }
 }
 
 pub(crate) struct JetStreamWriter {
-    connection: Connection,
-    head: String,
-    next: u64,
+    context: Context,
+    subject: Subject,
+    in_flight: InFlight,
 }
 
 impl Writer for JetStreamWriter {
     async fn send(&mut self, value: &Bytes) -> Result<()> {
-        let output = self.connection.output();
-        output.put_slice(self.head.as_bytes());
-        put_number(output, self.next);
-        output.put_u8(b' ');
-        put_number(output, value.len() as u64);
-        output.put_slice(b"\r\n");
-        output.put_slice(value);
-        output.put_slice(b"\r\n");
-        self.next += 1;
-        self.connection.relieve().await
+        let published = self.context.publish(self.subject.clone(), value.clone());
+        let acknowledged = published.await?;
+        self.in_flight
+            .push(async { Ok(acknowledged.await.map(drop)?) });
+        Ok(())
     }
 
+    /// Does nothing, because the client sends queued messages by itself.
     async fn flush(&mut self) -> Result<()> {
-        self.connection.push()
+        Ok(())
     }
 
     async fn acknowledged(&mut self, numbers: &mut Vec<u64>) -> Result<()> {
-        while numbers.is_empty() {
-            self.connection
-                .receive(|message| {
-                    numbers.push(acknowledged_number(&message)?);
-                    Ok(())
-                })
-                .await?;
-        }
-        Ok(())
+        self.in_flight.acknowledged(numbers).await
     }
-}
-
-fn acknowledged_number(message: &Message<'_>) -> Result<u64> {
-    let says_error = message.payload.windows(7).any(|part| part == b"\"error\"");
-    if says_error || !message.headers.is_empty() {
-        bail!("refused: {}", String::from_utf8_lossy(message.payload));
-    }
-    let last = message.subject.rsplit(|byte| *byte == b'.').next();
-    let number = std::str::from_utf8(last.unwrap_or_default())?;
-    Ok(number.parse()?)
-}
-
-fn put_number(output: &mut impl BufMut, number: u64) {
-    let mut digits = [0; 20];
-    let mut start = digits.len();
-    let mut rest = number;
-    loop {
-        start -= 1;
-        digits[start] = b'0' + (rest % 10) as u8;
-        rest /= 10;
-        if rest == 0 {
-            break;
-        }
-    }
-    output.put_slice(&digits[start..]);
 }
 
 pub(crate) struct JetStreamReader {
-    connection: Connection,
+    /// The first read subscribes. The delivery starts only then, so that all of it is measured.
+    unsubscribed: Option<Consumer<OrderedConfig>>,
+    messages: Option<Ordered>,
 }
 
 impl Reader for JetStreamReader {
     async fn read(&mut self) -> Result<Volume> {
+        if let Some(consumer) = self.unsubscribed.take() {
+            self.messages = Some(consumer.messages().await?);
+        }
+        let messages = self
+            .messages
+            .as_mut()
+            .context("the subscription has failed")?;
         let mut volume = Volume::default();
-        let mut asked = Vec::new();
-        while volume.records == 0 {
-            self.connection
-                .receive(|message| {
-                    match message.headers {
-                        b"" => {
-                            volume.records += 1;
-                            volume.bytes += message.payload.len() as u64;
-                        }
-                        headers => asked.extend(flow_control_subject(headers, message.reply)?),
-                    }
-                    Ok(())
-                })
-                .await?;
-            for subject in asked.drain(..) {
-                let answer = format!("PUB {subject} 0\r\n\r\n");
-                self.connection.output().put_slice(answer.as_bytes());
-            }
-            self.connection.push()?;
+        let mut next = Some(messages.next().await.context("the consumer has ended")?);
+        while let Some(message) = next {
+            volume.records += 1;
+            volume.bytes += message?.payload.len() as u64;
+            next = messages.next().now_or_never().flatten();
         }
         Ok(volume)
-    }
-}
-
-/// Returns the subject for the flow control response that the server requests, if any.
-fn flow_control_subject(headers: &[u8], reply: Option<&[u8]>) -> Result<Option<String>> {
-    let headers = std::str::from_utf8(headers)?;
-    let stalled = headers
-        .lines()
-        .find_map(|line| line.strip_prefix("Nats-Consumer-Stalled:"));
-    Ok(match (stalled, reply) {
-        (Some(subject), _) => Some(subject.trim().to_owned()),
-        (None, Some(reply)) => Some(std::str::from_utf8(reply)?.to_owned()),
-        (None, None) => None,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_are_written_in_decimal() {
-        let mut output = Vec::new();
-        for number in [0, 7, 10, 1_024, u64::MAX] {
-            put_number(&mut output, number);
-            output.push(b' ');
-        }
-        assert_eq!(output, b"0 7 10 1024 18446744073709551615 ");
-    }
-
-    #[test]
-    fn refusals_are_no_acknowledgements() {
-        let message = |payload| Message {
-            subject: b"_INBOX.w.17",
-            reply: None,
-            headers: b"",
-            payload,
-        };
-        let good = acknowledged_number(&message(b"{\"stream\":\"a\",\"seq\":3}"));
-        assert_eq!(good.unwrap(), 17);
-        assert!(acknowledged_number(&message(b"{\"error\":{\"code\":503}}")).is_err());
-    }
-
-    #[test]
-    fn a_stalled_consumer_is_told_where_it_asks() {
-        let heartbeat = b"NATS/1.0 100 Idle Heartbeat\r\nNats-Consumer-Stalled: $JS.FC.a.b\r\n\r\n";
-        let told = flow_control_subject(heartbeat, None).unwrap();
-        assert_eq!(told.as_deref(), Some("$JS.FC.a.b"));
-        let request = b"NATS/1.0 100 FlowControl Request\r\n\r\n";
-        let told = flow_control_subject(request, Some(b"$JS.FC.x")).unwrap();
-        assert_eq!(told.as_deref(), Some("$JS.FC.x"));
-        let heartbeat = b"NATS/1.0 100 Idle Heartbeat\r\n\r\n";
-        assert_eq!(flow_control_subject(heartbeat, None).unwrap(), None);
     }
 }

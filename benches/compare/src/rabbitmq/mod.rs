@@ -3,9 +3,7 @@
 //! The cluster has its own names, cookie, ports, files and port mapper. An existing RabbitMQ on the machine is not
 //! affected.
 
-mod amqp;
 mod quorum_queues;
-mod stream_protocol;
 mod streams;
 
 use std::fs::{self, Permissions};
