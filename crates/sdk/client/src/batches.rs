@@ -10,7 +10,7 @@ use tonic::Response;
 
 use crate::ClientError;
 use crate::channels::read_status;
-use crate::client::Core;
+use crate::core::Core;
 use crate::fetch;
 
 /// Time limit for the node to open the partition.

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use tonic::codegen::Service;
 use tonic::{Response, Status};
 
-use crate::client::{Core, Repeat};
+use crate::core::{Core, Repeat};
 use crate::{ClientError, ConsumerRecord, NodeChannel, deadline};
 
 /// Maximum time that a single node is asked to wait, so that another one can be tried if it fails.

@@ -17,7 +17,7 @@ pub use flotilla_protocol::v1::GroupSummary;
 use flotilla_protocol::v1::ListGroupsRequest;
 
 use crate::ClientError;
-use crate::client::{Core, within};
+use crate::core::{Core, within};
 use crate::groups::offsets::groups_client;
 
 /// Time limit of a call. Kafka's clients retry by themselves, possibly on another node.

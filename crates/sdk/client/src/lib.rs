@@ -52,6 +52,7 @@
 //! handle that started them is dropped.
 
 pub mod admin;
+mod administration;
 mod awake;
 mod backoff;
 mod batches;
@@ -60,12 +61,16 @@ mod client;
 mod cluster_view;
 mod config;
 mod consumer;
+mod consumer_record;
+mod core;
+mod dead_letter;
 mod deadline;
-mod doubts;
+mod diagnostics;
 mod error;
 mod fetch;
 mod groups;
 mod identity;
+mod indefinite_attempts;
 mod jobs;
 #[doc(hidden)]
 pub mod kafka_groups;
@@ -79,7 +84,6 @@ mod services;
 mod unreachable;
 
 // Also exported here for compatibility with programs that were written for earlier releases.
-pub use admin::Admin;
 #[doc(hidden)]
 pub use admin::{
     AccessAnswer, AccessQuestion, AppliedManifest, ApplyOptions, ChangedRules, CheckedSchema,
@@ -90,10 +94,12 @@ pub use admin::{
     SchemaVersion, TokenExplanation, TokenFinding, TopicChange, TopicChangeKind, TopicDescription,
     TopicPartition, TopicSpec, TopicSummary,
 };
+pub use administration::Admin;
 pub use channels::{ChannelFactory, endpoint};
 pub use client::Client;
 pub use config::{ClientConfig, Credentials, Routing};
-pub use consumer::{Consumer, ConsumerConfig, ConsumerRecord, OutOfRange, Until};
+pub use consumer::{Consumer, ConsumerConfig, OutOfRange, Until};
+pub use consumer_record::ConsumerRecord;
 pub use error::ClientError;
 pub use fetch::{FetchOptions, FetchedRecords};
 pub use groups::{

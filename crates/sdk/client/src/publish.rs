@@ -18,8 +18,8 @@ use flotilla_types::{MessageId, Offset, PartitionIndex, TopicName};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
-use crate::client::{Core, Repeat, within};
-use crate::doubts::Doubts;
+use crate::core::{Core, Repeat, within};
+use crate::indefinite_attempts::Doubts;
 use crate::{ClientError, MESSAGE_ID_HEADER, ProducerRecord};
 
 /// Maximum overhead of a batch, and of a record and a header in addition to the size that [`ProducerRecord`]
@@ -207,7 +207,7 @@ async fn send_in_order(
     let mut waiting: VecDeque<_> = parts.into();
     while let Some(mut part) = waiting.pop_front() {
         let records = part.iter().map(|(_, publication)| publication.clone());
-        let answer = send(core, (&topic, partition), records.collect()).await;
+        let answer = send(core, &topic, partition, records.collect()).await;
         let may_be_one =
             |error: &ClientError| error.is_definite() && error.code().concerns_a_record();
         if part.len() > 1 && answer.as_ref().is_err_and(may_be_one) {
@@ -230,7 +230,8 @@ async fn send_in_order(
 
 async fn send(
     core: &Core,
-    (topic, partition): (&TopicName, PartitionIndex),
+    topic: &TopicName,
+    partition: PartitionIndex,
     publications: Vec<Publication>,
 ) -> Result<v1::ProduceResponse, ClientError> {
     let all_identified = publications.iter().all(|one| one.message_id.is_some());

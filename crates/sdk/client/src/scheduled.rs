@@ -7,8 +7,8 @@ use flotilla_protocol::v1::schedule_message_request::Due;
 use flotilla_protocol::v1::scheduled_messages_client::ScheduledMessagesClient;
 use flotilla_types::{Timestamp, TopicName};
 
-use crate::client::{Core, Repeat, within};
-use crate::doubts::Doubts;
+use crate::core::{Core, Repeat, within};
+use crate::indefinite_attempts::Doubts;
 use crate::{Admin, ApiError, ClientError, NodeChannel, Publication};
 
 /// A message that is published later.

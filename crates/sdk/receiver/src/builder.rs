@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use crate::bearer::BearerTokens;
 use crate::handled::{HandledMessages, LastMessages, Store};
+use crate::keyed_lock::Turns;
 #[cfg(feature = "oidc")]
 use crate::oidc::TokenIssuer;
 use crate::receiver::{Checks, Receiver};
 use crate::signature::SigningSecrets;
-use crate::turns::Turns;
 
 const TOLERANCE: Duration = Duration::from_secs(5 * 60);
 /// The largest record of Flotilla.
@@ -56,8 +56,15 @@ pub enum ReceiverError {
     Issuer(#[from] flotilla_identity::IssuersError),
 }
 
+impl Receiver {
+    /// The settings of a new receiver.
+    pub fn builder() -> ReceiverBuilder {
+        ReceiverBuilder::new()
+    }
+}
+
 impl ReceiverBuilder {
-    pub(crate) fn new() -> Self {
+    fn new() -> Self {
         Self {
             signing_secrets: None,
             tolerance: TOLERANCE,

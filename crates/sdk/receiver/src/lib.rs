@@ -35,14 +35,15 @@
 
 mod bearer;
 mod builder;
+mod clock;
 mod handled;
+mod keyed_lock;
 mod message;
 #[cfg(feature = "oidc")]
 mod oidc;
 mod receiver;
 mod refusal;
 mod signature;
-mod turns;
 
 pub use builder::{ReceiverBuilder, ReceiverError};
 pub use handled::HandledMessages;

@@ -10,7 +10,7 @@ use flotilla_kbroker_config::AllowedClients;
 use flotilla_types::Timestamp;
 use tokio_util::sync::CancellationToken;
 
-use crate::receiver::now;
+use crate::clock::now;
 use crate::{Refusal, bearer};
 
 /// The scope that a sender needs.

@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::Request;
@@ -19,13 +19,14 @@ use http_body_util::LengthLimitError;
 use tower::{Layer, Service};
 
 use crate::bearer::BearerTokens;
+use crate::clock::now;
 use crate::handled::Store;
+use crate::keyed_lock::Turns;
 #[cfg(feature = "oidc")]
 use crate::oidc::AccessTokens;
 use crate::refusal::{DISPOSITION, Reason};
 use crate::signature::SigningSecrets;
-use crate::turns::Turns;
-use crate::{Message, ReceiverBuilder, Refusal};
+use crate::{Message, Refusal};
 
 /// When to try again if the memory of handled messages does not answer.
 const MEMORY_PAUSE: Duration = Duration::from_secs(5);
@@ -61,11 +62,6 @@ pub(crate) struct Checks {
 }
 
 impl Receiver {
-    /// The settings of a new receiver.
-    pub fn builder() -> ReceiverBuilder {
-        ReceiverBuilder::new()
-    }
-
     pub(crate) fn new(checks: Checks, repeats: Option<(Arc<dyn Store>, Turns)>) -> Self {
         let shared = Shared { checks, repeats };
         Self {
@@ -221,14 +217,6 @@ fn log(response: &Response, message: Option<&Message>) {
         attempt = message.map(|message| message.attempt),
         "message refused"
     );
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a service has no other clock to compare with that of the sender"
-)]
-pub(crate) fn now() -> SystemTime {
-    SystemTime::now()
 }
 
 impl fmt::Debug for Shared {

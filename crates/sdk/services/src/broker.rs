@@ -4,26 +4,21 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_client::{Client, ClientError, ServiceDescription, ServiceHealth, ServiceQuery};
-use futures::future::join_all;
+use flotilla_client::{Client, ClientError};
 use parking_lot::Mutex;
 
-use crate::health::Health;
 use crate::instance::Instance;
 use crate::lifecycle::Running;
 use crate::ports::Addresses;
 use crate::receiving::LocalQueues;
 use crate::router::Router;
+use crate::services::Services;
 use crate::{
     CallError, CallOptions, Config, Context, LifecycleError, Message, RegisterError, Service,
     ServiceChannel, ServiceType,
 };
-
-/// Time limit for the list of the services in other processes.
-const LIST_LIMIT: Duration = Duration::from_secs(2);
 
 /// Registers, starts, monitors and stops the services of a process, and routes their messages.
 ///
@@ -36,15 +31,6 @@ pub struct Broker {
     addresses: Mutex<Addresses>,
 }
 
-/// The services that a process knows.
-pub(crate) struct Services {
-    pub(crate) router: Arc<Router>,
-    /// In the order of their registration.
-    local: Mutex<Vec<Arc<Instance>>>,
-    /// The last list of the cluster.
-    remote: Mutex<Vec<ServiceDescription>>,
-}
-
 impl Broker {
     /// Opens no connection and no port yet. Call it inside a tokio runtime if the configuration has a cluster.
     pub fn new(config: Config) -> Result<Self, ClientError> {
@@ -55,11 +41,7 @@ impl Broker {
             .transpose()?;
         let router = Arc::new(Router::new(config, cluster));
         Ok(Self {
-            services: Arc::new(Services {
-                router,
-                local: Mutex::default(),
-                remote: Mutex::default(),
-            }),
+            services: Arc::new(Services::new(router)),
             queues: Mutex::new(Some(LocalQueues::default())),
             running: tokio::sync::Mutex::default(),
             addresses: Mutex::default(),
@@ -98,7 +80,7 @@ impl Broker {
                 .insert(kind.clone(), queues.add(kind.clone()));
         }
         let instance = Instance::new(service, Context::new(kind, Arc::clone(router)));
-        self.services.local.lock().push(Arc::new(instance));
+        self.services.add(instance);
         Ok(())
     }
 
@@ -213,67 +195,5 @@ impl std::fmt::Debug for Broker {
         f.debug_struct("Broker")
             .field("instance", &self.services.router.instance)
             .finish_non_exhaustive()
-    }
-}
-
-impl Services {
-    pub(crate) fn local(&self) -> Vec<Arc<Instance>> {
-        self.local.lock().clone()
-    }
-
-    pub(crate) fn find(&self, service_type: &str) -> Option<Arc<Instance>> {
-        self.local
-            .lock()
-            .iter()
-            .find(|instance| instance.context.service_type().as_str() == service_type)
-            .cloned()
-    }
-
-    pub(crate) async fn local_health(&self) -> BTreeMap<ServiceType, Health> {
-        let checks = self.local().into_iter().map(|instance| async move {
-            (
-                instance.context.service_type().clone(),
-                instance.health().await,
-            )
-        });
-        join_all(checks).await.into_iter().collect()
-    }
-
-    pub(crate) async fn health_check(&self) -> BTreeMap<ServiceType, Health> {
-        let (local, (remote, reachable)) = tokio::join!(self.local_health(), self.remote());
-        let remote = remote.into_iter().map(|service| {
-            let error = service
-                .error()
-                .filter(|_| service.health() == ServiceHealth::Down);
-            (
-                service.service,
-                reachable.clone().err().or(error).map_or(Ok(()), Err),
-            )
-        });
-        remote.chain(local).collect()
-    }
-
-    /// The services of the cluster. If it cannot be reached, they are those of the last list.
-    pub(crate) async fn remote(&self) -> (Vec<ServiceDescription>, Health) {
-        let Some(cluster) = &self.router.cluster else {
-            return (Vec::new(), Ok(()));
-        };
-        let why = match tokio::time::timeout(
-            LIST_LIMIT,
-            cluster.services().list(&ServiceQuery::default()),
-        )
-        .await
-        {
-            Ok(Ok(list)) => {
-                self.remote.lock().clone_from(&list.services);
-                return (list.services, Ok(()));
-            }
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => "the cluster does not answer".to_owned(),
-        };
-        (
-            self.remote.lock().clone(),
-            Err(format!("its health is unknown: {why}")),
-        )
     }
 }

@@ -9,9 +9,9 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
-use crate::broker::Services;
 use crate::instance::Phase;
 use crate::scope::time_left;
+use crate::services::Services;
 use crate::{Message, Recipient};
 
 /// Further calls go to another instance.

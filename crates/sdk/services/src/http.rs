@@ -12,8 +12,8 @@ use flotilla_client::ServiceHealth;
 use serde::Serialize;
 
 use crate::ServiceType;
-use crate::broker::Services;
 use crate::health::Health;
+use crate::services::Services;
 
 #[derive(Serialize)]
 struct ServicesBody {

@@ -33,7 +33,7 @@
 //! ```text
 //!   Broker ── lifecycle ── instances ── handlers ◄── receiving ◄── inbox: a topic, or a queue without a cluster
 //!     │                        │            ▲
-//!     │                     Context         └── direct::server ◄── direct::channel of another process
+//!     │                     Context         └── direct_server ◄── direct::channel of another process
 //!     └────────── router ◄─────┘
 //! ```
 //!
@@ -44,6 +44,7 @@ mod broker;
 mod config;
 mod context;
 mod direct;
+mod direct_server;
 mod error;
 mod factory;
 mod handlers;
@@ -52,6 +53,7 @@ mod http;
 mod instance;
 mod json;
 mod lifecycle;
+mod local_message;
 mod meters;
 mod order;
 mod ports;
@@ -59,6 +61,7 @@ mod receiving;
 mod router;
 mod scope;
 mod service;
+mod services;
 
 pub use broker::Broker;
 pub use config::{Config, ConfigError, PostgresConfig, ServerConfig};

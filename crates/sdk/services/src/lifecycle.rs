@@ -20,13 +20,13 @@ use tonic_health::server::HealthReporter;
 use tracing::{Instrument, info, warn};
 
 use crate::LifecycleError;
-use crate::broker::Services;
 use crate::error::guarded;
 use crate::health::HEALTH_INTERVAL;
 use crate::instance::{Instance, Phase};
 use crate::order::start_order;
 use crate::ports::{Addresses, Ports};
 use crate::receiving::{LocalQueues, Receiver};
+use crate::services::Services;
 
 /// The cluster notices the end of a lease within this time.
 const EXPIRY_TIME: Duration = Duration::from_secs(2);

@@ -19,9 +19,9 @@ use tonic::transport::server::TcpIncoming;
 use tonic_health::server::{HealthReporter, health_reporter};
 use tracing::{Instrument, info_span, warn};
 
-use crate::broker::Services;
-use crate::direct::DirectServer;
+use crate::direct_server::DirectServer;
 use crate::scope::Scope;
+use crate::services::Services;
 use crate::{LifecycleError, TraceParent};
 
 const HTTP_STOP_LIMIT: Duration = Duration::from_secs(1);

@@ -12,8 +12,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 use crate::direct::OnlyInstance;
+use crate::local_message::LocalMessage;
 use crate::meters::Meters;
-use crate::receiving::LocalMessage;
 use crate::scope::{outgoing_trace, time_left};
 use crate::{
     CallError, CallOptions, Config, InstanceId, Message, Recipient, ServiceChannel, ServiceError,

@@ -7,7 +7,7 @@ use flotilla_protocol::v1::access_client::AccessClient;
 use flotilla_types::Timestamp;
 
 use super::Admin;
-use crate::client::{Repeat, within};
+use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel};
 
 /// The number of access rules that a change has added and removed.

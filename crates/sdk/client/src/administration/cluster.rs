@@ -13,7 +13,7 @@ use flotilla_types::{
 
 use super::Admin;
 use super::placement::{PlacementMove, read_duty, read_move};
-use crate::client::{Repeat, within};
+use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel};
 
 /// The current state of nodes, leaders and partitions.
@@ -194,7 +194,7 @@ impl Admin {
         read_cluster(self.ask_for_cluster().await?)
     }
 
-    pub(super) async fn ask_for_cluster(&self) -> Result<v1::DescribeClusterResponse, ClientError> {
+    pub(crate) async fn ask_for_cluster(&self) -> Result<v1::DescribeClusterResponse, ClientError> {
         let send = |channel, limit| {
             let request = within(limit, v1::DescribeClusterRequest {});
             async move { cluster_client(channel).describe_cluster(request).await }

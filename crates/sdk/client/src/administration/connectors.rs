@@ -11,7 +11,7 @@ use flotilla_types::{ErrorCode, Timestamp, WorkName};
 
 use super::Admin;
 use super::connector_state::ConnectorState;
-use crate::client::{Repeat, within};
+use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel};
 
 /// Time for the node that captures to ask its database.

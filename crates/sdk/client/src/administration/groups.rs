@@ -9,7 +9,7 @@ use flotilla_types::{Generation, GroupId, MemberId, NodeId, Offset, TopicName};
 use super::Admin;
 use crate::ClientError;
 use crate::PartitionName;
-use crate::client::{Repeat, within};
+use crate::core::{Repeat, within};
 use crate::groups::offsets::{self, CommittedOffset, groups_client};
 use crate::groups::{Assignment, HeldPartition, Subscription};
 

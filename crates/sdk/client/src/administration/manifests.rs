@@ -11,7 +11,7 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, TopicName, WorkName};
 
 use super::Admin;
-use crate::client::{Repeat, within};
+use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel};
 
 /// Additional time for databases to drop replication slots.

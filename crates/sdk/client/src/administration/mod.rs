@@ -1,34 +1,21 @@
-//! Administration: topics, schemas, manifests, nodes and replica placement, consumer groups, offsets and access
-//! control.
-//!
-//! Any node answers these calls. Read-only calls are retried on other nodes until the deadline. Calls that make
-//! changes are retried only after errors that are definite (the request was not applied).
+//! The calls of [`Admin`], one file for each kind of resource. The public module `admin` exports them.
 
 mod access;
-mod capture_trace;
 mod cluster;
 mod compaction;
 mod connector_state;
 mod connectors;
-mod dead_letter;
-mod delivery_trace;
 mod group_lag;
 mod groups;
-mod history;
 mod manifests;
-mod message_search;
 mod nodes;
 mod offsets;
 mod placement;
 mod schemas;
-mod service_trace;
-mod subscription_answers;
+mod subscription_results;
 mod subscription_state;
 mod subscriptions;
-mod survey;
-mod timeline;
 mod topics;
-mod trace;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,8 +23,6 @@ use std::time::Duration;
 pub use access::{
     AccessAnswer, AccessQuestion, ChangedRules, KeySummary, TokenExplanation, TokenFinding,
 };
-pub use capture_trace::CaptureTrace;
-#[doc(hidden)]
 pub use cluster::KafkaNode;
 pub use cluster::{
     ClusterDescription, NodeDescription, NodeHoldings, PartitionDescription, PartitionLeader,
@@ -49,46 +34,29 @@ pub use connectors::{
     ConnectorChange, ConnectorDescription, ConnectorFinding, ConnectorRequest, ConnectorsView,
     FindingLevel,
 };
-pub(crate) use dead_letter::text_header;
-#[doc(hidden)]
-pub use dead_letter::{
-    DEAD_LETTER_ATTEMPTS_HEADER, DEAD_LETTER_OFFSET_HEADER, DEAD_LETTER_PARTITION_HEADER,
-    DEAD_LETTER_PUBLISH_TIME_HEADER, DEAD_LETTER_REASON_HEADER, DEAD_LETTER_TOPIC_HEADER,
-};
-pub use delivery_trace::{
-    AttemptOutcome, DeliveryState, DeliveryStep, DeliveryStepKind, DeliveryTrace, MessagePosition,
-};
-#[doc(hidden)]
-pub use flotilla_protocol::topics::integration_of;
 pub use group_lag::PartitionLag;
 pub use groups::{GroupDescription, GroupMember, GroupSummary};
-pub use history::{History, HistoryQuery, HistorySeries, HistoryValues, Trend};
 pub use manifests::{
     AppliedManifest, ApplyOptions, ConnectorSpec, ExportedManifest, FieldChange, Manifest,
     SubscriptionSpec, TopicChange, TopicChangeKind, TopicSpec, WorkChange,
 };
-pub use message_search::{MessageSearch, Searched};
 pub use nodes::NodeReport;
 pub use offsets::{PartitionOffset, SizeDeletion};
 pub use placement::{
     DutyChange, MoveSubject, PlacementChange, PlacementGoal, PlacementMove, PlacementOptions,
 };
 pub use schemas::{CheckedSchema, RegisteredSchema, SchemaVersion};
-pub use service_trace::{ServiceDeadLetter, ServiceMessageState, ServiceTrace};
-pub use subscription_answers::{SubscriptionAnswer, SubscriptionResult, TestResult};
+pub use subscription_results::{SubscriptionAnswer, SubscriptionResult, TestResult};
 pub use subscription_state::{DeliveryAttempt, SubscriptionPhase, SubscriptionState};
+pub(crate) use subscriptions::subscriptions_client;
 pub use subscriptions::{
     NewSubscription, RedriveOptions, SubscriptionDescription, SubscriptionRequest,
     SubscriptionStart, SubscriptionsView,
 };
-pub use survey::{ClusterSurvey, DeadLetters, GroupLag, Surveyor, TopicSurvey};
-pub use timeline::{TimelineEvent, TimelineEventKind};
-#[doc(hidden)]
 pub use topics::TopicSettings;
 pub use topics::{NewTopic, TopicDescription, TopicPartition, TopicSummary};
-pub use trace::{FoundTraces, MessageTrace, ScheduledOrigin, StoredMessage, SubscriptionTrace};
 
-use crate::client::Core;
+use crate::core::Core;
 
 /// Administers topics, consumer groups and the cluster. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -101,7 +69,7 @@ impl Admin {
         Self { core }
     }
 
-    pub(crate) fn core(&self) -> &Core {
+    pub(crate) fn core(&self) -> &Arc<Core> {
         &self.core
     }
 }

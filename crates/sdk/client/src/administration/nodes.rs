@@ -9,7 +9,7 @@ use flotilla_types::{NodeId, Timestamp};
 use super::Admin;
 use super::cluster::cluster_client;
 use crate::ClientError;
-use crate::client::{Repeat, within};
+use crate::core::{Repeat, within};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeReport {

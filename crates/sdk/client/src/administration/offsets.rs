@@ -9,7 +9,7 @@ use flotilla_types::{Offset, PartitionIndex, TopicName};
 
 use super::Admin;
 use crate::ClientError;
-use crate::client::within;
+use crate::core::within;
 
 /// How long a node may take. It waits 5 seconds for partitions without a leader.
 const ANSWER_LIMIT: Duration = Duration::from_secs(6);

@@ -8,7 +8,7 @@ use flotilla_types::{NodeDuty, NodeId, PartitionIndex, RaftGroupId, TopicName};
 use super::Admin;
 use super::cluster::{cluster_client, read_nodes};
 use crate::ClientError;
-use crate::client::{Repeat, within};
+use crate::core::{Repeat, within};
 
 /// The goal of a placement change. A goal that is already reached or in progress changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

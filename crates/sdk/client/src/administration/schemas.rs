@@ -6,7 +6,7 @@ use flotilla_protocol::v1::schema_admin_client::SchemaAdminClient;
 use flotilla_types::{Timestamp, TopicName};
 
 use super::Admin;
-use crate::client::{Repeat, within};
+use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel};
 
 /// The result of registering a schema.

@@ -137,7 +137,11 @@ impl SubscriptionState {
             held_dead_letters: self.held_dead_letters,
             answers: self.answers.iter().map(SubscriptionAnswer::write).collect(),
             saved_before: saved.collect(),
-            redriven: self.redriven.iter().map(write_range).collect(),
+            redriven: self
+                .redriven
+                .iter()
+                .map(|(partition, offsets)| write_range(*partition, offsets))
+                .collect(),
         };
         state.to_bytes()
     }
@@ -178,7 +182,7 @@ impl SubscriptionState {
     }
 }
 
-fn write_range((partition, offsets): &(PartitionIndex, Range<Offset>)) -> v1::DeadLetterRange {
+fn write_range(partition: PartitionIndex, offsets: &Range<Offset>) -> v1::DeadLetterRange {
     v1::DeadLetterRange {
         partition: partition.get(),
         start_offset: offsets.start.get(),

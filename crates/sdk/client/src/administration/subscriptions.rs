@@ -11,7 +11,7 @@ use flotilla_types::{ErrorCode, Timestamp, TopicName, WorkName};
 
 use super::Admin;
 use super::subscription_state::SubscriptionState;
-use crate::client::{Repeat, within};
+use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel, Offset, PartitionIndex};
 
 /// A new subscription.
@@ -291,7 +291,7 @@ impl Admin {
     }
 }
 
-pub(super) fn subscriptions_client(channel: NodeChannel) -> SubscriptionsClient<NodeChannel> {
+pub(crate) fn subscriptions_client(channel: NodeChannel) -> SubscriptionsClient<NodeChannel> {
     SubscriptionsClient::new(channel)
         .max_decoding_message_size(flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX)
 }

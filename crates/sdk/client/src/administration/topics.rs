@@ -11,7 +11,7 @@ use tonic::Request;
 
 use super::Admin;
 use super::cluster::{PartitionLeader, read_leader, read_nodes};
-use crate::client::{Repeat, within};
+use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel};
 
 /// A topic to be created.

@@ -16,7 +16,7 @@ use super::fetched::{Assignment, Batches, Event, Fetched};
 use crate::awake::AwakeClock;
 use crate::backoff::Backoff;
 use crate::channels::{Channels, is_unconnected, read_status};
-use crate::client::Core;
+use crate::core::Core;
 use crate::deadline;
 use crate::fetch;
 use crate::metadata::{RequestTarget, UNKNOWN_TOPIC_PATIENCE};

@@ -8,7 +8,6 @@
 mod config;
 mod fetched;
 mod fetcher;
-mod record;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -22,15 +21,14 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_util::task::AbortOnDropHandle;
 
 pub use config::{ConsumerConfig, OutOfRange, Until};
-pub use record::ConsumerRecord;
 
 use self::fetched::{Assignment, Batches, Event, Fetched};
 use self::fetcher::Fetcher;
 use crate::awake::AwakeClock;
 use crate::backoff::Backoff;
 use crate::channels::Channels;
-use crate::client::Core;
-use crate::{ClientError, PartitionName};
+use crate::core::Core;
+use crate::{ClientError, ConsumerRecord, PartitionName};
 
 /// Maximum number of responses that wait for `poll`. Their total size is limited by `prefetch_bytes`.
 const QUEUE_MAX: usize = 256;

@@ -8,14 +8,14 @@ use flotilla_types::{PartitionIndex, ServiceType};
 use parking_lot::Mutex;
 use tonic::{Response, Status};
 
-use crate::client::Core;
+use super::Core;
 use crate::{NodeChannel, Routing};
 
 /// With more, all are forgotten.
 const LEADERS_MAX: usize = 65_536;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Destination {
+pub(crate) enum Destination {
     /// The requests of one slot.
     Inbox(ServiceType, u32),
     /// The replies to the requests of one partition. Their callers usually wait at the same node.
@@ -23,10 +23,10 @@ pub(super) enum Destination {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct ServiceLeaders(Mutex<HashMap<Destination, String>>);
+pub(super) struct ServiceLeaders(Mutex<HashMap<Destination, String>>);
 
 impl Core {
-    pub(super) fn learn_leader(&self, destination: Destination, address: String) {
+    pub(crate) fn learn_leader(&self, destination: Destination, address: String) {
         let mut leaders = self.service_leaders.0.lock();
         if leaders.len() >= LEADERS_MAX {
             leaders.clear();
@@ -37,7 +37,7 @@ impl Core {
     }
 
     /// Sends a call to the last known leader. `None` if there is none.
-    pub(super) async fn attempt_at_leader<T, F, Fut>(
+    pub(crate) async fn attempt_at_leader<T, F, Fut>(
         &self,
         destination: &Destination,
         limit: Duration,

@@ -7,9 +7,9 @@ use std::fmt;
 use flotilla_types::Timestamp;
 use serde_json::Value;
 
-use super::dead_letter::text_header;
-use super::{Admin, ConnectorDescription};
 use crate::ConsumerRecord;
+use crate::administration::{Admin, ConnectorDescription};
+use crate::dead_letter::text_header;
 
 /// The header with the id of an outbox row.
 pub(super) const OUTBOX_ID_HEADER: &str = "id";

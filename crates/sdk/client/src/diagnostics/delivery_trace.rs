@@ -11,22 +11,13 @@ use flotilla_protocol::v1::trace_delivery_response::State;
 use flotilla_types::{TopicName, WorkName};
 use tokio::time::Instant;
 
-use super::Admin;
-use super::subscriptions::subscriptions_client;
-use crate::client::{Repeat, within};
+use super::MessagePosition;
+use crate::administration::{Admin, subscriptions_client};
+use crate::core::{Repeat, within};
 use crate::{ClientError, NodeId, Offset, PartitionIndex, PartitionName, Timestamp, deadline};
 
 /// Time for another node to take over the subscription and to answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(25);
-
-/// A message, where it was published.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MessagePosition {
-    pub source: PartitionName,
-    pub offset: Offset,
-    /// Timestamp of the message, if it is known.
-    pub published_at: Option<Timestamp>,
-}
 
 /// What a subscription has done with a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -234,14 +225,16 @@ impl DeliveryStep {
                 offset,
                 reason,
             } => Kind::DeadLetter(DeadLetter {
-                position: Some(write_position((*partition, *offset))),
+                position: Some(write_position(*partition, *offset)),
                 reason: reason.clone(),
             }),
         };
         v1::DeliveryStep {
             at_ms: self.at.as_millis(),
             node: self.node.get(),
-            redriven: self.redriven.map(write_position),
+            redriven: self
+                .redriven
+                .map(|(partition, offset)| write_position(partition, offset)),
             kind: Some(kind),
         }
     }
@@ -284,7 +277,7 @@ impl DeliveryStep {
     }
 }
 
-const fn write_position((partition, offset): (PartitionIndex, Offset)) -> DeadLetterPosition {
+const fn write_position(partition: PartitionIndex, offset: Offset) -> DeadLetterPosition {
     DeadLetterPosition {
         partition: partition.get(),
         offset: offset.get(),

@@ -7,7 +7,7 @@ use flotilla_protocol::internal::v1::{HistoryMetric, HistoryPoint};
 use flotilla_protocol::{HISTORY_PERIOD, OffsetSpec, history_topic};
 use flotilla_types::{ErrorCode, PartitionIndex, Timestamp};
 
-use super::Admin;
+use crate::administration::Admin;
 use crate::fetch::fetch;
 use crate::publish::publish_one;
 use crate::{ClientError, FetchOptions, ProducerRecord, Publication};
@@ -71,7 +71,7 @@ impl Admin {
                 "the history is kept for 24 hours: use a shorter period",
             ));
         }
-        let now = query.now.unwrap_or_else(self.core.config.clock);
+        let now = query.now.unwrap_or_else(self.core().config.clock);
         let since = now.minus_millis(query.period.as_millis() as u64);
         let mut options = FetchOptions::new(
             history_topic(),
@@ -80,7 +80,7 @@ impl Admin {
         );
         let mut collected = Collected::default();
         loop {
-            let fetched = match fetch(&self.core, options.clone()).await {
+            let fetched = match fetch(self.core(), options.clone()).await {
                 Err(error) if error.code() == ErrorCode::UnknownTopic => break,
                 fetched => fetched?,
             };
@@ -114,7 +114,7 @@ impl Admin {
             }
             .to_bytes(),
         );
-        publish_one(&self.core, Publication::new(record.timestamp(at)))
+        publish_one(self.core(), Publication::new(record.timestamp(at)))
             .await
             .map(drop)
     }

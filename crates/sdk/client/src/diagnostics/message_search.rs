@@ -9,9 +9,10 @@ use futures::StreamExt;
 use futures::stream;
 use tokio::time::{Instant, timeout_at};
 
+use super::MessagePosition;
 use super::capture_trace::OUTBOX_ID_HEADER;
-use super::{Admin, MessagePosition};
-use crate::client::Core;
+use crate::administration::Admin;
+use crate::core::Core;
 use crate::fetch::fetch;
 use crate::publish::choose_partition;
 use crate::{

@@ -13,8 +13,9 @@ use flotilla_protocol::services::{
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, ServiceType, Timestamp, TopicName};
 use tokio::time::timeout;
 
-use super::dead_letter::text_header;
-use super::{Admin, DEAD_LETTER_ATTEMPTS_HEADER, DEAD_LETTER_REASON_HEADER, MessagePosition};
+use super::MessagePosition;
+use crate::administration::Admin;
+use crate::dead_letter::{DEAD_LETTER_ATTEMPTS_HEADER, DEAD_LETTER_REASON_HEADER, text_header};
 use crate::fetch::fetch;
 use crate::{
     ClientError, ConsumerRecord, FetchOptions, PartitionName, ServiceQuery, ServiceRegistry,
@@ -56,7 +57,7 @@ pub struct ServiceDeadLetter {
 impl Admin {
     /// The inboxes that the caller may see, with their numbers of partitions.
     pub(super) async fn service_topics(&self) -> Vec<(TopicName, usize)> {
-        let registry = ServiceRegistry::new(self.core.clone());
+        let registry = ServiceRegistry::new(self.core().clone());
         let listed = registry.list(&ServiceQuery::default()).await;
         let services = listed.iter().flat_map(|list| &list.services);
         let inboxes: Vec<_> = services.map(|one| inbox_topic(&one.service)).collect();

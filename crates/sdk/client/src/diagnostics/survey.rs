@@ -10,7 +10,7 @@ use flotilla_types::{ErrorCode, GroupId, Offset, RaftGroupId, Timestamp, TopicNa
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{sleep, timeout};
 
-use super::{
+use crate::administration::{
     Admin, ClusterDescription, ConnectorDescription, GroupDescription, PartitionDescription,
     SubscriptionDescription,
 };
@@ -100,7 +100,7 @@ impl Surveyor {
     /// Ages are relative to `now`. The caller must be allowed to describe the cluster, and gets ages of the topics that it may read.
     pub async fn survey(&mut self, now: Timestamp) -> Result<ClusterSurvey, ClientError> {
         let (admin, all) = (&self.admin, ServiceQuery::default());
-        let registry = ServiceRegistry::new(Arc::clone(&admin.core));
+        let registry = ServiceRegistry::new(Arc::clone(admin.core()));
         let (groups, subscriptions, connectors, services) = tokio::join!(
             in_time("consumer groups", groups(admin)),
             in_time("subscriptions", admin.list_subscriptions()),
@@ -173,7 +173,10 @@ impl Surveyor {
     async fn read_timestamps(&mut self, positions: Vec<Position<'_>>) {
         let known = std::mem::take(&mut self.timestamps);
         let mut missing = Vec::new();
-        for (partition, offset) in positions.into_iter().filter_map(first_record) {
+        let records = positions
+            .into_iter()
+            .filter_map(|(partition, offset)| first_record(partition, offset));
+        for (partition, offset) in records {
             let key = (partition.raft_group, offset);
             let options = FetchOptions::new(
                 partition.topic.clone(),
@@ -192,7 +195,7 @@ impl Surveyor {
                 )),
             }
         }
-        let core = &self.admin.core;
+        let core = self.admin.core();
         let reads: Vec<_> = missing
             .into_iter()
             .map(|(key, options)| async move {
@@ -213,7 +216,10 @@ impl Surveyor {
     /// The age of the oldest record at these positions.
     fn age(&self, positions: &[Position<'_>], now: Timestamp) -> Option<Duration> {
         above(positions)?;
-        let mut records = positions.iter().copied().filter_map(first_record);
+        let mut records = positions
+            .iter()
+            .copied()
+            .filter_map(|(partition, offset)| first_record(partition, offset));
         let oldest = records.try_fold(now, |oldest, (partition, offset)| {
             Some(oldest.min(*self.timestamps.get(&(partition.raft_group, offset))?))
         })?;
@@ -358,7 +364,7 @@ fn above(positions: &[Position<'_>]) -> Option<u64> {
 }
 
 /// The first record at or after a position, if there is one.
-fn first_record((partition, offset): Position<'_>) -> Option<Position<'_>> {
+fn first_record(partition: &PartitionDescription, offset: Offset) -> Option<Position<'_>> {
     let offset = offset.max(partition.log_start?);
     (offset < partition.high_watermark?).then_some((partition, offset))
 }

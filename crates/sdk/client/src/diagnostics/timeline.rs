@@ -174,10 +174,10 @@ impl SubscriptionTrace {
         let mut redriven = None;
         for step in &trace.steps {
             if step.redriven != redriven
-                && let Some(letter) = step.redriven
+                && let Some((partition, offset)) = step.redriven
             {
                 events.push(TimelineEvent {
-                    position: Some(self.letter(letter)),
+                    position: Some(self.dead_letter_position(partition, offset)),
                     ..self.event(step.at, TimelineEventKind::Redriven)
                 });
             }
@@ -215,7 +215,7 @@ impl SubscriptionTrace {
                 reason,
             } => TimelineEvent {
                 detail: reason.clone(),
-                position: Some(self.letter((*partition, *offset))),
+                position: Some(self.dead_letter_position(*partition, *offset)),
                 ..event(TimelineEventKind::DeadLettered)
             },
         }
@@ -228,7 +228,11 @@ impl SubscriptionTrace {
         }
     }
 
-    fn letter(&self, (partition, offset): (PartitionIndex, Offset)) -> (PartitionName, Offset) {
+    fn dead_letter_position(
+        &self,
+        partition: PartitionIndex,
+        offset: Offset,
+    ) -> (PartitionName, Offset) {
         let topic = dead_letter_topic(&self.subscription);
         (PartitionName::new(topic, partition), offset)
     }

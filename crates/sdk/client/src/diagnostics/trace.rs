@@ -4,12 +4,13 @@ use flotilla_protocol::{MESSAGE_ID_HEADER, OffsetSpec, scheduled_topic};
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName, WorkName};
 use futures::{StreamExt, stream};
 
-use super::dead_letter::text_header;
 use super::message_search::origins;
 use super::{
-    Admin, CaptureTrace, DeliveryState, DeliveryTrace, MessagePosition, MessageSearch, Searched,
+    CaptureTrace, DeliveryState, DeliveryTrace, MessagePosition, MessageSearch, Searched,
     ServiceTrace,
 };
+use crate::administration::Admin;
+use crate::dead_letter::text_header;
 use crate::fetch::fetch;
 use crate::{ClientError, ConsumerRecord, FetchOptions, PartitionName};
 

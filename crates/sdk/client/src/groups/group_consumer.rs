@@ -11,14 +11,14 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
-use super::attention::Attention;
 use super::config::GroupConfig;
 use super::holdings::{Holdings, OffsetCommit};
 use super::missed::{MissedLog, MissedRecords};
 use super::offsets;
+use super::poll_monitor::Attention;
 use super::session::{Command, MembershipState, Session, SessionView};
 use crate::PartitionName;
-use crate::client::Core;
+use crate::core::Core;
 use crate::{ClientError, Consumer, ConsumerRecord};
 
 /// Maximum number of commands that wait for the session. It processes them immediately unless the coordinator

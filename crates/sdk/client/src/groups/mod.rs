@@ -10,7 +10,6 @@
 //! [`GroupConsumer`] performs the resulting actions. The coordinator assigns the partitions.
 
 mod assignment;
-mod attention;
 mod config;
 mod group_consumer;
 mod holdings;
@@ -18,6 +17,7 @@ mod holdings;
 mod holdings_test;
 mod missed;
 pub(crate) mod offsets;
+mod poll_monitor;
 mod session;
 
 pub(crate) use assignment::Assignment;

@@ -10,7 +10,7 @@ use flotilla_types::{GroupId, MemberId, Offset, PartitionIndex, Timestamp, Topic
 use tokio::time::Instant;
 
 use crate::PartitionName;
-use crate::client::{Core, Repeat, within};
+use crate::core::{Core, Repeat, within};
 use crate::{ClientError, NodeChannel};
 
 /// The committed offset of a group for one partition.

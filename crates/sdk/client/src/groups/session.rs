@@ -23,14 +23,14 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{debug, info, warn};
 
 use super::assignment::{Assignment, HeldPartition};
-use super::attention::Attention;
 use super::config::GroupConfig;
 use super::holdings::Membership;
 use super::offsets::groups_client;
+use super::poll_monitor::Attention;
 use crate::ClientError;
 use crate::awake::AwakeClock;
 use crate::backoff::Backoff;
-use crate::client::{Core, Repeat, within};
+use crate::core::{Core, Repeat, within};
 use crate::identity::new_identity;
 
 /// Time limit of a heartbeat in addition to its wait time.

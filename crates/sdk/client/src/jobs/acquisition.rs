@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::{Claim, JobConfig, jobs_client};
 use crate::ClientError;
 use crate::backoff::Backoff;
-use crate::client::{Core, within};
+use crate::core::{Core, within};
 use crate::identity::new_identity;
 
 /// A newly acquired ownership.
@@ -33,7 +33,7 @@ pub(super) async fn acquire(
     let (mut failures, mut definite) = (0, true);
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
-        let last = match ask(core, config, (&owner, failures), left).await {
+        let last = match ask(core, config, &owner, failures, left).await {
             Ok(acquired) if acquired.is_fresh() => return Ok(Some(acquired)),
             // The owner gets a response immediately.
             Ok(_) => continue,
@@ -67,7 +67,8 @@ pub(super) async fn acquire(
 async fn ask(
     core: &Core,
     config: &JobConfig,
-    (owner, failures): (&MemberId, usize),
+    owner: &MemberId,
+    failures: usize,
     left: Duration,
 ) -> Result<Acquired, ApiError> {
     let asked_at = Instant::now();

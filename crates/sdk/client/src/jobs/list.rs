@@ -8,7 +8,7 @@ use flotilla_types::{FencingToken, JobName, MemberId, Timestamp};
 
 use super::jobs_client;
 use crate::ClientError;
-use crate::client::{Core, Repeat, within};
+use crate::core::{Core, Repeat, within};
 
 /// An entry in the list of jobs.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -26,7 +26,7 @@ pub use list::{JobDescription, JobOwner};
 pub use ownership::JobOwnership;
 pub use questions::JobQuestion;
 
-use crate::client::Core;
+use crate::core::Core;
 use crate::deadline;
 use crate::{ClientError, NodeChannel};
 

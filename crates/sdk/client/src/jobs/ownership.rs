@@ -13,7 +13,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::acquisition::Acquired;
 use super::renewal::{OwnershipState, Renewal};
 use super::{Claim, JobQuestion, jobs_client, questions};
-use crate::client::{Core, Repeat, within};
+use crate::core::{Core, Repeat, within};
 use crate::{ClientError, ProducerOwner};
 
 /// The ownership of a job by this process. It is renewed in the background.

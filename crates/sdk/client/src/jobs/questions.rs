@@ -9,7 +9,7 @@ use flotilla_types::JobName;
 use tokio::time::Instant;
 
 use super::{Claim, Jobs, jobs_client};
-use crate::client::{Core, Repeat, within};
+use crate::core::{Core, Repeat, within};
 use crate::{ClientError, deadline};
 
 /// How long a node waits for a question or an answer at a time.

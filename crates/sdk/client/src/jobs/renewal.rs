@@ -22,7 +22,7 @@ use tracing::{debug, warn};
 use super::acquisition::Acquired;
 use super::{Claim, jobs_client};
 use crate::backoff::Backoff;
-use crate::client::{Core, within};
+use crate::core::{Core, within};
 
 /// Reports are sent at most this often.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);

@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 
 use super::link::{Answer, Link, StoredBatch};
 use crate::ClientError;
-use crate::client::Core;
+use crate::core::Core;
 use crate::metadata::RequestTarget;
 
 /// The number of streams. A node accepts a limited number of unanswered requests per stream, so that a partition without a
@@ -48,10 +48,11 @@ impl BatchWriter {
     /// more requests.
     pub async fn send(
         &self,
-        (topic, partition): (&TopicName, PartitionIndex),
+        destination: (&TopicName, PartitionIndex),
         batch: Bytes,
         limit: Duration,
     ) -> Result<SentBatch, ClientError> {
+        let (topic, partition) = destination;
         let limit_ms = limit.as_millis();
         let limit_ms = limit_ms.clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
         let request = v1::ProduceRequest {

@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 use super::config::ProducerOwner;
 use super::window::Identity;
 use crate::ClientError;
-use crate::client::{Core, Repeat, within};
+use crate::core::{Core, Repeat, within};
 
 pub(super) struct Identities {
     core: Arc<Core>,
@@ -40,13 +40,14 @@ impl Identities {
     /// The identity for a partition's first batch, or for a restart if the partition has already been used.
     pub(super) async fn next(
         &self,
-        (topic, partition): (&TopicName, PartitionIndex),
+        topic: &TopicName,
+        partition: PartitionIndex,
         has_begun: bool,
         deadline: Instant,
     ) -> Result<Identity, ClientError> {
         match (&self.owner, has_begun) {
             (Some(owner), _) => {
-                let fenced = fence(&self.core, owner, (topic, partition), deadline).await?;
+                let fenced = fence(&self.core, owner, topic, partition, deadline).await?;
                 Ok(fenced.0)
             }
             (None, false) => self.first(deadline).await,
@@ -95,7 +96,8 @@ pub(super) async fn allocate(core: &Core, deadline: Instant) -> Result<Identity,
 pub(super) async fn fence(
     core: &Core,
     owner: &ProducerOwner,
-    (topic, partition): (&TopicName, PartitionIndex),
+    topic: &TopicName,
+    partition: PartitionIndex,
     deadline: Instant,
 ) -> Result<(Identity, Option<SourcePosition>), ClientError> {
     let request = v1::FenceProducerRequest {

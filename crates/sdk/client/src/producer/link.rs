@@ -23,7 +23,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::NodeChannel;
 use crate::channels::{is_unconnected, read_status};
-use crate::client::Core;
+use crate::core::Core;
 use crate::metadata::RequestTarget;
 
 /// Maximum number of requests that wait for HTTP/2 flow control. Their total size is limited by the producers'
@@ -136,7 +136,7 @@ impl Link {
             async move {
                 let address = route.address;
                 let error = tokio::select! {
-                    error = serve((&address, &core), client, queue, &pending) => error,
+                    error = serve(&address, &core, client, queue, &pending) => error,
                     () = overdue(&pending) => ApiError::new(
                         ErrorCode::ResultUnknown,
                         format!("node {address} does not answer in time"),
@@ -251,7 +251,8 @@ impl Pending {
 
 /// Runs the stream until it ends, and returns the reason.
 async fn serve(
-    (address, core): (&str, &Core),
+    address: &str,
+    core: &Core,
     mut client: ProduceClient<NodeChannel>,
     queue: mpsc::Receiver<v1::ProduceRequest>,
     pending: &Mutex<Pending>,

@@ -47,7 +47,7 @@ use self::topic_queues::TopicQueues;
 use self::window::Window;
 use crate::ClientError;
 use crate::backoff::Backoff;
-use crate::client::Core;
+use crate::core::Core;
 
 /// Allocates an id and an epoch for an idempotent producer that encodes its batches itself.
 pub(crate) async fn allocate_id(core: &Core) -> Result<(ProducerId, ProducerEpoch), ClientError> {

@@ -22,7 +22,7 @@ use super::partition_queue::PartitionQueue;
 use super::window::Window;
 use crate::ClientError;
 use crate::backoff::Backoff;
-use crate::client::Core;
+use crate::core::Core;
 use crate::deadline;
 use crate::metadata::{RequestTarget, UNKNOWN_TOPIC_PATIENCE};
 
@@ -97,8 +97,10 @@ impl Sender {
     /// Makes sure that there is a producer identity and a link to the leader.
     async fn prepare(&mut self) -> Result<(Arc<Link>, bool), ApiError> {
         if self.window.needs_identity() {
-            let place = (&self.partition_queue.topic, self.partition_queue.partition);
-            let identity = self.identities.next(place, self.has_begun, self.deadline());
+            let (topic, partition) = (&self.partition_queue.topic, self.partition_queue.partition);
+            let identity = self
+                .identities
+                .next(topic, partition, self.has_begun, self.deadline());
             self.window.adopt(identity.await.map_err(not_available)?);
             self.has_begun = true;
         }

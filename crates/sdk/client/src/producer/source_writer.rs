@@ -15,7 +15,7 @@ use super::identities::fence;
 use super::record::ProducerRecord;
 use super::window::Identity;
 use crate::ClientError;
-use crate::client::{Core, Repeat, within};
+use crate::core::{Core, Repeat, within};
 
 /// Writes the records of a source to one partition, on behalf of a job owner. The partition stores a position with each
 /// batch, and the next writer of the job gets the latest one. So it knows which records are stored, whatever has happened
@@ -38,10 +38,11 @@ impl SourceWriter {
     pub(crate) async fn open(
         core: Arc<Core>,
         owner: &ProducerOwner,
-        (topic, partition): (TopicName, PartitionIndex),
+        topic: TopicName,
+        partition: PartitionIndex,
     ) -> Result<Self, ClientError> {
         let deadline = core.deadline();
-        let (identity, position) = fence(&core, owner, (&topic, partition), deadline).await?;
+        let (identity, position) = fence(&core, owner, &topic, partition, deadline).await?;
         Ok(Self {
             core,
             topic,

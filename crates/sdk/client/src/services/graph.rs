@@ -10,7 +10,7 @@ use flotilla_types::ServiceType;
 use super::ServiceMessages;
 use super::messages::messages_client;
 use crate::ClientError;
-use crate::client::{Repeat, within};
+use crate::core::{Repeat, within};
 
 /// The name of the senders that are not services.
 const EXTERNAL: &str = "(external)";

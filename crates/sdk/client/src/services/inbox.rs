@@ -13,15 +13,14 @@ use flotilla_types::{
 };
 use tokio::time::Instant;
 
-use super::leaders::Destination;
 use super::messages::messages_client;
 use super::{ServiceMessage, ServiceMessages, ServiceReply};
-use crate::admin::{
+use crate::core::{Destination, Repeat, within};
+use crate::dead_letter::{
     DEAD_LETTER_ATTEMPTS_HEADER, DEAD_LETTER_OFFSET_HEADER, DEAD_LETTER_PARTITION_HEADER,
     DEAD_LETTER_PUBLISH_TIME_HEADER, DEAD_LETTER_REASON_HEADER, DEAD_LETTER_TOPIC_HEADER,
     text_header,
 };
-use crate::client::{Repeat, within};
 use crate::fetch::fetch;
 use crate::publish::{publish, publish_one};
 use crate::{
@@ -109,13 +108,14 @@ impl Inbox {
         Ok(InboxMessage { message, request })
     }
 
-    /// Answers a request from this partition of the inbox. The client tries until `deadline`.
+    /// Replies to a request, given by its partition of the inbox and its correlation id. The client tries until `deadline`.
     pub async fn reply(
         &self,
-        (partition, correlation_id): (PartitionIndex, &str),
+        request: (PartitionIndex, &str),
         reply: ServiceReply,
         deadline: Instant,
     ) -> Result<(), ClientError> {
+        let (partition, correlation_id) = request;
         let request = v1::ReplyToCallRequest {
             r#type: self.service.to_string(),
             correlation_id: correlation_id.to_owned(),

@@ -13,11 +13,10 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, Offset, PartitionIndex};
 use tokio::time::Instant;
 
-use super::leaders::Destination;
 use super::{ServiceMessage, ServiceReply};
 use crate::backoff::Backoff;
-use crate::client::{Core, Repeat, within};
-use crate::doubts::Doubts;
+use crate::core::{Core, Destination, Repeat, within};
+use crate::indefinite_attempts::Doubts;
 use crate::{ClientError, NodeChannel, Published};
 
 /// Maximum size of the names of the headers, and of the other fields of a record.

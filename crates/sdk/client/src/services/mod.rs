@@ -3,7 +3,6 @@
 mod description;
 mod graph;
 mod inbox;
-mod leaders;
 mod message;
 mod messages;
 mod registration;
@@ -22,12 +21,11 @@ pub use description::{
 };
 pub use graph::{ServiceGraph, ServiceTraffic, TrafficKind};
 pub use inbox::{Inbox, InboxMessage, InboxStatus};
-pub(crate) use leaders::ServiceLeaders;
 pub use message::{Recipient, ServiceError, ServiceMessage, ServiceReply};
 pub use messages::ServiceMessages;
 pub use registration::Registration;
 
-use crate::client::{Core, Repeat, within};
+use crate::core::{Core, Repeat, within};
 use crate::{ClientError, NodeChannel};
 
 /// Nodes look for changes at this interval, so they cannot wait for a shorter time.
@@ -112,7 +110,7 @@ impl ServiceRegistry {
         lease: &InstanceLease,
         error: Option<&str>,
     ) -> Result<(), ClientError> {
-        let send = |channel, limit| renew(channel, limit, (lease, error));
+        let send = |channel, limit| renew(channel, limit, lease, error);
         self.core.call(Repeat::Always, send).await.map(drop)
     }
 
@@ -230,7 +228,8 @@ impl std::fmt::Debug for ServiceRegistry {
 async fn renew(
     channel: NodeChannel,
     limit: Duration,
-    (lease, error): (&InstanceLease, Option<&str>),
+    lease: &InstanceLease,
+    error: Option<&str>,
 ) -> Result<tonic::Response<v1::RenewInstanceResponse>, tonic::Status> {
     let request = v1::RenewInstanceRequest {
         lease: Some(lease.to_message()),

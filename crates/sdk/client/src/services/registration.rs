@@ -118,7 +118,7 @@ impl Renewal {
     async fn renew(&mut self) -> Result<(), ClientError> {
         let error = self.error.borrow_and_update().clone();
         let (core, lease) = (&self.registry.core, &self.instance.lease);
-        let send = |channel, limit| renew(channel, limit, (lease, error.as_deref()));
+        let send = |channel, limit| renew(channel, limit, lease, error.as_deref());
         // Leaves time for a third attempt after two nodes that do not respond.
         let limit = (self.duration / 5).min(core.config.attempt_timeout);
         match core.attempt_nth(self.failures, limit, &send).await {

@@ -13,4 +13,4 @@ mod jobs;
 mod partition_log;
 mod produce;
 mod produce_chaos;
-mod time_limits;
+mod timeouts;

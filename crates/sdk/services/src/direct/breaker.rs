@@ -49,7 +49,8 @@ impl Breaker {
     pub(super) fn on_outcome(
         &mut self,
         options: BreakerOptions,
-        (admission, has_failed): (Admission, bool),
+        admission: Admission,
+        has_failed: bool,
         now: Instant,
     ) {
         *self = match *self {
@@ -80,14 +81,14 @@ mod tests {
                 let is_open = since_closed.iter().rev().take(16).filter(|failed| **failed).count() >= 8;
                 prop_assert_eq!(breaker.would_admit(options, now), !is_open);
                 if is_open {
-                    breaker.on_outcome(options, (Admission::Normal, false), now);
+                    breaker.on_outcome(options, Admission::Normal, false, now);
                     prop_assert!(!breaker.would_admit(options, now));
                     now += options.probe_interval;
                     prop_assert!(breaker.would_admit(options, now));
                 }
                 let admission = breaker.admit(now);
                 prop_assert_eq!(breaker.would_admit(options, now), !is_open);
-                breaker.on_outcome(options, (admission, has_failed), now);
+                breaker.on_outcome(options, admission, has_failed, now);
                 match (is_open, has_failed) {
                     (false, _) => since_closed.push(has_failed),
                     (true, false) => since_closed.clear(),

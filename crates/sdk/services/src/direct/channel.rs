@@ -118,7 +118,7 @@ impl ServiceChannel {
             };
             let attempt_limit = left().min(options.attempt_timeout.unwrap_or(Duration::MAX));
             let (result, verdict) =
-                attempt(&chosen.member, (parts.clone(), body.take()), attempt_limit).await;
+                attempt(&chosen.member, parts.clone(), body.take(), attempt_limit).await;
             self.pool.on_outcome(&chosen, verdict != Verdict::Works);
             tried.push(chosen.member.id.clone());
             let is_safe = verdict == Verdict::Unavailable
@@ -135,7 +135,8 @@ impl ServiceChannel {
 
 async fn attempt(
     member: &Member,
-    (mut parts, body): (Parts, Body),
+    mut parts: Parts,
+    body: Body,
     limit: Duration,
 ) -> (Result<Response<Body>, Status>, Verdict) {
     write_timeout(&mut parts.headers, limit);

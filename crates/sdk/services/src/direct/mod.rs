@@ -10,9 +10,7 @@ mod breaker;
 mod channel;
 mod options;
 mod pool;
-mod server;
 
 pub(crate) use channel::OnlyInstance;
 pub use channel::ServiceChannel;
 pub use options::{Balancing, BreakerOptions, CallOptions};
-pub(crate) use server::DirectServer;

@@ -118,7 +118,8 @@ impl Pool {
         let was_open = is_open(&breaker);
         breaker.on_outcome(
             self.options.breaker,
-            (chosen.admission, has_failed),
+            chosen.admission,
+            has_failed,
             Instant::now(),
         );
         match (was_open, is_open(&breaker)) {

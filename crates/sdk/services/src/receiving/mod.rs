@@ -21,9 +21,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument;
 
-pub(crate) use queue::{LocalMessage, LocalQueues};
+pub(crate) use queue::LocalQueues;
 
 use crate::instance::Instance;
+use crate::local_message::LocalMessage;
 
 /// The task that receives for one service.
 pub(crate) struct Receiver {

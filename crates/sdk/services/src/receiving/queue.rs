@@ -3,24 +3,18 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, timeout};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::attempts::{Outcome, try_message};
 use super::dispatcher::Dispatcher;
+use crate::ServiceType;
 use crate::instance::Instance;
-use crate::{Message, ServiceError, ServiceType};
+use crate::local_message::LocalMessage;
 
 /// Senders wait while a service has this many messages in its queue.
 const QUEUE_MAX: usize = 1_024;
-
-pub(crate) struct LocalMessage {
-    pub(crate) message: Message,
-    /// Of a request: where the reply goes, and the deadline.
-    pub(crate) request: Option<(oneshot::Sender<Result<Bytes, ServiceError>>, Instant)>,
-}
 
 /// The queues of the services that have not started yet.
 #[derive(Default)]

@@ -1,0 +1,37 @@
+//! Administration: topics, schemas, manifests, nodes and replica placement, consumer groups, offsets and access
+//! control.
+//!
+//! Any node answers these calls. Read-only calls are retried on other nodes until the deadline. Calls that make
+//! changes are retried only after errors that are definite (the request was not applied).
+
+pub use crate::administration::{
+    AccessAnswer, AccessQuestion, Admin, AppliedManifest, ApplyOptions, ChangeCounts, ChangedRules,
+    CheckedSchema, ClusterDescription, CompactionDescription, ConnectorChange,
+    ConnectorDescription, ConnectorFinding, ConnectorPhase, ConnectorRequest, ConnectorSpec,
+    ConnectorState, ConnectorsView, DeliveryAttempt, DutyChange, ExportedManifest, FieldChange,
+    FindingLevel, GroupDescription, GroupMember, GroupSummary, KeySummary, Manifest, MoveSubject,
+    NewSubscription, NewTopic, NodeDescription, NodeHoldings, NodeReport, PartitionDescription,
+    PartitionLag, PartitionLeader, PartitionOffset, PlacementChange, PlacementGoal, PlacementMove,
+    PlacementOptions, RedriveOptions, RegisteredSchema, ReplicaDescription, SchemaVersion,
+    SizeDeletion, SubscriptionAnswer, SubscriptionDescription, SubscriptionPhase,
+    SubscriptionRequest, SubscriptionResult, SubscriptionSpec, SubscriptionStart,
+    SubscriptionState, SubscriptionsView, TableCopy, TestResult, TokenExplanation, TokenFinding,
+    TopicChange, TopicChangeKind, TopicDescription, TopicPartition, TopicSpec, TopicSummary,
+    WorkChange,
+};
+#[doc(hidden)]
+pub use crate::administration::{KafkaNode, TopicSettings};
+#[doc(hidden)]
+pub use crate::dead_letter::{
+    DEAD_LETTER_ATTEMPTS_HEADER, DEAD_LETTER_OFFSET_HEADER, DEAD_LETTER_PARTITION_HEADER,
+    DEAD_LETTER_PUBLISH_TIME_HEADER, DEAD_LETTER_REASON_HEADER, DEAD_LETTER_TOPIC_HEADER,
+};
+pub use crate::diagnostics::{
+    AttemptOutcome, CaptureTrace, ClusterSurvey, DeadLetters, DeliveryState, DeliveryStep,
+    DeliveryStepKind, DeliveryTrace, FoundTraces, GroupLag, History, HistoryQuery, HistorySeries,
+    HistoryValues, MessagePosition, MessageSearch, MessageTrace, ScheduledOrigin, Searched,
+    ServiceDeadLetter, ServiceMessageState, ServiceTrace, StoredMessage, SubscriptionTrace,
+    Surveyor, TimelineEvent, TimelineEventKind, TopicSurvey, Trend,
+};
+#[doc(hidden)]
+pub use flotilla_protocol::topics::integration_of;

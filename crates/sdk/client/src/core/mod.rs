@@ -1,0 +1,268 @@
+//! The state that all handles of a client share, and how calls are sent and retried.
+
+mod service_leaders;
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_protocol::ApiError;
+use flotilla_types::ErrorCode;
+use tokio::time::{Instant, timeout};
+use tonic::{Request, Response, Status};
+
+pub(crate) use service_leaders::Destination;
+use service_leaders::ServiceLeaders;
+
+use crate::backoff::Backoff;
+use crate::channels::{ChannelFactory, Channels, is_closed_early, read_status};
+use crate::metadata::Metadata;
+use crate::node_channel::Caller;
+use crate::{ClientConfig, ClientError, NodeChannel, deadline};
+
+/// State that producers, consumers and admin handles share.
+#[derive(Debug)]
+pub(crate) struct Core {
+    pub(crate) config: ClientConfig,
+    pub(crate) channels: Arc<Channels>,
+    pub(crate) metadata: Arc<Metadata>,
+    service_leaders: ServiceLeaders,
+    full_disk_limit: Option<Duration>,
+}
+
+/// Whether a call may be retried if it is unknown whether it was applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Repeat {
+    /// The call is idempotent: retry after any error that is retryable.
+    Always,
+    /// Retry only after a definite error (the call was not applied).
+    IfDefinite,
+}
+
+impl Core {
+    pub(crate) fn over(factory: ChannelFactory, config: ClientConfig) -> Result<Self, ClientError> {
+        config.validate()?;
+        let channels = Arc::new(Channels::new(factory, Caller::of(&config)));
+        for address in &config.bootstrap {
+            channels.get(address)?;
+        }
+        Ok(Self::new(config, channels))
+    }
+
+    fn new(config: ClientConfig, channels: Arc<Channels>) -> Self {
+        Self {
+            metadata: Arc::new(Metadata::new(config.clone(), Arc::clone(&channels))),
+            config,
+            channels,
+            service_leaders: ServiceLeaders::default(),
+            full_disk_limit: None,
+        }
+    }
+
+    /// Uses the same connections for another caller, with its own metadata.
+    pub(crate) fn acting_as(&self, caller: Caller, config: ClientConfig) -> Self {
+        let channels = Arc::new(self.channels.on_behalf_of(caller));
+        Self {
+            full_disk_limit: self.full_disk_limit,
+            ..Self::new(config, channels)
+        }
+    }
+
+    /// Uses the same connections and metadata, and retries for at most `limit` while a disk is full.
+    pub(crate) fn with_full_disk_limit(&self, limit: Duration) -> Self {
+        Self {
+            config: self.config.clone(),
+            channels: Arc::clone(&self.channels),
+            metadata: Arc::clone(&self.metadata),
+            service_leaders: ServiceLeaders::default(),
+            full_disk_limit: Some(limit),
+        }
+    }
+
+    /// How long something is tried that was last refused with this code and may otherwise take `limit`.
+    pub(crate) fn limit_after(&self, code: ErrorCode, limit: Duration) -> Duration {
+        match self.full_disk_limit {
+            Some(full_disk_limit) if code == ErrorCode::DiskFull => limit.min(full_disk_limit),
+            _ => limit,
+        }
+    }
+
+    /// The deadline of a call or metadata request that starts now.
+    pub(crate) fn deadline(&self) -> Instant {
+        deadline::after(Instant::now(), self.config.deadline)
+    }
+
+    /// Sends a call that any node can answer. Retries on the other nodes in turn, as far as `repeat` allows.
+    pub(crate) async fn call<T, F, Fut>(&self, repeat: Repeat, send: F) -> Result<T, ClientError>
+    where
+        T: Debug,
+        F: Fn(NodeChannel, Duration) -> Fut,
+        Fut: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.call_until(self.deadline(), repeat, send).await
+    }
+
+    /// Like [`call`](Self::call) with [`Repeat::Always`]. Each node gets at least this time to answer.
+    pub(crate) async fn call_slow<T, F, Fut>(
+        &self,
+        answer_limit: Duration,
+        send: F,
+    ) -> Result<T, ClientError>
+    where
+        T: Debug,
+        F: Fn(NodeChannel, Duration) -> Fut,
+        Fut: Future<Output = Result<Response<T>, Status>>,
+    {
+        let answer_limit = answer_limit.max(self.config.attempt_timeout);
+        self.call_within(self.deadline(), answer_limit, Repeat::Always, send)
+            .await
+    }
+
+    /// Like [`call`](Self::call), with an explicit deadline.
+    pub(crate) async fn call_until<T, F, Fut>(
+        &self,
+        deadline: Instant,
+        repeat: Repeat,
+        send: F,
+    ) -> Result<T, ClientError>
+    where
+        T: Debug,
+        F: Fn(NodeChannel, Duration) -> Fut,
+        Fut: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.call_within(deadline, self.config.attempt_timeout, repeat, send)
+            .await
+    }
+
+    async fn call_within<T, F, Fut>(
+        &self,
+        deadline: Instant,
+        answer_limit: Duration,
+        repeat: Repeat,
+        send: F,
+    ) -> Result<T, ClientError>
+    where
+        T: Debug,
+        F: Fn(NodeChannel, Duration) -> Fut,
+        Fut: Future<Output = Result<Response<T>, Status>>,
+    {
+        let started = Instant::now();
+        let mut backoff = Backoff::new(&self.config);
+        loop {
+            let mut last = ApiError::new(ErrorCode::LeaderNotAvailable, "no node address is known");
+            let addresses = self.metadata.addresses();
+            for (nth, address) in addresses.iter().enumerate() {
+                let left = deadline.saturating_duration_since(Instant::now());
+                if nth > 0 && left.is_zero() {
+                    break;
+                }
+                let limit = match repeat {
+                    Repeat::Always => {
+                        let attempts = addresses.len() - nth;
+                        deadline::share_of(deadline, attempts, answer_limit)
+                    }
+                    Repeat::IfDefinite => left,
+                };
+                let error = match self.attempt(address, limit, &send).await {
+                    Ok(answer) => {
+                        self.metadata.keep_fresh();
+                        return Ok(answer);
+                    }
+                    Err(error) => error,
+                };
+                let may_repeat = repeat == Repeat::Always || error.code.is_definite();
+                if !error.code.is_retryable() || !may_repeat {
+                    return Err(error.into());
+                }
+                last = error;
+            }
+            let limit = self.limit_after(last.code, Duration::MAX);
+            let deadline = deadline.min(deadline::after(started, limit));
+            if !backoff.pause_until(deadline).await {
+                return Err(ClientError::GaveUp {
+                    waited: started.elapsed(),
+                    definite: true,
+                    last,
+                });
+            }
+        }
+    }
+
+    /// Sends a call to this node once.
+    pub(crate) async fn attempt<T, F, Fut>(
+        &self,
+        address: &str,
+        limit: Duration,
+        send: &F,
+    ) -> Result<T, ApiError>
+    where
+        F: Fn(NodeChannel, Duration) -> Fut,
+        Fut: Future<Output = Result<Response<T>, Status>>,
+    {
+        let channel = self
+            .channels
+            .get(address)
+            .map_err(|error| ApiError::new(ErrorCode::LeaderNotAvailable, error.to_string()))?;
+        match timeout(limit, send(channel, limit)).await {
+            Ok(Ok(answer)) => Ok(answer.into_inner()),
+            Ok(Err(status)) => Err(read_status(address, &status)),
+            Err(_) => Err(ApiError::new(
+                ErrorCode::Timeout,
+                format!("node {address} does not answer"),
+            )),
+        }
+    }
+
+    /// Sends a call to one node, chosen by the number of the attempt.
+    pub(crate) async fn attempt_nth<T, F, Fut>(
+        &self,
+        nth: usize,
+        limit: Duration,
+        send: &F,
+    ) -> Result<T, ApiError>
+    where
+        F: Fn(NodeChannel, Duration) -> Fut,
+        Fut: Future<Output = Result<Response<T>, Status>>,
+    {
+        let addresses = self.metadata.addresses();
+        let address = &addresses[nth % addresses.len()];
+        self.attempt(address, limit, send).await
+    }
+
+    pub(crate) async fn find_cluster(&self) -> Result<(), ClientError> {
+        let started = Instant::now();
+        let deadline = self.deadline();
+        let mut backoff = Backoff::new(&self.config);
+        let mut before = None;
+        loop {
+            let version = self.metadata.version();
+            let Err(error) = self.metadata.refresh(version, deadline).await else {
+                return Ok(());
+            };
+            if error.code.concerns_the_caller() {
+                return Err(error.into());
+            }
+            // An attempt that was cut short says nothing about the state of the cluster.
+            let is_cut_short = Instant::now() >= deadline || is_closed_early(&error);
+            let last = match before.take() {
+                Some(before) if is_cut_short => before,
+                _ => error,
+            };
+            if !backoff.pause_until(deadline).await {
+                return Err(ClientError::GaveUp {
+                    waited: started.elapsed(),
+                    definite: true,
+                    last,
+                });
+            }
+            before = Some(last);
+        }
+    }
+}
+
+/// Creates a request that tells the node how long the client waits for the response.
+pub(crate) fn within<T>(limit: Duration, message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    request.set_timeout(limit);
+    request
+}
