@@ -28,7 +28,7 @@ pub fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsErro
     certificates_in(file, &read(file)?)
 }
 
-/// Like [`certificates`], for a text. Errors contain the name.
+/// Like [`certificates`], for a string. Errors contain the name.
 pub fn certificates_in(name: &Path, text: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let blocks = blocks(name, text)?.into_iter();
     Ok(blocks.map(|(_, found)| found).collect())
@@ -38,9 +38,9 @@ pub fn key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     key_in(file, &read(file)?)
 }
 
-/// Like [`key`], for a text.
+/// Like [`key`], for a string.
 pub fn key_in(file: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
-    let found = pem_private_key(text).map_err(|fault| unusable(file, &fault))?;
+    let found = pem_private_key(text).map_err(|error| unusable(file, &error))?;
     PrivateKeyDer::from_pem_slice(found.text.as_bytes()).map_err(|_| TlsError::Certificate {
         file: file.to_owned(),
         reason: format!(
@@ -57,7 +57,7 @@ pub fn authorities(file: &Path) -> Result<Arc<RootCertStore>, TlsError> {
     Ok(Arc::new(roots))
 }
 
-/// Adds all certificates of a text as trusted authorities. Errors contain the name.
+/// Adds all certificates of a string as trusted authorities. Errors contain the name.
 pub fn add_authorities(
     roots: &mut RootCertStore,
     file: &Path,
@@ -75,7 +75,7 @@ pub fn add_authorities(
 /// The certificates of a file with their line numbers.
 fn blocks(file: &Path, text: &[u8]) -> Result<Vec<(usize, CertificateDer<'static>)>, TlsError> {
     let found = pem_certificates(text)
-        .map_err(|fault| unusable(file, &fault))?
+        .map_err(|error| unusable(file, &error))?
         .into_iter()
         .map(|block| {
             let line = block.line;
@@ -90,14 +90,14 @@ fn blocks(file: &Path, text: &[u8]) -> Result<Vec<(usize, CertificateDer<'static
     found.collect()
 }
 
-fn unusable(file: &Path, fault: &PemError) -> TlsError {
+fn unusable(file: &Path, error: &PemError) -> TlsError {
     let file = file.to_owned();
-    match fault {
+    match error {
         PemError::NoCertificate => TlsError::NoCertificate { file },
         PemError::NoKey => TlsError::NoKey { file },
-        fault => TlsError::Certificate {
+        error => TlsError::Certificate {
             file,
-            reason: fault.to_string(),
+            reason: error.to_string(),
         },
     }
 }
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn no_authority_vanishes_from_a_file() {
+    fn all_authorities_of_a_file_are_read_or_an_error_is_returned() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("ca.pem");
         let ((first, key), (second, _)) = (authority(), authority());

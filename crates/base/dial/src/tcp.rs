@@ -34,9 +34,13 @@ impl Source {
 }
 
 /// Connects to a `host:port`. If a host has several addresses, they are tried one after the other. Each gets a
-/// share of the remaining time, so that an address that does not answer does not use all of it.
-pub async fn connect_tcp(address: &str, source: Source, limit: Duration) -> io::Result<TcpStream> {
-    let end = Instant::now() + limit;
+/// share of the remaining time, so that an address that does not respond does not use all of it.
+pub async fn connect_tcp(
+    address: &str,
+    source: Source,
+    timeout: Duration,
+) -> io::Result<TcpStream> {
+    let end = Instant::now() + timeout;
     let timed_out = || io::Error::from(io::ErrorKind::TimedOut);
     let found = timeout_at(end, lookup_host(address)).await;
     let found: Vec<_> = found.map_err(|_| timed_out())??.collect();
@@ -63,10 +67,10 @@ mod tests {
 
     use super::*;
 
-    const LIMIT: Duration = Duration::from_secs(20);
+    const TIMEOUT: Duration = Duration::from_secs(20);
 
     #[tokio::test]
-    async fn a_connection_comes_from_where_it_is_told_to() {
+    async fn connection_uses_the_given_source_address() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let own: IpAddr = "127.0.0.9".parse().unwrap();
@@ -76,22 +80,22 @@ mod tests {
             (Source::Any, false),
             (Source::Address(elsewhere), false),
         ] {
-            let _stream = connect_tcp(&address, source, LIMIT).await.unwrap();
+            let _stream = connect_tcp(&address, source, TIMEOUT).await.unwrap();
             let (_, from) = listener.accept().await.unwrap();
             assert_eq!(from.ip() == own, is_own, "{source:?}");
         }
     }
 
     #[tokio::test]
-    async fn an_address_where_nobody_listens_is_not_the_last() {
+    async fn next_address_is_tried_after_a_refused_connection() {
         // `localhost` has two addresses on most machines, and this listens on one of them.
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        connect_tcp(&format!("localhost:{port}"), Source::Any, LIMIT)
+        connect_tcp(&format!("localhost:{port}"), Source::Any, TIMEOUT)
             .await
             .unwrap();
         drop(listener);
-        let refused = connect_tcp(&format!("localhost:{port}"), Source::Any, LIMIT).await;
+        let refused = connect_tcp(&format!("localhost:{port}"), Source::Any, TIMEOUT).await;
         assert_eq!(
             refused.unwrap_err().kind(),
             io::ErrorKind::ConnectionRefused

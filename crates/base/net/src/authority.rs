@@ -83,7 +83,7 @@ impl DevAuthority {
                     file: directory.to_owned(),
                     source,
                 })?;
-                write(&key_file, &key.serialize_pem(), Secrecy::Secret)?;
+                write(&key_file, &key.serialize_pem(), FileAccess::Secret)?;
                 key
             }
             Err(source) => {
@@ -94,7 +94,7 @@ impl DevAuthority {
             }
         };
         if !file.exists() {
-            write(&file, &params.self_signed(&key)?.pem(), Secrecy::Public)?;
+            write(&file, &params.self_signed(&key)?.pem(), FileAccess::Public)?;
         }
         Ok(Self {
             directory: directory.to_owned(),
@@ -108,7 +108,7 @@ impl DevAuthority {
     /// Renews the authority's own certificate with the same key. Certificates that it has signed stay valid.
     pub fn renew(&self) -> Result<(), DevAuthorityError> {
         let certificate = self.own.self_signed(self.issuer.key())?;
-        write(&self.file(), &certificate.pem(), Secrecy::Public)
+        write(&self.file(), &certificate.pem(), FileAccess::Public)
     }
 
     /// The certificate that clients and nodes must trust.
@@ -158,8 +158,8 @@ impl DevAuthority {
         let key = KeyPair::generate()?;
         let certificate = params.signed_by(&key, &self.issuer)?.pem();
         let files = self.files(whom);
-        write(&files.key, &key.serialize_pem(), Secrecy::Secret)?;
-        write(&files.certificate, &certificate, Secrecy::Public)?;
+        write(&files.key, &key.serialize_pem(), FileAccess::Secret)?;
+        write(&files.certificate, &certificate, FileAccess::Public)?;
         Ok(files)
     }
 }
@@ -179,16 +179,16 @@ fn name(common_name: &str) -> DistinguishedName {
 
 /// The access rights of a file.
 #[derive(Clone, Copy)]
-enum Secrecy {
+enum FileAccess {
     Public,
     Secret,
 }
 
 /// Writes the file atomically, so that it is never read incomplete.
-fn write(file: &Path, text: &str, secrecy: Secrecy) -> Result<(), DevAuthorityError> {
-    let mode = match secrecy {
-        Secrecy::Public => 0o644,
-        Secrecy::Secret => 0o600,
+fn write(file: &Path, text: &str, access: FileAccess) -> Result<(), DevAuthorityError> {
+    let mode = match access {
+        FileAccess::Public => 0o644,
+        FileAccess::Secret => 0o600,
     };
     let partial = file.with_extension("pem.new");
     let write = || {

@@ -120,9 +120,9 @@ impl NodeDomain {
 
 impl RemoteCertificate {
     /// Stores the certificate that the handshake has verified.
-    pub(crate) fn prove_by(&self, stream: &TlsStream<TcpStream>) -> io::Result<()> {
-        let shown = stream.get_ref().1.peer_certificates();
-        let Some(certificate) = shown.and_then(|chain| chain.first()) else {
+    pub(crate) fn set_verified(&self, stream: &TlsStream<TcpStream>) -> io::Result<()> {
+        let presented = stream.get_ref().1.peer_certificates();
+        let Some(certificate) = presented.and_then(|chain| chain.first()) else {
             return Ok(());
         };
         let names = CertificateNames::read(certificate).ok_or_else(|| {
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_for_one_node_or_for_none() {
+    fn certificate_identifies_at_most_one_node() {
         let domain = NodeDomain::new("cluster.example").unwrap();
         let node = |names: &[&str]| domain.node_in(&named(names)).map(NodeId::get);
         assert_eq!(
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_domain_fits_into_a_certificate() {
+    fn node_domain_is_validated() {
         for good in ["a", "flotilla.internal", "x-1.y"] {
             assert!(NodeDomain::new(good).is_some(), "{good}");
         }
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn the_common_name_says_who_it_is_and_else_the_first_dns_name() {
+    fn principal_is_the_common_name_or_else_the_first_dns_name() {
         let mut names = named(&["billing.internal", "other"]);
         assert_eq!(names.principal(), Some("billing.internal"));
         names.common_name = Some("billing".to_owned());

@@ -143,7 +143,7 @@ impl Keyring {
         );
         describe_counter!(FAILED, "Connections whose TLS handshake failed");
         let loaded = Loaded::read(node, &files, clients, &domain)?;
-        loaded.tell_expiry();
+        loaded.report_expiry();
         Ok(Self {
             node,
             files,
@@ -188,7 +188,7 @@ impl Keyring {
             };
             match read {
                 Ok(loaded) => {
-                    loaded.tell_expiry();
+                    loaded.report_expiry();
                     *self.current.write() = loaded;
                     has_complained = false;
                     tracing::info!("certificates reloaded: new connections use them");
@@ -242,8 +242,8 @@ impl Keyring {
         let connector = TlsConnector::from(config);
         let stream = connector.connect(server_name(&name)?, stream).await?;
         // The name may have matched a wildcard, which is not accepted for nodes.
-        let shown = stream.get_ref().1.peer_certificates();
-        let names = shown.and_then(|chain| CertificateNames::read(chain.first()?));
+        let presented = stream.get_ref().1.peer_certificates();
+        let names = presented.and_then(|chain| CertificateNames::read(chain.first()?));
         let found = names.and_then(|names| self.domain.node_in(&names));
         if found.is_some() && (node.is_none() || found == node) {
             Ok(stream)
@@ -355,7 +355,7 @@ impl<'a> Pair<'a> {
 }
 
 impl Loaded {
-    fn tell_expiry(&self) {
+    fn report_expiry(&self) {
         let seconds = |at: Timestamp| at.as_millis() as f64 / 1_000.0;
         gauge!(EXPIRY, "certificate" => "node").set(seconds(self.expiry));
         if let Some(public) = self.public_expiry {
@@ -387,8 +387,8 @@ impl Loaded {
             &[domain.name_of(node), domain.any_node().to_owned()],
         )?;
         let clients = verifier(&files.authorities, &roots, clients)?;
-        let shown = public.as_ref().unwrap_or(&own);
-        let text = shown.server(&clients)?;
+        let presented = public.as_ref().unwrap_or(&own);
+        let text = presented.server(&clients)?;
         let with = |config: &ServerConfig, protocols: &[&[u8]]| {
             let mut config = config.clone();
             config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();

@@ -17,16 +17,16 @@ use tokio::time::timeout;
 
 use crate::certificate::RemoteCertificate;
 use crate::keyring::{HTTP_2, Security};
-use crate::stream::{ServerStream, Terms};
+use crate::stream::{HandshakeSettings, ServerStream};
 
 /// Pause after the operating system has failed to accept a connection. It lacks a resource, so an immediate
 /// retry would only use CPU time.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Maximum number of refused connections that are sent a message at the same time. Further ones are closed
 /// without a message.
 const REFUSALS_MAX: usize = 64;
-/// Time limit for a refused client to read the message.
-const REFUSAL_LIMIT: Duration = Duration::from_secs(1);
+/// Timeout for a refused client to read the message.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum amount of data that is read from a refused client, in bytes.
 const REFUSAL_BYTES_MAX: u64 = 64 << 10;
 
@@ -49,14 +49,14 @@ pub struct PortLimits {
     /// Number of connections that were refused because of the limit.
     pub refused: Counter,
     pub refusals: RefusalMessages,
-    /// Time limit for the TLS handshake.
+    /// Timeout for the TLS handshake.
     pub handshake_limit: Duration,
 }
 
 /// The listening socket of a port.
 pub struct Listener {
     tcp: TcpListener,
-    terms: Terms,
+    settings: HandshakeSettings,
     limits: PortLimits,
     slots: Arc<Semaphore>,
     refusal_slots: Arc<Semaphore>,
@@ -67,11 +67,11 @@ pub struct Listener {
 pub struct Connection {
     stream: ServerStream,
     address: SocketAddr,
-    _place: Place,
+    _slot: Slot,
 }
 
-struct Place {
-    _slot: OwnedSemaphorePermit,
+struct Slot {
+    _permit: OwnedSemaphorePermit,
     open: Gauge,
 }
 
@@ -79,15 +79,15 @@ impl Listener {
     pub fn new(tcp: TcpListener, security: Security, limits: PortLimits) -> Self {
         // Ports can share the gauge, so it is not set to 0.
         limits.open.increment(0.0);
-        let terms = Terms {
+        let settings = HandshakeSettings {
             failed: security.failed_handshakes(),
             security,
-            limit: limits.handshake_limit,
+            timeout: limits.handshake_limit,
             plaintext_refusal: limits.refusals.plaintext.clone(),
         };
         Self {
             tcp,
-            terms,
+            settings,
             slots: Arc::new(Semaphore::new(limits.connections_max)),
             limits,
             refusal_slots: Arc::new(Semaphore::new(REFUSALS_MAX)),
@@ -106,7 +106,7 @@ impl Listener {
                 },
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 }
             }
         }
@@ -122,8 +122,8 @@ impl Listener {
         Connection {
             stream: self.stream(tcp),
             address,
-            _place: Place {
-                _slot: slot,
+            _slot: Slot {
+                _permit: slot,
                 open: self.limits.open.clone(),
             },
         }
@@ -132,7 +132,7 @@ impl Listener {
     fn stream(&self, tcp: TcpStream) -> ServerStream {
         // If the client has already disconnected, the first read fails.
         let _ = tcp.set_nodelay(true);
-        ServerStream::new(tcp, &self.terms)
+        ServerStream::new(tcp, &self.settings)
     }
 
     fn refuse(&mut self, tcp: TcpStream) {
@@ -141,22 +141,22 @@ impl Listener {
             return;
         };
         let stream = self.stream(tcp);
-        let words = self.limits.refusals.too_many.clone();
+        let message = self.limits.refusals.too_many.clone();
         self.refusing.spawn(async move {
             // If the client does not read the message, the connection is closed.
-            let _ = timeout(REFUSAL_LIMIT, say_and_close(stream, &words)).await;
+            let _ = timeout(REFUSAL_TIMEOUT, send_and_close(stream, &message)).await;
             drop(turn);
         });
     }
 }
 
-async fn say_and_close(mut stream: ServerStream, words: &[u8]) -> io::Result<()> {
-    stream.write_all(words).await?;
+async fn send_and_close(mut stream: ServerStream, message: &[u8]) -> io::Result<()> {
+    stream.write_all(message).await?;
     stream.shutdown().await?;
     // Closing a connection with unread data could discard the message.
     let mut rest = stream.take(REFUSAL_BYTES_MAX);
-    let mut said = [0; 1_024];
-    while rest.read(&mut said).await? > 0 {}
+    let mut discarded = [0; 1_024];
+    while rest.read(&mut discarded).await? > 0 {}
     Ok(())
 }
 
@@ -183,7 +183,7 @@ impl Connection {
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
         self.open.decrement(1.0);
     }

@@ -1,5 +1,5 @@
 //! The stream of an accepted connection. The TLS handshake is part of the first reads and writes, so accepting
-//! a connection does not wait for it. It has its own time limit. Both directions must be used from the same
+//! a connection does not wait for it. It has its own timeout. Both directions must be used from the same
 //! task.
 
 use std::future::{Future, poll_fn};
@@ -22,9 +22,9 @@ use crate::keyring::Security;
 /// First byte of a TLS handshake (RFC 8446, section 5.1: the content type of its records).
 const HANDSHAKE: u8 = 22;
 /// Maximum amount of data that is read and discarded from a client that does not use TLS.
-const UNSEEN_BYTES_MAX: usize = 64 << 10;
-/// Time limit for the other end to close such a connection.
-const REFUSAL_LIMIT: Duration = Duration::from_secs(1);
+const DISCARDED_BYTES_MAX: usize = 64 << 10;
+/// Timeout for the other end to close such a connection.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A connection, encrypted or not.
 pub(crate) struct ServerStream {
@@ -35,14 +35,14 @@ pub(crate) struct ServerStream {
 enum State {
     Plain(TcpStream),
     /// The handshake is not complete.
-    Beginning(Beginning),
+    Negotiation(Negotiation),
     Encrypted(Box<TlsStream<TcpStream>>),
     Broken,
 }
 
-struct Beginning {
+struct Negotiation {
     step: Step,
-    terms: Terms,
+    settings: HandshakeSettings,
     end: Pin<Box<Sleep>>,
 }
 
@@ -51,35 +51,34 @@ enum Step {
     Silent(TcpStream),
     Handshake(Box<Accept<TcpStream>>),
     /// The other end does not use TLS, and gets an error message.
-    Refusal(Refusal),
+    PlaintextClient(PlaintextClient),
     Done,
 }
 
 /// Settings of a handshake.
 #[derive(Clone)]
-pub(crate) struct Terms {
+pub(crate) struct HandshakeSettings {
     pub(crate) security: Security,
-    /// Time limit.
-    pub(crate) limit: Duration,
+    pub(crate) timeout: Duration,
     /// The message for clients that do not use TLS.
     pub(crate) plaintext_refusal: Arc<[u8]>,
     pub(crate) failed: Counter,
 }
 
-struct Refusal {
+struct PlaintextClient {
     stream: TcpStream,
-    unsaid: Arc<[u8]>,
-    said: usize,
-    bytes_unseen: usize,
+    message: Arc<[u8]>,
+    bytes_written: usize,
+    bytes_discarded: usize,
 }
 
 impl ServerStream {
-    pub(crate) fn new(stream: TcpStream, terms: &Terms) -> Self {
-        let state = if terms.security.is_on() {
-            State::Beginning(Beginning {
+    pub(crate) fn new(stream: TcpStream, settings: &HandshakeSettings) -> Self {
+        let state = if settings.security.is_on() {
+            State::Negotiation(Negotiation {
                 step: Step::Silent(stream),
-                end: Box::pin(sleep(terms.limit)),
-                terms: terms.clone(),
+                end: Box::pin(sleep(settings.timeout)),
+                settings: settings.clone(),
             })
         } else {
             State::Plain(stream)
@@ -99,7 +98,7 @@ impl ServerStream {
     pub(crate) fn protocol(&self) -> Option<&[u8]> {
         match &self.state {
             State::Encrypted(stream) => stream.get_ref().1.alpn_protocol(),
-            State::Plain(_) | State::Beginning(_) | State::Broken => None,
+            State::Plain(_) | State::Negotiation(_) | State::Broken => None,
         }
     }
 
@@ -109,21 +108,21 @@ impl ServerStream {
     }
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let beginning = match &mut self.state {
+        let negotiation = match &mut self.state {
             State::Plain(_) | State::Encrypted(_) => return Poll::Ready(Ok(())),
             State::Broken => return Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
-            State::Beginning(beginning) => beginning,
+            State::Negotiation(negotiation) => negotiation,
         };
-        let ended = match beginning.poll_step(context) {
+        let ended = match negotiation.poll_step(context) {
             Poll::Ready(ended) => {
-                ended.and_then(|stream| self.remote.prove_by(&stream).map(|()| stream))
+                ended.and_then(|stream| self.remote.set_verified(&stream).map(|()| stream))
             }
             Poll::Pending => {
-                ready!(beginning.end.as_mut().poll(context));
-                Err(beginning.too_late())
+                ready!(negotiation.end.as_mut().poll(context));
+                Err(negotiation.timeout_error())
             }
         };
-        let failed = beginning.terms.failed.clone();
+        let failed = negotiation.settings.failed.clone();
         match ended {
             Ok(stream) => {
                 self.state = State::Encrypted(Box::new(stream));
@@ -150,16 +149,16 @@ impl ServerStream {
         Poll::Ready(match &mut self.state {
             State::Plain(stream) => Ok(Pin::new(stream)),
             State::Encrypted(stream) => Ok(Pin::new(stream.as_mut())),
-            State::Beginning(_) | State::Broken => Err(io::ErrorKind::NotConnected.into()),
+            State::Negotiation(_) | State::Broken => Err(io::ErrorKind::NotConnected.into()),
         })
     }
 }
 
-impl Beginning {
-    /// The error after the time limit.
-    fn too_late(&self) -> io::Error {
+impl Negotiation {
+    /// The error after the timeout.
+    fn timeout_error(&self) -> io::Error {
         match self.step {
-            Step::Refusal(_) => {
+            Step::PlaintextClient(_) => {
                 io::Error::new(io::ErrorKind::InvalidData, "the other end does not use TLS")
             }
             _ => io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake has timed out"),
@@ -171,9 +170,9 @@ impl Beginning {
             match &mut self.step {
                 Step::Done => return Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
                 Step::Handshake(accept) => return Pin::new(accept.as_mut()).poll(context),
-                Step::Refusal(refusal) => {
-                    ready!(refusal.poll_said(context))?;
-                    return Poll::Ready(Err(self.too_late()));
+                Step::PlaintextClient(refusal) => {
+                    ready!(refusal.poll_refuse(context))?;
+                    return Poll::Ready(Err(self.timeout_error()));
                 }
                 Step::Silent(stream) => {
                     let first = ready!(poll_first(stream, context))?;
@@ -181,7 +180,7 @@ impl Beginning {
                         continue;
                     };
                     // Uses the current certificates, not those at the time of the connection.
-                    self.step = match (first, self.terms.security.config()) {
+                    self.step = match (first, self.settings.security.config()) {
                         (None, _) | (_, None) => {
                             return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
                         }
@@ -190,13 +189,13 @@ impl Beginning {
                             Step::Handshake(Box::new(accept))
                         }
                         (Some(_), Some(_)) => {
-                            let end = Instant::now() + REFUSAL_LIMIT;
+                            let end = Instant::now() + REFUSAL_TIMEOUT;
                             self.end.as_mut().reset(end);
-                            Step::Refusal(Refusal {
+                            Step::PlaintextClient(PlaintextClient {
                                 stream,
-                                unsaid: self.terms.plaintext_refusal.clone(),
-                                said: 0,
-                                bytes_unseen: 0,
+                                message: self.settings.plaintext_refusal.clone(),
+                                bytes_written: 0,
+                                bytes_discarded: 0,
                             })
                         }
                     };
@@ -206,22 +205,22 @@ impl Beginning {
     }
 }
 
-impl Refusal {
+impl PlaintextClient {
     /// Sends the message, and reads until the other end closes the connection. Closing it first, with unread
     /// data, could discard the message.
-    fn poll_said(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_refuse(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut stream = Pin::new(&mut self.stream);
-        while self.said < self.unsaid.len() {
-            let rest = &self.unsaid[self.said..];
-            self.said += ready!(stream.as_mut().poll_write(context, rest))?;
+        while self.bytes_written < self.message.len() {
+            let rest = &self.message[self.bytes_written..];
+            self.bytes_written += ready!(stream.as_mut().poll_write(context, rest))?;
         }
-        while self.bytes_unseen < UNSEEN_BYTES_MAX {
-            let mut unseen = [0; 1_024];
-            let mut buffer = ReadBuf::new(&mut unseen);
+        while self.bytes_discarded < DISCARDED_BYTES_MAX {
+            let mut discarded = [0; 1_024];
+            let mut buffer = ReadBuf::new(&mut discarded);
             ready!(stream.as_mut().poll_read(context, &mut buffer))?;
             match buffer.filled().len() {
                 0 => break,
-                length => self.bytes_unseen += length,
+                length => self.bytes_discarded += length,
             }
         }
         Poll::Ready(Ok(()))
@@ -264,7 +263,7 @@ impl AsyncWrite for ServerStream {
             State::Plain(stream) => Pin::new(stream).poll_flush(context),
             State::Encrypted(stream) => Pin::new(stream.as_mut()).poll_flush(context),
             // Nothing was written.
-            State::Beginning(_) | State::Broken => Poll::Ready(Ok(())),
+            State::Negotiation(_) | State::Broken => Poll::Ready(Ok(())),
         }
     }
 
@@ -272,7 +271,7 @@ impl AsyncWrite for ServerStream {
         match &mut self.state {
             State::Plain(stream) => Pin::new(stream).poll_shutdown(context),
             State::Encrypted(stream) => Pin::new(stream.as_mut()).poll_shutdown(context),
-            State::Beginning(_) | State::Broken => {
+            State::Negotiation(_) | State::Broken => {
                 self.state = State::Broken;
                 Poll::Ready(Ok(()))
             }

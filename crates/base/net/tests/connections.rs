@@ -24,18 +24,18 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 /// Longer than anything here takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// What a test has waited for.
 async fn soon<T>(future: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, future)
+    timeout(TEST_TIMEOUT, future)
         .await
         .expect("this takes too long")
 }
 
 async fn listen(security: Security, connections_max: usize) -> (SocketAddr, Listener) {
-    listen_for(security, connections_max, PATIENCE).await
+    listen_for(security, connections_max, TEST_TIMEOUT).await
 }
 
 async fn listen_for(
@@ -146,18 +146,18 @@ async fn echo(connection: &mut Connection) -> io::Result<()> {
 }
 
 #[tokio::test]
-async fn one_connection_too_many_is_told_why_and_a_place_that_is_free_is_taken() {
+async fn connections_over_the_limit_are_refused_until_a_slot_is_free() {
     let (address, mut listener) = listen(Security::default(), 1).await;
     let _first = TcpStream::connect(address).await.unwrap();
     let place = soon(listener.accept()).await;
 
     let mut second = TcpStream::connect(address).await.unwrap();
-    let mut said = Vec::new();
+    let mut output = Vec::new();
     tokio::select! {
         _ = listener.accept() => panic!("one too many was let in"),
-        read = soon(second.read_to_end(&mut said)) => drop(read.unwrap()),
+        read = soon(second.read_to_end(&mut output)) => drop(read.unwrap()),
     }
-    assert_eq!(said, b"one too many");
+    assert_eq!(output, b"one too many");
 
     drop(place);
     let mut third = TcpStream::connect(address).await.unwrap();
@@ -168,7 +168,7 @@ async fn one_connection_too_many_is_told_why_and_a_place_that_is_free_is_taken()
 }
 
 #[tokio::test]
-async fn one_connection_too_many_is_told_in_tls_where_that_is_spoken() {
+async fn tls_port_sends_the_connection_limit_message_over_tls() {
     let directory = TempDir::new().unwrap();
     let authority = authority(directory.path());
     let keyring = keyring(&authority, 1, ClientCertificates::Optional);
@@ -177,18 +177,18 @@ async fn one_connection_too_many_is_told_in_tls_where_that_is_spoken() {
     let asking = async {
         let stream = TcpStream::connect(address).await.unwrap();
         let mut stream = client.connect("127.0.0.1", stream).await.unwrap();
-        let mut said = Vec::new();
-        stream.read_to_end(&mut said).await.unwrap();
-        said
+        let mut output = Vec::new();
+        stream.read_to_end(&mut output).await.unwrap();
+        output
     };
     tokio::select! {
         _ = listener.accept() => panic!("one too many was let in"),
-        said = soon(asking) => assert_eq!(said, b"one too many"),
+        output = soon(asking) => assert_eq!(output, b"one too many"),
     }
 }
 
 #[tokio::test]
-async fn whoever_does_not_speak_tls_is_told_so() {
+async fn plaintext_client_of_a_tls_port_gets_an_error_message() {
     let directory = TempDir::new().unwrap();
     let keyring = keyring(&authority(directory.path()), 1, ClientCertificates::Off);
     let (address, mut listener) = listen(Security::of(&keyring, PortKind::Http), 8).await;
@@ -198,13 +198,13 @@ async fn whoever_does_not_speak_tls_is_told_so() {
     let refused = soon(echo(&mut connection)).await.unwrap_err();
     assert_eq!(refused.kind(), io::ErrorKind::InvalidData);
     drop(connection);
-    let mut said = Vec::new();
-    soon(stream.read_to_end(&mut said)).await.unwrap();
-    assert_eq!(said, b"TLS please");
+    let mut output = Vec::new();
+    soon(stream.read_to_end(&mut output)).await.unwrap();
+    assert_eq!(output, b"TLS please");
 }
 
 #[tokio::test]
-async fn a_connection_that_says_nothing_keeps_nobody_waiting() {
+async fn silent_connection_does_not_block_others() {
     let directory = TempDir::new().unwrap();
     let authority = authority(directory.path());
     let keyring = keyring(&authority, 1, ClientCertificates::Optional);
@@ -219,7 +219,7 @@ async fn a_connection_that_says_nothing_keeps_nobody_waiting() {
 }
 
 #[tokio::test]
-async fn a_handshake_that_does_not_end_is_ended() {
+async fn incomplete_handshake_times_out() {
     let directory = TempDir::new().unwrap();
     let keyring = keyring(
         &authority(directory.path()),
@@ -229,9 +229,9 @@ async fn a_handshake_that_does_not_end_is_ended() {
     let security = Security::of(&keyring, PortKind::Client);
     let (address, mut listener) = listen_for(security, 8, Duration::from_millis(20)).await;
     // Silence, and the beginning of a TLS record that says that 512 bytes follow.
-    for words in [&b""[..], &[22, 3, 1, 2, 0, 1]] {
+    for sent in [&b""[..], &[22, 3, 1, 2, 0, 1]] {
         let mut client = TcpStream::connect(address).await.unwrap();
-        client.write_all(words).await.unwrap();
+        client.write_all(sent).await.unwrap();
         let mut connection = soon(listener.accept()).await;
         // HTTP/2 servers speak first.
         let refused = soon(connection.write_all(b"x")).await.unwrap_err();
@@ -242,7 +242,7 @@ async fn a_handshake_that_does_not_end_is_ended() {
 }
 
 #[tokio::test]
-async fn a_certificate_of_the_authority_says_who_the_client_is() {
+async fn trusted_certificate_identifies_the_client() {
     let directory = TempDir::new().unwrap();
     let other_directory = TempDir::new().unwrap();
     let (authority, stranger) = (
@@ -280,7 +280,7 @@ async fn a_certificate_of_the_authority_says_who_the_client_is() {
 }
 
 #[tokio::test]
-async fn nodes_prove_which_they_are_to_each_other() {
+async fn nodes_authenticate_each_other() {
     let directory = TempDir::new().unwrap();
     let authority = authority(directory.path());
     let here = keyring(&authority, 1, ClientCertificates::Off);
@@ -324,7 +324,7 @@ async fn nodes_prove_which_they_are_to_each_other() {
 }
 
 #[tokio::test]
-async fn new_certificates_are_taken_up_and_broken_ones_are_not() {
+async fn reload_accepts_only_valid_certificates() {
     let directory = TempDir::new().unwrap();
     let later = TempDir::new().unwrap();
     let (first, second) = (authority(directory.path()), authority(later.path()));
@@ -359,7 +359,7 @@ async fn new_certificates_are_taken_up_and_broken_ones_are_not() {
 }
 
 #[test]
-fn files_that_do_not_go_together_are_named() {
+fn errors_name_the_mismatched_files() {
     let directory = TempDir::new().unwrap();
     let authority = authority(directory.path());
     let good = files(&authority, 1);
@@ -368,45 +368,45 @@ fn files_that_do_not_go_together_are_named() {
     let empty = directory.path().join("empty.pem");
     fs::write(&empty, "").unwrap();
 
-    let complaint = |change: &dyn Fn(&mut KeyringFiles)| {
+    let load_error = |change: &dyn Fn(&mut KeyringFiles)| {
         let mut files = good.clone();
         change(&mut files);
         let refused = load(files, 1, ClientCertificates::Optional).err().unwrap();
         ErrorChain(&refused).to_string()
     };
-    let said = complaint(&|files| files.node.certificate = missing.clone());
+    let output = load_error(&|files| files.node.certificate = missing.clone());
     assert!(
-        said.contains("cannot read") && said.contains("missing.pem"),
-        "{said}"
+        output.contains("cannot read") && output.contains("missing.pem"),
+        "{output}"
     );
-    let said = complaint(&|files| files.node.certificate = empty.clone());
-    assert!(said.contains("empty.pem: it is empty"), "{said}");
-    let said = complaint(&|files| files.node.key = empty.clone());
-    assert!(said.contains("empty.pem: it is empty"), "{said}");
-    let said = complaint(&|files| files.node.key = other.key.clone());
+    let output = load_error(&|files| files.node.certificate = empty.clone());
+    assert!(output.contains("empty.pem: it is empty"), "{output}");
+    let output = load_error(&|files| files.node.key = empty.clone());
+    assert!(output.contains("empty.pem: it is empty"), "{output}");
+    let output = load_error(&|files| files.node.key = other.key.clone());
     assert!(
-        said.contains("node-1.pem does not match the key in"),
-        "{said}"
+        output.contains("node-1.pem does not match the key in"),
+        "{output}"
     );
-    let said = complaint(&|files| files.node = other.clone());
+    let output = load_error(&|files| files.node = other.clone());
     assert!(
-        said.contains("node-2.pem is not a certificate for this node only")
-            && said.contains("node-1.nodes.example"),
-        "{said}"
+        output.contains("node-2.pem is not a certificate for this node only")
+            && output.contains("node-1.nodes.example"),
+        "{output}"
     );
     let elsewhere = TempDir::new().unwrap();
     let stranger = self::authority(elsewhere.path());
-    let said = complaint(&|files| files.node = node_files(&stranger, 1));
+    let output = load_error(&|files| files.node = node_files(&stranger, 1));
     assert!(
-        said.contains("node-1.pem: the other nodes would refuse this certificate"),
-        "{said}"
+        output.contains("node-1.pem: the other nodes would refuse this certificate"),
+        "{output}"
     );
-    let said = complaint(&|files| files.authorities = empty.clone());
-    assert!(said.contains("empty.pem: it is empty"), "{said}");
+    let output = load_error(&|files| files.authorities = empty.clone());
+    assert!(output.contains("empty.pem: it is empty"), "{output}");
 }
 
 #[test]
-fn an_authority_is_kept_and_its_key_is_nobody_elses() {
+fn dev_authority_is_reused_and_its_key_is_private() {
     use std::os::unix::fs::PermissionsExt;
 
     let directory = TempDir::new().unwrap();

@@ -19,10 +19,10 @@ use tokio::net::TcpListener;
 
 const PUBLIC: &str = "93.184.215.14";
 
-/// Names of the test. Each look-up takes the next answer, and the last one stays.
+/// Names of the test. Each look-up takes the next result, and the last one stays.
 #[derive(Default)]
 struct Names {
-    answers: BTreeMap<&'static str, Vec<&'static [&'static str]>>,
+    results: BTreeMap<&'static str, Vec<&'static [&'static str]>>,
     looked_up: Mutex<BTreeMap<String, usize>>,
 }
 
@@ -30,10 +30,10 @@ impl HostLookup for Names {
     fn look_up(&self, host: &str) -> FoundAddresses {
         let mut looked_up = self.looked_up.lock().unwrap();
         let count = looked_up.entry(host.to_owned()).or_default();
-        let answers = self.answers.get(host.trim_end_matches('.'));
-        let answer = answers.map(|answers| answers[(*count).min(answers.len() - 1)]);
+        let results = self.results.get(host.trim_end_matches('.'));
+        let result = results.map(|results| results[(*count).min(results.len() - 1)]);
         *count += 1;
-        let found = answer
+        let found = result
             .map(|addresses| addresses.iter().map(|text| text.parse().unwrap()).collect())
             .ok_or_else(|| io::Error::other("no such name"));
         Box::pin(async move { found })
@@ -169,7 +169,7 @@ const OTHERS: &[&str] = &[
 ];
 
 fn names() -> Names {
-    let answers: [(&str, &[&str]); 9] = [
+    let results: [(&str, &[&str]); 9] = [
         ("example.com", &[PUBLIC]),
         ("localhost", &["127.0.0.1", "::1"]),
         ("metadata.google.internal", &["169.254.169.254"]),
@@ -184,13 +184,13 @@ fn names() -> Names {
         ("no-address.example", &[]),
     ];
     Names {
-        answers: answers.map(|(name, answer)| (name, vec![answer])).into(),
+        results: results.map(|(name, result)| (name, vec![result])).into(),
         ..Names::default()
     }
 }
 
 #[tokio::test]
-async fn nothing_but_public_addresses_is_reached_by_default() {
+async fn only_public_addresses_are_reached_by_default() {
     let client = client(AllowedNetworks::default(), names());
     let spelled = RESERVED_V4.into_iter().flat_map(spellings);
     let mut urls: Vec<_> = spelled.map(|host| format!("http://{host}/hook")).collect();
@@ -219,7 +219,7 @@ async fn nothing_but_public_addresses_is_reached_by_default() {
 }
 
 #[tokio::test]
-async fn of_a_mixed_answer_only_public_addresses_are_used() {
+async fn only_the_public_addresses_of_a_lookup_are_used() {
     let mixed: &[&str] = &[
         "10.0.0.7",
         PUBLIC,
@@ -228,7 +228,7 @@ async fn of_a_mixed_answer_only_public_addresses_are_used() {
         "::ffff:127.0.0.1",
     ];
     let names = Names {
-        answers: [("mixed.example", vec![mixed])].into(),
+        results: [("mixed.example", vec![mixed])].into(),
         ..Names::default()
     };
     let client = client(AllowedNetworks::default(), names);
@@ -239,10 +239,10 @@ async fn of_a_mixed_answer_only_public_addresses_are_used() {
 
 /// A name that was public when it was checked cannot be private when it is used: every look-up is checked.
 #[tokio::test]
-async fn a_name_that_changes_its_answer_is_checked_each_time() {
+async fn addresses_of_a_host_are_checked_at_every_lookup() {
     let changing: Vec<&[&str]> = vec![&[PUBLIC], &["127.0.0.1"], &[PUBLIC], &["169.254.169.254"]];
     let names = Names {
-        answers: [("changing.example", changing)].into(),
+        results: [("changing.example", changing)].into(),
         ..Names::default()
     };
     let client = client(AllowedNetworks::default(), names);
@@ -274,7 +274,7 @@ async fn a_refusal_names_the_setting_that_allows_the_address() {
     }
 }
 
-/// The target of a redirect would be an address that nobody has checked.
+/// The target of a redirect would be an address that was never checked.
 #[tokio::test]
 async fn redirects_are_not_followed() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -291,11 +291,11 @@ async fn redirects_are_not_followed() {
             }
             let count = counted.fetch_add(1, Ordering::Relaxed);
             let status = [301, 302, 303, 307, 308][count % 5];
-            let answer = format!(
+            let result = format!(
                 "HTTP/1.1 {status} Elsewhere\r\nlocation: http://{address}/other\r\ncontent-length: 0\r\n\
                  connection: close\r\n\r\n"
             );
-            stream.get_mut().write_all(answer.as_bytes()).await.unwrap();
+            stream.get_mut().write_all(result.as_bytes()).await.unwrap();
         }
     });
     let client = client(AllowedNetworks::loopback(), Names::default());

@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn every_error_survives_a_status() {
+    fn every_error_round_trips_through_a_status() {
         let leader = LeaderHint {
             node: NodeId::new(3),
             client_address: "127.0.0.1:7400".to_owned(),
@@ -386,15 +386,15 @@ mod tests {
     }
 
     #[test]
-    fn refused_records_are_named_in_answers_and_not_in_trailers() {
+    fn refused_records_are_listed_in_responses_but_not_in_trailers() {
         let refused = RefusedRecord {
             position: 7,
             message: "x".repeat(10_000),
         };
         let error = ApiError::new(ErrorCode::RecordInvalid, "no");
         let naming = error.clone().with_refused_records(vec![refused]);
-        let answer = v1::ErrorDetail::from(naming.clone());
-        assert_eq!(ApiError::from(answer), naming);
+        let detail = v1::ErrorDetail::from(naming.clone());
+        assert_eq!(ApiError::from(detail), naming);
         assert_eq!(ApiError::from(Status::from(naming)), error);
     }
 
@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_of_a_newer_node_promises_no_more_than_its_flags() {
+    fn unknown_code_keeps_its_definite_and_retryable_flags() {
         for (definite, retryable) in [(false, false), (false, true), (true, false), (true, true)] {
             let error = ApiError::from(v1::ErrorDetail {
                 code: 9_999,

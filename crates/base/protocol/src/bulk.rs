@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_on_the_wire_what_a_generated_message_is() {
+    fn encoding_matches_the_generated_message() {
         let all: [&[&[u8]]; 3] = [&[], &[b"one"], &[b"one", b"", b"and two"]];
         for pieces in all {
             let ours = response(pieces);

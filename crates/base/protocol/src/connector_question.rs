@@ -5,9 +5,9 @@ use bytes::Bytes;
 /// A question to the owner of a connector's job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectorQuestion {
-    /// Answered with a `DiagnoseConnectorResponse`.
+    /// The reply is a `DiagnoseConnectorResponse`.
     Diagnose,
-    /// Asks to drop the slot and the publication, because the connector is deleted. Answered with a text, which begins with
+    /// Asks to drop the slot and the publication, because the connector is deleted. The reply is a string, which begins with
     /// `dropped` after a success.
     Drop,
 }

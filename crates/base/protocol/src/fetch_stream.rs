@@ -1,7 +1,7 @@
 //! Streams fetch responses as the body of an HTTP/2 response without copying the batches.
 //!
 //! The generated server and client copy each message into a new buffer, twice on each side. When a consumer
-//! reads old records, most of the work is copying, so this module passes the batches on in their original
+//! reads old records, most of the work is copying, so this module forwards the batches in their original
 //! buffers. The wire format is the standard gRPC format
 //! (<https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>).
 
@@ -47,13 +47,13 @@ pub async fn read_fetch_request(
     message.ok_or_else(|| Status::internal("the request has no message"))
 }
 
-/// Answers a call.
-pub fn fetch_response<S>(answers: Response<S>) -> http::Response<tonic::body::Body>
+/// Creates the response to a call.
+pub fn fetch_response<S>(messages: Response<S>) -> http::Response<tonic::body::Body>
 where
     S: Stream<Item = Result<FetchResponse, Status>> + Send + Unpin + 'static,
 {
-    let (metadata, answers, _) = answers.into_parts();
-    let mut response = http::Response::new(tonic::body::Body::new(FetchBody::new(answers)));
+    let (metadata, messages, _) = messages.into_parts();
+    let mut response = http::Response::new(tonic::body::Body::new(FetchBody::new(messages)));
     *response.headers_mut() = metadata.into_headers();
     response
         .headers_mut()
@@ -63,7 +63,7 @@ where
 
 struct FetchBody<S> {
     /// `None` when all responses have been taken.
-    answers: Option<S>,
+    messages: Option<S>,
     /// Encoded responses that are waiting to be sent.
     pieces: Pieces,
     /// The status to send after them.
@@ -74,9 +74,9 @@ impl<S> FetchBody<S>
 where
     S: Stream<Item = Result<FetchResponse, Status>> + Unpin,
 {
-    const fn new(answers: S) -> Self {
+    const fn new(messages: S) -> Self {
         Self {
-            answers: Some(answers),
+            messages: Some(messages),
             pieces: Pieces::new(),
             end: None,
         }
@@ -84,17 +84,17 @@ where
 
     /// Takes the available responses, up to the size of a shared frame. HTTP/2 libraries treat many small
     /// frames as an attack.
-    fn take_answers(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    fn take_messages(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let mut writer = PiecesWriter::default();
-        while let Some(answers) = &mut self.answers
+        while let Some(messages) = &mut self.messages
             && writer.len() < SHARED_BYTES
         {
-            match Pin::new(answers).poll_next(context) {
-                Poll::Ready(Some(Ok(answer))) => write_message(answer, &mut writer),
+            match Pin::new(messages).poll_next(context) {
+                Poll::Ready(Some(Ok(message))) => write_message(message, &mut writer),
                 Poll::Ready(ended) => {
                     let status = ended.and_then(Result::err);
                     self.end = Some(status.unwrap_or_else(|| Status::new(Code::Ok, "")));
-                    self.answers = None;
+                    self.messages = None;
                 }
                 Poll::Pending if writer.is_empty() => return Poll::Pending,
                 Poll::Pending => break,
@@ -117,7 +117,7 @@ where
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         if self.pieces.is_empty() {
-            ready!(self.take_answers(context));
+            ready!(self.take_messages(context));
         }
         let frame = match self.pieces.pop() {
             Some(piece) => Some(Frame::data(piece)),
@@ -141,12 +141,12 @@ fn trailers(status: &Status) -> HeaderMap {
 }
 
 /// Writes the message with its length prefix.
-fn write_message(mut answer: FetchResponse, writer: &mut PiecesWriter) {
+fn write_message(mut message: FetchResponse, writer: &mut PiecesWriter) {
     let out = writer.small();
     out.put_u8(UNCOMPRESSED);
-    out.put_u32(answer.encoded_len() as u32);
-    answer.encode_head(out);
-    writer.push_all(std::mem::take(&mut answer.batches));
+    out.put_u32(message.encoded_len() as u32);
+    message.encode_head(out);
+    writer.push_all(std::mem::take(&mut message.batches));
 }
 
 /// Creates the request of a call to a node.
@@ -312,7 +312,7 @@ mod tests {
         }
     }
 
-    fn answer(batches: &[&'static [u8]]) -> FetchResponse {
+    fn message(batches: &[&'static [u8]]) -> FetchResponse {
         FetchResponse {
             partition: 3,
             next_offset: 300,
@@ -325,8 +325,8 @@ mod tests {
     }
 
     /// What a node sends.
-    fn sent(answers: Vec<Result<FetchResponse, Status>>) -> (Bytes, HeaderMap) {
-        let mut body = FetchBody::new(tokio_stream::iter(answers));
+    fn sent(messages: Vec<Result<FetchResponse, Status>>) -> (Bytes, HeaderMap) {
+        let mut body = FetchBody::new(tokio_stream::iter(messages));
         let mut context = Context::from_waker(std::task::Waker::noop());
         let mut data = BytesMut::new();
         loop {
@@ -352,12 +352,12 @@ mod tests {
         }
         frames.extend(trailers.map(Frame::trailers));
         let response = http::Response::new(tonic::body::Body::new(Cut(frames)));
-        let mut answers = FetchResponses::open(response, 10_000).unwrap();
+        let mut messages = FetchResponses::open(response, 10_000).unwrap();
         let mut read = Vec::new();
         let mut context = Context::from_waker(std::task::Waker::noop());
         loop {
-            match std::pin::pin!(answers.message()).poll(&mut context) {
-                Poll::Ready(Ok(Some(answer))) => read.push(answer),
+            match std::pin::pin!(messages.message()).poll(&mut context) {
+                Poll::Ready(Ok(Some(message))) => read.push(message),
                 Poll::Ready(Ok(None)) => return (read, Ok(())),
                 Poll::Ready(Err(status)) => return (read, Err(status.code())),
                 Poll::Pending => panic!("everything is there"),
@@ -366,21 +366,21 @@ mod tests {
     }
 
     #[test]
-    fn answers_arrive_as_they_were_sent_however_they_are_cut() {
+    fn responses_round_trip_with_any_frame_boundaries() {
         static LARGE: [u8; 9_000] = [7; 9_000];
-        let answers = [answer(&[]), answer(&[b"one", &LARGE]), answer(&[b"end"])];
-        let (data, trailers) = sent(answers.clone().map(Ok).into());
+        let messages = [message(&[]), message(&[b"one", &LARGE]), message(&[b"end"])];
+        let (data, trailers) = sent(messages.clone().map(Ok).into());
         for cut in [1, 4, 5, 6, 1_000, 20_000] {
             let (read, end) = read(data.clone(), cut, Some(trailers.clone()));
-            assert_eq!(read, answers, "{cut}");
+            assert_eq!(read, messages, "{cut}");
             assert_eq!(end, Ok(()));
         }
     }
 
     #[test]
-    fn small_answers_share_a_frame() {
-        let answers = [answer(&[b"one"]), answer(&[b"two"])];
-        let mut body = FetchBody::new(tokio_stream::iter(answers.map(Ok)));
+    fn small_responses_share_a_frame() {
+        let messages = [message(&[b"one"]), message(&[b"two"])];
+        let mut body = FetchBody::new(tokio_stream::iter(messages.map(Ok)));
         let mut context = Context::from_waker(std::task::Waker::noop());
         let mut frames = Vec::new();
         while let Poll::Ready(Some(Ok(frame))) = Pin::new(&mut body).poll_frame(&mut context) {
@@ -390,25 +390,25 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_on_the_wire_what_a_generated_one_is() {
-        let (data, _) = sent(vec![Ok(answer(&[b"one", b"two"]))]);
-        let generated = answer(&[b"onetwo"]).encode_to_vec();
+    fn encoding_matches_the_generated_message() {
+        let (data, _) = sent(vec![Ok(message(&[b"one", b"two"]))]);
+        let generated = message(&[b"onetwo"]).encode_to_vec();
         let prefix = [0, 0, 0, 0, generated.len() as u8];
         assert_eq!(data, [&prefix[..], &generated].concat());
     }
 
     #[test]
-    fn a_failure_comes_after_what_was_sent_before_it() {
+    fn error_arrives_after_the_earlier_responses() {
         let failed = Err(Status::not_found("gone"));
-        let (data, trailers) = sent(vec![Ok(answer(&[b"one"])), failed]);
+        let (data, trailers) = sent(vec![Ok(message(&[b"one"])), failed]);
         let (read, end) = read(data, 7, Some(trailers));
-        assert_eq!(read, [answer(&[b"one"])]);
+        assert_eq!(read, [message(&[b"one"])]);
         assert_eq!(end, Err(Code::NotFound));
     }
 
     #[test]
-    fn what_is_cut_short_or_too_long_is_an_error() {
-        let (data, trailers) = sent(vec![Ok(answer(&[b"one"]))]);
+    fn truncated_or_oversized_responses_are_errors() {
+        let (data, trailers) = sent(vec![Ok(message(&[b"one"]))]);
         for length in 1..data.len() {
             let (read, end) = read(data.slice(..length), 7, Some(trailers.clone()));
             assert_eq!((read.len(), end), (0, Err(Code::Internal)), "{length}");

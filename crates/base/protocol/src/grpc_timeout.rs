@@ -7,7 +7,7 @@ use tonic::codegen::http::{HeaderMap, HeaderValue};
 const HEADER: &str = "grpc-timeout";
 const NUMBER_MAX: u128 = 99_999_999;
 
-/// The time limit of a call.
+/// The timeout of a call.
 pub fn read_timeout(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get(HEADER)?.to_str().ok()?;
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
@@ -24,10 +24,10 @@ pub fn read_timeout(headers: &HeaderMap) -> Option<Duration> {
     }
 }
 
-pub fn write_timeout(headers: &mut HeaderMap, limit: Duration) {
-    let text = match limit.as_micros().div_ceil(1_000) {
+pub fn write_timeout(headers: &mut HeaderMap, timeout: Duration) {
+    let text = match timeout.as_micros().div_ceil(1_000) {
         millis @ ..=NUMBER_MAX => format!("{millis}m"),
-        _ => format!("{}S", u128::from(limit.as_secs()).min(NUMBER_MAX)),
+        _ => format!("{}S", u128::from(timeout.as_secs()).min(NUMBER_MAX)),
     };
     headers.insert(
         HEADER,

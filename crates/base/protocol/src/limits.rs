@@ -23,7 +23,7 @@ pub const GRPC_CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// Idle time after which a gRPC connection is pinged, in milliseconds. A node that loses power does not close
 /// its connections. A producer detects this after this time plus the timeout of the ping.
 pub const GRPC_KEEPALIVE_INTERVAL_MS: u64 = 4_000;
-/// Time after which a gRPC connection is closed if its ping is not answered, in milliseconds.
+/// Time after which a gRPC connection is closed if its ping gets no response, in milliseconds.
 pub const GRPC_KEEPALIVE_TIMEOUT_MS: u64 = 4_000;
 
 /// Default time that a produce request waits for a majority, in milliseconds.

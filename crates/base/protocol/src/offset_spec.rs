@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn specs_read_what_they_write() {
+    fn offset_specs_round_trip() {
         for spec in [
             OffsetSpec::Offset(Offset::new(7)),
             OffsetSpec::Earliest,

@@ -232,7 +232,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn pieces_are_the_bytes_that_they_are_cut_from(
+        fn pieces_read_like_contiguous_bytes(
             lengths in prop::collection::vec(0..9_000_usize, 0..8),
             takes in prop::collection::vec(0..5_000_usize, 0..20),
         ) {

@@ -91,7 +91,7 @@ fn any(type_url: &str, message: &impl Message) -> Any {
     }
 }
 
-/// Truncates a text to a maximum size.
+/// Truncates a string to a maximum size.
 fn within(text: &str, bytes_max: usize, bytes_of: fn(char) -> usize) -> String {
     let mut bytes = 0;
     let cut = text.char_indices().find(|(_, character)| {
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn earlier_versions_are_understood_and_understand() {
+    fn bare_detail_of_earlier_versions_round_trips() {
         for code in ErrorCode::ALL {
             let bare = with_bare_detail(&Status::from(error(*code)));
             let as_read_earlier = v1::ErrorDetail::decode(bare.details()).unwrap();
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_of_something_else_says_nothing_about_the_error() {
+    fn foreign_status_leaves_the_result_unknown() {
         let foreign = RpcStatus {
             code: Code::NotFound.into(),
             message: "no route".to_owned(),
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_messages_fit_into_the_headers_that_libraries_take() {
+    fn long_messages_are_truncated_to_fit_header_limits() {
         for text in ["a", "a word ", "ü", "\u{1f980}"] {
             let message = text.repeat(20_000);
             let status = Status::from(ApiError::new(ErrorCode::RecordInvalid, &*message));

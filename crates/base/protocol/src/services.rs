@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_name_leads_back_to_its_service_only() {
+    fn topic_and_group_names_map_back_to_their_service() {
         for name in ["auth", "a.b", "errors.auth", &"x".repeat(200)] {
             let service = ServiceType::parse(name).unwrap();
             let instance = InstanceId::parse(&"y".repeat(200)).unwrap();

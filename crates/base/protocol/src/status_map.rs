@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_is_changed_wherever_it_is_and_success_stays() {
+    fn error_status_is_mapped_in_headers_and_trailers() {
         let failed = || Status::internal("it");
         let head = failed().into_http::<Empty<Bytes>>();
         let mut trailers = HeaderMap::new();

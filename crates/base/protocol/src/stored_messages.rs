@@ -1,4 +1,4 @@
-//! Messages that are stored in records, or that owners of jobs report and answer, as bytes.
+//! Messages that are stored in records, or that owners of jobs send as reports and replies, as bytes.
 
 use bytes::Bytes;
 use prost::Message;

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn configuration_crosses_the_wire_whole() {
+    fn topic_config_round_trips() {
         let entries = BTreeMap::from([("retention_ms".to_owned(), "60000".to_owned())]);
         let config = parse_config(&entries).unwrap();
         assert_eq!(config.retention_ms, Some(60_000));
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_does_not_exist_is_refused_with_its_code() {
+    fn unknown_config_key_is_refused_with_its_code() {
         let entries = BTreeMap::from([("retention".to_owned(), "1".to_owned())]);
         let error = ApiError::from(parse_config(&entries).unwrap_err());
         assert_eq!(error.code, ErrorCode::ConfigInvalid);

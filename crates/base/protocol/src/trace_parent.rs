@@ -60,7 +60,7 @@ mod tests {
     const VALID: &str = "00-0af7651916cd43dd8448eb211c80319c-00ad6b7169203331-01";
 
     #[test]
-    fn a_valid_value_is_written_as_it_was_read() {
+    fn valid_value_round_trips() {
         assert_eq!(TraceParent::parse(VALID).unwrap().to_string(), VALID);
         let later = format!("01{}-more", &VALID[2..]);
         assert_eq!(TraceParent::parse(&later).unwrap().to_string(), VALID);

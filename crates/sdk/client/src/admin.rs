@@ -1,7 +1,7 @@
 //! Administration: topics, schemas, manifests, nodes and replica placement, consumer groups, offsets and access
 //! control.
 //!
-//! Any node answers these calls. Read-only calls are retried on other nodes until the deadline. Calls that make
+//! Any node handles these calls. Read-only calls are retried on other nodes until the deadline. Calls that make
 //! changes are retried only after errors that are definite (the request was not applied).
 
 pub use crate::administration::{

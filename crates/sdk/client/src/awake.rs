@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn time_passes_while_the_process_runs() {
+    async fn awake_clock_advances_while_the_process_runs() {
         let clock = AwakeClock::start();
         // In no time: the clock stands still otherwise.
         sleep(Duration::from_millis(90_500)).await;
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_pause_does_not_count() {
+    async fn awake_clock_skips_a_process_pause() {
         let clock = AwakeClock::start();
         // No task runs meanwhile.
         tokio::time::advance(Duration::from_secs(3_600)).await;

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_the_maximum_and_start_again_after_a_success() {
+    fn backoff_doubles_up_to_the_maximum_and_resets_after_a_success() {
         let mut backoff = Backoff::new(&ClientConfig::new(["localhost:1"]));
         let pauses: Vec<_> = (0..7).map(|_| backoff.grow().as_millis()).collect();
         assert_eq!(pauses, [10, 20, 40, 80, 160, 250, 250]);

@@ -13,8 +13,8 @@ use crate::channels::read_status;
 use crate::core::Core;
 use crate::fetch;
 
-/// Time limit for the node to open the partition.
-const OPEN_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for the node to open the partition.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What to read. A node without a replica of the partition refuses it with `NOT_LEADER`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct BatchQuery {
 
 /// Follows the replica of a partition on one node.
 pub struct BatchReader {
-    answers: FetchResponses,
+    responses: FetchResponses,
 }
 
 /// The next batches of a partition.
@@ -74,28 +74,28 @@ impl BatchReader {
             };
             fetch::open(channel, &request).await.map(Response::new)
         };
-        let answers = core.attempt_nth(0, OPEN_LIMIT, &send).await?;
-        Ok(Self { answers })
+        let responses = core.attempt_nth(0, OPEN_TIMEOUT, &send).await?;
+        Ok(Self { responses })
     }
 
     /// The first call returns what there is. Later ones wait some seconds for new batches. Fails if the node knows no leader.
     pub async fn next(&mut self) -> Result<StoredBatches, ClientError> {
-        let answer = self
-            .answers
+        let response = self
+            .responses
             .message()
             .await
             .map_err(|status| read_status("in this process", &status))?;
-        let mut answer = answer.ok_or_else(|| ClientError::missing("the batches"))?;
+        let mut response = response.ok_or_else(|| ClientError::missing("the batches"))?;
         let mut pieces = Vec::new();
-        while answer.batches.has_remaining() {
-            let length = answer.batches.chunk().len();
-            pieces.push(answer.batches.copy_to_bytes(length));
+        while response.batches.has_remaining() {
+            let length = response.batches.chunk().len();
+            pieces.push(response.batches.copy_to_bytes(length));
         }
         Ok(StoredBatches {
             pieces,
-            next: Offset::new(answer.next_offset),
-            log_start: Offset::new(answer.log_start),
-            high_watermark: Offset::new(answer.high_watermark),
+            next: Offset::new(response.next_offset),
+            log_start: Offset::new(response.log_start),
+            high_watermark: Offset::new(response.high_watermark),
         })
     }
 }

@@ -57,7 +57,7 @@ impl Channels {
 
     /// Returns separate connections to the same nodes. Responses that the application does not read fill the
     /// flow control window of their connection, which blocks all other responses on it.
-    pub(crate) fn apart(&self) -> Self {
+    pub(crate) fn with_own_connections(&self) -> Self {
         Self::new(Arc::clone(&self.connections.factory), self.caller.clone())
     }
 
@@ -137,12 +137,12 @@ pub(crate) fn over_tcp(config: &ClientConfig) -> ChannelFactory {
     })
 }
 
-fn over_tls(endpoint: &Endpoint, tls: ClientTls, limit: Duration) -> Channel {
+fn over_tls(endpoint: &Endpoint, tls: ClientTls, timeout: Duration) -> Channel {
     endpoint.connect_with_connector_lazy(service_fn(move |uri: Uri| {
         let tls = tls.clone();
         async move {
             let address = uri.authority().map_or("", Authority::as_str);
-            let stream = connect_tcp(address, Source::Any, limit).await?;
+            let stream = connect_tcp(address, Source::Any, timeout).await?;
             let encrypted = tls.connect(uri.host().unwrap_or_default(), stream).await?;
             io::Result::Ok(TokioIo::new(encrypted))
         }
@@ -160,7 +160,7 @@ pub(crate) fn read_status(address: &str, status: &Status) -> ApiError {
         let message = format!("cannot connect to {address}: {cause}");
         return ApiError::new(ErrorCode::LeaderNotAvailable, message);
     }
-    // The client's own time limit has ended the call. The connection is still usable.
+    // The client's own timeout has ended the call. The connection is still usable.
     if causes(status).any(|error| error.is::<tonic::TimeoutExpired>()) {
         let message = format!("node {address} does not answer in time");
         return ApiError::new(ErrorCode::Timeout, message);

@@ -24,7 +24,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects over TCP. Returns when one of the bootstrap nodes has answered.
+    /// Connects over TCP. Returns when one of the bootstrap nodes has responded.
     pub async fn connect(config: ClientConfig) -> Result<Self, ClientError> {
         let factory = channels::over_tcp(&config);
         Self::over(factory, config).await
@@ -82,12 +82,12 @@ impl Client {
         }
     }
 
-    /// A client over the same connections that gives up a write after `limit` if the disk of the leader is full.
-    /// Without this limit, it retries until the deadline of the write.
+    /// A client over the same connections that gives up a write after `timeout` if the disk of the leader is full.
+    /// Without this timeout, it retries until the deadline of the write.
     #[must_use]
-    pub fn with_full_disk_limit(&self, limit: Duration) -> Self {
+    pub fn with_full_disk_limit(&self, timeout: Duration) -> Self {
         Self {
-            core: Arc::new(self.core.with_full_disk_limit(limit)),
+            core: Arc::new(self.core.with_full_disk_limit(timeout)),
         }
     }
 

@@ -37,31 +37,31 @@ impl ClusterView {
     /// so that a response from a node that lags behind does not replace newer information.
     pub(crate) fn merge(
         &self,
-        answer: v1::GetMetadataResponse,
+        response: v1::GetMetadataResponse,
         asked_for: &BTreeSet<TopicName>,
     ) -> Result<Self, ApiError> {
         if let Some(cluster_id) = &self.cluster_id
-            && *cluster_id != answer.cluster_id
+            && *cluster_id != response.cluster_id
         {
             return Err(ApiError::new(
                 ErrorCode::ClusterMismatch,
-                format!("a node belongs to cluster {}", answer.cluster_id),
+                format!("a node belongs to cluster {}", response.cluster_id),
             ));
         }
         let mut topics: HashMap<_, _> = asked_for
             .iter()
             .map(|name| (name.clone(), Err(unknown_topic(name))))
             .collect();
-        for topic in answer.topics {
+        for topic in response.topics {
             let name = TopicName::parse(&topic.name)?;
             if let Some(entry) = topics.get_mut(&name) {
                 let known = self.topics.get(&name).and_then(|known| known.as_ref().ok());
                 *entry = TopicView::read(topic, known.map(Arc::as_ref))?.map(Arc::new);
             }
         }
-        let addresses = answer.nodes.into_iter();
+        let addresses = response.nodes.into_iter();
         Ok(Self {
-            cluster_id: Some(answer.cluster_id),
+            cluster_id: Some(response.cluster_id),
             nodes: addresses
                 .map(|node| (NodeId::new(node.id), node.client_address))
                 .collect(),
@@ -248,7 +248,7 @@ mod tests {
     }
 
     /// Two nodes, and partition 0 of `orders` led as given.
-    fn answer(leader: Option<(u64, u64)>) -> v1::GetMetadataResponse {
+    fn response(leader: Option<(u64, u64)>) -> v1::GetMetadataResponse {
         let node = |id: u64| v1::Node {
             id,
             client_address: format!("node{id}:7400"),
@@ -287,24 +287,24 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_older_than_a_hint_takes_nothing_back() {
+    fn older_metadata_does_not_override_a_leader_hint() {
         let view = ClusterView::default()
-            .merge(answer(Some((1, 4))), &asked())
+            .merge(response(Some((1, 4))), &asked())
             .unwrap();
-        let mut view = view.merge(answer(Some((1, 4))), &asked()).unwrap();
+        let mut view = view.merge(response(Some((1, 4))), &asked()).unwrap();
         assert!(view.learn_leader(&orders(), PARTITION, &hint(2, 5)));
         assert_eq!(leader(&view), Some("node2:7400"));
 
-        let view = view.merge(answer(Some((1, 4))), &asked()).unwrap();
+        let view = view.merge(response(Some((1, 4))), &asked()).unwrap();
         assert_eq!(leader(&view), Some("node2:7400"));
-        let view = view.merge(answer(Some((1, 6))), &asked()).unwrap();
+        let view = view.merge(response(Some((1, 6))), &asked()).unwrap();
         assert_eq!(leader(&view), Some("node1:7400"));
     }
 
     #[test]
-    fn an_old_hint_is_not_believed() {
+    fn stale_leader_hint_is_ignored() {
         let mut view = ClusterView::default()
-            .merge(answer(Some((1, 4))), &asked())
+            .merge(response(Some((1, 4))), &asked())
             .unwrap();
         assert!(!view.learn_leader(&orders(), PARTITION, &hint(2, 3)));
         assert_eq!(leader(&view), Some("node1:7400"));
@@ -313,7 +313,7 @@ mod tests {
     #[test]
     fn a_node_that_the_view_does_not_list_is_learned_from_a_hint() {
         let mut view = ClusterView::default()
-            .merge(answer(None), &asked())
+            .merge(response(None), &asked())
             .unwrap();
         assert_eq!(leader(&view), None);
         assert!(view.learn_leader(&orders(), PARTITION, &hint(3, 1)));
@@ -321,13 +321,13 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_that_an_answer_leaves_out_is_unknown() {
+    fn topic_missing_from_a_response_is_unknown() {
         let view = ClusterView::default()
-            .merge(answer(None), &asked())
+            .merge(response(None), &asked())
             .unwrap();
         let without = v1::GetMetadataResponse {
             topics: Vec::new(),
-            ..answer(None)
+            ..response(None)
         };
         let view = view.merge(without, &asked()).unwrap();
         let error = view.leader_address(&orders(), PARTITION).unwrap_err();
@@ -337,11 +337,11 @@ mod tests {
     #[test]
     fn another_cluster_is_refused() {
         let view = ClusterView::default()
-            .merge(answer(None), &asked())
+            .merge(response(None), &asked())
             .unwrap();
         let foreign = v1::GetMetadataResponse {
             cluster_id: "d".to_owned(),
-            ..answer(None)
+            ..response(None)
         };
         let error = view.merge(foreign, &asked()).unwrap_err();
         assert_eq!(error.code, ErrorCode::ClusterMismatch);
@@ -350,7 +350,7 @@ mod tests {
     #[test]
     fn a_partition_that_does_not_exist_has_its_own_error() {
         let view = ClusterView::default()
-            .merge(answer(None), &asked())
+            .merge(response(None), &asked())
             .unwrap();
         let error = view.leader_address(&orders(), PartitionIndex::new(1));
         assert_eq!(error.unwrap_err().code, ErrorCode::UnknownPartition);

@@ -22,7 +22,7 @@ pub struct ClientConfig {
     pub routing: Routing,
     /// Maximum time for one administrative call or metadata request, including retries. Default 30 s.
     pub deadline: Duration,
-    /// Maximum time for one attempt of a call that any node can answer. After that, the next node is tried.
+    /// Maximum time for one attempt of a call that any node can handle. After that, the next node is tried.
     /// Default 2 s.
     pub attempt_timeout: Duration,
     /// Maximum time to establish a connection. Default 2 s.

@@ -7,12 +7,12 @@ use tokio::time::Instant;
 /// Practically never.
 const FAR: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);
 
-/// The time `limit` after `start`. If the limit is too long to add, the result is far in the future.
-pub(crate) fn after(start: Instant, limit: Duration) -> Instant {
-    start.checked_add(limit).unwrap_or_else(|| start + FAR)
+/// The time `timeout` after `start`. If the timeout is too long to add, the result is far in the future.
+pub(crate) fn after(start: Instant, timeout: Duration) -> Instant {
+    start.checked_add(timeout).unwrap_or_else(|| start + FAR)
 }
 
-/// Time limit for one of several successive attempts until `deadline`. It leaves time for the remaining
+/// Timeout for one of several successive attempts until `deadline`. It leaves time for the remaining
 /// attempts.
 pub(crate) fn share_of(deadline: Instant, attempts: usize, longest: Duration) -> Duration {
     let left = deadline.saturating_duration_since(Instant::now());
@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_limit_is_too_long() {
+    fn huge_timeout_does_not_overflow() {
         let now = Instant::now();
         assert!(after(now, Duration::MAX) > now + Duration::from_secs(1));
         let second = Duration::from_secs(1);
@@ -33,7 +33,7 @@ mod tests {
     }
 
     #[test]
-    fn every_attempt_has_its_share() {
+    fn remaining_time_is_shared_among_attempts() {
         let deadline = Instant::now() + Duration::from_secs(3);
         let longest = Duration::from_secs(2);
         let share = share_of(deadline, 3, longest);

@@ -15,7 +15,7 @@ pub enum ClientError {
     /// A node refused the request, or the connection to it broke.
     #[error(transparent)]
     Api(#[from] ApiError),
-    /// The time limit was reached while the client was retrying.
+    /// The deadline was reached while the client was retrying.
     #[error("gave up after {} ms", waited.as_millis())]
     GaveUp {
         waited: Duration,

@@ -34,7 +34,7 @@ pub struct FetchOptions {
     /// How long to wait if there is no record yet. Default: do not wait.
     pub wait: Duration,
     /// Read from the replica on this node only, for example to compare replicas. The node is asked once.
-    /// Default: any node can answer.
+    /// Default: any node can respond.
     pub replica: Option<NodeId>,
 }
 
@@ -114,8 +114,8 @@ async fn look(
     wait: Duration,
 ) -> Result<FetchedRecords, ClientError> {
     let send = |channel, _| async move {
-        let answers = open(channel, &options.request(wait)).await?;
-        let fetched = read_answers(options, answers).await?;
+        let responses = open(channel, &options.request(wait)).await?;
+        let fetched = read_responses(options, responses).await?;
         Ok(Response::new(fetched))
     };
     let Some(replica) = options.replica else {
@@ -154,31 +154,31 @@ pub(crate) fn read_batches(mut pieces: Pieces) -> Result<VecDeque<RecordBatch>, 
 }
 
 /// Reads until the stream ends or the requested number of records or bytes is reached.
-async fn read_answers(
+async fn read_responses(
     options: &FetchOptions,
-    mut answers: FetchResponses,
+    mut responses: FetchResponses,
 ) -> Result<FetchedRecords, Status> {
     let mut fetched: Option<FetchedRecords> = None;
     let mut room = options.bytes_max;
-    'answers: while let Some(answer) = answers.message().await? {
+    'responses: while let Some(response) = responses.message().await? {
         let fetched = fetched.get_or_insert_with(|| FetchedRecords {
             records: Vec::new(),
-            start: Offset::new(answer.start_offset),
-            next: Offset::new(answer.start_offset),
-            log_start: Offset::new(answer.log_start),
-            high_watermark: Offset::new(answer.high_watermark),
+            start: Offset::new(response.start_offset),
+            next: Offset::new(response.start_offset),
+            log_start: Offset::new(response.log_start),
+            high_watermark: Offset::new(response.high_watermark),
         });
-        fetched.high_watermark = Offset::new(answer.high_watermark);
-        let answer_end = Offset::new(answer.next_offset);
-        for batch in read_batches(answer.batches).map_err(unsound)? {
-            for record in batch.records().map_err(unsound)? {
+        fetched.high_watermark = Offset::new(response.high_watermark);
+        let response_end = Offset::new(response.next_offset);
+        for batch in read_batches(response.batches).map_err(invalid_batch)? {
+            for record in batch.records().map_err(invalid_batch)? {
                 if record.offset < fetched.next {
                     continue;
                 }
                 let bytes = payload_bytes(&record);
                 let is_full = fetched.records.len() == options.records_max || bytes > room;
                 if is_full && !fetched.records.is_empty() {
-                    break 'answers;
+                    break 'responses;
                 }
                 room = room.saturating_sub(bytes);
                 fetched.next = record.offset.advance(1);
@@ -187,7 +187,7 @@ async fn read_answers(
                 fetched.records.push(record);
             }
         }
-        fetched.next = fetched.next.max(answer_end);
+        fetched.next = fetched.next.max(response_end);
     }
     fetched.ok_or_else(|| Status::internal("the node's response lacks its start offset"))
 }
@@ -201,6 +201,6 @@ fn payload_bytes(record: &Record) -> usize {
     length(&record.key) + length(&record.value) + headers
 }
 
-fn unsound(error: BatchError) -> Status {
+fn invalid_batch(error: BatchError) -> Status {
     ApiError::from(error).into()
 }

@@ -1,4 +1,4 @@
-//! Finds out whether a call may have been applied although its last attempt was definitely not.
+//! Tracks whether an earlier attempt of a call may have been applied, even if the last one was definitely not.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -10,9 +10,9 @@ use crate::ClientError;
 
 /// The number of attempts that may have been applied.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Doubts(Arc<AtomicU32>);
+pub(crate) struct IndefiniteAttempts(Arc<AtomicU32>);
 
-impl Doubts {
+impl IndefiniteAttempts {
     /// Sends one attempt. It counts until a response confirms that the request was not applied, even if the caller no
     /// longer waits.
     pub(crate) async fn attempt<T>(
@@ -20,13 +20,13 @@ impl Doubts {
         attempt: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
         self.0.fetch_add(1, Ordering::Relaxed);
-        let answer = attempt.await;
-        if let Err(status) = &answer
+        let response = attempt.await;
+        if let Err(status) = &response
             && ApiError::from(status.clone()).code.is_definite()
         {
             self.0.fetch_sub(1, Ordering::Relaxed);
         }
-        answer
+        response
     }
 
     /// The error of the whole call, given the error of its last attempt.
@@ -58,14 +58,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_refusal_is_definite_only_if_every_attempt_was_refused() {
-        let doubts = Doubts::default();
+        let indefinite = IndefiniteAttempts::default();
         let refusal = || ApiError::new(ErrorCode::InvalidArgument, "too late");
         let refused = ready(Err::<(), _>(Status::from(refusal())));
-        let _ = doubts.clone().attempt(refused).await;
-        assert!(doubts.resolve(refusal().into()).is_definite());
+        let _ = indefinite.clone().attempt(refused).await;
+        assert!(indefinite.resolve(refusal().into()).is_definite());
 
-        let unanswered = doubts.clone().attempt(pending::<Result<(), Status>>());
-        assert!(timeout(Duration::from_secs(1), unanswered).await.is_err());
-        assert!(!doubts.resolve(refusal().into()).is_definite());
+        let hanging = indefinite.clone().attempt(pending::<Result<(), Status>>());
+        assert!(timeout(Duration::from_secs(1), hanging).await.is_err());
+        assert!(!indefinite.resolve(refusal().into()).is_definite());
     }
 }

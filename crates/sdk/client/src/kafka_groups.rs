@@ -20,8 +20,8 @@ use crate::ClientError;
 use crate::core::{Core, within};
 use crate::groups::offsets::groups_client;
 
-/// Time limit of a call. Kafka's clients retry by themselves, possibly on another node.
-const LIMIT: Duration = Duration::from_secs(8);
+/// Timeout of a call. Kafka's clients retry by themselves, possibly on another node.
+const CALL_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The calls of `flotilla.internal.v1.KafkaGroups`.
 #[derive(Clone, Debug)]
@@ -32,12 +32,12 @@ pub struct KafkaGroups {
 macro_rules! calls {
     ($($name:ident($request:ty) -> $response:ty;)*) => {
         $(pub async fn $name(&self, request: &$request) -> Result<$response, ClientError> {
-            let send = |channel, limit| async move {
+            let send = |channel, timeout| async move {
                 let client = KafkaGroupsClient::new(channel);
                 let mut client = client.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-                client.$name(within(limit, request.clone())).await
+                client.$name(within(timeout, request.clone())).await
             };
-            Ok(self.core.attempt_nth(0, LIMIT, &send).await?)
+            Ok(self.core.attempt_nth(0, CALL_TIMEOUT, &send).await?)
         })*
     };
 }
@@ -56,11 +56,11 @@ impl KafkaGroups {
 
     /// The groups of all protocols.
     pub async fn list(&self) -> Result<Vec<GroupSummary>, ClientError> {
-        let send = |channel, limit| async move {
+        let send = |channel, timeout| async move {
             groups_client(channel)
-                .list_groups(within(limit, ListGroupsRequest {}))
+                .list_groups(within(timeout, ListGroupsRequest {}))
                 .await
         };
-        Ok(self.core.attempt_nth(0, LIMIT, &send).await?.groups)
+        Ok(self.core.attempt_nth(0, CALL_TIMEOUT, &send).await?.groups)
     }
 }

@@ -9,7 +9,7 @@ use flotilla_protocol::v1::metadata_client::MetadataClient;
 use flotilla_protocol::{ApiError, LeaderHint, v1};
 use flotilla_types::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName};
 use parking_lot::{Mutex, RwLock};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{self, Instant, timeout_at};
 
 use crate::backoff::Backoff;
 use crate::channels::{Channels, read_status};
@@ -20,7 +20,7 @@ use crate::{ClientConfig, ClientError, Routing};
 
 /// How long to retry if a topic or a partition is unknown. Nodes may not know it yet after its creation or after
 /// their start.
-pub(crate) const UNKNOWN_TOPIC_PATIENCE: Duration = Duration::from_secs(1);
+pub(crate) const UNKNOWN_TOPIC_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Metadata {
@@ -47,7 +47,7 @@ struct Known {
     view: Arc<ClusterView>,
     version: Version,
     asked_at: Option<Instant>,
-    /// The node that answered last.
+    /// The node that responded last.
     source: Option<String>,
     /// The node that reported no leader for a partition that was needed.
     ignorant: Option<String>,
@@ -120,7 +120,7 @@ impl Metadata {
         let mut backoff = Backoff::new(&self.config);
         while partition.is_some_and(|partition| partition.get() >= view.partition_count()) {
             view = self.topic_now(topic, deadline).await?;
-            let is_over = started.elapsed() >= UNKNOWN_TOPIC_PATIENCE;
+            let is_over = started.elapsed() >= UNKNOWN_TOPIC_TIMEOUT;
             if is_over || !backoff.pause_until(deadline).await {
                 break;
             }
@@ -171,12 +171,12 @@ impl Metadata {
     ) -> Result<Option<RequestTarget>, ApiError> {
         let view = self.view();
         let leader = view.leader_address(topic, partition)?;
-        let way_round = match (self.config.routing, leader) {
+        let forwarding_node = match (self.config.routing, leader) {
             (Routing::ThroughBootstrap, _) => self.addresses().into_iter().next(),
             (Routing::ToLeaders, None) => return Ok(None),
-            (Routing::ToLeaders, Some(leader)) => self.way_round(leader),
+            (Routing::ToLeaders, Some(leader)) => self.forwarding_node(leader),
         };
-        let through = way_round.map(|address| RequestTarget {
+        let through = forwarding_node.map(|address| RequestTarget {
             address,
             no_forward: false,
         });
@@ -191,11 +191,15 @@ impl Metadata {
     /// Marks the node at this address as unreachable. Until it can be reached again, requests for it are sent
     /// through other nodes.
     pub(crate) fn note_unreachable(&self, address: &str) {
-        let (channels, limit) = (Arc::clone(&self.channels), self.config.attempt_timeout);
+        let (channels, timeout) = (Arc::clone(&self.channels), self.config.attempt_timeout);
         let node = address.to_owned();
         self.unreachable.add(address, move || {
             let (channels, node) = (Arc::clone(&channels), node.clone());
-            async move { ask(&channels, &node, &BTreeSet::new(), limit).await.is_ok() }
+            async move {
+                ask(&channels, &node, &BTreeSet::new(), timeout)
+                    .await
+                    .is_ok()
+            }
         });
     }
 
@@ -204,7 +208,7 @@ impl Metadata {
     }
 
     /// Another node that can forward requests, if the one at this address is unreachable.
-    fn way_round(&self, address: &str) -> Option<String> {
+    fn forwarding_node(&self, address: &str) -> Option<String> {
         if !self.unreachable.contains(address) {
             return None;
         }
@@ -222,7 +226,7 @@ impl Metadata {
         Arc::make_mut(&mut known.view).learn_leader(topic, partition, hint)
     }
 
-    /// Requests metadata from one node after the other, until one answers or `deadline` has passed. Does
+    /// Requests metadata from one node after the other, until one responds or `deadline` has passed. Does
     /// nothing if another task has refreshed the metadata since `seen`.
     pub(crate) async fn refresh(&self, seen: Version, deadline: Instant) -> Result<(), ApiError> {
         let Ok(_turn) = timeout_at(deadline, self.asking.lock()).await else {
@@ -282,7 +286,7 @@ impl Metadata {
     }
 
     /// Whether the node at this address leads any partition that this client uses, according to other nodes.
-    /// True if they do not answer, or if requests are not sent to leaders.
+    /// True if they do not respond, or if requests are not sent to leaders.
     pub(crate) async fn still_leads(&self, address: &str, deadline: Instant) -> bool {
         if self.config.routing == Routing::ThroughBootstrap {
             return true;
@@ -311,9 +315,9 @@ impl Metadata {
             }
             let topics = self.topics.lock().clone();
             let attempts = addresses.len() - nth;
-            let limit = share_of(deadline, attempts, self.config.attempt_timeout);
-            match ask(&self.channels, address, &topics, limit).await {
-                Ok(answer) => match self.take_in(answer, &topics, address) {
+            let timeout = share_of(deadline, attempts, self.config.attempt_timeout);
+            match ask(&self.channels, address, &topics, timeout).await {
+                Ok(response) => match self.take_in(response, &topics, address) {
                     Ok(()) => return Ok(()),
                     Err(error) => last = error,
                 },
@@ -382,7 +386,7 @@ impl Metadata {
             };
             let is_unknown = error.code == ErrorCode::UnknownTopic;
             let may_pass = if is_unknown {
-                started.elapsed() < UNKNOWN_TOPIC_PATIENCE
+                started.elapsed() < UNKNOWN_TOPIC_TIMEOUT
             } else {
                 error.code.is_retryable()
             };
@@ -405,12 +409,12 @@ impl Metadata {
 
     fn take_in(
         &self,
-        answer: v1::GetMetadataResponse,
+        response: v1::GetMetadataResponse,
         topics: &BTreeSet<TopicName>,
         source: &str,
     ) -> Result<(), ApiError> {
         let mut known = self.known.write();
-        let view = known.view.merge(answer, topics)?;
+        let view = known.view.merge(response, topics)?;
         known.view = Arc::new(view);
         known.version = Version(known.version.0 + 1);
         known.asked_at = Some(Instant::now());
@@ -435,7 +439,7 @@ async fn ask(
     channels: &Channels,
     address: &str,
     topics: &BTreeSet<TopicName>,
-    limit: Duration,
+    timeout: Duration,
 ) -> Result<v1::GetMetadataResponse, ApiError> {
     let channel = channels
         .get(address)
@@ -450,8 +454,8 @@ async fn ask(
             topics.iter().map(TopicName::to_string).collect()
         },
     };
-    match timeout(limit, client.get_metadata(request)).await {
-        Ok(Ok(answer)) => Ok(answer.into_inner()),
+    match time::timeout(timeout, client.get_metadata(request)).await {
+        Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(read_status(address, &status)),
         Err(_) => Err(ApiError::new(
             ErrorCode::Timeout,

@@ -17,7 +17,8 @@ const AUTHORIZATION: &str = "authorization";
 
 type Request = http::Request<Body>;
 type Response = http::Response<Body>;
-type Answer = Pin<Box<dyn Future<Output = Result<Response, tonic::transport::Error>> + Send>>;
+type ResponseFuture =
+    Pin<Box<dyn Future<Output = Result<Response, tonic::transport::Error>> + Send>>;
 
 /// The gRPC services of a node in the same process.
 pub type LocalNode = BoxCloneSyncService<Request, Response, Infallible>;
@@ -25,12 +26,12 @@ pub type LocalNode = BoxCloneSyncService<Request, Response, Infallible>;
 /// A channel to a node. Clones share the connection.
 #[derive(Clone, Debug)]
 pub struct NodeChannel {
-    way: Way,
+    transport: Transport,
     caller: Caller,
 }
 
 #[derive(Clone, Debug)]
-enum Way {
+enum Transport {
     Connection(Channel),
     Local(LocalNode),
 }
@@ -42,7 +43,7 @@ pub(crate) enum Caller {
     #[default]
     Connection,
     /// The identity that these credentials prove.
-    Shows(MetadataValue<Ascii>),
+    Credentials(MetadataValue<Ascii>),
     /// A principal that an interface of the same process has authenticated. Other nodes do not accept it.
     Principal(Principal),
 }
@@ -51,7 +52,7 @@ impl NodeChannel {
     /// Calls services of this process directly. They trust the caller that the client specifies.
     pub fn local(node: LocalNode) -> Self {
         Self {
-            way: Way::Local(node),
+            transport: Transport::Local(node),
             caller: Caller::default(),
         }
     }
@@ -64,7 +65,7 @@ impl NodeChannel {
 impl From<Channel> for NodeChannel {
     fn from(channel: Channel) -> Self {
         Self {
-            way: Way::Connection(channel),
+            transport: Transport::Connection(channel),
             caller: Caller::default(),
         }
     }
@@ -74,13 +75,13 @@ impl Caller {
     pub(crate) fn of(config: &ClientConfig) -> Self {
         let credentials = config.credentials.as_ref();
         let header = credentials.and_then(Credentials::header);
-        header.map_or(Self::Connection, Self::Shows)
+        header.map_or(Self::Connection, Self::Credentials)
     }
 
-    fn introduce(&self, request: &mut Request) {
+    fn identify(&self, request: &mut Request) {
         match self {
             Self::Connection => {}
-            Self::Shows(credentials) => {
+            Self::Credentials(credentials) => {
                 let mut metadata = MetadataMap::new();
                 metadata.insert(AUTHORIZATION, credentials.clone());
                 request.headers_mut().extend(metadata.into_headers());
@@ -95,22 +96,22 @@ impl Caller {
 impl Service<Request> for NodeChannel {
     type Response = Response;
     type Error = tonic::transport::Error;
-    type Future = Answer;
+    type Future = ResponseFuture;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        match &mut self.way {
-            Way::Connection(channel) => channel.poll_ready(context),
-            Way::Local(node) => node.poll_ready(context).map_err(|never| match never {}),
+        match &mut self.transport {
+            Transport::Connection(channel) => channel.poll_ready(context),
+            Transport::Local(node) => node.poll_ready(context).map_err(|never| match never {}),
         }
     }
 
     fn call(&mut self, mut request: Request) -> Self::Future {
-        self.caller.introduce(&mut request);
-        match &mut self.way {
-            Way::Connection(channel) => Box::pin(channel.call(request)),
-            Way::Local(node) => {
-                let answer = node.call(request);
-                Box::pin(async move { answer.await.map_err(|never| match never {}) })
+        self.caller.identify(&mut request);
+        match &mut self.transport {
+            Transport::Connection(channel) => Box::pin(channel.call(request)),
+            Transport::Local(node) => {
+                let response = node.call(request);
+                Box::pin(async move { response.await.map_err(|never| match never {}) })
             }
         }
     }

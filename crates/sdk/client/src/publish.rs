@@ -19,7 +19,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
 use crate::core::{Core, Repeat, within};
-use crate::indefinite_attempts::Doubts;
+use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::{ClientError, MESSAGE_ID_HEADER, ProducerRecord};
 
 /// Maximum overhead of a batch, and of a record and a header in addition to the size that [`ProducerRecord`]
@@ -122,8 +122,8 @@ pub(crate) async fn publish(core: &Core, publications: Vec<Publication>) -> Vec<
             send_in_order(core, topic, partition, in_parts(publications))
         })
         .collect();
-    while let Some(answers) = sending.next().await {
-        for (number, outcome) in answers {
+    while let Some(responses) = sending.next().await {
+        for (number, outcome) in responses {
             if let Some(place) = outcomes.get_mut(number) {
                 *place = Some(outcome);
             }
@@ -207,10 +207,10 @@ async fn send_in_order(
     let mut waiting: VecDeque<_> = parts.into();
     while let Some(mut part) = waiting.pop_front() {
         let records = part.iter().map(|(_, publication)| publication.clone());
-        let answer = send(core, &topic, partition, records.collect()).await;
+        let response = send(core, &topic, partition, records.collect()).await;
         let may_be_one =
             |error: &ClientError| error.is_definite() && error.code().concerns_a_record();
-        if part.len() > 1 && answer.as_ref().is_err_and(may_be_one) {
+        if part.len() > 1 && response.as_ref().is_err_and(may_be_one) {
             let second_half = part.split_off(part.len() / 2);
             waiting.push_front(second_half);
             waiting.push_front(part);
@@ -218,10 +218,10 @@ async fn send_in_order(
         }
         let numbers = part.into_iter().map(|(number, _)| number);
         outcomes.extend(numbers.zip(0_u32..).map(|(number, position)| {
-            let outcome = answer.clone();
+            let outcome = response.clone();
             (
                 number,
-                outcome.and_then(|answer| published(&answer, partition, position)),
+                outcome.and_then(|response| published(&response, partition, position)),
             )
         }));
     }
@@ -245,31 +245,31 @@ async fn send(
         records: records.collect(),
     };
     let deadline = core.deadline();
-    let doubts = Doubts::default();
-    let call = |channel, limit: std::time::Duration| {
-        let limit_ms = limit.as_millis().clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
+    let indefinite = IndefiniteAttempts::default();
+    let call = |channel, timeout: std::time::Duration| {
+        let timeout_ms = timeout.as_millis().clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
         let request = v1::ProduceRequest {
             topic: topic.to_string(),
             partition: Some(partition.get()),
-            timeout_ms: limit_ms as u32,
+            timeout_ms: timeout_ms as u32,
             payload: Some(Payload::Records(records.clone())),
             ..v1::ProduceRequest::default()
         };
-        let request = within(limit, request);
-        doubts
+        let request = within(timeout, request);
+        indefinite
             .clone()
             .attempt(async move { ProduceClient::new(channel).produce(request).await })
     };
-    let answer = core.call_until(deadline, repeat, call).await;
-    answer.map_err(|error| doubts.resolve(error))
+    let response = core.call_until(deadline, repeat, call).await;
+    response.map_err(|error| indefinite.resolve(error))
 }
 
-fn published(answer: &v1::ProduceResponse, partition: PartitionIndex, position: u32) -> Outcome {
-    let (offset, duplicate) = match answer.records.get(position as usize) {
+fn published(response: &v1::ProduceResponse, partition: PartitionIndex, position: u32) -> Outcome {
+    let (offset, duplicate) = match response.records.get(position as usize) {
         Some(place) => (Offset::new(place.offset), place.duplicate),
-        None if answer.records.is_empty() => {
-            let base_offset = Offset::new(answer.base_offset);
-            (base_offset.advance(position.into()), answer.duplicate)
+        None if response.records.is_empty() => {
+            let base_offset = Offset::new(response.base_offset);
+            (base_offset.advance(position.into()), response.duplicate)
         }
         None => return Err(ClientError::missing("the place of a record")),
     };
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_make_batches_that_every_reader_can_receive() {
+    fn parts_stay_within_the_batch_size_limit() {
         for (count, value_bytes) in [(1_000, 6_000), (90_000, 0), (1_000, 1_100)] {
             let parts = in_parts(publications(count, value_bytes));
             let numbers = parts.iter().flatten().map(|(number, _)| *number);
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_record_travels_alone() {
+    fn large_record_gets_its_own_part() {
         let mut records = publications(2, 10);
         records.insert(1, publications(1, 3 << 20).remove(0));
         let parts = in_parts(records);

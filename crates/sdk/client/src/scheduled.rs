@@ -8,7 +8,7 @@ use flotilla_protocol::v1::scheduled_messages_client::ScheduledMessagesClient;
 use flotilla_types::{Timestamp, TopicName};
 
 use crate::core::{Core, Repeat, within};
-use crate::indefinite_attempts::Doubts;
+use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::{Admin, ApiError, ClientError, NodeChannel, Publication};
 
 /// A message that is published later.
@@ -49,8 +49,8 @@ impl Admin {
             topic: topic.map(TopicName::to_string).unwrap_or_default(),
             limit,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move {
                 scheduled_client(channel)
                     .list_scheduled_messages(request)
@@ -70,8 +70,8 @@ impl Admin {
         let request = v1::CancelScheduledMessageRequest {
             scheduled_id: id.to_owned(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move {
                 scheduled_client(channel)
                     .cancel_scheduled_message(request)
@@ -108,15 +108,15 @@ pub(crate) async fn schedule(
             }
         }),
     };
-    let doubts = Doubts::default();
-    let send = |channel, limit| {
-        let request = within(limit, request.clone());
-        doubts
+    let indefinite = IndefiniteAttempts::default();
+    let send = |channel, timeout| {
+        let request = within(timeout, request.clone());
+        indefinite
             .clone()
             .attempt(async move { scheduled_client(channel).schedule_message(request).await })
     };
     let scheduled = core.call(repeat, send).await;
-    let scheduled = scheduled.map_err(|error| doubts.resolve(error))?;
+    let scheduled = scheduled.map_err(|error| indefinite.resolve(error))?;
     let message = ScheduledMessage {
         id: scheduled.scheduled_id,
         topic,

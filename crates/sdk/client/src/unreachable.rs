@@ -23,8 +23,8 @@ impl Unreachable {
         self.0.lock().contains_key(address)
     }
 
-    /// Marks the node as unreachable until `answers` returns true.
-    pub(crate) fn add<F, Fut>(&self, address: &str, answers: F)
+    /// Marks the node as unreachable until `probe` returns true.
+    pub(crate) fn add<F, Fut>(&self, address: &str, probe: F)
     where
         F: Fn() -> Fut + Send + Sync + 'static,
         Fut: Future<Output = bool> + Send,
@@ -37,7 +37,7 @@ impl Unreachable {
         let probing = tokio::spawn(async move {
             for _ in 0..PROBES_MAX {
                 sleep(PROBE_PERIOD).await;
-                if answers().await {
+                if probe().await {
                     break;
                 }
             }
@@ -61,13 +61,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_node_is_unreachable_until_it_answers() {
+    async fn node_is_unreachable_until_it_responds() {
         let unreachable = Unreachable::default();
         let is_back = Arc::new(AtomicBool::new(false));
-        let answers = is_back.clone();
+        let probe = is_back.clone();
         unreachable.add("n1:7400", move || {
-            let answers = answers.load(Ordering::Relaxed);
-            async move { answers }
+            let probe = probe.load(Ordering::Relaxed);
+            async move { probe }
         });
         pass(10).await;
         assert!(unreachable.contains("n1:7400"));
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_node_that_is_gone_for_good_is_forgotten() {
+    async fn node_is_forgotten_after_the_last_probe() {
         let unreachable = Unreachable::default();
         unreachable.add("n1:7400", async || false);
         pass(PROBES_MAX as u32 + 1).await;

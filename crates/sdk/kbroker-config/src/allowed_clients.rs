@@ -132,7 +132,7 @@ allowed_clients:
     }
 
     #[test]
-    fn the_only_file_is_found() {
+    fn single_yaml_file_is_found() {
         let directory = TempDir::new().unwrap();
         let find = || AllowedClients::find_in(directory.path());
         assert!(find().unwrap_err().to_string().contains("but has none"));
@@ -149,7 +149,7 @@ allowed_clients:
     }
 
     #[test]
-    fn a_mistake_names_its_file_and_line() {
+    fn error_names_its_file_and_line() {
         let directory = TempDir::new().unwrap();
         for (text, line, problem) in [
             ("", 1, "add version"),

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_names_its_line_and_never_turns_authentication_off() {
+    fn error_names_its_line_and_never_turns_authentication_off() {
         let expected = [
             ("name: x\nauth:\n  enabled: yes\n", 3),
             ("auth:\n  enabled:\n", 2),

@@ -26,7 +26,7 @@ impl BearerTokens {
     }
 
     pub(crate) fn verify(&self, headers: &HeaderMap) -> Result<(), Refusal> {
-        let given = shown(headers)?;
+        let given = token_of(headers)?;
         let mut is_known = false;
         for token in &self.0 {
             is_known |= verify_slices_are_equal(token.as_bytes(), given.as_bytes()).is_ok();
@@ -46,7 +46,7 @@ impl fmt::Debug for BearerTokens {
 }
 
 /// The token of a request.
-pub(crate) fn shown(headers: &HeaderMap) -> Result<&str, Refusal> {
+pub(crate) fn token_of(headers: &HeaderMap) -> Result<&str, Refusal> {
     let value = headers
         .get(AUTHORIZATION)
         .and_then(|value| value.to_str().ok());

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::bearer::BearerTokens;
 use crate::handled::{HandledMessages, LastMessages, Store};
-use crate::keyed_lock::Turns;
+use crate::keyed_lock::KeyedLock;
 #[cfg(feature = "oidc")]
 use crate::oidc::TokenIssuer;
 use crate::receiver::{Checks, Receiver};
@@ -181,7 +181,7 @@ impl ReceiverBuilder {
         };
         Ok(Receiver::new(
             checks,
-            handled.map(|store| (store, Turns::default())),
+            handled.map(|store| (store, KeyedLock::default())),
         ))
     }
 }

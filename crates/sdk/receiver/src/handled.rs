@@ -21,20 +21,20 @@ pub trait HandledMessages: Send + Sync + 'static {
     fn insert(&self, identity: &str) -> impl Future<Output = Result<(), BoxError>> + Send;
 }
 
-type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, BoxError>> + Send + 'a>>;
+type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, BoxError>> + Send + 'a>>;
 
 /// [`HandledMessages`] as a trait object.
 pub(crate) trait Store: Send + Sync {
-    fn contains<'a>(&'a self, identity: &'a str) -> Answer<'a, bool>;
-    fn insert<'a>(&'a self, identity: &'a str) -> Answer<'a, ()>;
+    fn contains<'a>(&'a self, identity: &'a str) -> StoreFuture<'a, bool>;
+    fn insert<'a>(&'a self, identity: &'a str) -> StoreFuture<'a, ()>;
 }
 
 impl<T: HandledMessages> Store for T {
-    fn contains<'a>(&'a self, identity: &'a str) -> Answer<'a, bool> {
+    fn contains<'a>(&'a self, identity: &'a str) -> StoreFuture<'a, bool> {
         Box::pin(HandledMessages::contains(self, identity))
     }
 
-    fn insert<'a>(&'a self, identity: &'a str) -> Answer<'a, ()> {
+    fn insert<'a>(&'a self, identity: &'a str) -> StoreFuture<'a, ()> {
         Box::pin(HandledMessages::insert(self, identity))
     }
 }

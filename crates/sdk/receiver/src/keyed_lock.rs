@@ -1,55 +1,55 @@
-//! Requests with the same message take turns.
+//! A lock per message, so that requests with the same message are handled one at a time.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tokio::sync::{Mutex as Baton, OwnedMutexGuard};
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 /// The messages that are being handled.
 #[derive(Default)]
-pub(crate) struct Turns {
+pub(crate) struct KeyedLock {
     messages: Mutex<HashMap<String, Handling>>,
 }
 
 #[derive(Default)]
 struct Handling {
-    baton: Arc<Baton<()>>,
+    mutex: Arc<AsyncMutex<()>>,
     /// The request that handles the message, and those that wait for it.
     requests: usize,
 }
 
-/// The place of a request among those with the same message. It ends when this is dropped, also by a panic or because the
+/// Holds the lock of a message, or waits for it. It is released when this is dropped, including by a panic or because the
 /// sender has closed the connection.
-pub(crate) struct Turn<'a> {
-    turns: &'a Turns,
+pub(crate) struct KeyGuard<'a> {
+    lock: &'a KeyedLock,
     identity: &'a str,
     _held: Option<OwnedMutexGuard<()>>,
 }
 
-impl Turns {
+impl KeyedLock {
     /// Waits until no other request handles the message.
-    pub(crate) async fn wait<'a>(&'a self, identity: &'a str) -> Turn<'a> {
-        let baton = {
+    pub(crate) async fn wait<'a>(&'a self, identity: &'a str) -> KeyGuard<'a> {
+        let mutex = {
             let mut messages = self.messages.lock();
             let handling = messages.entry(identity.to_owned()).or_default();
             handling.requests += 1;
-            Arc::clone(&handling.baton)
+            Arc::clone(&handling.mutex)
         };
         // Counted before the wait, which may be cancelled.
-        let mut turn = Turn {
-            turns: self,
+        let mut guard = KeyGuard {
+            lock: self,
             identity,
             _held: None,
         };
-        turn._held = Some(baton.lock_owned().await);
-        turn
+        guard._held = Some(mutex.lock_owned().await);
+        guard
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for KeyGuard<'_> {
     fn drop(&mut self) {
-        let mut messages = self.turns.messages.lock();
+        let mut messages = self.lock.messages.lock();
         if let Some(handling) = messages.get_mut(self.identity) {
             handling.requests -= 1;
             if handling.requests == 0 {
@@ -68,22 +68,22 @@ mod tests {
     use super::*;
 
     /// Whether a request has to wait at the moment.
-    async fn waits(turns: &Turns, identity: &str) -> bool {
-        let mut turn = pin!(turns.wait(identity));
-        poll_fn(|context| Poll::Ready(turn.as_mut().poll(context).is_pending())).await
+    async fn waits(lock: &KeyedLock, identity: &str) -> bool {
+        let mut guard = pin!(lock.wait(identity));
+        poll_fn(|context| Poll::Ready(guard.as_mut().poll(context).is_pending())).await
     }
 
     #[tokio::test]
-    async fn requests_with_the_same_message_take_turns() {
-        let turns = Turns::default();
-        let first = turns.wait("a").await;
-        assert!(waits(&turns, "a").await);
-        assert!(!waits(&turns, "b").await);
+    async fn requests_with_the_same_message_are_serialised() {
+        let lock = KeyedLock::default();
+        let first = lock.wait("a").await;
+        assert!(waits(&lock, "a").await);
+        assert!(!waits(&lock, "b").await);
         drop(first);
-        assert!(!waits(&turns, "a").await);
+        assert!(!waits(&lock, "a").await);
         assert!(
-            turns.messages.lock().is_empty(),
-            "also after cancelled waits"
+            lock.messages.lock().is_empty(),
+            "even after cancelled waits"
         );
     }
 }

@@ -56,7 +56,7 @@ impl TokenIssuer {
 
 impl AccessTokens {
     pub(crate) async fn verify(&self, headers: &HeaderMap) -> Result<(), Refusal> {
-        let token = bearer::shown(headers)?;
+        let token = bearer::token_of(headers)?;
         match self.issuers.verify(token).await {
             Ok(token) => self.senders.check(&token),
             Err(refused) if refused.is_retryable() => {

@@ -21,15 +21,15 @@ use tower::{Layer, Service};
 use crate::bearer::BearerTokens;
 use crate::clock::now;
 use crate::handled::Store;
-use crate::keyed_lock::Turns;
+use crate::keyed_lock::KeyedLock;
 #[cfg(feature = "oidc")]
 use crate::oidc::AccessTokens;
 use crate::refusal::{DISPOSITION, Reason};
 use crate::signature::SigningSecrets;
 use crate::{Message, Refusal};
 
-/// When to try again if the memory of handled messages does not answer.
-const MEMORY_PAUSE: Duration = Duration::from_secs(5);
+/// When to try again if the store of handled messages fails.
+const STORE_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// A layer that verifies requests of subscriptions, and gives their [`Message`] to the handler. Cheap to clone. Clones
 /// share the memory of handled messages.
@@ -48,7 +48,7 @@ pub struct ReceiverService<S> {
 struct Shared {
     checks: Checks,
     /// The messages that were handled, and those that are being handled.
-    repeats: Option<(Arc<dyn Store>, Turns)>,
+    repeats: Option<(Arc<dyn Store>, KeyedLock)>,
 }
 
 /// What a request must fulfil.
@@ -62,7 +62,7 @@ pub(crate) struct Checks {
 }
 
 impl Receiver {
-    pub(crate) fn new(checks: Checks, repeats: Option<(Arc<dyn Store>, Turns)>) -> Self {
+    pub(crate) fn new(checks: Checks, repeats: Option<(Arc<dyn Store>, KeyedLock)>) -> Self {
         let shared = Shared { checks, repeats };
         Self {
             shared: Arc::new(shared),
@@ -129,16 +129,16 @@ impl Shared {
     where
         S: Service<Request, Response = Response, Error = Infallible>,
     {
-        let Some((handled, turns)) = &self.repeats else {
+        let Some((handled, lock)) = &self.repeats else {
             return handle(request, handler).await;
         };
         // One receiver can serve several routes, each with the same topic.
         let identity = format!("{} {}/{}", request.uri().path(), message.topic, message.id);
-        let _turn = turns.wait(&identity).await;
+        let _guard = lock.wait(&identity).await;
         match handled.contains(&identity).await {
             Ok(true) => return StatusCode::OK.into_response(),
             Ok(false) => {}
-            Err(error) => return Refusal::retry_after(MEMORY_PAUSE, error).into_response(),
+            Err(error) => return Refusal::retry_after(STORE_RETRY_DELAY, error).into_response(),
         }
         let response = handle(request, handler).await;
         if is_acknowledged(&response)

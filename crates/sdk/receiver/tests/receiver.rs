@@ -73,7 +73,7 @@ fn counting(receiver: Receiver) -> (Router, Arc<AtomicUsize>) {
 }
 
 #[tokio::test]
-async fn a_handler_receives_what_the_broker_has_sent() {
+async fn handler_receives_the_delivered_message() {
     let received = Arc::new(Mutex::new(None));
     let keep = Arc::clone(&received);
     let handle = async move |message: Message, body: String| {
@@ -301,7 +301,7 @@ impl HandledMessages for Table {
 }
 
 #[tokio::test]
-async fn a_service_can_remember_messages_itself() {
+async fn custom_store_deduplicates_messages() {
     let table = Table::default();
     let (service, calls) = counting(open().deduplicate_with(table.clone()).build().unwrap());
     let later = send(&service, delivery(&[])).await;
@@ -322,7 +322,7 @@ async fn a_service_can_remember_messages_itself() {
 }
 
 #[test]
-fn settings_that_protect_nothing_are_refused() {
+fn settings_without_sender_verification_are_refused() {
     let none: [&str; 0] = [];
     for (settings, expected) in [
         (Receiver::builder(), "nothing verifies the sender"),

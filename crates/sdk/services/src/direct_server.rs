@@ -60,7 +60,7 @@ impl DirectCalls for DirectServer {
             Status::unavailable(format!("{CALLS_MAX} calls are already in progress"))
         })?;
         let result = instance
-            .answer(
+            .handle_request(
                 request,
                 Instant::now() + time_left(router.config.handler_timeout),
             )

@@ -155,14 +155,14 @@ fn of_panic(panic: &(dyn Any + Send)) -> BoxError {
 
 /// Runs code of a service, which may panic or hang.
 pub(crate) async fn guarded<T>(
-    limit: Duration,
+    timeout: Duration,
     code: impl Future<Output = Result<T, BoxError>>,
 ) -> Result<T, BoxError> {
     let caught = futures::FutureExt::catch_unwind(std::panic::AssertUnwindSafe(code));
-    match tokio::time::timeout(limit, caught).await {
+    match tokio::time::timeout(timeout, caught).await {
         Ok(Ok(result)) => result,
         Ok(Err(panic)) => Err(of_panic(panic.as_ref())),
-        Err(_) => Err(Box::new(TimedOut(limit))),
+        Err(_) => Err(Box::new(TimedOut(timeout))),
     }
 }
 

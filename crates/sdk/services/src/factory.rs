@@ -35,7 +35,7 @@ impl<'a> ServiceFactory<'a> {
         }
     }
 
-    /// Adds the constructor of a service. A closure can pass on what the services share, such as a pool of connections.
+    /// Adds the constructor of a service. A closure can capture what the services share, such as a pool of connections.
     pub fn with<S: Service>(
         mut self,
         constructor: impl FnOnce(&Config) -> Result<S, BoxError> + 'a,

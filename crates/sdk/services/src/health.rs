@@ -13,7 +13,7 @@ use crate::Service;
 use crate::error::{TimedOut, described, guarded};
 
 pub(crate) const HEALTH_INTERVAL: Duration = Duration::from_secs(2);
-const HEALTH_LIMIT: Duration = Duration::from_secs(2);
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// `Err` says why a service is unhealthy.
 pub(crate) type Health = Result<(), String>;
@@ -30,24 +30,24 @@ impl HealthProbe {
             last.get_or_insert_with(|| call(Arc::clone(service)).boxed().shared())
                 .clone()
         };
-        let in_time = tokio::time::timeout(HEALTH_LIMIT, call).await;
-        in_time.unwrap_or_else(|_| Err(unanswered()))
+        let in_time = tokio::time::timeout(HEALTH_TIMEOUT, call).await;
+        in_time.unwrap_or_else(|_| Err(timeout_message()))
     }
 }
 
 fn call(service: Arc<dyn Service>) -> impl Future<Output = Health> {
-    let checked = async move { guarded(HEALTH_LIMIT, service.health()).await };
+    let checked = async move { guarded(HEALTH_TIMEOUT, service.health()).await };
     let task = AbortOnDropHandle::new(tokio::spawn(checked.in_current_span()));
     task.map(|ended| match ended {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) if !error.is::<TimedOut>() => Err(described(&error)),
-        Ok(Err(_)) | Err(_) => Err(unanswered()),
+        Ok(Err(_)) | Err(_) => Err(timeout_message()),
     })
 }
 
-fn unanswered() -> String {
+fn timeout_message() -> String {
     format!(
         "its health check has not returned within {} ms",
-        HEALTH_LIMIT.as_millis()
+        HEALTH_TIMEOUT.as_millis()
     )
 }

@@ -118,7 +118,7 @@ impl Instance {
     }
 
     /// Handles a request.
-    pub(crate) async fn answer(
+    pub(crate) async fn handle_request(
         &self,
         request: Message,
         deadline: Instant,

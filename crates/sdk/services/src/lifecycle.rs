@@ -30,9 +30,9 @@ use crate::services::Services;
 
 /// The cluster notices the end of a lease within this time.
 const EXPIRY_TIME: Duration = Duration::from_secs(2);
-const PAUSE: Duration = Duration::from_millis(250);
-/// Time limit for the last calls to the cluster. Without them, the lease ends by itself.
-const LEAVE_LIMIT: Duration = Duration::from_secs(3);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// Timeout for the last calls to the cluster. Without them, the lease ends by itself.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) struct Running {
     ports: Ports,
@@ -180,7 +180,7 @@ impl Member {
                     if !std::mem::replace(&mut has_waited, true) {
                         info!(parent: &self.instance.span(), "another process has this id: waiting for the end of its lease");
                     }
-                    sleep(PAUSE).await;
+                    sleep(RETRY_DELAY).await;
                 }
                 registered => break Arc::new(registered?),
             }
@@ -305,7 +305,7 @@ impl Member {
         {
             let leaving =
                 async { tokio::join!(report_traffic(instance), registration.deregister()).1 };
-            if !matches!(timeout(LEAVE_LIMIT, leaving).await, Ok(Ok(()))) {
+            if !matches!(timeout(LEAVE_TIMEOUT, leaving).await, Ok(Ok(()))) {
                 warn!(parent: &span, "cannot deregister the instance: it is listed until its lease ends");
             }
         }

@@ -47,7 +47,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_result_is_a_valid_order_or_a_real_cycle(
+        fn start_order_is_valid_or_reports_a_real_cycle(
             edges in prop::collection::vec(prop::sample::subsequence(NAMES.to_vec(), 0..2), 5),
         ) {
             let services: Vec<_> = NAMES.into_iter().zip(edges.iter().map(Vec::as_slice)).collect();

@@ -24,7 +24,7 @@ use crate::scope::Scope;
 use crate::services::Services;
 use crate::{LifecycleError, TraceParent};
 
-const HTTP_STOP_LIMIT: Duration = Duration::from_secs(1);
+const HTTP_STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Addresses {
@@ -44,7 +44,7 @@ pub(crate) struct Ports {
 struct Serving {
     stop: CancellationToken,
     task: AbortOnDropHandle<()>,
-    stop_limit: Duration,
+    stop_timeout: Duration,
 }
 
 impl Ports {
@@ -72,7 +72,7 @@ impl Ports {
         };
         let http = http.map(|(listener, _)| {
             let server = axum::serve(listener, crate::http::routes(Arc::clone(services)));
-            Serving::start(HTTP_STOP_LIMIT, |stop| {
+            Serving::start(HTTP_STOP_TIMEOUT, |stop| {
                 server
                     .with_graceful_shutdown(stop.cancelled_owned())
                     .into_future()
@@ -126,7 +126,7 @@ impl Ports {
 }
 
 impl Serving {
-    fn start<F, E>(stop_limit: Duration, serve: impl FnOnce(CancellationToken) -> F) -> Self
+    fn start<F, E>(stop_timeout: Duration, serve: impl FnOnce(CancellationToken) -> F) -> Self
     where
         F: Future<Output = Result<(), E>> + Send + 'static,
         E: std::fmt::Display,
@@ -141,14 +141,14 @@ impl Serving {
         Self {
             stop,
             task,
-            stop_limit,
+            stop_timeout,
         }
     }
 
     async fn stop(serving: Option<Self>) {
         let Some(mut serving) = serving else { return };
         serving.stop.cancel();
-        if timeout(serving.stop_limit, &mut serving.task)
+        if timeout(serving.stop_timeout, &mut serving.task)
             .await
             .is_err()
         {
@@ -180,14 +180,14 @@ async fn listen(
     Ok(Some((listener, address)))
 }
 
-/// Passes the trace and the deadline of a gRPC call on to what its method sends.
+/// Propagates the trace and the deadline of a gRPC call to the messages that its method sends.
 async fn in_scope(request: Request, next: Next) -> Response {
     let trace = request
         .headers()
         .get(TraceParent::HEADER)
         .and_then(|value| TraceParent::parse(value.to_str().ok()?));
     let deadline =
-        read_timeout(request.headers()).and_then(|limit| Instant::now().checked_add(limit));
+        read_timeout(request.headers()).and_then(|timeout| Instant::now().checked_add(timeout));
     let scope = Scope::continuing(trace, deadline);
     let span = info_span!(
         "grpc",

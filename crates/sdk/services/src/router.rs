@@ -163,7 +163,7 @@ impl Router {
         let service = edge.1.clone();
         let result = replied
             .and_then(|reply| reply.map_err(|source| CallError::Service { service, source }));
-        // A name that nobody has must not become a label.
+        // An unknown name must not become a label.
         if !matches!(result, Err(CallError::UnknownService(_))) {
             self.meters.on_called(edge, result.is_ok(), began.elapsed());
         }

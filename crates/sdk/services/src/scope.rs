@@ -47,13 +47,13 @@ pub(crate) fn outgoing_trace() -> TraceParent {
     current_trace().unwrap_or_else(new_trace)
 }
 
-/// `limit`, or less if the caller of this task does not wait as long.
-pub(crate) fn time_left(limit: Duration) -> Duration {
+/// `timeout`, or less if the caller of this task does not wait as long.
+pub(crate) fn time_left(timeout: Duration) -> Duration {
     let deadline = SCOPE.try_with(|scope| scope.deadline).ok().flatten();
-    deadline.map_or(limit, |deadline| {
+    deadline.map_or(timeout, |deadline| {
         deadline
             .saturating_duration_since(Instant::now())
-            .min(limit)
+            .min(timeout)
     })
 }
 

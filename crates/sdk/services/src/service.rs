@@ -20,7 +20,7 @@ pub trait Service: Any + Send + Sync {
         Ok(())
     }
 
-    /// Checks what the service depends on, such as its database. It is called every 2 seconds, and has as long to answer.
+    /// Checks what the service depends on, such as its database. It is called every 2 seconds, with a timeout of 2 seconds.
     async fn health(&self) -> Result<(), BoxError> {
         Ok(())
     }

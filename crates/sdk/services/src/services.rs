@@ -13,8 +13,8 @@ use crate::health::Health;
 use crate::instance::Instance;
 use crate::router::Router;
 
-/// Time limit for the list of the services in other processes.
-const LIST_LIMIT: Duration = Duration::from_secs(2);
+/// Timeout for the list of the services in other processes.
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The services that a process knows.
 pub(crate) struct Services {
@@ -80,7 +80,7 @@ impl Services {
             return (Vec::new(), Ok(()));
         };
         let why = match tokio::time::timeout(
-            LIST_LIMIT,
+            LIST_TIMEOUT,
             cluster.services().list(&ServiceQuery::default()),
         )
         .await

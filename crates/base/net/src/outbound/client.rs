@@ -11,16 +11,16 @@ use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Client, RequestBuilder, Url, redirect};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time;
 
 use super::resolver::{GuardedResolver, check_port};
 use super::{AllowedNetworks, HostLookup, OutboundCertificates, SystemLookup};
 
-const CONNECT_LIMIT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Load balancers close idle connections after 60 seconds or later.
-const IDLE_LIMIT: Duration = Duration::from_secs(50);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(50);
 /// Response bodies are read up to this size, so that the connection can be reused.
-const ANSWER_BYTES_MAX: usize = 64 << 10;
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// Sends requests to HTTP endpoints. Cheap to clone; clones share connections.
 #[derive(Clone)]
@@ -36,7 +36,7 @@ pub struct OutboundRequest {
     /// Names and values. Headers that are invalid in HTTP are omitted.
     pub headers: Vec<(String, Vec<u8>)>,
     pub body: bytes::Bytes,
-    /// Time limit for the whole request, from resolving the host to the end of the response.
+    /// Timeout for the whole request, from resolving the host to the end of the response.
     pub time_limit: Duration,
 }
 
@@ -102,8 +102,8 @@ impl OutboundClient {
             .redirect(redirect::Policy::none())
             .no_proxy()
             .tcp_nodelay(true)
-            .connect_timeout(CONNECT_LIMIT)
-            .pool_idle_timeout(IDLE_LIMIT)
+            .connect_timeout(CONNECT_TIMEOUT)
+            .pool_idle_timeout(IDLE_TIMEOUT)
             .user_agent(concat!("flotilla/", env!("CARGO_PKG_VERSION")))
             .build()
             .expect("invariant: nothing in these settings can fail");
@@ -121,13 +121,13 @@ impl OutboundClient {
         &self,
         host: &str,
         port: u16,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<TcpStream, OutboundError> {
         let addresses = self.resolver.addresses_of_host(host).await?;
-        let share = limit / u32::try_from(addresses.len()).unwrap_or(u32::MAX);
-        let mut failure = OutboundError::TimedOut(limit);
+        let share = timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX);
+        let mut failure = OutboundError::TimedOut(timeout);
         for address in addresses {
-            match timeout(share, TcpStream::connect((address, port))).await {
+            match time::timeout(share, TcpStream::connect((address, port))).await {
                 Ok(Ok(stream)) => {
                     // Without it, small messages are only slower.
                     let _ = stream.set_nodelay(true);
@@ -165,9 +165,9 @@ impl OutboundClient {
             let mut response = request.send().await?;
             let mut body = Vec::new();
             while let Some(chunk) = response.chunk().await? {
-                let room = ANSWER_BYTES_MAX - body.len();
+                let room = RESPONSE_BYTES_MAX - body.len();
                 body.extend_from_slice(&chunk[..chunk.len().min(room)]);
-                if body.len() == ANSWER_BYTES_MAX {
+                if body.len() == RESPONSE_BYTES_MAX {
                     break;
                 }
             }
@@ -177,8 +177,8 @@ impl OutboundClient {
                 body,
             })
         };
-        match timeout(time_limit, exchange).await {
-            Ok(Ok(answer)) => Ok(answer),
+        match time::timeout(time_limit, exchange).await {
+            Ok(Ok(response)) => Ok(response),
             Ok(Err(error)) => Err(failure(error)),
             Err(_) => Err(OutboundError::TimedOut(time_limit)),
         }

@@ -72,12 +72,12 @@ pub struct KeySummary {
 impl Admin {
     /// Lists the access rules, each as `PRINCIPAL ACTION RESOURCE`.
     pub async fn list_access_rules(&self) -> Result<Vec<String>, ClientError> {
-        let send = |channel, limit| {
-            let request = within(limit, v1::ListRulesRequest {});
+        let send = |channel, timeout| {
+            let request = within(timeout, v1::ListRulesRequest {});
             async move { access_client(channel).list_rules(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        Ok(answer.rules)
+        let response = self.core.call(Repeat::Always, send).await?;
+        Ok(response.rules)
     }
 
     /// Adds and removes access rules atomically. Adding an existing rule or removing a missing one is not an
@@ -88,14 +88,14 @@ impl Admin {
         revoke: Vec<String>,
     ) -> Result<ChangedRules, ClientError> {
         let request = v1::ChangeRulesRequest { grant, revoke };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { access_client(channel).change_rules(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, send).await?;
         Ok(ChangedRules {
-            granted: answer.granted,
-            revoked: answer.revoked,
+            granted: response.granted,
+            revoked: response.revoked,
         })
     }
 
@@ -108,39 +108,39 @@ impl Admin {
             action: question.action,
             resource: question.resource,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { access_client(channel).test_access(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, send).await?;
         Ok(AccessAnswer {
-            principal: answer.principal,
-            allowed: answer.allowed,
-            rule: answer.rule,
-            reason: answer.reason,
+            principal: response.principal,
+            allowed: response.allowed,
+            rule: response.rule,
+            reason: response.reason,
         })
     }
 
-    /// Reports which checks a token passes on the node that answers.
+    /// Reports which checks a token passes on the node that responds.
     pub async fn explain_token(&self, token: &str) -> Result<TokenExplanation, ClientError> {
         let request = v1::ExplainTokenRequest {
             token: token.to_owned(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { access_client(channel).explain_token(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        let findings = answer.findings.into_iter().map(|finding| TokenFinding {
+        let response = self.core.call(Repeat::Always, send).await?;
+        let findings = response.findings.into_iter().map(|finding| TokenFinding {
             check: finding.check,
             passed: finding.passed,
             seen: finding.seen,
         });
         Ok(TokenExplanation {
             findings: findings.collect(),
-            principal: answer.principal,
-            scopes: answer.scopes,
-            claims: answer.claims,
+            principal: response.principal,
+            scopes: response.scopes,
+            claims: response.claims,
         })
     }
 
@@ -149,22 +149,22 @@ impl Admin {
         let request = v1::CreateKeyRequest {
             name: name.to_owned(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { access_client(channel).create_key(request).await }
         };
-        let answer = self.core.call(Repeat::IfDefinite, send).await?;
-        Ok(answer.key)
+        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        Ok(response.key)
     }
 
     /// Lists the keys, sorted by name.
     pub async fn list_keys(&self) -> Result<Vec<KeySummary>, ClientError> {
-        let send = |channel, limit| {
-            let request = within(limit, v1::ListKeysRequest {});
+        let send = |channel, timeout| {
+            let request = within(timeout, v1::ListKeysRequest {});
             async move { access_client(channel).list_keys(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        let keys = answer.keys.into_iter().map(|key| KeySummary {
+        let response = self.core.call(Repeat::Always, send).await?;
+        let keys = response.keys.into_iter().map(|key| KeySummary {
             name: key.name,
             id: key.id,
             created_at: Timestamp::from_millis(key.created_at_ms),
@@ -177,8 +177,8 @@ impl Admin {
         let request = v1::DeleteKeyRequest {
             name: name.to_owned(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { access_client(channel).delete_key(request).await }
         };
         self.core.call(Repeat::IfDefinite, send).await?;

@@ -20,7 +20,7 @@ use crate::{ClientError, NodeChannel};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterDescription {
     pub cluster_id: ClusterId,
-    /// The node that answered.
+    /// The node that responded.
     pub answered_by: NodeId,
     /// Sorted by id.
     pub nodes: Vec<NodeDescription>,
@@ -97,7 +97,7 @@ impl ClusterDescription {
 pub struct NodeDescription {
     pub id: NodeId,
     pub addresses: NodeAddresses,
-    /// Whether the answering node has recently received messages from this node.
+    /// Whether the responding node has recently received messages from this node.
     pub alive: bool,
     pub duty: NodeDuty,
     pub holdings: NodeHoldings,
@@ -170,23 +170,23 @@ impl Admin {
     /// The id of the cluster, and all nodes. Only for interfaces of a node.
     #[doc(hidden)]
     pub async fn list_kafka_nodes(&self) -> Result<(String, Vec<KafkaNode>), ClientError> {
-        let send = |channel, limit| {
+        let send = |channel, timeout| {
             let request = v1::GetMetadataRequest {
                 nodes_only: true,
                 ..v1::GetMetadataRequest::default()
             };
-            let request = within(limit, request);
+            let request = within(timeout, request);
             async move { MetadataClient::new(channel).get_metadata(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        let nodes = answer.nodes.into_iter().map(|node| KafkaNode {
+        let response = self.core.call(Repeat::Always, send).await?;
+        let nodes = response.nodes.into_iter().map(|node| KafkaNode {
             id: NodeId::new(node.id),
             external_address: Some(node.kafka_external_address)
                 .filter(|address| !address.is_empty()),
             address: Some(node.kafka_address).filter(|address| !address.is_empty()),
             alive: node.alive,
         });
-        Ok((answer.cluster_id, nodes.collect()))
+        Ok((response.cluster_id, nodes.collect()))
     }
 
     /// Describes nodes and partitions, with data from all reachable nodes.
@@ -195,8 +195,8 @@ impl Admin {
     }
 
     pub(crate) async fn ask_for_cluster(&self) -> Result<v1::DescribeClusterResponse, ClientError> {
-        let send = |channel, limit| {
-            let request = within(limit, v1::DescribeClusterRequest {});
+        let send = |channel, timeout| {
+            let request = within(timeout, v1::DescribeClusterRequest {});
             async move { cluster_client(channel).describe_cluster(request).await }
         };
         self.core.call(Repeat::Always, send).await
@@ -214,12 +214,12 @@ impl Admin {
             partition: partition.get(),
             to_node_id: to.get(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { cluster_client(channel).transfer_leader(request).await }
         };
-        let answer = self.core.call(Repeat::IfDefinite, send).await?;
-        answer
+        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        response
             .leader
             .map(read_leader)
             .ok_or_else(|| ClientError::missing("the leader"))
@@ -230,13 +230,13 @@ pub(super) fn cluster_client(channel: NodeChannel) -> ClusterAdminClient<NodeCha
     ClusterAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
 }
 
-fn read_cluster(answer: v1::DescribeClusterResponse) -> Result<ClusterDescription, ClientError> {
-    let cluster_id = ClusterId::parse(&answer.cluster_id);
-    let partitions = answer.partitions.into_iter().map(read_partition);
-    let moves = answer.moves.into_iter().map(read_move);
+fn read_cluster(response: v1::DescribeClusterResponse) -> Result<ClusterDescription, ClientError> {
+    let cluster_id = ClusterId::parse(&response.cluster_id);
+    let partitions = response.partitions.into_iter().map(read_partition);
+    let moves = response.moves.into_iter().map(read_move);
     let mut statuses = BTreeMap::new();
     let mut removed_nodes = Vec::new();
-    for status in answer.node_statuses {
+    for status in response.node_statuses {
         let node = NodeId::new(status.node_id);
         let duty = read_duty(status.duty())?;
         match duty {
@@ -246,17 +246,17 @@ fn read_cluster(answer: v1::DescribeClusterResponse) -> Result<ClusterDescriptio
             }
         }
     }
-    let nodes = answer.nodes.into_iter().map(|node| {
+    let nodes = response.nodes.into_iter().map(|node| {
         let status = statuses.remove(&NodeId::new(node.id));
         let (duty, status) = status.ok_or_else(|| ClientError::missing("the duty of a node"))?;
         Ok(describe_node(node, duty, &status))
     });
     Ok(ClusterDescription {
         cluster_id: cluster_id.ok_or_else(|| ClientError::missing("a cluster id"))?,
-        answered_by: NodeId::new(answer.node_id),
+        answered_by: NodeId::new(response.node_id),
         nodes: nodes.collect::<Result<_, ClientError>>()?,
         removed_nodes,
-        metadata_leader: answer.metadata_leader.map(read_leader),
+        metadata_leader: response.metadata_leader.map(read_leader),
         partitions: partitions.collect::<Result<_, _>>()?,
         moves: moves.collect::<Result<_, _>>()?,
     })

@@ -23,8 +23,8 @@ pub struct CompactionDescription {
 impl Admin {
     /// Describes the partitions of all compacted topics whose leaders can be reached.
     pub async fn describe_compaction(&self) -> Result<Vec<CompactionDescription>, ClientError> {
-        let answer = self.ask_for_cluster().await?;
-        let partitions = answer.partitions.into_iter();
+        let response = self.ask_for_cluster().await?;
+        let partitions = response.partitions.into_iter();
         let compacted = partitions.filter_map(|partition| {
             let status = partition.compaction?;
             let topic = TopicName::parse(&partition.topic).map_err(ApiError::from);

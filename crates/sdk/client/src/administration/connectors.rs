@@ -15,7 +15,7 @@ use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel};
 
 /// Time for the node that captures to ask its database.
-const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The configuration and the state of a connector, which writes the changes of PostgreSQL tables to topics.
 #[derive(Clone, Debug, PartialEq)]
@@ -93,12 +93,12 @@ impl Admin {
             properties,
             dry_run,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { connectors_client(channel).create_connector(request).await }
         };
-        let answer = self.core.call(Repeat::IfDefinite, send).await?;
-        read_answer(answer.connector)
+        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        read_response(response.connector)
     }
 
     pub async fn alter_connector(
@@ -113,12 +113,12 @@ impl Admin {
             replace: change.replaces,
             paused: change.paused,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { connectors_client(channel).alter_connector(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        read_answer(answer.connector)
+        let response = self.core.call(Repeat::Always, send).await?;
+        read_response(response.connector)
     }
 
     /// Drops the replication slot of a connector and deletes it. With `force`, also deletes it if the slot cannot be
@@ -132,13 +132,13 @@ impl Admin {
             name: name.to_string(),
             force,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { connectors_client(channel).delete_connector(request).await }
         };
-        let deadline = tokio::time::Instant::now() + 2 * ANSWER_LIMIT;
-        let answer = self.core.call_until(deadline, Repeat::IfDefinite, send);
-        Ok(answer.await?.detail)
+        let deadline = tokio::time::Instant::now() + 2 * REPLY_TIMEOUT;
+        let response = self.core.call_until(deadline, Repeat::IfDefinite, send);
+        Ok(response.await?.detail)
     }
 
     /// Lists all connectors with their last reported state, sorted by name.
@@ -158,7 +158,7 @@ impl Admin {
     }
 
     /// Sends a request to the node that captures the changes. Returns the number of the request, which is listed until
-    /// it is carried out.
+    /// it is handled.
     pub async fn request_connector(
         &self,
         name: &WorkName,
@@ -168,14 +168,14 @@ impl Admin {
             name: name.to_string(),
             request: Some(write_request(request)),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { connectors_client(channel).request_connector(request).await }
         };
         Ok(self.core.call(Repeat::IfDefinite, send).await?.number)
     }
 
-    /// Removes a request that was carried out. Called by the node that captures the changes.
+    /// Removes a request that was handled. Called by the node that captures the changes.
     pub async fn finish_connector_request(
         &self,
         name: &WorkName,
@@ -185,8 +185,8 @@ impl Admin {
             name: name.to_string(),
             number,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move {
                 connectors_client(channel)
                     .finish_connector_request(request)
@@ -205,21 +205,21 @@ impl Admin {
         wait: Duration,
         sealed_secrets: bool,
     ) -> Result<ConnectorsView, ClientError> {
-        let send = |channel, limit: Duration| {
+        let send = |channel, timeout: Duration| {
             // Leaves time for the response.
-            let wait = wait.min(limit / 2);
+            let wait = wait.min(timeout / 2);
             let request = v1::WatchConnectorsRequest {
                 known_version,
                 max_wait_ms: wait.as_millis() as u32,
                 sealed_secrets,
             };
-            let request = within(limit, request);
+            let request = within(timeout, request);
             async move { connectors_client(channel).watch_connectors(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        let connectors = answer.connectors.into_iter().map(read_connector);
+        let response = self.core.call(Repeat::Always, send).await?;
+        let connectors = response.connectors.into_iter().map(read_connector);
         Ok(ConnectorsView {
-            version: answer.version,
+            version: response.version,
             connectors: connectors.collect::<Result<_, _>>()?,
         })
     }
@@ -232,16 +232,16 @@ impl Admin {
         let request = v1::DiagnoseConnectorRequest {
             name: name.to_string(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { connectors_client(channel).diagnose_connector(request).await }
         };
-        let deadline = tokio::time::Instant::now() + ANSWER_LIMIT;
-        let answer = self
+        let deadline = tokio::time::Instant::now() + REPLY_TIMEOUT;
+        let response = self
             .core
             .call_until(deadline, Repeat::IfDefinite, send)
             .await?;
-        let findings = answer.findings.into_iter();
+        let findings = response.findings.into_iter();
         Ok(findings.map(ConnectorFinding::read).collect())
     }
 
@@ -249,18 +249,22 @@ impl Admin {
         &self,
         names: Vec<String>,
     ) -> Result<Vec<ConnectorDescription>, ClientError> {
-        let send = |channel, limit| {
+        let send = |channel, timeout| {
             let names = names.clone();
-            let request = within(limit, v1::ListConnectorsRequest { names });
+            let request = within(timeout, v1::ListConnectorsRequest { names });
             async move { connectors_client(channel).list_connectors(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        answer.connectors.into_iter().map(read_connector).collect()
+        let response = self.core.call(Repeat::Always, send).await?;
+        response
+            .connectors
+            .into_iter()
+            .map(read_connector)
+            .collect()
     }
 }
 
 impl ConnectorFinding {
-    /// Encodes findings as the answer of the node that captures the changes.
+    /// Encodes findings as the reply of the node that captures the changes.
     pub fn to_answer(findings: &[Self]) -> bytes::Bytes {
         let findings = findings
             .iter()
@@ -298,7 +302,7 @@ fn connectors_client(channel: NodeChannel) -> ConnectorsClient<NodeChannel> {
         .max_decoding_message_size(flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX)
 }
 
-fn read_answer(connector: Option<v1::Connector>) -> Result<ConnectorDescription, ClientError> {
+fn read_response(connector: Option<v1::Connector>) -> Result<ConnectorDescription, ClientError> {
     read_connector(connector.ok_or_else(|| ClientError::missing("the connector"))?)
 }
 

@@ -14,8 +14,8 @@ use crate::{ClientError, Consumer, ConsumerConfig, OutOfRange, Until};
 
 /// Number of partitions whose oldest unprocessed record is read concurrently.
 const READ_TOGETHER: usize = 64;
-/// Time limit for reading these records, for all partitions together.
-const READ_LIMIT: Duration = Duration::from_secs(5);
+/// Timeout for reading these records, for all partitions together.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The lag of a group in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,7 +84,7 @@ impl Admin {
 
     /// Reads the first unprocessed record of each partition that has one.
     async fn read_times(&self, lags: &mut [PartitionLag]) -> Result<(), ClientError> {
-        let deadline = Instant::now() + READ_LIMIT.min(self.core.config.deadline);
+        let deadline = Instant::now() + READ_TIMEOUT.min(self.core.config.deadline);
         let mut waiting: Vec<_> = (lags.iter_mut())
             .filter(|lag| lag.records.is_some_and(|records| records > 0))
             .collect();
@@ -167,7 +167,7 @@ fn one_batch_each() -> ConsumerConfig {
         until: Until::HighWatermark,
         out_of_range: OutOfRange::Earliest,
         fetch_bytes: 1,
-        retry_timeout: READ_LIMIT,
+        retry_timeout: READ_TIMEOUT,
         ..ConsumerConfig::default()
     }
 }
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn lag_is_known_where_both_of_its_ends_are() {
+    fn lag_is_known_only_if_both_offsets_are() {
         assert_eq!(lag(Some(3), Some(10)).records, Some(7));
         assert_eq!(lag(Some(3), Some(10)).time, None, "it has to be read");
         assert_eq!(lag(Some(10), Some(10)).time, Some(Duration::ZERO));
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_from_the_future_is_not_old() {
+    fn future_timestamp_has_age_zero() {
         let [now, later] = [1_000, 2_000].map(Timestamp::from_millis);
         assert_eq!(age(later, now), Duration::ZERO);
         assert_eq!(age(now, later), Duration::from_secs(1));

@@ -52,12 +52,12 @@ pub struct GroupMember {
 impl Admin {
     /// Lists all consumer groups, sorted by id.
     pub async fn list_groups(&self) -> Result<Vec<GroupSummary>, ClientError> {
-        let send = |channel, limit| {
-            let request = within(limit, v1::ListGroupsRequest {});
+        let send = |channel, timeout| {
+            let request = within(timeout, v1::ListGroupsRequest {});
             async move { groups_client(channel).list_groups(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        answer.groups.into_iter().map(read_summary).collect()
+        let response = self.core.call(Repeat::Always, send).await?;
+        response.groups.into_iter().map(read_summary).collect()
     }
 
     /// Describes a consumer group: its members, their partitions, and the committed offsets.
@@ -65,17 +65,17 @@ impl Admin {
         let request = v1::DescribeGroupRequest {
             group_id: group.to_string(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { groups_client(channel).describe_group(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        let members = answer.members.into_iter().map(read_member);
-        let offsets = answer.offsets.into_iter().map(CommittedOffset::read);
+        let response = self.core.call(Repeat::Always, send).await?;
+        let members = response.members.into_iter().map(read_member);
+        let offsets = response.offsets.into_iter().map(CommittedOffset::read);
         Ok(GroupDescription {
-            group: GroupId::parse(&answer.group_id).map_err(ApiError::from)?,
-            generation: Generation::new(answer.generation),
-            coordinator: NodeId::new(answer.coordinator_node_id),
+            group: GroupId::parse(&response.group_id).map_err(ApiError::from)?,
+            generation: Generation::new(response.generation),
+            coordinator: NodeId::new(response.coordinator_node_id),
             members: members.collect::<Result<_, _>>()?,
             offsets: offsets.collect::<Result<_, _>>()?,
         })
@@ -86,8 +86,8 @@ impl Admin {
         let request = v1::DeleteGroupRequest {
             group_id: group.to_string(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { groups_client(channel).delete_group(request).await }
         };
         self.core.call(Repeat::IfDefinite, send).await?;

@@ -15,7 +15,7 @@ use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel};
 
 /// Additional time for databases to drop replication slots.
-const DROP_LIMIT: Duration = Duration::from_secs(30);
+const DROP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The intended topics, subscriptions and connectors of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -171,16 +171,16 @@ pub struct FieldChange {
 impl Admin {
     /// Returns the cluster's current topics, subscriptions and connectors as a manifest.
     pub async fn export_manifest(&self) -> Result<ExportedManifest, ClientError> {
-        let send = |channel, limit| {
-            let request = within(limit, v1::ExportManifestRequest {});
+        let send = |channel, timeout| {
+            let request = within(timeout, v1::ExportManifestRequest {});
             async move { manifest_client(channel).export_manifest(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        let manifest = answer.manifest;
+        let response = self.core.call(Repeat::Always, send).await?;
+        let manifest = response.manifest;
         Ok(ExportedManifest {
             manifest: read_manifest(manifest.ok_or_else(|| ClientError::missing("the manifest"))?)?,
-            etag: answer.etag,
-            cluster_id: answer.cluster_id,
+            etag: response.etag,
+            cluster_id: response.cluster_id,
         })
     }
 
@@ -200,42 +200,42 @@ impl Admin {
         // This call is not retried after an indefinite error. Applying a manifest twice leads to the same
         // state, but the second response would report no changes, or a conflict with an outdated etag.
         // Moreover, a topic that was created in between would be pruned with its records. A dry run could be
-        // retried, but checking many schemas can take longer than the time limit of a single attempt.
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        // retried, but checking many schemas can take longer than the timeout of a single attempt.
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { manifest_client(channel).apply_manifest(request).await }
         };
         let mut deadline = self.core.deadline();
         if options.prune && manifest.connectors.is_some() {
             // The nodes drop the replication slots of connectors first.
-            deadline += DROP_LIMIT;
+            deadline += DROP_TIMEOUT;
         }
-        let answer = self.core.call_until(deadline, Repeat::IfDefinite, send);
-        let answer = answer.await?;
-        if !manifest.has_only_topics() && answer.unchanged_subscriptions.is_none() {
+        let response = self.core.call_until(deadline, Repeat::IfDefinite, send);
+        let response = response.await?;
+        if !manifest.has_only_topics() && response.unchanged_subscriptions.is_none() {
             return Err(ignored_work(options.dry_run).into());
         }
-        let subscription_changes = answer.subscription_changes.into_iter();
+        let subscription_changes = response.subscription_changes.into_iter();
         let subscription_changes = subscription_changes.map(|change| {
             let kind = change.kind();
             read_work_change(&change.subscription, kind, change.fields)
         });
-        let connector_changes = answer.connector_changes.into_iter();
+        let connector_changes = response.connector_changes.into_iter();
         let connector_changes = connector_changes.map(|change| {
             let kind = change.kind();
             read_work_change(&change.connector, kind, change.fields)
         });
-        let changes = answer.changes.into_iter().map(read_change);
-        let protected = answer.protected.iter().map(|name| read_name(name));
+        let changes = response.changes.into_iter().map(read_change);
+        let protected = response.protected.iter().map(|name| read_name(name));
         Ok(AppliedManifest {
             changes: changes.collect::<Result<_, _>>()?,
-            etag: answer.etag,
-            unchanged: answer.unchanged,
+            etag: response.etag,
+            unchanged: response.unchanged,
             protected: protected.collect::<Result<_, _>>()?,
             subscription_changes: subscription_changes.collect::<Result<_, _>>()?,
-            unchanged_subscriptions: answer.unchanged_subscriptions.unwrap_or_default(),
+            unchanged_subscriptions: response.unchanged_subscriptions.unwrap_or_default(),
             connector_changes: connector_changes.collect::<Result<_, _>>()?,
-            unchanged_connectors: answer.unchanged_connectors,
+            unchanged_connectors: response.unchanged_connectors,
         })
     }
 }

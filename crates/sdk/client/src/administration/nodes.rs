@@ -17,7 +17,7 @@ pub struct NodeReport {
     /// Of the program.
     pub version: String,
     pub uptime: Duration,
-    /// How far its clock is ahead of that of the node that has answered. Negative if it is behind.
+    /// How far its clock is ahead of that of the node that has responded. Negative if it is behind.
     pub clock_ahead_ms: i64,
     /// Of the volume with the data directory.
     pub disk_bytes: u64,
@@ -33,7 +33,7 @@ pub struct NodeReport {
 }
 
 impl Admin {
-    /// The reports of the nodes, sorted by id. Nodes that do not answer, and nodes of the first release, are absent.
+    /// The reports of the nodes, sorted by id. Nodes that do not respond, and nodes of the first release, are absent.
     pub async fn describe_nodes(&self) -> Result<Vec<NodeReport>, ClientError> {
         self.node_reports(v1::DescribeNodesRequest {
             with_metrics: false,
@@ -51,9 +51,9 @@ impl Admin {
         &self,
         request: v1::DescribeNodesRequest,
     ) -> Result<Vec<NodeReport>, ClientError> {
-        let send = |channel, limit| async move {
+        let send = |channel, timeout| async move {
             cluster_client(channel)
-                .describe_nodes(within(limit, request))
+                .describe_nodes(within(timeout, request))
                 .await
         };
         let reports = self

@@ -12,7 +12,7 @@ use crate::ClientError;
 use crate::core::within;
 
 /// How long a node may take. It waits 5 seconds for partitions without a leader.
-const ANSWER_LIMIT: Duration = Duration::from_secs(6);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The result of [`Admin::list_offsets`] for one partition.
 #[derive(Clone, Debug)]
@@ -95,23 +95,23 @@ impl Admin {
         &self,
         request: v1::ListOffsetsRequest,
     ) -> Result<Vec<v1::PartitionOffset>, ClientError> {
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { FetchClient::new(channel).list_offsets(request).await }
         };
-        let answer = self.core.call_slow(ANSWER_LIMIT, send).await?;
-        Ok(answer.offsets)
+        let response = self.core.call_slow(RESPONSE_TIMEOUT, send).await?;
+        Ok(response.offsets)
     }
 }
 
-fn read_offset(answer: v1::PartitionOffset) -> PartitionOffset {
-    let offset = match (answer.error, answer.offset) {
+fn read_offset(response: v1::PartitionOffset) -> PartitionOffset {
+    let offset = match (response.error, response.offset) {
         (Some(error), _) => Err(ApiError::from(error).into()),
         (None, Some(offset)) => Ok(Offset::new(offset)),
         (None, None) => Err(ClientError::missing("an offset")),
     };
     PartitionOffset {
-        partition: PartitionIndex::new(answer.partition),
+        partition: PartitionIndex::new(response.partition),
         offset,
     }
 }

@@ -100,8 +100,8 @@ impl Admin {
             dry_run: options.dry_run,
             if_placement_version: options.if_placement_version,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request);
+        let send = |channel, timeout| {
+            let request = within(timeout, request);
             async move { cluster_client(channel).change_placement(request).await }
         };
         let repeat = if options.dry_run {
@@ -109,11 +109,11 @@ impl Admin {
         } else {
             Repeat::IfDefinite
         };
-        let answer = self.core.call(repeat, send).await?;
-        let duties = answer.duties.into_iter().map(read_duty_change);
-        let moves = answer.moves.into_iter().map(read_move);
+        let response = self.core.call(repeat, send).await?;
+        let duties = response.duties.into_iter().map(read_duty_change);
+        let moves = response.moves.into_iter().map(read_move);
         Ok(PlacementChange {
-            placement_version: answer.placement_version,
+            placement_version: response.placement_version,
             duties: duties.collect::<Result<_, _>>()?,
             moves: moves.collect::<Result<_, _>>()?,
         })

@@ -73,16 +73,16 @@ impl Admin {
             None => Repeat::Always,
             Some(_) => Repeat::IfDefinite,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { schema_client(channel).register_schema(request).await }
         };
-        let answer = self.core.call(repeat, send).await?;
+        let response = self.core.call(repeat, send).await?;
         let registered = RegisteredSchema {
-            version: answer.version,
-            created: answer.created,
+            version: response.version,
+            created: response.created,
         };
-        Ok((registered, answer.warnings))
+        Ok((registered, response.warnings))
     }
 
     /// Lists the versions of a topic's schema, oldest first.
@@ -90,12 +90,12 @@ impl Admin {
         let request = v1::ListSchemasRequest {
             topic: topic.to_string(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { schema_client(channel).list_schemas(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        let versions = answer.versions.into_iter().map(|version| SchemaVersion {
+        let response = self.core.call(Repeat::Always, send).await?;
+        let versions = response.versions.into_iter().map(|version| SchemaVersion {
             version: version.version,
             schema: version.schema,
             created_at: Timestamp::from_millis(version.created_at_ms),
@@ -114,14 +114,14 @@ impl Admin {
             topic: topic.to_string(),
             schema: schema.to_owned(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { schema_client(channel).check_schema(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, send).await?;
         Ok(CheckedSchema {
-            version: answer.version,
-            is_new: answer.is_new,
+            version: response.version,
+            is_new: response.is_new,
         })
     }
 }

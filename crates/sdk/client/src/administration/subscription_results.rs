@@ -1,4 +1,4 @@
-//! Requests to a subscription that the delivering node answers without changing its progress.
+//! Requests to a subscription that the delivering node replies to without changing its progress.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use tokio::time::{Instant, sleep};
 use super::{Admin, RedriveOptions, SubscriptionRequest};
 use crate::ClientError;
 
-/// Interval at which the state of the subscription is checked for the answer.
-const LOOK_INTERVAL: Duration = Duration::from_millis(200);
-/// Time for a node to start with the request and to report its answer. A takeover can take place in the meantime.
-const ANSWER_LIMIT: Duration = Duration::from_secs(20);
+/// Interval at which the state of the subscription is checked for the reply.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Time for a node to start with the request and to report its reply. A takeover can take place in the meantime.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// An answer of the delivering node.
+/// A reply of the delivering node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubscriptionAnswer {
     /// Number of the request.
@@ -49,7 +49,7 @@ impl TestResult {
 }
 
 impl Admin {
-    /// Sends a test message to the endpoint of a subscription, also if the subscription is paused.
+    /// Sends a test message to the endpoint of a subscription, even if the subscription is paused.
     pub async fn test_subscription(&self, name: &WorkName) -> Result<TestResult, ClientError> {
         match self.ask(name, &SubscriptionRequest::Test).await? {
             SubscriptionResult::Test(result) => Ok(result),
@@ -79,19 +79,19 @@ impl Admin {
         let started = Instant::now();
         loop {
             let described = self.describe_subscription(name).await?;
-            let answers = described.state.into_iter().flat_map(|state| state.answers);
-            if let Some(answer) = answers.into_iter().find(|answer| answer.request == number) {
-                return Ok(answer.result);
+            let replies = described.state.into_iter().flat_map(|state| state.answers);
+            if let Some(reply) = replies.into_iter().find(|reply| reply.request == number) {
+                return Ok(reply.result);
             }
-            let limit = described.config.attempt_timeout + ANSWER_LIMIT;
-            if started.elapsed() > limit {
+            let timeout = described.config.attempt_timeout + REPLY_TIMEOUT;
+            if started.elapsed() > timeout {
                 let message = format!(
                     "the node that delivers subscription {name} has not answered within {} s",
-                    limit.as_secs()
+                    timeout.as_secs()
                 );
                 return Err(ApiError::new(ErrorCode::Timeout, message).into());
             }
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -112,9 +112,9 @@ impl SubscriptionAnswer {
         }
     }
 
-    /// `None` if the answer is of a kind that only later releases support.
-    pub(super) fn read(answer: v1::SubscriptionAnswer) -> Option<Self> {
-        let result = match answer.kind? {
+    /// `None` if the reply is of a kind that only later releases support.
+    pub(super) fn read(reply: v1::SubscriptionAnswer) -> Option<Self> {
+        let result = match reply.kind? {
             Kind::Test(result) => {
                 let status = u16::try_from(result.status).ok();
                 SubscriptionResult::Test(TestResult {
@@ -126,7 +126,7 @@ impl SubscriptionAnswer {
             Kind::RedriveMessages(messages) => SubscriptionResult::RedriveDryRun { messages },
         };
         Some(Self {
-            request: answer.request,
+            request: reply.request,
             result,
         })
     }

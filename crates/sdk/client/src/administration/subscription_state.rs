@@ -42,7 +42,7 @@ pub struct SubscriptionState {
     pub redrive: Option<(u64, u64)>,
     /// Number of messages that redrives leave in the dead-letter topic, because they were redriven too often.
     pub held_dead_letters: u64,
-    /// Answers to the latest test messages and dry runs.
+    /// Replies to the latest test messages and dry runs.
     pub answers: Vec<SubscriptionAnswer>,
     /// For partitions with more than `retention_bytes` of records: every message before this offset is delivered or in
     /// the dead-letter topic, so the records can be deleted.

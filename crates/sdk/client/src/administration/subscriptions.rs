@@ -84,7 +84,7 @@ pub struct RedriveOptions {
 }
 
 impl SubscriptionRequest {
-    /// Whether the request is answered without changing the progress of the subscription.
+    /// Whether the request is handled without changing the progress of the subscription.
     pub const fn only_asks(&self) -> bool {
         matches!(self, Self::RedriveDryRun(_) | Self::Test)
     }
@@ -126,16 +126,16 @@ impl Admin {
             config: new.config,
             start,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move {
                 subscriptions_client(channel)
                     .create_subscription(request)
                     .await
             }
         };
-        let answer = self.core.call(Repeat::IfDefinite, send).await?;
-        read_answer(answer.subscription)
+        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        read_response(response.subscription)
     }
 
     /// Sets configuration keys of a subscription and resets others to their default, atomically.
@@ -150,16 +150,16 @@ impl Admin {
             set,
             reset,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move {
                 subscriptions_client(channel)
                     .alter_subscription(request)
                     .await
             }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        read_answer(answer.subscription)
+        let response = self.core.call(Repeat::Always, send).await?;
+        read_response(response.subscription)
     }
 
     /// Deletes a subscription and its progress. Its dead-letter topic is kept.
@@ -167,8 +167,8 @@ impl Admin {
         let request = v1::DeleteSubscriptionRequest {
             name: name.to_string(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move {
                 subscriptions_client(channel)
                     .delete_subscription(request)
@@ -197,7 +197,7 @@ impl Admin {
     }
 
     /// Sends a request to the node that delivers the messages. Returns the number of the request, which is listed
-    /// until it is carried out.
+    /// until it is handled.
     pub async fn request_subscription(
         &self,
         name: &WorkName,
@@ -207,19 +207,19 @@ impl Admin {
             name: name.to_string(),
             request: Some(write_request(request)),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move {
                 subscriptions_client(channel)
                     .request_subscription(request)
                     .await
             }
         };
-        let answer = self.core.call(Repeat::IfDefinite, send).await?;
-        Ok(answer.number)
+        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        Ok(response.number)
     }
 
-    /// Removes a request that was carried out. Called by the node that delivers the messages.
+    /// Removes a request that was handled. Called by the node that delivers the messages.
     pub async fn finish_subscription_request(
         &self,
         name: &WorkName,
@@ -229,8 +229,8 @@ impl Admin {
             name: name.to_string(),
             number,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move {
                 subscriptions_client(channel)
                     .finish_subscription_request(request)
@@ -249,25 +249,25 @@ impl Admin {
         wait: Duration,
         sealed_secrets: bool,
     ) -> Result<SubscriptionsView, ClientError> {
-        let send = |channel, limit: Duration| {
+        let send = |channel, timeout: Duration| {
             // Leaves time for the response.
-            let wait = wait.min(limit / 2);
+            let wait = wait.min(timeout / 2);
             let request = v1::WatchSubscriptionsRequest {
                 known_version,
                 max_wait_ms: wait.as_millis() as u32,
                 sealed_secrets,
             };
-            let request = within(limit, request);
+            let request = within(timeout, request);
             async move {
                 subscriptions_client(channel)
                     .watch_subscriptions(request)
                     .await
             }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        let subscriptions = answer.subscriptions.into_iter().map(read_subscription);
+        let response = self.core.call(Repeat::Always, send).await?;
+        let subscriptions = response.subscriptions.into_iter().map(read_subscription);
         Ok(SubscriptionsView {
-            version: answer.version,
+            version: response.version,
             subscriptions: subscriptions.collect::<Result<_, _>>()?,
         })
     }
@@ -276,17 +276,17 @@ impl Admin {
         &self,
         names: Vec<String>,
     ) -> Result<Vec<SubscriptionDescription>, ClientError> {
-        let send = |channel, limit| {
+        let send = |channel, timeout| {
             let names = names.clone();
-            let request = within(limit, v1::ListSubscriptionsRequest { names });
+            let request = within(timeout, v1::ListSubscriptionsRequest { names });
             async move {
                 subscriptions_client(channel)
                     .list_subscriptions(request)
                     .await
             }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        let subscriptions = answer.subscriptions.into_iter().map(read_subscription);
+        let response = self.core.call(Repeat::Always, send).await?;
+        let subscriptions = response.subscriptions.into_iter().map(read_subscription);
         subscriptions.collect()
     }
 }
@@ -296,7 +296,7 @@ pub(crate) fn subscriptions_client(channel: NodeChannel) -> SubscriptionsClient<
         .max_decoding_message_size(flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX)
 }
 
-fn read_answer(
+fn read_response(
     subscription: Option<v1::PushSubscription>,
 ) -> Result<SubscriptionDescription, ClientError> {
     read_subscription(subscription.ok_or_else(|| ClientError::missing("the subscription"))?)

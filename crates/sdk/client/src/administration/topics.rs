@@ -105,12 +105,12 @@ impl Admin {
             replication_factor: topic.replication_factor,
             config: topic.config,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { topic_client(channel).create_topic(request).await }
         };
-        let answer = self.core.call(Repeat::IfDefinite, send).await?;
-        read_topic(answer.topic)
+        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        read_topic(response.topic)
     }
 
     /// Deletes the records of a partition before the offset `before`, or all records if it is `None`. Returns
@@ -126,12 +126,12 @@ impl Admin {
             partition: partition.get(),
             before_offset: before.map(Offset::get),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { topic_client(channel).delete_records(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        Ok(Offset::new(answer.log_start))
+        let response = self.core.call(Repeat::Always, send).await?;
+        Ok(Offset::new(response.log_start))
     }
 
     /// Describes the given topics, or all topics if none is given. Each topic has its own outcome.
@@ -161,8 +161,8 @@ impl Admin {
         let request = v1::DescribeTopicsRequest {
             names: names.iter().map(TopicName::to_string).collect(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { topic_client(channel).describe_topics(request).await }
         };
         Ok(self.core.call(Repeat::Always, send).await?.topics)
@@ -179,12 +179,12 @@ impl Admin {
 
     /// Lists all topics, sorted by name.
     pub async fn list_topics(&self) -> Result<Vec<TopicSummary>, ClientError> {
-        let send = |channel, limit| {
-            let request = within(limit, v1::ListTopicsRequest::default());
+        let send = |channel, timeout| {
+            let request = within(timeout, v1::ListTopicsRequest::default());
             async move { topic_client(channel).list_topics(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        answer.topics.into_iter().map(read_summary).collect()
+        let response = self.core.call(Repeat::Always, send).await?;
+        response.topics.into_iter().map(read_summary).collect()
     }
 
     /// Sets configuration keys of a topic and resets others to their default, atomically.
@@ -199,12 +199,12 @@ impl Admin {
             set,
             reset,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { topic_client(channel).alter_topic(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        read_topic(answer.topic)
+        let response = self.core.call(Repeat::Always, send).await?;
+        read_topic(response.topic)
     }
 
     /// Raises the number of partitions of a topic to `partitions`.
@@ -217,12 +217,12 @@ impl Admin {
             name: name.to_string(),
             partitions,
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { topic_client(channel).add_partitions(request).await }
         };
-        let answer = self.core.call(Repeat::IfDefinite, send).await?;
-        read_topic(answer.topic)
+        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        read_topic(response.topic)
     }
 
     /// Deletes a topic and its records. This cannot be undone.
@@ -230,8 +230,8 @@ impl Admin {
         let request = v1::DeleteTopicRequest {
             name: name.to_string(),
         };
-        let send = |channel: NodeChannel, limit: Duration| {
-            let request: Request<v1::DeleteTopicRequest> = within(limit, request.clone());
+        let send = |channel: NodeChannel, timeout: Duration| {
+            let request: Request<v1::DeleteTopicRequest> = within(timeout, request.clone());
             async move { topic_client(channel).delete_topic(request).await }
         };
         self.core.call(Repeat::IfDefinite, send).await?;

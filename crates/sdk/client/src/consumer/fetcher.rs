@@ -1,4 +1,4 @@
-//! The fetcher task of one partition: keeps a fetch stream open, preferably to the leader, and passes on the
+//! The fetcher task of one partition: keeps a fetch stream open, preferably to the leader, and forwards the
 //! records.
 
 use std::sync::Arc;
@@ -19,14 +19,14 @@ use crate::channels::{Channels, is_unconnected, read_status};
 use crate::core::Core;
 use crate::deadline;
 use crate::fetch;
-use crate::metadata::{RequestTarget, UNKNOWN_TOPIC_PATIENCE};
+use crate::metadata::{RequestTarget, UNKNOWN_TOPIC_TIMEOUT};
 use crate::{ClientError, PartitionName};
 
 /// Maximum time between two responses of a node on an open stream, or a quarter of `retry_timeout` if that is
 /// shorter. After twice this time, the stream is considered broken.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 const SILENCE_MIN: Duration = Duration::from_millis(100);
-/// Minimum time limit for a metadata request.
+/// Minimum timeout for a metadata request.
 const LOOK_UP_MIN: Duration = Duration::from_millis(250);
 
 pub(super) struct Fetcher {
@@ -97,11 +97,11 @@ impl Fetcher {
 
     /// Fetches until the end position is reached.
     async fn fetch(&mut self) -> Result<(), Break> {
-        let (route, mut answers) = self.open().await?;
+        let (route, mut responses) = self.open().await?;
         loop {
-            let answer = timeout(2 * self.silence_max(), answers.message()).await;
-            match answer {
-                Ok(Ok(Some(answer))) => self.on_answer(answer).await?,
+            let response = timeout(2 * self.silence_max(), responses.message()).await;
+            match response {
+                Ok(Ok(Some(response))) => self.on_response(response).await?,
                 Ok(Ok(None)) if self.has_reached_end() => return Ok(()),
                 Ok(Ok(None)) => return Err(broken("the node closed the stream")),
                 Ok(Err(status)) => return Err(read_status(&route.address, &status).into()),
@@ -148,7 +148,7 @@ impl Fetcher {
         let request = self.request(route.no_forward);
         let opening = timeout(2 * self.silence_max(), fetch::open(channel, &request));
         match opening.await {
-            Ok(Ok(answers)) => Ok((route, answers)),
+            Ok(Ok(responses)) => Ok((route, responses)),
             Ok(Err(status)) => {
                 if is_unconnected(&status) {
                     metadata.note_unreachable(address);
@@ -208,20 +208,20 @@ impl Fetcher {
         }
     }
 
-    async fn on_answer(&mut self, answer: v1::FetchResponse) -> Result<(), Break> {
+    async fn on_response(&mut self, response: v1::FetchResponse) -> Result<(), Break> {
         self.failing_since = None;
         self.backoff.reset();
         if self.config.until == Until::HighWatermark && self.end.is_none() {
-            self.end = Some(Offset::new(answer.high_watermark));
+            self.end = Some(Offset::new(response.high_watermark));
         }
-        let start = Offset::new(answer.start_offset);
-        let next = Offset::new(answer.next_offset);
+        let start = Offset::new(response.start_offset);
+        let next = Offset::new(response.next_offset);
         if !matches!(self.position, OffsetSpec::Offset(_)) && self.located != Some(start) {
             self.hand_over(Event::Located(start)).await?;
             self.located = Some(start);
         }
-        let bytes = answer.batches.len();
-        let batches = fetch::read_batches(answer.batches).map_err(Break::Unsound)?;
+        let bytes = response.batches.len();
+        let batches = fetch::read_batches(response.batches).map_err(Break::Unsound)?;
         let is_empty = batches.is_empty();
         if !is_empty {
             let batches = Batches {
@@ -292,18 +292,18 @@ impl Fetcher {
                 let is_known = metadata.route(topic, *partition).is_ok()
                     && metadata.topic_id(topic) == self.topic_id;
                 let failing_for = (self.failing_since).map_or(Duration::ZERO, |at| at.elapsed());
-                is_known || failing_for < UNKNOWN_TOPIC_PATIENCE
+                is_known || failing_for < UNKNOWN_TOPIC_TIMEOUT
             }
             code => code.is_retryable(),
         };
         if !may_pass {
             return Err(error.into());
         }
-        self.note_trouble(error).await
+        self.report_lasting_error(error).await
     }
 
     /// Reports a failure that has lasted to the consumer, and waits before the next attempt.
-    async fn note_trouble(&mut self, error: ApiError) -> Result<(), Break> {
+    async fn report_lasting_error(&mut self, error: ApiError) -> Result<(), Break> {
         let is_first = self.failing_since.is_none();
         self.failing_since.get_or_insert_with(Instant::now);
         let knows_leader = error.leader().is_some();

@@ -85,7 +85,7 @@ impl Consumer {
         config.validate()?;
         let (queue_input, queue) = mpsc::channel(QUEUE_MAX);
         Ok(Self {
-            channels: Arc::new(core.channels.apart()),
+            channels: Arc::new(core.channels.with_own_connections()),
             core,
             budget: Arc::new(Semaphore::new(config.prefetch_bytes)),
             clock: OnceLock::new(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flotilla_protocol::ApiError;
 use flotilla_types::ErrorCode;
-use tokio::time::{Instant, timeout};
+use tokio::time::{self, Instant};
 use tonic::{Request, Response, Status};
 
 pub(crate) use service_leaders::Destination;
@@ -27,7 +27,7 @@ pub(crate) struct Core {
     pub(crate) channels: Arc<Channels>,
     pub(crate) metadata: Arc<Metadata>,
     service_leaders: ServiceLeaders,
-    full_disk_limit: Option<Duration>,
+    full_disk_timeout: Option<Duration>,
 }
 
 /// Whether a call may be retried if it is unknown whether it was applied.
@@ -55,7 +55,7 @@ impl Core {
             config,
             channels,
             service_leaders: ServiceLeaders::default(),
-            full_disk_limit: None,
+            full_disk_timeout: None,
         }
     }
 
@@ -63,27 +63,29 @@ impl Core {
     pub(crate) fn acting_as(&self, caller: Caller, config: ClientConfig) -> Self {
         let channels = Arc::new(self.channels.on_behalf_of(caller));
         Self {
-            full_disk_limit: self.full_disk_limit,
+            full_disk_timeout: self.full_disk_timeout,
             ..Self::new(config, channels)
         }
     }
 
-    /// Uses the same connections and metadata, and retries for at most `limit` while a disk is full.
-    pub(crate) fn with_full_disk_limit(&self, limit: Duration) -> Self {
+    /// Uses the same connections and metadata, and retries for at most `timeout` while a disk is full.
+    pub(crate) fn with_full_disk_limit(&self, timeout: Duration) -> Self {
         Self {
             config: self.config.clone(),
             channels: Arc::clone(&self.channels),
             metadata: Arc::clone(&self.metadata),
             service_leaders: ServiceLeaders::default(),
-            full_disk_limit: Some(limit),
+            full_disk_timeout: Some(timeout),
         }
     }
 
-    /// How long something is tried that was last refused with this code and may otherwise take `limit`.
-    pub(crate) fn limit_after(&self, code: ErrorCode, limit: Duration) -> Duration {
-        match self.full_disk_limit {
-            Some(full_disk_limit) if code == ErrorCode::DiskFull => limit.min(full_disk_limit),
-            _ => limit,
+    /// How long to retry after an error with this code, if the usual timeout is `timeout`.
+    pub(crate) fn timeout_after(&self, code: ErrorCode, timeout: Duration) -> Duration {
+        match self.full_disk_timeout {
+            Some(full_disk_timeout) if code == ErrorCode::DiskFull => {
+                timeout.min(full_disk_timeout)
+            }
+            _ => timeout,
         }
     }
 
@@ -92,7 +94,7 @@ impl Core {
         deadline::after(Instant::now(), self.config.deadline)
     }
 
-    /// Sends a call that any node can answer. Retries on the other nodes in turn, as far as `repeat` allows.
+    /// Sends a call that any node can handle. Retries on the other nodes in turn, as far as `repeat` allows.
     pub(crate) async fn call<T, F, Fut>(&self, repeat: Repeat, send: F) -> Result<T, ClientError>
     where
         T: Debug,
@@ -102,10 +104,10 @@ impl Core {
         self.call_until(self.deadline(), repeat, send).await
     }
 
-    /// Like [`call`](Self::call) with [`Repeat::Always`]. Each node gets at least this time to answer.
+    /// Like [`call`](Self::call) with [`Repeat::Always`]. Each node gets at least this time to respond.
     pub(crate) async fn call_slow<T, F, Fut>(
         &self,
-        answer_limit: Duration,
+        response_timeout: Duration,
         send: F,
     ) -> Result<T, ClientError>
     where
@@ -113,8 +115,8 @@ impl Core {
         F: Fn(NodeChannel, Duration) -> Fut,
         Fut: Future<Output = Result<Response<T>, Status>>,
     {
-        let answer_limit = answer_limit.max(self.config.attempt_timeout);
-        self.call_within(self.deadline(), answer_limit, Repeat::Always, send)
+        let response_timeout = response_timeout.max(self.config.attempt_timeout);
+        self.call_within(self.deadline(), response_timeout, Repeat::Always, send)
             .await
     }
 
@@ -137,7 +139,7 @@ impl Core {
     async fn call_within<T, F, Fut>(
         &self,
         deadline: Instant,
-        answer_limit: Duration,
+        response_timeout: Duration,
         repeat: Repeat,
         send: F,
     ) -> Result<T, ClientError>
@@ -156,17 +158,17 @@ impl Core {
                 if nth > 0 && left.is_zero() {
                     break;
                 }
-                let limit = match repeat {
+                let timeout = match repeat {
                     Repeat::Always => {
                         let attempts = addresses.len() - nth;
-                        deadline::share_of(deadline, attempts, answer_limit)
+                        deadline::share_of(deadline, attempts, response_timeout)
                     }
                     Repeat::IfDefinite => left,
                 };
-                let error = match self.attempt(address, limit, &send).await {
-                    Ok(answer) => {
+                let error = match self.attempt(address, timeout, &send).await {
+                    Ok(response) => {
                         self.metadata.keep_fresh();
-                        return Ok(answer);
+                        return Ok(response);
                     }
                     Err(error) => error,
                 };
@@ -176,8 +178,8 @@ impl Core {
                 }
                 last = error;
             }
-            let limit = self.limit_after(last.code, Duration::MAX);
-            let deadline = deadline.min(deadline::after(started, limit));
+            let timeout = self.timeout_after(last.code, Duration::MAX);
+            let deadline = deadline.min(deadline::after(started, timeout));
             if !backoff.pause_until(deadline).await {
                 return Err(ClientError::GaveUp {
                     waited: started.elapsed(),
@@ -192,7 +194,7 @@ impl Core {
     pub(crate) async fn attempt<T, F, Fut>(
         &self,
         address: &str,
-        limit: Duration,
+        timeout: Duration,
         send: &F,
     ) -> Result<T, ApiError>
     where
@@ -203,8 +205,8 @@ impl Core {
             .channels
             .get(address)
             .map_err(|error| ApiError::new(ErrorCode::LeaderNotAvailable, error.to_string()))?;
-        match timeout(limit, send(channel, limit)).await {
-            Ok(Ok(answer)) => Ok(answer.into_inner()),
+        match time::timeout(timeout, send(channel, timeout)).await {
+            Ok(Ok(response)) => Ok(response.into_inner()),
             Ok(Err(status)) => Err(read_status(address, &status)),
             Err(_) => Err(ApiError::new(
                 ErrorCode::Timeout,
@@ -217,7 +219,7 @@ impl Core {
     pub(crate) async fn attempt_nth<T, F, Fut>(
         &self,
         nth: usize,
-        limit: Duration,
+        timeout: Duration,
         send: &F,
     ) -> Result<T, ApiError>
     where
@@ -226,7 +228,7 @@ impl Core {
     {
         let addresses = self.metadata.addresses();
         let address = &addresses[nth % addresses.len()];
-        self.attempt(address, limit, send).await
+        self.attempt(address, timeout, send).await
     }
 
     pub(crate) async fn find_cluster(&self) -> Result<(), ClientError> {
@@ -261,8 +263,8 @@ impl Core {
 }
 
 /// Creates a request that tells the node how long the client waits for the response.
-pub(crate) fn within<T>(limit: Duration, message: T) -> Request<T> {
+pub(crate) fn within<T>(timeout: Duration, message: T) -> Request<T> {
     let mut request = Request::new(message);
-    request.set_timeout(limit);
+    request.set_timeout(timeout);
     request
 }

@@ -40,7 +40,7 @@ impl Core {
     pub(crate) async fn attempt_at_leader<T, F, Fut>(
         &self,
         destination: &Destination,
-        limit: Duration,
+        timeout: Duration,
         send: &F,
     ) -> Option<Result<T, ApiError>>
     where
@@ -49,13 +49,13 @@ impl Core {
     {
         let address = self.service_leaders.0.lock().get(destination).cloned();
         let address = address.filter(|address| !self.metadata.is_unreachable(address))?;
-        let answer = self.attempt(&address, limit, send).await;
-        if answer
+        let response = self.attempt(&address, timeout, send).await;
+        if response
             .as_ref()
             .is_err_and(|error| error.code.is_retryable())
         {
             self.metadata.note_unreachable(&address);
         }
-        Some(answer)
+        Some(response)
     }
 }

@@ -16,8 +16,8 @@ use crate::administration::{Admin, subscriptions_client};
 use crate::core::{Repeat, within};
 use crate::{ClientError, NodeId, Offset, PartitionIndex, PartitionName, Timestamp, deadline};
 
-/// Time for another node to take over the subscription and to answer.
-const ANSWER_LIMIT: Duration = Duration::from_secs(25);
+/// Time for another node to take over the subscription and to reply.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// What a subscription has done with a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,13 +122,13 @@ impl Admin {
             offset: message.offset.get(),
             published_at_ms: message.published_at.map(Timestamp::as_millis),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { subscriptions_client(channel).trace_delivery(request).await }
         };
-        let deadline = deadline::after(Instant::now(), ANSWER_LIMIT);
-        let answer = self.core().call_until(deadline, Repeat::IfDefinite, send);
-        Ok(DeliveryTrace::read(answer.await?))
+        let deadline = deadline::after(Instant::now(), REPLY_TIMEOUT);
+        let response = self.core().call_until(deadline, Repeat::IfDefinite, send);
+        Ok(DeliveryTrace::read(response.await?))
     }
 }
 
@@ -146,7 +146,7 @@ impl MessagePosition {
 }
 
 impl DeliveryTrace {
-    /// Encodes the answer of the delivering node.
+    /// Encodes the reply of the delivering node.
     pub fn to_answer(&self) -> Bytes {
         let (state, next) = match self.state {
             DeliveryState::NotSubscribed => (State::NotSubscribed, None),

@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn zero_is_not_the_same_as_unknown() {
+    fn history_distinguishes_zero_from_unknown() {
         let values = [Some(0.0), Some(5.0), None, Some(f64::NAN), Some(0.0)];
         assert_eq!(
             history(&values).series[0].values,
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_falling_lag_is_caught_up() {
+    fn catch_up_time_is_estimated_only_for_a_falling_lag() {
         let trend = |lags: &[f64]| {
             let history = history(&lags.iter().copied().map(Some).collect::<Vec<_>>());
             history

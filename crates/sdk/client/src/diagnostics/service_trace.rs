@@ -21,8 +21,8 @@ use crate::{
     ClientError, ConsumerRecord, FetchOptions, PartitionName, ServiceQuery, ServiceRegistry,
 };
 
-/// Time limit for finding the state, which reads the dead letters.
-const STATE_LIMIT: Duration = Duration::from_secs(5);
+/// Timeout for finding the state, which reads the dead letters.
+const STATE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -78,7 +78,7 @@ impl Admin {
         record: Option<&ConsumerRecord>,
     ) -> Option<ServiceTrace> {
         let to = ServiceType::parse(service_of_inbox(message.source.topic.as_str())?).ok()?;
-        let state = match timeout(STATE_LIMIT, Box::pin(self.state_in(&to, message))).await {
+        let state = match timeout(STATE_TIMEOUT, Box::pin(self.state_in(&to, message))).await {
             Ok(Ok(state)) => state,
             Ok(Err(error)) => ServiceMessageState::Unknown(error.to_string()),
             Err(_) => ServiceMessageState::Unknown("its dead letters were not read in time".into()),

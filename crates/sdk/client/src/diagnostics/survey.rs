@@ -18,10 +18,10 @@ use crate::fetch::fetch;
 use crate::{ApiError, ClientError, FetchOptions, ServiceList, ServiceQuery, ServiceRegistry};
 
 const CONCURRENT_MAX: usize = 16;
-/// Time limit for each list, so that one without a leader does not delay the others.
-const LIST_LIMIT: Duration = Duration::from_secs(5);
-/// Time limit for reading timestamps. Those that are missing then are read by a later survey.
-const READ_LIMIT: Duration = Duration::from_secs(3);
+/// Timeout for each list, so that one without a leader does not delay the others.
+const LIST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for reading timestamps. Those that are missing then are read by a later survey.
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Takes surveys. It remembers the timestamps of records between them, so that only positions that have moved are read.
 #[derive(Debug)]
@@ -207,7 +207,7 @@ impl Surveyor {
             .collect();
         let read: Vec<_> = stream::iter(reads)
             .buffer_unordered(CONCURRENT_MAX)
-            .take_until(sleep(READ_LIMIT))
+            .take_until(sleep(READ_TIMEOUT))
             .collect()
             .await;
         self.timestamps.extend(read.into_iter().flatten());
@@ -293,12 +293,12 @@ async fn in_time<T>(
             ErrorCode::Timeout,
             format!(
                 "the {what} were not listed within {} s",
-                LIST_LIMIT.as_secs()
+                LIST_TIMEOUT.as_secs()
             ),
         )
         .into())
     };
-    timeout(LIST_LIMIT, list).await.unwrap_or_else(late)
+    timeout(LIST_TIMEOUT, list).await.unwrap_or_else(late)
 }
 
 async fn groups(admin: &Admin) -> Result<Vec<GroupDescription>, ClientError> {

@@ -52,12 +52,12 @@ pub struct ScheduledOrigin {
 #[derive(Clone, Debug)]
 pub struct SubscriptionTrace {
     pub subscription: WorkName,
-    /// An error if no node has answered.
+    /// An error if no node has responded.
     pub trace: Result<DeliveryTrace, ClientError>,
 }
 
 impl SubscriptionTrace {
-    /// The name of the state, as in `waiting-for-retry`. `unknown` if no node has answered.
+    /// The name of the state, as in `waiting-for-retry`. `unknown` if no node has responded.
     pub fn state_name(&self) -> &'static str {
         let trace = self.trace.as_ref();
         trace.map_or("unknown", |trace| trace.state.as_str())

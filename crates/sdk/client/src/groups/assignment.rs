@@ -28,16 +28,16 @@ pub(crate) struct Assignment {
 }
 
 impl Assignment {
-    pub(crate) fn read(answer: Option<v1::Assignment>) -> Result<Self, ClientError> {
-        let answer = answer.ok_or_else(|| ClientError::missing("an assignment"))?;
+    pub(crate) fn read(response: Option<v1::Assignment>) -> Result<Self, ClientError> {
+        let response = response.ok_or_else(|| ClientError::missing("an assignment"))?;
         let read = |partitions: Vec<v1::HeldPartition>| {
             let partitions = partitions.into_iter().map(HeldPartition::read);
             partitions.collect::<Result<Vec<_>, _>>()
         };
         Ok(Self {
-            version: answer.version,
-            partitions: read(answer.partitions)?,
-            revoked: read(answer.revoked)?,
+            version: response.version,
+            partitions: read(response.partitions)?,
+            revoked: read(response.revoked)?,
         })
     }
 }

@@ -122,12 +122,12 @@ impl Subscription {
         }
     }
 
-    pub(crate) fn read(answer: Option<v1::Subscription>) -> Result<Self, ClientError> {
-        let answer = answer.ok_or_else(|| ClientError::missing("a subscription"))?;
-        if !answer.pattern.is_empty() {
-            return Ok(Self::Pattern(answer.pattern));
+    pub(crate) fn read(response: Option<v1::Subscription>) -> Result<Self, ClientError> {
+        let response = response.ok_or_else(|| ClientError::missing("a subscription"))?;
+        if !response.pattern.is_empty() {
+            return Ok(Self::Pattern(response.pattern));
         }
-        let topics = answer
+        let topics = response
             .topics
             .iter()
             .map(|topic| TopicName::parse(topic))
@@ -163,12 +163,12 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_sound() {
+    fn defaults_are_valid() {
         config().validate().unwrap();
     }
 
     #[test]
-    fn settings_that_make_no_sense_are_refused() {
+    fn invalid_settings_are_refused() {
         let second = Duration::from_secs(1);
         let wrong: [fn(&mut GroupConfig); 9] = [
             |config| config.subscription = Subscription::Topics(Vec::new()),

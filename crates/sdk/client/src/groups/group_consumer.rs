@@ -15,7 +15,7 @@ use super::config::GroupConfig;
 use super::holdings::{Holdings, OffsetCommit};
 use super::missed::{MissedLog, MissedRecords};
 use super::offsets;
-use super::poll_monitor::Attention;
+use super::poll_monitor::PollMonitor;
 use super::session::{Command, MembershipState, Session, SessionView};
 use crate::PartitionName;
 use crate::core::Core;
@@ -70,7 +70,7 @@ pub struct GroupConsumer {
     config: GroupConfig,
     consumer: Consumer,
     holdings: Holdings,
-    attention: Arc<Attention>,
+    poll_monitor: Arc<PollMonitor>,
     commands: mpsc::Sender<Command>,
     view: watch::Receiver<SessionView>,
     session: AbortOnDropHandle<Result<(), ClientError>>,
@@ -89,13 +89,13 @@ impl GroupConsumer {
     pub(crate) fn start(core: Arc<Core>, config: GroupConfig) -> Result<Self, ClientError> {
         config.validate()?;
         let consumer = Consumer::start(Arc::clone(&core), config.consumer.clone())?;
-        let attention = Arc::new(Attention::new());
+        let poll_monitor = Arc::new(PollMonitor::new());
         let (commands, commands_taken) = mpsc::channel(COMMANDS_MAX);
         let (view_told, view) = watch::channel(SessionView::default());
         let session = Session::new(
             Arc::clone(&core),
             config.clone(),
-            Arc::clone(&attention),
+            Arc::clone(&poll_monitor),
             commands_taken,
             view_told,
         );
@@ -105,7 +105,7 @@ impl GroupConsumer {
             config,
             consumer,
             holdings: Holdings::default(),
-            attention,
+            poll_monitor,
             commands,
             view,
             session: AbortOnDropHandle::new(tokio::spawn(session.run())),
@@ -124,8 +124,8 @@ impl GroupConsumer {
     /// temporary. Errors are permanent if the group refuses the member, for example because of an invalid
     /// pattern.
     pub async fn poll(&mut self, records_max: usize) -> Result<Vec<ConsumerRecord>, ClientError> {
-        let attention = Arc::clone(&self.attention);
-        let _polling = attention.poll();
+        let poll_monitor = Arc::clone(&self.poll_monitor);
+        let _polling = poll_monitor.poll();
         // There will be no records until the assignment changes.
         let mut has_ended = false;
         loop {
@@ -195,7 +195,7 @@ impl GroupConsumer {
     /// Returns the records that were deleted before this member read them, since the last call. The member
     /// continues at the first available record.
     pub fn take_missed(&mut self) -> Vec<MissedRecords> {
-        self.missed.take_untold()
+        self.missed.take_unreported()
     }
 
     /// Schedules a retry of the failed partitions. No other member reads them while this one holds them.

@@ -63,7 +63,7 @@ fn uncommitted(holdings: &Holdings) -> Vec<(u32, u64, u64)> {
 }
 
 #[test]
-fn a_new_partition_waits_for_its_start() {
+fn new_partition_waits_for_its_start_offset() {
     let mut holdings = Holdings::default();
     holdings.apply(Some(&membership("m1", &[held(0, 3), held(1, 3)], &[])));
     assert_eq!(names(&holdings.new_partitions()), [0, 1]);
@@ -122,7 +122,7 @@ fn a_partition_that_was_never_read_is_released_without_a_commit() {
 }
 
 #[test]
-fn what_the_assignment_does_not_name_is_lost_and_never_committed() {
+fn partition_missing_from_the_assignment_is_lost_without_a_commit() {
     let mut holdings = reading();
     let shrunk = membership("m1", &[held(0, 3)], &[]);
     assert_eq!(holdings.apply(Some(&shrunk)), [name(1)]);
@@ -131,7 +131,7 @@ fn what_the_assignment_does_not_name_is_lost_and_never_committed() {
 }
 
 #[test]
-fn another_generation_or_topic_is_another_claim() {
+fn new_generation_or_topic_starts_a_new_claim() {
     for changed in [
         held(0, 4),
         HeldPartition {
@@ -148,7 +148,7 @@ fn another_generation_or_topic_is_another_claim() {
 }
 
 #[test]
-fn nothing_is_kept_across_memberships() {
+fn new_membership_drops_all_partitions() {
     for next in [None, Some(membership("m2", &[held(0, 3)], &[]))] {
         let mut holdings = reading();
         assert_eq!(holdings.apply(next.as_ref()), [name(0), name(1)]);
@@ -167,7 +167,7 @@ fn an_interruption_that_the_consumer_does_not_see_changes_nothing() {
 }
 
 #[test]
-fn a_revocation_that_is_taken_back_begins_anew() {
+fn partition_restarts_after_a_cancelled_revocation() {
     let mut holdings = reading();
     let revoking = membership("m1", &[held(0, 3)], &[held(1, 3)]);
     holdings.apply(Some(&revoking));
@@ -177,7 +177,7 @@ fn a_revocation_that_is_taken_back_begins_anew() {
 }
 
 #[test]
-fn a_late_answer_does_not_touch_a_newer_claim() {
+fn late_response_does_not_change_a_newer_claim() {
     let mut holdings = reading();
     let commits = holdings.uncommitted();
     holdings.apply(Some(&membership("m1", &[held(0, 3), held(1, 4)], &[])));

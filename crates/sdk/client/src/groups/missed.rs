@@ -27,7 +27,7 @@ impl MissedRecords {
 /// Missed records that have not yet been reported to the application and to the cluster.
 #[derive(Debug, Default)]
 pub(super) struct MissedLog {
-    untold: Vec<MissedRecords>,
+    unreported: Vec<MissedRecords>,
     /// Counts that the next offset commit reports to the broker.
     uncounted: BTreeMap<PartitionName, u64>,
 }
@@ -41,11 +41,11 @@ impl MissedLog {
             "records were deleted before the group read them"
         );
         *self.uncounted.entry(missed.name.clone()).or_default() += missed.count();
-        self.untold.push(missed);
+        self.unreported.push(missed);
     }
 
-    pub(super) fn take_untold(&mut self) -> Vec<MissedRecords> {
-        mem::take(&mut self.untold)
+    pub(super) fn take_unreported(&mut self) -> Vec<MissedRecords> {
+        mem::take(&mut self.unreported)
     }
 
     pub(super) fn uncounted(&self, name: &PartitionName) -> u64 {

@@ -50,15 +50,15 @@ pub(crate) async fn commit(
             member_id: member.map_or_else(String::new, MemberId::to_string),
             offsets: part.to_vec(),
         };
-        let send = |channel, limit: Duration| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout: Duration| {
+            let request = within(timeout, request.clone());
             async move { groups_client(channel).commit_offsets(request).await }
         };
-        let answer = core.call_until(deadline, Repeat::Always, send).await?;
-        if answer.outcomes.len() != part.len() {
+        let response = core.call_until(deadline, Repeat::Always, send).await?;
+        if response.outcomes.len() != part.len() {
             return Err(ClientError::missing("an outcome of each offset"));
         }
-        outcomes.extend(answer.outcomes.into_iter().map(read_outcome));
+        outcomes.extend(response.outcomes.into_iter().map(read_outcome));
     }
     Ok(outcomes)
 }
@@ -75,26 +75,26 @@ pub(crate) async fn committed(
         group_id: group.to_string(),
         topics: topics.iter().map(TopicName::to_string).collect(),
     };
-    let send = |channel, limit: Duration| {
-        let request = within(limit, request.clone());
+    let send = |channel, timeout: Duration| {
+        let request = within(timeout, request.clone());
         async move { groups_client(channel).get_committed_offsets(request).await }
     };
-    let answer = core.call_until(deadline, Repeat::Always, send).await?;
-    let offsets = answer.offsets.into_iter().map(CommittedOffset::read);
+    let response = core.call_until(deadline, Repeat::Always, send).await?;
+    let offsets = response.offsets.into_iter().map(CommittedOffset::read);
     offsets
         .map(|offset| offset.map(|offset| (offset.name.clone(), offset)))
         .collect()
 }
 
 impl CommittedOffset {
-    pub(crate) fn read(answer: v1::CommittedOffset) -> Result<Self, ClientError> {
-        let topic = TopicName::parse(&answer.topic).map_err(ApiError::from)?;
+    pub(crate) fn read(response: v1::CommittedOffset) -> Result<Self, ClientError> {
+        let topic = TopicName::parse(&response.topic).map_err(ApiError::from)?;
         Ok(Self {
-            name: PartitionName::new(topic, PartitionIndex::new(answer.partition)),
-            topic_id: TopicId::new(answer.topic_id),
-            offset: Offset::new(answer.offset),
-            metadata: answer.metadata,
-            committed_at: Timestamp::from_millis(answer.committed_at_ms),
+            name: PartitionName::new(topic, PartitionIndex::new(response.partition)),
+            topic_id: TopicId::new(response.topic_id),
+            offset: Offset::new(response.offset),
+            metadata: response.metadata,
+            committed_at: Timestamp::from_millis(response.committed_at_ms),
         })
     }
 }

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep_until};
 
 /// Shared by the consumer, which reports its calls, and the session, which monitors them.
 #[derive(Debug)]
-pub(super) struct Attention {
+pub(super) struct PollMonitor {
     state: Mutex<State>,
     polled: Notify,
 }
@@ -20,9 +20,9 @@ enum State {
 }
 
 /// Exists while a call of `poll` is in progress.
-pub(super) struct Polling<'a>(&'a Attention);
+pub(super) struct Polling<'a>(&'a PollMonitor);
 
-impl Attention {
+impl PollMonitor {
     pub(super) fn new() -> Self {
         Self {
             state: Mutex::new(State::IdleSince(Instant::now())),

@@ -26,14 +26,14 @@ use super::assignment::{Assignment, HeldPartition};
 use super::config::GroupConfig;
 use super::holdings::Membership;
 use super::offsets::groups_client;
-use super::poll_monitor::Attention;
+use super::poll_monitor::PollMonitor;
 use crate::ClientError;
 use crate::awake::AwakeClock;
 use crate::backoff::Backoff;
 use crate::core::{Core, Repeat, within};
 use crate::identity::new_identity;
 
-/// Time limit of a heartbeat in addition to its wait time.
+/// Timeout of a heartbeat in addition to its wait time.
 const HEARTBEAT_GRACE: Duration = Duration::from_secs(2);
 
 /// The state that the session reports to the consumer.
@@ -41,7 +41,7 @@ const HEARTBEAT_GRACE: Duration = Duration::from_secs(2);
 pub(super) struct SessionView {
     pub(super) state: MembershipState,
     /// Set if the coordinator was unreachable for a whole session timeout. The session continues to retry.
-    pub(super) failure: Option<CoordinatorFailure>,
+    pub(super) failure: Option<CoordinatorError>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -55,7 +55,7 @@ pub(super) enum MembershipState {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct CoordinatorFailure {
+pub(super) struct CoordinatorError {
     /// Increases with each failure.
     pub(super) number: u64,
     pub(super) error: ClientError,
@@ -76,7 +76,7 @@ pub(super) enum Command {
 pub(super) struct Session {
     core: Arc<Core>,
     config: GroupConfig,
-    attention: Arc<Attention>,
+    poll_monitor: Arc<PollMonitor>,
     commands: mpsc::Receiver<Command>,
     view: watch::Sender<SessionView>,
     /// Number of failed attempts. Each attempt goes to another node.
@@ -88,13 +88,13 @@ pub(super) struct Session {
     clock: AwakeClock,
     /// When the session last had contact with the coordinator or reported a failure, by the clock that excludes
     /// pauses of this process. After a pause, the membership may be lost, but the coordinator still gets time
-    /// to answer.
-    patient_since: Duration,
-    troubles: u64,
+    /// to respond.
+    waiting_since: Duration,
+    errors_reported: u64,
 }
 
 /// The state of a membership.
-struct Beating {
+struct Heartbeats {
     member: MemberId,
     session_timeout: Duration,
     assignment: Assignment,
@@ -116,14 +116,14 @@ enum Event {
     Command(Option<Command>),
     Idle,
     Silence,
-    Answer(Result<Assignment, ApiError>),
+    Response(Result<Assignment, ApiError>),
 }
 
 impl Session {
     pub(super) fn new(
         core: Arc<Core>,
         config: GroupConfig,
-        attention: Arc<Attention>,
+        poll_monitor: Arc<PollMonitor>,
         commands: mpsc::Receiver<Command>,
         view: watch::Sender<SessionView>,
     ) -> Self {
@@ -131,29 +131,29 @@ impl Session {
             backoff: Backoff::new(&core.config),
             core,
             config,
-            attention,
+            poll_monitor,
             commands,
             view,
             failures: 0,
             quiet_since: Instant::now(),
             clock: AwakeClock::start(),
-            patient_since: Duration::ZERO,
-            troubles: 0,
+            waiting_since: Duration::ZERO,
+            errors_reported: 0,
         }
     }
 
     /// Runs until the consumer is closed or refused. Returns the outcome of leaving the group.
     pub(super) async fn run(mut self) -> Result<(), ClientError> {
         loop {
-            let mut beating = match self.join().await {
-                Ok(Some(beating)) => beating,
+            let mut heartbeats = match self.join().await {
+                Ok(Some(heartbeats)) => heartbeats,
                 Ok(None) => return Ok(()),
                 Err(refusal) => {
                     self.set_state(MembershipState::Refused(refusal));
                     return Ok(());
                 }
             };
-            let ended = self.beat(&mut beating).await;
+            let ended = self.beat(&mut heartbeats).await;
             let ended_at = Instant::now();
             if !matches!(ended, Ended::Closed) {
                 self.set_state(MembershipState::Outside);
@@ -161,42 +161,42 @@ impl Session {
             let group = &self.config.group;
             match ended {
                 Ended::Expelled => {
-                    warn!(%group, member = %beating.member, "the group has removed this member: joining again");
+                    warn!(%group, member = %heartbeats.member, "the group has removed this member: joining again");
                 }
                 Ended::Idle => {
-                    warn!(%group, member = %beating.member, "the application does not call poll: leaving the group");
-                    if let Err(error) = self.leave(&beating).await {
+                    warn!(%group, member = %heartbeats.member, "the application does not call poll: leaving the group");
+                    if let Err(error) = self.leave(&heartbeats).await {
                         debug!(%error, "cannot leave the group: the membership ends with its session timeout");
                     }
                     if !self.wait_for_poll(ended_at).await {
                         return Ok(());
                     }
                 }
-                Ended::Closed => return self.leave(&beating).await,
+                Ended::Closed => return self.leave(&heartbeats).await,
             }
         }
     }
 
     /// Joins as a new member, and retries until it succeeds. `None` if the consumer was closed meanwhile.
-    async fn join(&mut self) -> Result<Option<Beating>, ClientError> {
-        self.hear_since(Instant::now());
+    async fn join(&mut self) -> Result<Option<Heartbeats>, ClientError> {
+        self.note_contact(Instant::now());
         let member = new_identity();
         loop {
             let began = Instant::now();
             match self.join_once(&member).await {
-                Ok(beating) => {
-                    info!(group = %self.config.group, member = %beating.member, "joined");
-                    self.hear_since(began);
+                Ok(heartbeats) => {
+                    info!(group = %self.config.group, member = %heartbeats.member, "joined");
+                    self.note_contact(began);
                     self.backoff.reset();
-                    self.publish(&beating);
-                    return Ok(Some(beating));
+                    self.publish(&heartbeats);
+                    return Ok(Some(heartbeats));
                 }
                 // The member may have joined and timed out before the response arrived.
                 Err(error) if !error.is_retryable() && !is_expulsion(error.code()) => {
                     return Err(error);
                 }
                 Err(error) => {
-                    self.note_trouble(self.config.session_timeout, error.into_api_error());
+                    self.report_lasting_error(self.config.session_timeout, error.into_api_error());
                 }
             }
             self.backoff.pause().await;
@@ -209,7 +209,7 @@ impl Session {
         }
     }
 
-    async fn join_once(&mut self, member: &MemberId) -> Result<Beating, ClientError> {
+    async fn join_once(&mut self, member: &MemberId) -> Result<Heartbeats, ClientError> {
         let request = v1::JoinGroupRequest {
             group_id: self.config.group.to_string(),
             member_id: member.to_string(),
@@ -218,57 +218,57 @@ impl Session {
             session_timeout_ms: self.config.session_timeout.as_millis() as u32,
             start: Some(self.config.start.into()),
         };
-        let limit = self.core.config.attempt_timeout;
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let timeout = self.core.config.attempt_timeout;
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { groups_client(channel).join_group(request).await }
         };
-        let answer = self.core.attempt_nth(self.failures, limit, &send).await;
-        let answer = answer.inspect_err(|_| self.failures += 1)?;
-        let session_timeout = Duration::from_millis(answer.session_timeout_ms.into());
-        Ok(Beating {
+        let response = self.core.attempt_nth(self.failures, timeout, &send).await;
+        let response = response.inspect_err(|_| self.failures += 1)?;
+        let session_timeout = Duration::from_millis(response.session_timeout_ms.into());
+        Ok(Heartbeats {
             member: member.clone(),
             session_timeout: if session_timeout.is_zero() {
                 self.config.session_timeout
             } else {
                 session_timeout
             },
-            assignment: Assignment::read(answer.assignment)?,
+            assignment: Assignment::read(response.assignment)?,
             to_release: BTreeSet::new(),
             is_lost: false,
         })
     }
 
     /// Sends heartbeats until the membership ends.
-    async fn beat(&mut self, beating: &mut Beating) -> Ended {
+    async fn beat(&mut self, heartbeats: &mut Heartbeats) -> Ended {
         let mut has_failed = false;
         loop {
             let sent_at = Instant::now();
-            let lost_at = self.quiet_since + beating.session_timeout;
-            let request = beating.heartbeat(&self.config, has_failed);
+            let lost_at = self.quiet_since + heartbeats.session_timeout;
+            let request = heartbeats.heartbeat(&self.config, has_failed);
             let wait = Duration::from_millis(request.max_wait_ms.into());
             // Leaves time for a third attempt before the session times out, after two nodes that do not
             // respond.
-            let limit = wait + HEARTBEAT_GRACE.min(beating.session_timeout / 8);
-            let send = |channel, limit| {
-                let request = within(limit, request.clone());
+            let timeout = wait + HEARTBEAT_GRACE.min(heartbeats.session_timeout / 8);
+            let send = |channel, timeout| {
+                let request = within(timeout, request.clone());
                 async move { groups_client(channel).heartbeat(request).await }
             };
-            let sent = self.core.attempt_nth(self.failures, limit, &send);
+            let sent = self.core.attempt_nth(self.failures, timeout, &send);
             let event = tokio::select! {
                 biased;
                 command = self.commands.recv() => Event::Command(command),
-                () = self.attention.idle_for(self.config.poll_interval_max) => Event::Idle,
-                answer = sent => Event::Answer(answer.and_then(read_heartbeat)),
+                () = self.poll_monitor.idle_for(self.config.poll_interval_max) => Event::Idle,
+                response = sent => Event::Response(response.and_then(read_heartbeat)),
                 () = sleep_until(lost_at) => Event::Silence,
             };
             match event {
                 Event::Command(Some(Command::Release { member, partitions })) => {
-                    if member == beating.member {
+                    if member == heartbeats.member {
                         // Revoked partitions may have been assigned again meanwhile. Those are read again.
-                        let revoked = &beating.assignment.revoked;
+                        let revoked = &heartbeats.assignment.revoked;
                         let released = partitions.into_iter();
-                        (beating.to_release)
+                        (heartbeats.to_release)
                             .extend(released.filter(|partition| revoked.contains(partition)));
                     }
                 }
@@ -278,19 +278,19 @@ impl Session {
                     self.failures += 1;
                     has_failed = true;
                     let silent = ApiError::new(ErrorCode::Timeout, "no node answers");
-                    self.on_silence(beating, silent);
+                    self.on_silence(heartbeats, silent);
                 }
-                Event::Answer(Ok(assignment)) => {
+                Event::Response(Ok(assignment)) => {
                     has_failed = false;
-                    self.hear_since(sent_at);
-                    self.on_heartbeat(beating, assignment);
+                    self.note_contact(sent_at);
+                    self.on_heartbeat(heartbeats, assignment);
                 }
-                Event::Answer(Err(error)) if is_expulsion(error.code) => return Ended::Expelled,
-                Event::Answer(Err(error)) => {
+                Event::Response(Err(error)) if is_expulsion(error.code) => return Ended::Expelled,
+                Event::Response(Err(error)) => {
                     debug!(code = %error.code, message = error.message, "heartbeat failed");
                     self.failures += 1;
                     has_failed = true;
-                    self.on_silence(beating, error);
+                    self.on_silence(heartbeats, error);
                     self.backoff.pause().await;
                 }
             }
@@ -298,24 +298,24 @@ impl Session {
     }
 
     /// Processes a response: the releases of the request have arrived, and the assignment may have changed.
-    fn on_heartbeat(&mut self, beating: &mut Beating, assignment: Assignment) {
+    fn on_heartbeat(&mut self, heartbeats: &mut Heartbeats, assignment: Assignment) {
         self.backoff.reset();
-        beating.to_release.clear();
-        let was_lost = std::mem::take(&mut beating.is_lost);
-        if was_lost || assignment.version != beating.assignment.version {
-            beating.assignment = assignment;
-            self.publish(beating);
+        heartbeats.to_release.clear();
+        let was_lost = std::mem::take(&mut heartbeats.is_lost);
+        if was_lost || assignment.version != heartbeats.assignment.version {
+            heartbeats.assignment = assignment;
+            self.publish(heartbeats);
         }
     }
 
     /// Gives up the partitions if the session timeout has passed.
-    fn on_silence(&mut self, beating: &mut Beating, error: ApiError) {
-        self.note_trouble(beating.session_timeout, error);
-        if self.quiet_since.elapsed() < beating.session_timeout {
+    fn on_silence(&mut self, heartbeats: &mut Heartbeats, error: ApiError) {
+        self.report_lasting_error(heartbeats.session_timeout, error);
+        if self.quiet_since.elapsed() < heartbeats.session_timeout {
             return;
         }
         self.quiet_since = Instant::now();
-        if !std::mem::replace(&mut beating.is_lost, true) {
+        if !std::mem::replace(&mut heartbeats.is_lost, true) {
             warn!(
                 group = %self.config.group,
                 "the coordinator is unreachable: this member's partitions may have been reassigned"
@@ -324,22 +324,22 @@ impl Session {
         }
     }
 
-    /// Records that the coordinator has answered a request that was sent at this time.
-    fn hear_since(&mut self, asked_at: Instant) {
+    /// Records that the coordinator has responded to a request that was sent at this time.
+    fn note_contact(&mut self, asked_at: Instant) {
         self.quiet_since = asked_at;
-        self.patient_since = self.clock.now().saturating_sub(asked_at.elapsed());
+        self.waiting_since = self.clock.now().saturating_sub(asked_at.elapsed());
     }
 
     /// Reports a failure to the consumer if it has lasted for this long.
-    fn note_trouble(&mut self, patience: Duration, last: ApiError) {
-        let waited = self.clock.now().saturating_sub(self.patient_since);
-        if waited < patience {
+    fn report_lasting_error(&mut self, timeout: Duration, last: ApiError) {
+        let waited = self.clock.now().saturating_sub(self.waiting_since);
+        if waited < timeout {
             return;
         }
-        self.patient_since = self.clock.now();
-        self.troubles += 1;
-        let failure = CoordinatorFailure {
-            number: self.troubles,
+        self.waiting_since = self.clock.now();
+        self.errors_reported += 1;
+        let failure = CoordinatorError {
+            number: self.errors_reported,
             error: ClientError::GaveUp {
                 waited,
                 definite: true,
@@ -349,10 +349,10 @@ impl Session {
         self.view.send_modify(|view| view.failure = Some(failure));
     }
 
-    fn publish(&self, beating: &Beating) {
+    fn publish(&self, heartbeats: &Heartbeats) {
         self.set_state(MembershipState::Member(Arc::new(Membership {
-            member: beating.member.clone(),
-            assignment: beating.assignment.clone(),
+            member: heartbeats.member.clone(),
+            assignment: heartbeats.assignment.clone(),
         })));
     }
 
@@ -364,7 +364,7 @@ impl Session {
     async fn wait_for_poll(&mut self, since: Instant) -> bool {
         loop {
             tokio::select! {
-                () = self.attention.polled_after(since) => return true,
+                () = self.poll_monitor.polled_after(since) => return true,
                 command = self.commands.recv() => match command {
                     Some(Command::Release { .. }) => {}
                     Some(Command::Leave) | None => return false,
@@ -374,18 +374,18 @@ impl Session {
     }
 
     /// Leaves the group, so that the partitions are reassigned immediately. The call is idempotent.
-    async fn leave(&self, beating: &Beating) -> Result<(), ClientError> {
+    async fn leave(&self, heartbeats: &Heartbeats) -> Result<(), ClientError> {
         let request = v1::LeaveGroupRequest {
             group_id: self.config.group.to_string(),
-            member_id: beating.member.to_string(),
+            member_id: heartbeats.member.to_string(),
         };
-        let send = |channel, limit: Duration| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout: Duration| {
+            let request = within(timeout, request.clone());
             async move { groups_client(channel).leave_group(request).await }
         };
         // After this time the membership has ended anyway.
-        let patience = beating.session_timeout.min(self.core.config.deadline);
-        let deadline = Instant::now() + patience;
+        let timeout = heartbeats.session_timeout.min(self.core.config.deadline);
+        let deadline = Instant::now() + timeout;
         match self.core.call_until(deadline, Repeat::Always, send).await {
             Err(error) if !is_expulsion(error.code()) => Err(error),
             Ok(_) | Err(_) => Ok(()),
@@ -393,7 +393,7 @@ impl Session {
     }
 }
 
-impl Beating {
+impl Heartbeats {
     fn heartbeat(&self, config: &GroupConfig, is_urgent: bool) -> v1::HeartbeatRequest {
         let max_wait = self.session_timeout / 3;
         let releases = self.to_release.iter();
@@ -412,8 +412,8 @@ impl Beating {
     }
 }
 
-fn read_heartbeat(answer: v1::HeartbeatResponse) -> Result<Assignment, ApiError> {
-    Assignment::read(answer.assignment).map_err(ClientError::into_api_error)
+fn read_heartbeat(response: v1::HeartbeatResponse) -> Result<Assignment, ApiError> {
+    Assignment::read(response.assignment).map_err(ClientError::into_api_error)
 }
 
 /// The membership has ended.

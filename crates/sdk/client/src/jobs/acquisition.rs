@@ -81,17 +81,17 @@ async fn ask(
         session_timeout_ms: config.session_timeout.as_millis() as u32,
         max_wait_ms: wait.as_millis() as u32,
     };
-    let send = |channel, limit| {
-        let request = within(limit, request.clone());
+    let send = |channel, timeout| {
+        let request = within(timeout, request.clone());
         async move { jobs_client(channel).acquire_job(request).await }
     };
-    let limit = wait + share.min(core.config.attempt_timeout);
-    let answer = core.attempt_nth(failures, limit, &send).await?;
-    let token = FencingToken::new(answer.token);
+    let timeout = wait + share.min(core.config.attempt_timeout);
+    let response = core.attempt_nth(failures, timeout, &send).await?;
+    let token = FencingToken::new(response.token);
     if !token.is_possible() {
         return Err(ClientError::missing("a token").into_api_error());
     }
-    let session_timeout = Duration::from_millis(answer.session_timeout_ms.into());
+    let session_timeout = Duration::from_millis(response.session_timeout_ms.into());
     Ok(Acquired {
         claim: Claim {
             job: config.job.clone(),

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_that_make_no_sense_are_refused() {
+    fn invalid_settings_are_refused() {
         let config = JobConfig::new(JobName::parse("export").unwrap());
         config.validate().unwrap();
         let wrong: [fn(&mut JobConfig); 3] = [

@@ -34,12 +34,12 @@ pub struct JobOwner {
 }
 
 pub(super) async fn list(core: &Core) -> Result<Vec<JobDescription>, ClientError> {
-    let send = |channel, limit| {
-        let request = within(limit, v1::ListJobsRequest {});
+    let send = |channel, timeout| {
+        let request = within(timeout, v1::ListJobsRequest {});
         async move { jobs_client(channel).list_jobs(request).await }
     };
-    let answer = core.call(Repeat::Always, send).await?;
-    answer.jobs.into_iter().map(read_job).collect()
+    let response = core.call(Repeat::Always, send).await?;
+    response.jobs.into_iter().map(read_job).collect()
 }
 
 fn read_job(job: v1::Job) -> Result<JobDescription, ClientError> {

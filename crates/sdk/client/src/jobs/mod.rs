@@ -82,10 +82,10 @@ impl Jobs {
     pub async fn acquire_within(
         &self,
         config: JobConfig,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Option<JobOwnership>, ClientError> {
         config.validate()?;
-        let deadline = deadline::after(Instant::now(), limit);
+        let deadline = deadline::after(Instant::now(), timeout);
         let acquired = acquisition::acquire(&self.core, &config, deadline).await?;
         Ok(acquired.map(|acquired| JobOwnership::start(Arc::clone(&self.core), acquired)))
     }

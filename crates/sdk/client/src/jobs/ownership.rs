@@ -77,15 +77,15 @@ impl JobOwnership {
         self.report.send_replace(Some(report));
     }
 
-    /// Waits for questions to the owner of the job. Empty if there are none for a while. Answer each one with
+    /// Waits for questions to the owner of the job. Empty if there are none for a while. Reply to each one with
     /// [`answer`](Self::answer), or the caller waits in vain.
     pub async fn questions(&self) -> Result<Vec<JobQuestion>, ClientError> {
         questions::take(&self.core, &self.claim).await
     }
 
-    /// Answers a question, with up to 1 MiB.
-    pub async fn answer(&self, question: &JobQuestion, answer: Bytes) -> Result<(), ClientError> {
-        questions::answer(&self.core, &self.claim, question, answer).await
+    /// Replies to a question, with up to 1 MiB.
+    pub async fn answer(&self, question: &JobQuestion, reply: Bytes) -> Result<(), ClientError> {
+        questions::reply(&self.core, &self.claim, question, reply).await
     }
 
     /// Another process may own the job by now.
@@ -129,13 +129,13 @@ impl JobOwnership {
             owner_id: self.claim.owner.to_string(),
             token: self.claim.token.get(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { jobs_client(channel).release_job(request).await }
         };
         // After this time the ownership has ended anyway.
-        let patience = self.session_timeout.min(self.core.config.deadline);
-        let deadline = Instant::now() + patience;
+        let timeout = self.session_timeout.min(self.core.config.deadline);
+        let deadline = Instant::now() + timeout;
         let released = self.core.call_until(deadline, Repeat::Always, send).await;
         released.map(drop)
     }

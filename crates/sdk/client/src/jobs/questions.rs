@@ -1,4 +1,4 @@
-//! Questions to the owner of a job, and its answers.
+//! Questions to the owner of a job, and its replies.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::{Claim, Jobs, jobs_client};
 use crate::core::{Core, Repeat, within};
 use crate::{ClientError, deadline};
 
-/// How long a node waits for a question or an answer at a time.
+/// How long a node waits for a question or a reply at a time.
 const WAIT_AT_A_TIME: Duration = Duration::from_secs(20);
 
 /// A question to the owner of a job. The owner can receive the same question twice.
@@ -23,15 +23,15 @@ pub struct JobQuestion {
 }
 
 impl Jobs {
-    /// Asks the owner of a job a question of up to 64 KiB, in a form that it understands, and returns its answer. Waits until
-    /// the job has an owner that answers, at most `limit`. The caller needs the right to own the job.
+    /// Asks the owner of a job a question of up to 64 KiB, in a form that it understands, and returns its reply. Waits until
+    /// the job has an owner that replies, at most `timeout`. The caller needs the right to own the job.
     pub async fn ask_owner(
         &self,
         job: &JobName,
         question: Bytes,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, ClientError> {
-        let deadline = deadline::after(Instant::now(), limit);
+        let deadline = deadline::after(Instant::now(), timeout);
         let send = |channel, left: Duration| {
             let request = v1::AskOwnerRequest {
                 job: job.to_string(),
@@ -41,8 +41,8 @@ impl Jobs {
             let request = within(left, request);
             async move { jobs_client(channel).ask_owner(request).await }
         };
-        let answer = self.core.call_until(deadline, Repeat::Always, send);
-        Ok(answer.await?.answer)
+        let response = self.core.call_until(deadline, Repeat::Always, send);
+        Ok(response.await?.answer)
     }
 }
 
@@ -54,12 +54,12 @@ pub(super) async fn take(core: &Core, claim: &Claim) -> Result<Vec<JobQuestion>,
         token: claim.token.get(),
         max_wait_ms: WAIT_AT_A_TIME.as_millis() as u32,
     };
-    let send = |channel, limit| {
-        let request = within(limit, request.clone());
+    let send = |channel, timeout| {
+        let request = within(timeout, request.clone());
         async move { jobs_client(channel).take_questions(request).await }
     };
-    let limit = WAIT_AT_A_TIME + core.config.attempt_timeout;
-    let taken = core.attempt_nth(0, limit, &send).await?;
+    let timeout = WAIT_AT_A_TIME + core.config.attempt_timeout;
+    let taken = core.attempt_nth(0, timeout, &send).await?;
     let questions = taken.questions.into_iter();
     let questions = questions.map(|question| JobQuestion {
         question: question.question,
@@ -68,19 +68,19 @@ pub(super) async fn take(core: &Core, claim: &Claim) -> Result<Vec<JobQuestion>,
     Ok(questions.collect())
 }
 
-pub(super) async fn answer(
+pub(super) async fn reply(
     core: &Core,
     claim: &Claim,
     question: &JobQuestion,
-    answer: Bytes,
+    reply: Bytes,
 ) -> Result<(), ClientError> {
     let request = v1::AnswerQuestionRequest {
         job: claim.job.to_string(),
         number: question.number,
-        answer,
+        answer: reply,
     };
-    let send = |channel, limit| {
-        let request = within(limit, request.clone());
+    let send = |channel, timeout| {
+        let request = within(timeout, request.clone());
         async move { jobs_client(channel).answer_question(request).await }
     };
     core.call(Repeat::Always, send).await.map(drop)

@@ -100,8 +100,8 @@ impl Renewal {
         let job = &self.claim.job;
         loop {
             let asked_at = Instant::now();
-            let answer = timeout_at(believed_until, self.renew_once()).await;
-            let error = match answer {
+            let response = timeout_at(believed_until, self.renew_once()).await;
+            let error = match response {
                 // An ownership that was reported as lost must stay lost.
                 Ok(Ok(())) if Instant::now() < believed_until => {
                     self.backoff.reset();
@@ -134,13 +134,13 @@ impl Renewal {
             token: self.claim.token.get(),
             report: self.report.borrow().clone(),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { jobs_client(channel).renew_job(request).await }
         };
         // Leaves time for a third attempt after two nodes that do not respond.
-        let limit = (self.session_timeout / 5).min(self.core.config.attempt_timeout);
-        let answer = self.core.attempt_nth(self.failures, limit, &send).await;
-        answer.map(drop)
+        let timeout = (self.session_timeout / 5).min(self.core.config.attempt_timeout);
+        let response = self.core.attempt_nth(self.failures, timeout, &send).await;
+        response.map(drop)
     }
 }

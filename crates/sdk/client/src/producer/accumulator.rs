@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_lingers_only_while_another_is_on_its_way() {
+    fn batch_lingers_only_while_another_is_in_flight() {
         let mut records = accumulator(10_000);
         let _ = push(&mut records, b"a").unwrap();
         assert_eq!(take(&mut records, false), None);
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_batch_grows_until_it_is_taken_but_not_for_ever() {
+    fn full_batch_grows_up_to_a_limit_until_it_is_taken() {
         let mut records = accumulator(2_000);
         for _ in 0..100 {
             let _ = push(&mut records, &[0; 90]).unwrap();
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_fills_a_batch_travels_alone() {
+    fn record_that_fills_a_batch_gets_its_own() {
         let mut records = accumulator(1_000);
         for length in [10, 1_000, 10] {
             assert!(push(&mut records, &vec![0; length]).unwrap().wakes_sender);
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unfit_record_is_refused_and_leaves_the_others_alone() {
+    fn invalid_record_is_refused_without_affecting_others() {
         let mut records = accumulator(1 << 20);
         let _ = push(&mut records, b"a").unwrap();
         let error = push(&mut records, &vec![0; 9 << 20]).unwrap_err();
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn after_the_end_what_is_here_is_sent_and_nothing_more_is_taken() {
+    fn closed_accumulator_drains_and_refuses_new_records() {
         let mut records = accumulator(10_000);
         let _ = push(&mut records, b"a").unwrap();
         records.end(ClientError::Closed {

@@ -14,12 +14,12 @@ use flotilla_types::{ErrorCode, PartitionIndex, TopicName};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::link::{Answer, Link, StoredBatch};
+use super::link::{AppendResult, Link, StoredBatch};
 use crate::ClientError;
 use crate::core::Core;
 use crate::metadata::RequestTarget;
 
-/// The number of streams. A node accepts a limited number of unanswered requests per stream, so that a partition without a
+/// The number of streams. A node accepts a limited number of pending requests per stream, so that a partition without a
 /// majority blocks only those that share its stream.
 const STREAMS: u64 = 64;
 
@@ -33,7 +33,7 @@ pub struct BatchWriter {
 /// A batch that was sent.
 #[derive(Debug)]
 pub struct SentBatch {
-    answer: oneshot::Receiver<Answer>,
+    response: oneshot::Receiver<AppendResult>,
 }
 
 impl BatchWriter {
@@ -50,22 +50,22 @@ impl BatchWriter {
         &self,
         destination: (&TopicName, PartitionIndex),
         batch: Bytes,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<SentBatch, ClientError> {
         let (topic, partition) = destination;
-        let limit_ms = limit.as_millis();
-        let limit_ms = limit_ms.clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
+        let timeout_ms = timeout.as_millis();
+        let timeout_ms = timeout_ms.clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
         let request = v1::ProduceRequest {
             topic: topic.to_string(),
             partition: Some(partition.get()),
-            timeout_ms: limit_ms as u32,
+            timeout_ms: timeout_ms as u32,
             no_forward: true,
             payload: Some(Payload::Batch(batch)),
             ..v1::ProduceRequest::default()
         };
         let link = self.link((topic, partition))?;
-        let answer = link.submit(request).await?;
-        Ok(SentBatch { answer })
+        let response = link.submit(request).await?;
+        Ok(SentBatch { response })
     }
 
     fn link(&self, place: (&TopicName, PartitionIndex)) -> Result<Arc<Link>, ApiError> {
@@ -84,7 +84,7 @@ impl BatchWriter {
             .map_err(|error| ApiError::new(ErrorCode::LeaderNotAvailable, error.to_string()))?;
         let route = RequestTarget {
             address,
-            // Nobody else needs to be asked whether this node still leads.
+            // There is no need to ask other nodes whether this node still leads.
             no_forward: false,
         };
         let link = Arc::new(Link::open(channel, route, Arc::clone(&self.core)));
@@ -100,7 +100,7 @@ impl SentBatch {
             what: "batch writer",
             definite: false,
         };
-        Ok(self.answer.await.map_err(closed)??)
+        Ok(self.response.await.map_err(closed)??)
     }
 }
 

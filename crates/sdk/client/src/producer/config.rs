@@ -32,7 +32,7 @@ pub struct ProducerConfig {
     /// Maximum number of batches in flight per partition, 1 to 5. Without `idempotent` it is always 1, because
     /// otherwise the order could not be guaranteed. Default 5.
     pub batches_in_flight_max: usize,
-    /// Time limit for a node to answer one batch. Default 30 s, at most 120 s.
+    /// Timeout for a node to respond to one batch. Default 30 s, at most 120 s.
     pub request_timeout: Duration,
     /// Maximum time to deliver a batch, including retries, measured from its first record. Default 120 s.
     pub delivery_timeout: Duration,

@@ -163,9 +163,9 @@ impl Promise {
 
 /// The first failure since the last check.
 #[derive(Debug, Default)]
-pub(super) struct FirstFailure(Mutex<Option<ClientError>>);
+pub(super) struct FirstError(Mutex<Option<ClientError>>);
 
-impl FirstFailure {
+impl FirstError {
     pub(super) fn note(&self, error: &ClientError) {
         self.0.lock().get_or_insert_with(|| error.clone());
     }

@@ -75,8 +75,8 @@ impl Identities {
 
 /// Allocates a new identity.
 pub(super) async fn allocate(core: &Core, deadline: Instant) -> Result<Identity, ClientError> {
-    let send = |channel, limit| {
-        let request = within(limit, v1::AllocateProducerIdRequest {});
+    let send = |channel, timeout| {
+        let request = within(timeout, v1::AllocateProducerIdRequest {});
         async move {
             MetadataClient::new(channel)
                 .allocate_producer_id(request)
@@ -84,10 +84,10 @@ pub(super) async fn allocate(core: &Core, deadline: Instant) -> Result<Identity,
         }
     };
     // A retry may allocate an id that is never used, which is harmless.
-    let answer = core.call_until(deadline, Repeat::Always, send).await?;
+    let response = core.call_until(deadline, Repeat::Always, send).await?;
     Ok(Identity {
-        id: ProducerId::new(answer.producer_id),
-        epoch: read_epoch(answer.producer_epoch)?,
+        id: ProducerId::new(response.producer_id),
+        epoch: read_epoch(response.producer_epoch)?,
     })
 }
 
@@ -108,8 +108,8 @@ pub(super) async fn fence(
         no_forward: false,
         instance: rand::random(),
     };
-    let send = |channel, limit| {
-        let request = within(limit, request.clone());
+    let send = |channel, timeout| {
+        let request = within(timeout, request.clone());
         async move { ProduceClient::new(channel).fence_producer(request).await }
     };
     // Fencing an instance again has no effect.

@@ -29,7 +29,7 @@ use crate::metadata::RequestTarget;
 /// Maximum number of requests that wait for HTTP/2 flow control. Their total size is limited by the producers'
 /// buffers.
 const REQUESTS_QUEUED_MAX: usize = 64;
-/// Additional time for a node to answer, on top of the time limit of a request: a quarter of the limit, within
+/// Additional time for a node to respond, on top of the timeout of a request: a quarter of the timeout, within
 /// these bounds.
 const GRACE_MIN: Duration = Duration::from_millis(250);
 const GRACE_MAX: Duration = Duration::from_secs(2);
@@ -41,7 +41,7 @@ const DOUBT: Duration = Duration::from_secs(1);
 const DOUBT_INTERVAL_MIN: Duration = Duration::from_millis(250);
 const DOUBT_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
-pub(super) type Answer = Result<StoredBatch, ApiError>;
+pub(super) type AppendResult = Result<StoredBatch, ApiError>;
 
 /// A batch that a majority of the replicas has on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +55,7 @@ pub struct StoredBatch {
 const LINKS_THROUGH_MAX: u64 = 64;
 
 /// The links of one producer. For partitions that are forwarded through a node, there are separate links. A
-/// node accepts a limited number of unanswered requests per link, so several links reduce the number of
+/// node accepts a limited number of pending requests per link, so several links reduce the number of
 /// partitions that are blocked by an unavailable one.
 pub(super) struct Links {
     core: Arc<Core>,
@@ -118,7 +118,7 @@ enum Pending {
 }
 
 struct Waiter {
-    answer: oneshot::Sender<Answer>,
+    outcome: oneshot::Sender<AppendResult>,
     deadline: Instant,
 }
 
@@ -165,11 +165,11 @@ impl Link {
     pub(super) async fn submit(
         &self,
         mut request: v1::ProduceRequest,
-    ) -> Result<oneshot::Receiver<Answer>, ApiError> {
-        let (answer, receiver) = oneshot::channel();
-        let limit = Duration::from_millis(request.timeout_ms.into());
-        let deadline = Instant::now() + limit + (limit / 4).clamp(GRACE_MIN, GRACE_MAX);
-        let waiter = Waiter { answer, deadline };
+    ) -> Result<oneshot::Receiver<AppendResult>, ApiError> {
+        let (outcome, receiver) = oneshot::channel();
+        let timeout = Duration::from_millis(request.timeout_ms.into());
+        let deadline = Instant::now() + timeout + (timeout / 4).clamp(GRACE_MIN, GRACE_MAX);
+        let waiter = Waiter { outcome, deadline };
         request.correlation_id = self.pending.lock().register(waiter)?;
         // If the stream has ended meanwhile, the reader completes the request with an error.
         let _ = self.requests.send(request).await;
@@ -210,7 +210,7 @@ impl Pending {
         let Some(waiter) = waiters.remove(&response.correlation_id) else {
             return;
         };
-        let answer = match response.error {
+        let outcome = match response.error {
             Some(error) => Err(error.into()),
             None => Ok(StoredBatch {
                 base_offset: Offset::new(response.base_offset),
@@ -218,13 +218,13 @@ impl Pending {
             }),
         };
         // Fails if the producer was dropped.
-        let _ = waiter.answer.send(answer);
+        let _ = waiter.outcome.send(outcome);
     }
 
     fn break_with(&mut self, error: &ApiError) {
         if let Self::Open { waiters, .. } = std::mem::replace(self, Self::Broken(error.clone())) {
             for waiter in waiters.into_values() {
-                let _ = waiter.answer.send(Err(error.clone()));
+                let _ = waiter.outcome.send(Err(error.clone()));
             }
         }
     }
@@ -297,15 +297,15 @@ async fn superseded(address: &str, core: &Core, pending: &Mutex<Pending>) {
             pause = DOUBT_INTERVAL_MIN;
             continue;
         }
-        let limit = Instant::now() + core.config.attempt_timeout;
-        if !core.metadata.still_leads(address, limit).await {
+        let deadline = Instant::now() + core.config.attempt_timeout;
+        if !core.metadata.still_leads(address, deadline).await {
             return;
         }
         pause = (2 * pause).min(DOUBT_INTERVAL_MAX);
     }
 }
 
-/// Returns when a request has exceeded its time limit.
+/// Returns when a request has exceeded its timeout.
 async fn overdue(pending: &Mutex<Pending>) {
     loop {
         let earliest = pending.lock().earliest_deadline();

@@ -38,7 +38,7 @@ pub use record::ProducerRecord;
 pub use source_writer::SourceWriter;
 
 use self::accumulator::BatchLimits;
-use self::delivery::FirstFailure;
+use self::delivery::FirstError;
 use self::identities::Identities;
 use self::link::Links;
 use self::partition_queue::PartitionQueue;
@@ -72,7 +72,7 @@ struct Shared {
     buffer: Arc<Semaphore>,
     links: Arc<Links>,
     identities: Arc<Identities>,
-    failures: Arc<FirstFailure>,
+    failures: Arc<FirstError>,
     topics: RwLock<HashMap<TopicName, Arc<TopicQueues>>>,
     /// One per partition. They end when the producer is dropped.
     senders: Mutex<Senders>,

@@ -85,7 +85,7 @@ impl PartitionQueue {
         self.settled_before.send_replace(before);
     }
 
-    /// Takes no more records and answers `error` instead. What is here is still sent.
+    /// Takes no more records and returns `error` instead. What is here is still sent.
     pub(super) fn end(&self, error: ClientError) {
         self.accumulator.lock().end(error);
         self.changed.notify_one();

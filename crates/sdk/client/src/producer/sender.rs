@@ -1,7 +1,7 @@
 //! The sender task of one partition: takes batches from the partition queue and delivers them.
 //!
 //! The task works in rounds. In each round, it finds the leader and sends the batches in the window, followed
-//! by new ones. The round ends with the first failure, after all batches in flight were answered. The task then
+//! by new ones. The round ends with the first failure, after all batches in flight have a response. The task then
 //! finds the new leader, gives up the batches that cannot succeed, waits briefly, and starts the next round.
 
 use std::sync::Arc;
@@ -17,18 +17,18 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::identities::Identities;
-use super::link::{Answer, Link, Links};
+use super::link::{AppendResult, Link, Links};
 use super::partition_queue::PartitionQueue;
 use super::window::Window;
 use crate::ClientError;
 use crate::backoff::Backoff;
 use crate::core::Core;
 use crate::deadline;
-use crate::metadata::{RequestTarget, UNKNOWN_TOPIC_PATIENCE};
+use crate::metadata::{RequestTarget, UNKNOWN_TOPIC_TIMEOUT};
 
-/// Minimum time for a node to answer, unless `request_timeout` is shorter. If a node exceeds it, the link to it
+/// Minimum time for a node to respond, unless `request_timeout` is shorter. If a node exceeds it, the link to it
 /// is closed for all partitions that it leads.
-const ANSWER_TIME_MIN: Duration = Duration::from_millis(500);
+const RESPONSE_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 pub(super) struct Sender {
     pub(super) core: Arc<Core>,
@@ -68,7 +68,7 @@ enum Remedy {
     FailAll,
 }
 
-type Answers = FuturesUnordered<BoxFuture<'static, (u64, Answer)>>;
+type PendingResponses = FuturesUnordered<BoxFuture<'static, (u64, AppendResult)>>;
 
 impl Sender {
     pub(super) async fn run(mut self) {
@@ -123,24 +123,24 @@ impl Sender {
 
     /// Sends batches until a failure occurs or the partition queue ends.
     async fn send_over(&mut self, link: &Link, no_forward: bool) -> RoundEnd {
-        let mut answers = Answers::new();
+        let mut responses = PendingResponses::new();
         let mut lane_has_ended = false;
         loop {
             // End the detour through another node as soon as the leader can be reached directly.
             if !no_forward && self.route().is_ok_and(|route| route.no_forward) {
-                return self.drain(answers, None).await;
+                return self.drain(responses, None).await;
             }
-            if let Err(error) = self.send_waiting(link, no_forward, &mut answers).await {
-                return self.drain(answers, Some(error)).await;
+            if let Err(error) = self.send_waiting(link, no_forward, &mut responses).await {
+                return self.drain(responses, Some(error)).await;
             }
             if lane_has_ended && self.window.is_empty() {
                 return RoundEnd::Finished;
             }
             tokio::select! {
                 biased;
-                Some((id, answer)) = answers.next() => {
-                    if let Err(error) = self.on_answer(id, answer) {
-                        return self.drain(answers, Some(error)).await;
+                Some((id, response)) = responses.next() => {
+                    if let Err(error) = self.on_response(id, response) {
+                        return self.drain(responses, Some(error)).await;
                     }
                 }
                 batch = self.partition_queue.next_due(self.window.is_empty()),
@@ -159,15 +159,15 @@ impl Sender {
         &mut self,
         link: &Link,
         no_forward: bool,
-        answers: &mut Answers,
+        responses: &mut PendingResponses,
     ) -> Result<(), ApiError> {
         while let Some((id, opened_at, batch)) = self.window.next_to_send() {
             let request = self.request(opened_at, batch, no_forward);
             match link.submit(request).await {
-                Ok(answer) => answers.push(Box::pin(async move {
-                    (id, answer.await.unwrap_or_else(|_| Err(link_dropped())))
+                Ok(response) => responses.push(Box::pin(async move {
+                    (id, response.await.unwrap_or_else(|_| Err(link_dropped())))
                 })),
-                Err(error) => return self.on_answer(id, Err(error)),
+                Err(error) => return self.on_response(id, Err(error)),
             }
         }
         self.publish();
@@ -180,11 +180,13 @@ impl Sender {
         deadline::after(oldest, self.delivery_timeout)
     }
 
-    /// Time limit for a node to answer. It leaves time to find another node before the batch expires.
-    fn time_for_answer(&self, opened_at: Instant) -> Duration {
+    /// Timeout for a node to respond. It leaves time to find another node before the batch expires.
+    fn response_timeout(&self, opened_at: Instant) -> Duration {
         let given_up_at = deadline::after(opened_at, self.delivery_timeout);
         let left = given_up_at.saturating_duration_since(Instant::now());
-        (left / 2).max(ANSWER_TIME_MIN).min(self.request_timeout)
+        (left / 2)
+            .max(RESPONSE_TIMEOUT_MIN)
+            .min(self.request_timeout)
     }
 
     fn request(&self, opened_at: Instant, batch: Bytes, no_forward: bool) -> v1::ProduceRequest {
@@ -192,16 +194,16 @@ impl Sender {
             correlation_id: 0,
             topic: self.partition_queue.topic.to_string(),
             partition: Some(self.partition_queue.partition.get()),
-            timeout_ms: self.time_for_answer(opened_at).as_millis() as u32,
+            timeout_ms: self.response_timeout(opened_at).as_millis() as u32,
             no_forward,
             payload: Some(v1::produce_request::Payload::Batch(batch)),
         }
     }
 
-    fn on_answer(&mut self, id: u64, answer: Answer) -> Result<(), ApiError> {
-        let outcome = answer.as_ref().map(|_| ()).map_err(ApiError::clone);
+    fn on_response(&mut self, id: u64, response: AppendResult) -> Result<(), ApiError> {
+        let outcome = response.as_ref().map(|_| ()).map_err(ApiError::clone);
         self.window
-            .on_answer(id, answer.map(|stored| stored.base_offset));
+            .on_response(id, response.map(|stored| stored.base_offset));
         if outcome.is_ok() {
             self.failing_since = None;
             self.backoff.reset();
@@ -212,10 +214,14 @@ impl Sender {
 
     /// Waits for the batches in flight. Only the error of the oldest batch is relevant: the batches after it
     /// may have been refused only because of it.
-    async fn drain(&mut self, mut answers: Answers, error: Option<ApiError>) -> RoundEnd {
-        while let Some((id, answer)) = answers.next().await {
+    async fn drain(
+        &mut self,
+        mut responses: PendingResponses,
+        error: Option<ApiError>,
+    ) -> RoundEnd {
+        while let Some((id, response)) = responses.next().await {
             self.window
-                .on_answer(id, answer.map(|stored| stored.base_offset));
+                .on_response(id, response.map(|stored| stored.base_offset));
         }
         self.publish();
         match self.window.head_error().cloned().or(error) {
@@ -260,8 +266,8 @@ impl Sender {
         if had_batches && self.window.is_empty() && !knows_leader {
             // There may have been no time to find the leader. This prevents the next batch from going to the
             // same node.
-            let limit = 2 * self.core.config.attempt_timeout;
-            self.look_for_leader(&error, deadline::after(Instant::now(), limit))
+            let timeout = 2 * self.core.config.attempt_timeout;
+            self.look_for_leader(&error, deadline::after(Instant::now(), timeout))
                 .await;
         }
 
@@ -272,7 +278,7 @@ impl Sender {
     }
 
     /// Looks for the leader if the failure may have been caused by a change of leader. Returns whether a node
-    /// has just answered.
+    /// has just responded.
     async fn look_for_leader(&self, error: &ApiError, deadline: Instant) -> bool {
         let metadata = &self.core.metadata;
         if let Some(leader) = error.leader()
@@ -316,7 +322,7 @@ impl Sender {
                 let (topic, partition) =
                     (&self.partition_queue.topic, self.partition_queue.partition);
                 let is_known = self.core.metadata.route(topic, partition).is_ok();
-                if is_known || failing_since.elapsed() < UNKNOWN_TOPIC_PATIENCE {
+                if is_known || failing_since.elapsed() < UNKNOWN_TOPIC_TIMEOUT {
                     Remedy::Retry
                 } else {
                     Remedy::FailHead
@@ -330,16 +336,16 @@ impl Sender {
 
     fn expire(&mut self, last: &ApiError) {
         let now = Instant::now();
-        let limit = self.core.limit_after(last.code, self.delivery_timeout);
-        self.window.expire(now, limit, last);
+        let timeout = self.core.timeout_after(last.code, self.delivery_timeout);
+        self.window.expire(now, timeout, last);
         // The batches in the partition queue are younger, and expire only after the window is empty.
         if self.window.is_empty()
-            && let Some(expired) = now.checked_sub(limit)
+            && let Some(expired) = now.checked_sub(timeout)
         {
             for batch in self.partition_queue.take_opened_until(expired) {
                 self.window.take_in(batch);
             }
-            self.window.expire(now, limit, last);
+            self.window.expire(now, timeout, last);
         }
     }
 

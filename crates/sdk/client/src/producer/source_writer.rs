@@ -81,17 +81,17 @@ impl SourceWriter {
             position: position.as_bytes().clone(),
             batch: batch.as_bytes().clone(),
         };
-        let send = |channel, limit: Duration| {
-            let limit_ms = limit.as_millis();
-            let limit_ms = limit_ms.clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
+        let send = |channel, timeout: Duration| {
+            let timeout_ms = timeout.as_millis();
+            let timeout_ms = timeout_ms.clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
             let request = v1::ProduceRequest {
                 topic: self.topic.to_string(),
                 partition: Some(self.partition.get()),
-                timeout_ms: limit_ms as u32,
+                timeout_ms: timeout_ms as u32,
                 payload: Some(Payload::Positioned(positioned.clone())),
                 ..v1::ProduceRequest::default()
             };
-            let request = within(limit, request);
+            let request = within(timeout, request);
             async move { ProduceClient::new(channel).produce(request).await }
         };
         // The partition recognises a retry by its sequence number.

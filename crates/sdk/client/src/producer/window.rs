@@ -8,7 +8,7 @@
 //! These rules preserve the order and prevent duplicates:
 //!
 //! - Batches are sent in order, over one link at a time. After a failure, nothing is sent until every batch in
-//!   flight is answered. Then all batches that are not acknowledged are sent again in order.
+//!   flight has a response. Then all batches that are not acknowledged are sent again in order.
 //! - The window contains at most as many batches as a node remembers per producer, so a node always recognises
 //!   a retry.
 //! - A node accepts a batch only after the one before it in sequence. So if the head was definitely not
@@ -31,7 +31,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::accumulator::OpenBatch;
-use super::delivery::{FirstFailure, Promise};
+use super::delivery::{FirstError, Promise};
 use super::packing::{pack, without};
 use crate::ClientError;
 
@@ -41,7 +41,7 @@ pub(super) struct Window {
     entry_count: u64,
     size_max: usize,
     numbering: Numbering,
-    failures: Arc<FirstFailure>,
+    failures: Arc<FirstError>,
     /// Batches with smaller numbers have left the window.
     settled_before: u64,
 }
@@ -101,7 +101,7 @@ struct Unsettled {
 }
 
 impl Window {
-    pub(super) fn new(size_max: usize, idempotent: bool, failures: Arc<FirstFailure>) -> Self {
+    pub(super) fn new(size_max: usize, idempotent: bool, failures: Arc<FirstError>) -> Self {
         Self {
             batches: VecDeque::with_capacity(size_max),
             entry_count: 0,
@@ -194,11 +194,11 @@ impl Window {
     }
 
     /// Records the outcome of an attempt.
-    pub(super) fn on_answer(&mut self, id: u64, answer: Result<Offset, ApiError>) {
+    pub(super) fn on_response(&mut self, id: u64, response: Result<Offset, ApiError>) {
         let Some(position) = self.batches.iter().position(|entry| entry.id == id) else {
             return;
         };
-        match answer {
+        match response {
             Ok(base_offset) => self.settle(position, Ok(base_offset)),
             Err(error) => {
                 let entry = &mut self.batches[position];
@@ -315,11 +315,11 @@ impl Window {
         self.batches.front().map(|head| head.opened_at)
     }
 
-    /// Fails the batches that are older than `limit`.
-    pub(super) fn expire(&mut self, now: Instant, limit: Duration, last: &ApiError) {
+    /// Fails the batches that are older than `timeout`.
+    pub(super) fn expire(&mut self, now: Instant, timeout: Duration, last: &ApiError) {
         while let Some(head) = self.batches.front() {
             let waited = now.saturating_duration_since(head.opened_at);
-            if waited < limit {
+            if waited < timeout {
                 return;
             }
             self.fail_head(|may_be_applied| ClientError::GaveUp {

@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::accumulator::OpenBatch;
-use super::delivery::{Delivery, FirstFailure, Promise};
+use super::delivery::{Delivery, FirstError, Promise};
 use super::window::{Identity, Window};
 use crate::ClientError;
 
@@ -29,7 +29,7 @@ type Sent = (u64, u64, u32);
 
 impl Fixture {
     fn new() -> Self {
-        let mut window = Window::new(5, true, Arc::<FirstFailure>::default());
+        let mut window = Window::new(5, true, Arc::<FirstError>::default());
         window.adopt(identity(1));
         Self {
             window,
@@ -77,11 +77,11 @@ impl Fixture {
 
     fn refuse(&mut self, number: u64, code: ErrorCode) {
         let error = ApiError::new(code, "no");
-        self.window.on_answer(number, Err(error));
+        self.window.on_response(number, Err(error));
     }
 
     fn acknowledge(&mut self, number: u64, offset: u64) {
-        self.window.on_answer(number, Ok(Offset::new(offset)));
+        self.window.on_response(number, Ok(Offset::new(offset)));
     }
 
     fn fail_head(&mut self) {
@@ -148,7 +148,7 @@ fn a_batch_acknowledged_before_the_head_is_not_sent_again() {
 }
 
 #[test]
-fn no_more_batches_are_taken_in_than_a_node_remembers() {
+fn window_is_limited_to_the_batches_that_a_node_deduplicates() {
     let mut fixture = Fixture::with_batches(5);
     let _ = fixture.send_all();
     fixture.acknowledge(1, 12);
@@ -158,7 +158,7 @@ fn no_more_batches_are_taken_in_than_a_node_remembers() {
 }
 
 #[test]
-fn a_head_that_was_surely_refused_hands_its_numbers_on() {
+fn sequences_of_a_definitely_refused_head_are_reused() {
     let mut fixture = Fixture::with_batches(3);
     let _ = fixture.send_all();
     fixture.refuse(0, ErrorCode::BatchTooLarge);
@@ -170,7 +170,7 @@ fn a_head_that_was_surely_refused_hands_its_numbers_on() {
 }
 
 #[test]
-fn numbers_of_which_copies_may_be_under_way_are_not_used_again() {
+fn sequences_that_may_be_in_flight_are_not_reused() {
     let mut fixture = Fixture::with_batches(3);
     let _ = fixture.send_all();
     fixture.refuse(0, ErrorCode::BatchTooLarge);
@@ -185,7 +185,7 @@ fn numbers_of_which_copies_may_be_under_way_are_not_used_again() {
 }
 
 #[test]
-fn a_head_in_doubt_takes_those_in_doubt_behind_it_along() {
+fn indefinite_head_fails_with_the_indefinite_batches_behind_it() {
     let mut fixture = Fixture::with_batches(4);
     let _ = fixture.send_all();
     fixture.refuse(0, ErrorCode::ResultUnknown);
@@ -201,7 +201,7 @@ fn a_head_in_doubt_takes_those_in_doubt_behind_it_along() {
 }
 
 #[test]
-fn doubt_outlives_a_later_definite_error() {
+fn batch_stays_indefinite_after_a_later_definite_error() {
     let mut fixture = Fixture::with_batches(1);
     let _ = fixture.send_all();
     fixture.refuse(0, ErrorCode::Timeout);
@@ -213,7 +213,7 @@ fn doubt_outlives_a_later_definite_error() {
 }
 
 #[test]
-fn a_batch_that_was_never_sent_expires_without_a_trace() {
+fn unsent_batch_expires_without_affecting_others() {
     let mut fixture = Fixture::with_batches(1);
     let error = ApiError::new(ErrorCode::LeaderNotAvailable, "nobody leads");
     let now = Instant::now();
@@ -227,7 +227,7 @@ fn a_batch_that_was_never_sent_expires_without_a_trace() {
 }
 
 #[test]
-fn starting_over_keeps_every_record() {
+fn new_identity_keeps_every_record() {
     let mut fixture = Fixture::with_batches(2);
     let _ = fixture.send_all();
     fixture.refuse(0, ErrorCode::UnknownProducer);
@@ -242,7 +242,7 @@ fn starting_over_keeps_every_record() {
 }
 
 #[test]
-fn a_refused_head_is_split_until_the_record_at_fault_is_alone() {
+fn refused_head_is_split_until_the_invalid_record_is_alone() {
     let mut fixture = Fixture::with_batches(3);
     assert_eq!(fixture.send_all(), [(0, 1, 0), (1, 1, 2), (2, 1, 4)]);
     fixture.refuse(0, ErrorCode::RecordInvalid);
@@ -280,7 +280,7 @@ fn a_head_that_may_be_applied_is_not_split() {
 }
 
 #[test]
-fn refused_records_that_a_node_names_fail_and_the_others_go_on() {
+fn only_the_records_that_a_node_lists_as_refused_fail() {
     let mut fixture = Fixture::with_batches(3);
     let _ = fixture.send_all();
     let naming = |positions: &[u32]| {

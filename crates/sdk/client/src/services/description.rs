@@ -28,7 +28,7 @@ pub struct InstanceLease {
     pub registration_id: String,
 }
 
-/// What an instance says about itself. All texts together can have 2 KiB.
+/// What an instance says about itself. All strings together can have 2 KiB.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct InstanceDescription {

@@ -52,12 +52,12 @@ impl ServiceMessages {
     pub async fn graph(&self, period: Duration) -> Result<ServiceGraph, ClientError> {
         // 0 would mean the default.
         let period_ms = u32::try_from(period.as_millis()).unwrap_or(u32::MAX).max(1);
-        let send = |channel, limit| {
-            let request = within(limit, v1::GetServiceGraphRequest { period_ms });
+        let send = |channel, timeout| {
+            let request = within(timeout, v1::GetServiceGraphRequest { period_ms });
             async move { messages_client(channel).get_service_graph(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        let edges = answer
+        let response = self.core.call(Repeat::Always, send).await?;
+        let edges = response
             .traffic
             .into_iter()
             .filter_map(|traffic| ServiceTraffic::read(&traffic).transpose());
@@ -72,10 +72,10 @@ impl ServiceMessages {
         service: &ServiceType,
         traffic: &[ServiceTraffic],
     ) -> Result<(), ClientError> {
-        let send = |channel, limit| {
+        let send = |channel, timeout| {
             let traffic = traffic.iter().map(ServiceTraffic::write).collect();
             let request = within(
-                limit,
+                timeout,
                 v1::ReportServiceTrafficRequest {
                     r#type: service.to_string(),
                     traffic,

@@ -121,18 +121,18 @@ impl Inbox {
             correlation_id: correlation_id.to_owned(),
             reply: Some(reply.into_wire()),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { messages_client(channel).reply_to_call(request).await }
         };
         let core = &self.messages.core;
         let destination = Destination::Replies(self.service.clone(), partition);
-        let limit = crate::deadline::share_of(deadline, 2, core.config.attempt_timeout);
-        let answer = match core.attempt_at_leader(&destination, limit, &send).await {
-            Some(Ok(answer)) => answer,
+        let timeout = crate::deadline::share_of(deadline, 2, core.config.attempt_timeout);
+        let response = match core.attempt_at_leader(&destination, timeout, &send).await {
+            Some(Ok(response)) => response,
             Some(Err(_)) | None => core.call_until(deadline, Repeat::Always, send).await?,
         };
-        core.learn_leader(destination, answer.leader_address);
+        core.learn_leader(destination, response.leader_address);
         Ok(())
     }
 
@@ -166,9 +166,9 @@ impl ServiceMessages {
         service: &ServiceType,
         instance: &InstanceId,
     ) -> Result<Inbox, ClientError> {
-        let send = |channel, limit| {
+        let send = |channel, timeout| {
             let request = within(
-                limit,
+                timeout,
                 v1::OpenInboxRequest {
                     r#type: service.to_string(),
                     instance: instance.to_string(),
@@ -176,20 +176,20 @@ impl ServiceMessages {
             );
             async move { messages_client(channel).open_inbox(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, send).await?;
         let (topic, group) = (
             |name| TopicName::parse(name).map_err(ApiError::from),
             |id| GroupId::parse(id).map_err(ApiError::from),
         );
         Ok(Inbox {
-            topic: topic(&answer.topic)?,
-            topic_id: TopicId::new(answer.topic_id),
-            group: group(&answer.group)?,
-            instance_group: group(&answer.instance_group)?,
-            start: Offset::new(answer.start_offset),
+            topic: topic(&response.topic)?,
+            topic_id: TopicId::new(response.topic_id),
+            group: group(&response.group)?,
+            instance_group: group(&response.instance_group)?,
+            start: Offset::new(response.start_offset),
             service: service.clone(),
-            dead_letter_topic: topic(&answer.dead_letter_topic)?,
-            clock: (Timestamp::from_millis(answer.now_ms), Instant::now()),
+            dead_letter_topic: topic(&response.dead_letter_topic)?,
+            clock: (Timestamp::from_millis(response.now_ms), Instant::now()),
             messages: self.clone(),
         })
     }
@@ -252,7 +252,7 @@ impl ServiceMessages {
                     .iter()
                     .take_while(|letter| letter.offset < end);
                 let messages = letters
-                    .map(|letter| revived(inbox.clone(), letter))
+                    .map(|letter| redriven_publication(inbox.clone(), letter))
                     .collect();
                 for published in publish(&self.core, messages).await {
                     count += published.map(|_| 1)?;
@@ -299,7 +299,7 @@ fn copy_to(topic: TopicName, record: &ConsumerRecord) -> ProducerRecord {
 }
 
 /// The message of a dead letter, for its original partition.
-fn revived(inbox: TopicName, letter: &ConsumerRecord) -> Publication {
+fn redriven_publication(inbox: TopicName, letter: &ConsumerRecord) -> Publication {
     let mut record = copy_to(inbox, letter);
     let partition = text_header(letter, DEAD_LETTER_PARTITION_HEADER)
         .and_then(|partition| partition.parse().ok());

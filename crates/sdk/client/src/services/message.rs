@@ -36,7 +36,7 @@ pub enum Recipient {
     AllInstances,
 }
 
-/// The answer of an instance to a request.
+/// The reply of an instance to a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceReply {
     pub instance: InstanceId,

@@ -16,13 +16,13 @@ use tokio::time::Instant;
 use super::{ServiceMessage, ServiceReply};
 use crate::backoff::Backoff;
 use crate::core::{Core, Destination, Repeat, within};
-use crate::indefinite_attempts::Doubts;
+use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::{ClientError, NodeChannel, Published};
 
 /// Maximum size of the names of the headers, and of the other fields of a record.
 const RECORD_OVERHEAD_BYTES: usize = 256;
-/// Time for the answer of a node, after it has stopped waiting for a reply.
-const ANSWER_TIME: Duration = Duration::from_millis(250);
+/// Time for the response of a node, after it has stopped waiting for a reply.
+const RESPONSE_GRACE: Duration = Duration::from_millis(250);
 
 /// Messages and calls between services. Cheap to clone. The crate `flotilla-services` receives and handles them.
 ///
@@ -74,26 +74,26 @@ impl ServiceMessages {
         &self,
         messages: Vec<v1::ServiceMessage>,
     ) -> Result<Vec<Published>, ClientError> {
-        let doubts = Doubts::default();
-        let send = |channel, limit| {
+        let indefinite = IndefiniteAttempts::default();
+        let send = |channel, attempt_timeout| {
             let request = within(
-                limit,
+                attempt_timeout,
                 v1::SendServiceMessagesRequest {
                     messages: messages.clone(),
                 },
             );
-            doubts.clone().attempt(async move {
+            indefinite.clone().attempt(async move {
                 messages_client(channel)
                     .send_service_messages(request)
                     .await
             })
         };
-        let answer = self
+        let response = self
             .core
             .call(Repeat::Always, send)
             .await
-            .map_err(|error| doubts.resolve(error))?;
-        let stored = answer.positions.into_iter().map(|position| Published {
+            .map_err(|error| indefinite.resolve(error))?;
+        let stored = response.positions.into_iter().map(|position| Published {
             partition: PartitionIndex::new(position.partition),
             offset: Offset::new(position.offset),
             duplicate: position.duplicate,
@@ -114,14 +114,14 @@ impl ServiceMessages {
         let (began, service, message) = (Instant::now(), request.to.clone(), request.into_wire());
         let destination = Destination::Inbox(service, request_slot(&message.id));
         let left = || timeout.saturating_sub(began.elapsed());
-        let doubts = Doubts::default();
+        let indefinite = IndefiniteAttempts::default();
         let send = |channel, _| {
             // 0 would mean the default.
             let request = v1::CallServiceRequest {
                 message: Some(message.clone()),
                 timeout_ms: (left().as_millis() as u32).max(1),
             };
-            doubts
+            indefinite
                 .clone()
                 .attempt(async move { messages_client(channel).call_service(request).await })
         };
@@ -130,39 +130,39 @@ impl ServiceMessages {
         loop {
             // A node that hangs must leave time for another one.
             let share = self.core.config.attempt_timeout.max(timeout / 2);
-            let limit = if left() <= share {
-                left() + ANSWER_TIME
+            let attempt_timeout = if left() <= share {
+                left() + RESPONSE_GRACE
             } else {
                 share
             };
             let at_leader = if nth == 0 {
                 self.core
-                    .attempt_at_leader(&destination, limit, &send)
+                    .attempt_at_leader(&destination, attempt_timeout, &send)
                     .await
             } else {
                 None
             };
-            let answer = match at_leader {
-                Some(answer) => answer,
-                None => self.core.attempt_nth(nth, limit, &send).await,
+            let response = match at_leader {
+                Some(response) => response,
+                None => self.core.attempt_nth(nth, attempt_timeout, &send).await,
             };
-            let last: ApiError = match answer {
-                Ok(answer) => {
+            let last: ApiError = match response {
+                Ok(response) => {
                     self.core
-                        .learn_leader(destination, answer.leader_address.clone());
+                        .learn_leader(destination, response.leader_address.clone());
                     self.core.metadata.keep_fresh();
-                    return ServiceReply::from_wire(answer);
+                    return ServiceReply::from_wire(response);
                 }
                 Err(error) => error,
             };
             if !last.code.is_retryable()
                 || last.code == ErrorCode::Timeout && left() < Duration::from_millis(2)
             {
-                return Err(doubts.resolve(last.into()));
+                return Err(indefinite.resolve(last.into()));
             }
             nth += 1;
             if !backoff.pause_until(began + timeout).await {
-                return Err(doubts.resolve(ClientError::GaveUp {
+                return Err(indefinite.resolve(ClientError::GaveUp {
                     waited: began.elapsed(),
                     definite: true,
                     last,
@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_part_ends_at_another_addressee_and_at_its_limits() {
+    fn messages_are_split_by_recipient_and_size() {
         let message =
             |to, bytes| ServiceMessage::new(ServiceType::parse(to).unwrap(), "t", vec![0; bytes]);
         let small = std::iter::repeat_n(message("a", 1), SERVICE_MESSAGES_PER_REQUEST_MAX + 1);

@@ -96,12 +96,12 @@ impl ServiceRegistry {
                 .max(1),
             error: error.map(str::to_owned),
         };
-        let send = |channel, limit| {
-            let request = within(limit, request.clone());
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
             async move { services_client(channel).register_instance(request).await }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
-        Ok(Duration::from_millis(answer.lease_ms.into()))
+        let response = self.core.call(Repeat::Always, send).await?;
+        Ok(Duration::from_millis(response.lease_ms.into()))
     }
 
     /// Renews a lease, and reports why the instance is unhealthy, if it is. Fails with `UNKNOWN_INSTANCE` if the lease has ended.
@@ -110,15 +110,15 @@ impl ServiceRegistry {
         lease: &InstanceLease,
         error: Option<&str>,
     ) -> Result<(), ClientError> {
-        let send = |channel, limit| renew(channel, limit, lease, error);
+        let send = |channel, timeout| renew(channel, timeout, lease, error);
         self.core.call(Repeat::Always, send).await.map(drop)
     }
 
     /// Removes an instance at once. It is not an error if its lease has already ended.
     pub async fn release_lease(&self, lease: &InstanceLease) -> Result<(), ClientError> {
-        let send = |channel, limit| {
+        let send = |channel, timeout| {
             let lease = Some(lease.to_message());
-            let request = within(limit, v1::DeregisterInstanceRequest { lease });
+            let request = within(timeout, v1::DeregisterInstanceRequest { lease });
             async move { services_client(channel).deregister_instance(request).await }
         };
         self.core.call(Repeat::Always, send).await.map(drop)
@@ -130,20 +130,20 @@ impl ServiceRegistry {
         service: &ServiceType,
         version_range: &str,
     ) -> Result<ServiceDescription, ClientError> {
-        let send = |channel, limit| {
+        let send = |channel, timeout| {
             let request = v1::GetServiceRequest {
                 r#type: service.to_string(),
                 version_range: version_range.to_owned(),
             };
             async move {
                 services_client(channel)
-                    .get_service(within(limit, request))
+                    .get_service(within(timeout, request))
                     .await
             }
         };
-        let answer = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, send).await?;
         ServiceDescription::read(
-            answer
+            response
                 .service
                 .ok_or_else(|| ClientError::missing("the service"))?,
         )
@@ -164,7 +164,7 @@ impl ServiceRegistry {
         let until = crate::deadline::after(tokio::time::Instant::now(), wait);
         loop {
             let left = || until.saturating_duration_since(tokio::time::Instant::now());
-            let send = |channel, limit: Duration| {
+            let send = |channel, timeout: Duration| {
                 let request = v1::ListServicesRequest {
                     r#type: query
                         .service
@@ -174,18 +174,18 @@ impl ServiceRegistry {
                     version_range: query.version_range.clone(),
                     known_etag: known_etag.to_owned(),
                     // Leaves time for the response.
-                    max_wait_ms: u32::try_from(left().min(limit / 2).as_millis())
+                    max_wait_ms: u32::try_from(left().min(timeout / 2).as_millis())
                         .unwrap_or(u32::MAX),
                 };
                 async move {
                     services_client(channel)
-                        .list_services(within(limit, request))
+                        .list_services(within(timeout, request))
                         .await
                 }
             };
-            let answer = self.core.call(Repeat::Always, send).await?;
-            if answer.etag != known_etag || left() < WAIT_MIN {
-                return ServiceList::read(answer);
+            let response = self.core.call(Repeat::Always, send).await?;
+            if response.etag != known_etag || left() < WAIT_MIN {
+                return ServiceList::read(response);
             }
         }
     }
@@ -205,9 +205,9 @@ impl ServiceRegistry {
         service: &ServiceType,
         delete_messages: bool,
     ) -> Result<(), ClientError> {
-        let send = |channel, limit| {
+        let send = |channel, timeout| {
             let request = within(
-                limit,
+                timeout,
                 v1::DeleteServiceRequest {
                     r#type: service.to_string(),
                     delete_messages,
@@ -227,7 +227,7 @@ impl std::fmt::Debug for ServiceRegistry {
 
 async fn renew(
     channel: NodeChannel,
-    limit: Duration,
+    timeout: Duration,
     lease: &InstanceLease,
     error: Option<&str>,
 ) -> Result<tonic::Response<v1::RenewInstanceResponse>, tonic::Status> {
@@ -236,7 +236,7 @@ async fn renew(
         error: error.map(str::to_owned),
     };
     services_client(channel)
-        .renew_instance(within(limit, request))
+        .renew_instance(within(timeout, request))
         .await
 }
 

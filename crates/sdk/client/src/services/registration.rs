@@ -118,10 +118,10 @@ impl Renewal {
     async fn renew(&mut self) -> Result<(), ClientError> {
         let error = self.error.borrow_and_update().clone();
         let (core, lease) = (&self.registry.core, &self.instance.lease);
-        let send = |channel, limit| renew(channel, limit, lease, error.as_deref());
+        let send = |channel, timeout| renew(channel, timeout, lease, error.as_deref());
         // Leaves time for a third attempt after two nodes that do not respond.
-        let limit = (self.duration / 5).min(core.config.attempt_timeout);
-        match core.attempt_nth(self.failures, limit, &send).await {
+        let timeout = (self.duration / 5).min(core.config.attempt_timeout);
+        match core.attempt_nth(self.failures, timeout, &send).await {
             Err(ended) if ended.code == ErrorCode::UnknownInstance => {
                 warn!(service = %lease.service, instance = %lease.id, "the lease of an instance has ended: it registers again");
                 let registered = self

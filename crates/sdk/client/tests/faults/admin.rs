@@ -35,7 +35,7 @@ async fn topics_are_created_listed_described_and_deleted() {
 }
 
 #[tokio::test]
-async fn a_refused_configuration_says_why() {
+async fn refused_configuration_reports_the_reason() {
     let cluster = FakeCluster::start(1, 1).await;
     let admin = cluster.client().await.admin();
     let error = admin
@@ -61,7 +61,7 @@ async fn each_partition_has_its_own_outcome() {
 }
 
 #[tokio::test]
-async fn one_bootstrap_node_that_answers_is_enough() {
+async fn one_responding_bootstrap_node_is_enough() {
     let cluster = FakeCluster::start(1, 1).await;
     let alive = cluster.state().addresses[0].clone();
     let client = Client::connect(ClientConfig::new(["127.0.0.1:1", &alive])).await;
@@ -70,7 +70,7 @@ async fn one_bootstrap_node_that_answers_is_enough() {
 }
 
 #[tokio::test]
-async fn connecting_to_nobody_fails_in_time() {
+async fn connect_fails_in_time_without_a_reachable_node() {
     let config = ClientConfig {
         // On a busy machine the end may cut an attempt short, which then does not know why it failed.
         deadline: Duration::from_secs(1),
@@ -84,7 +84,7 @@ async fn connecting_to_nobody_fails_in_time() {
 }
 
 #[tokio::test]
-async fn an_address_that_is_none_is_refused_at_once() {
+async fn invalid_address_is_refused_at_once() {
     let wrong = [
         "not an address",
         "localhost",

@@ -66,7 +66,7 @@ async fn read(consumer: &mut Consumer, count: usize) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn it_reads_from_where_it_is_told() {
+async fn consumer_starts_at_the_given_position() {
     let cluster = filled(1, 5).await;
     let at = |offset| OffsetSpec::Offset(Offset::new(offset));
     for (start, expected) in [
@@ -92,7 +92,7 @@ async fn it_reads_from_where_it_is_told() {
 }
 
 #[tokio::test]
-async fn it_goes_on_where_it_was_when_streams_break_and_leaders_move() {
+async fn consumer_resumes_after_broken_streams_and_leader_changes() {
     let cluster = filled(3, 100).await;
     let faults = [
         None,
@@ -108,7 +108,7 @@ async fn it_goes_on_where_it_was_when_streams_break_and_leaders_move() {
 
 /// The node that the client knows best believes that it still leads, and says so.
 #[tokio::test]
-async fn it_leaves_a_node_that_hears_nothing_from_the_others() {
+async fn consumer_leaves_an_isolated_node() {
     let cluster = filled(3, 1).await;
     let mut consumer = consumer(&cluster, ConsumerConfig::default()).await;
     consumer.assign(&topic(), partition(0), OffsetSpec::Earliest);
@@ -119,7 +119,7 @@ async fn it_leaves_a_node_that_hears_nothing_from_the_others() {
 }
 
 #[tokio::test]
-async fn earliest_is_the_first_record_that_there_is_when_it_comes() {
+async fn earliest_starts_at_the_first_record_that_still_exists() {
     let cluster = filled(1, 0).await;
     let mut consumer = consumer(&cluster, ConsumerConfig::default()).await;
     consumer.assign(&topic(), partition(0), OffsetSpec::Earliest);
@@ -135,7 +135,7 @@ async fn earliest_is_the_first_record_that_there_is_when_it_comes() {
 }
 
 #[tokio::test]
-async fn it_waits_for_new_records() {
+async fn consumer_waits_for_new_records() {
     let cluster = filled(1, 1).await;
     let mut consumer = consumer(&cluster, ConsumerConfig::default()).await;
     consumer.assign(&topic(), partition(0), OffsetSpec::Earliest);
@@ -161,7 +161,7 @@ async fn latest_keeps_its_meaning_when_the_stream_breaks_before_the_first_record
 }
 
 #[tokio::test]
-async fn a_position_outside_the_log_is_an_error_unless_told_otherwise() {
+async fn position_outside_the_log_is_an_error_by_default() {
     let cluster = filled(1, 5).await;
     cluster.state().partition(TOPIC, 0).unwrap().log_start = 4;
     for (out_of_range, expected) in [
@@ -205,14 +205,14 @@ async fn a_flipped_bit_is_an_error_and_never_a_record() {
 }
 
 #[tokio::test]
-async fn records_before_trouble_are_handed_out_before_it() {
+async fn earlier_records_are_returned_before_an_error() {
     let cluster = filled(1, 2).await;
     (cluster.state().fetch_faults).extend([None, Some(FetchFault::Corrupt)]);
     let mut consumer = consumer(&cluster, ConsumerConfig::default()).await;
     consumer.assign(&topic(), partition(0), OffsetSpec::Earliest);
     assert_eq!(read(&mut consumer, 1).await, numbers(0..1));
     let error = loop {
-        // However the answers arrive, record 1 comes first and the error after it.
+        // However the responses arrive, record 1 comes first and the error after it.
         match consumer.poll(10).await {
             Ok(records) => assert_eq!(records[0].offset, Offset::new(1)),
             Err(error) => break error,
@@ -224,7 +224,7 @@ async fn records_before_trouble_are_handed_out_before_it() {
 }
 
 #[tokio::test]
-async fn a_seek_drops_what_was_fetched_from_elsewhere() {
+async fn seek_discards_prefetched_records() {
     let cluster = filled(1, 50).await;
     let mut consumer = consumer(&cluster, ConsumerConfig::default()).await;
     consumer.assign(&topic(), partition(0), OffsetSpec::Earliest);
@@ -254,7 +254,7 @@ async fn dropping_a_stream_loses_no_record() {
 }
 
 #[tokio::test]
-async fn lasting_trouble_is_reported_and_survived() {
+async fn consumer_reports_a_lasting_error_and_recovers() {
     let cluster = filled(1, 1).await;
     let config = ConsumerConfig {
         retry_timeout: Duration::from_millis(50),
@@ -278,10 +278,10 @@ async fn lasting_trouble_is_reported_and_survived() {
     assert_eq!(records.len(), 2);
 }
 
-/// A consumer that is slower than its node never holds more than its budget, one answer, and what
+/// A consumer that is slower than its node never holds more than its budget, one response, and what
 /// HTTP/2 and the node have under way.
 #[tokio::test]
-async fn a_slow_consumer_slows_the_node_down() {
+async fn slow_consumer_applies_backpressure() {
     const BATCH_BYTES: u64 = 256 << 10;
     const BATCHES: u64 = 100;
     const UNDER_WAY: u64 = (4 << 20) + 4 * BATCH_BYTES;

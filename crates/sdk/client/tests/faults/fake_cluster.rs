@@ -34,10 +34,10 @@ pub(crate) const TOPIC: &str = "orders";
 pub(crate) enum ProduceFault {
     /// It is refused and not applied.
     Refuse(ErrorCode),
-    /// It is applied, and the answer says that nobody knows.
-    ApplyButAnswer(ErrorCode),
-    /// It is applied, and the stream breaks before the answer.
-    LoseAnswer,
+    /// It is applied, and the response says that the result is unknown.
+    ApplyButFail(ErrorCode),
+    /// It is applied, and the stream breaks before the response.
+    LoseResponse,
     /// The stream breaks and the request is gone.
     LoseRequest,
     /// The stream breaks and the request arrives later.
@@ -46,7 +46,7 @@ pub(crate) enum ProduceFault {
     MoveLeader,
 }
 
-/// What happens to the next answer to a fetch.
+/// What happens to the next response to a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FetchFault {
     /// The stream breaks instead.
@@ -73,8 +73,8 @@ pub(crate) struct Shared {
     state: Mutex<State>,
     /// Counts changes of the logs.
     changes: watch::Sender<u64>,
-    /// While it is false, no produce request, no new heartbeat and no renewal is answered.
-    pub(crate) answering: watch::Sender<bool>,
+    /// While it is false, no produce request, no new heartbeat and no renewal gets a response.
+    pub(crate) responding: watch::Sender<bool>,
 }
 
 #[derive(Default)]
@@ -97,7 +97,7 @@ impl FakeCluster {
         let shared = Arc::new(Shared {
             state: Mutex::default(),
             changes: watch::Sender::new(0),
-            answering: watch::Sender::new(true),
+            responding: watch::Sender::new(true),
         });
         let mut nodes = JoinSet::new();
         for index in 0..node_count {

@@ -206,21 +206,21 @@ impl ConsumerGroups for FakeNode {
         request.member_id = self.shared.state().group.name_of(&request.member_id);
         let deadline = Instant::now() + Duration::from_millis(request.max_wait_ms.into());
         let mut changes = self.shared.changes();
-        let mut answering = self.shared.answering.subscribe();
-        let answered = answering.wait_for(|answering| *answering).await;
-        answered.expect("the cluster outlives its nodes");
+        let mut responding = self.shared.responding.subscribe();
+        let resumed = responding.wait_for(|responding| *responding).await;
+        resumed.expect("the cluster outlives its nodes");
         self.with_group(&request.group_id, |group| group.release(&request))?;
         loop {
             changes.borrow_and_update();
-            let answer = {
+            let response = {
                 let mut state = self.shared.state();
                 state.group.check(&request.group_id)?;
                 state.group.member(&request.member_id)?.assignment()
             };
-            let is_news = answer.version != request.known_version;
+            let is_news = response.version != request.known_version;
             if is_news || timeout_at(deadline, changes.changed()).await.is_err() {
                 return Ok(Response::new(v1::HeartbeatResponse {
-                    assignment: Some(answer),
+                    assignment: Some(response),
                 }));
             }
         }

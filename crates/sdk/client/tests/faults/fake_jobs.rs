@@ -1,4 +1,4 @@
-//! A coordinator of jobs that forgets owners and loses answers only when it is told to.
+//! A coordinator of jobs that forgets owners and loses responses only when it is told to.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +17,8 @@ pub(crate) struct FakeJobs {
     pub(crate) failing: Option<ErrorCode>,
     /// Calls that have failed like this.
     pub(crate) failed: u64,
-    /// So many acquisitions are carried out, and nobody is told.
-    pub(crate) answers_to_lose: u32,
+    /// This many acquisitions are applied, and their responses are lost.
+    pub(crate) responses_to_lose: u32,
     /// Owners that began, one after the other.
     pub(crate) ownerships: Vec<String>,
     /// Acquisitions that were asked for, whatever became of them.
@@ -65,8 +65,8 @@ impl FakeJobs {
             session_timeout_ms: request.session_timeout_ms,
             acquired_at_ms: 7,
         });
-        if self.answers_to_lose > 0 {
-            self.answers_to_lose -= 1;
+        if self.responses_to_lose > 0 {
+            self.responses_to_lose -= 1;
             return Err(ApiError::new(
                 ErrorCode::ResultUnknown,
                 "the answer is lost",
@@ -129,9 +129,9 @@ impl Jobs for FakeNode {
         request: Request<v1::RenewJobRequest>,
     ) -> Result<Response<v1::RenewJobResponse>, Status> {
         let request = request.into_inner();
-        let mut answering = self.shared.answering.subscribe();
-        let answered = answering.wait_for(|answering| *answering).await;
-        answered.expect("the cluster outlives its nodes");
+        let mut responding = self.shared.responding.subscribe();
+        let resumed = responding.wait_for(|responding| *responding).await;
+        resumed.expect("the cluster outlives its nodes");
         self.with_jobs(|jobs| {
             if !jobs.is_owner(&request.job, &request.owner_id, request.token) {
                 return Err(ApiError::new(ErrorCode::StaleToken, "it has ended"));

@@ -26,7 +26,7 @@ pub(crate) struct FakeNode {
     pub(crate) shared: Arc<Shared>,
 }
 
-type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
 impl Metadata for FakeNode {
@@ -116,7 +116,7 @@ impl Produce for FakeNode {
         Err(Status::unimplemented("nobody owns a job here"))
     }
 
-    type ProduceStreamStream = Answers<v1::ProduceResponse>;
+    type ProduceStreamStream = ResponseStream<v1::ProduceResponse>;
 
     async fn produce_stream(
         &self,
@@ -124,19 +124,19 @@ impl Produce for FakeNode {
     ) -> Result<Response<Self::ProduceStreamStream>, Status> {
         let node = self.clone();
         let mut requests = request.into_inner();
-        let (answers, stream) = mpsc::channel(16);
+        let (responses, stream) = mpsc::channel(16);
         tokio::spawn(async move {
-            let mut answering = node.shared.answering.subscribe();
+            let mut responding = node.shared.responding.subscribe();
             while let Some(Ok(request)) = requests.next().await {
-                if answering.wait_for(|answering| *answering).await.is_err() {
+                if responding.wait_for(|responding| *responding).await.is_err() {
                     return;
                 }
-                let answer = match node.take(request) {
+                let response = match node.take(request) {
                     Ok(response) => Ok(response),
                     Err(Broken) => Err(Status::unavailable("connection reset by test")),
                 };
-                let is_broken = answer.is_err();
-                if answers.send(answer).await.is_err() || is_broken {
+                let is_broken = response.is_err();
+                if responses.send(response).await.is_err() || is_broken {
                     return;
                 }
             }
@@ -167,10 +167,10 @@ impl FakeNode {
                     appended
                 }
                 Some(ProduceFault::Refuse(code)) => Err(ApiError::new(code, "as told")),
-                Some(ProduceFault::ApplyButAnswer(code)) => {
+                Some(ProduceFault::ApplyButFail(code)) => {
                     (log.append(&batch)).and_then(|_| Err(ApiError::new(code, "as told")))
                 }
-                Some(ProduceFault::LoseAnswer) => {
+                Some(ProduceFault::LoseResponse) => {
                     let _ = log.append(&batch);
                     return Err(Broken);
                 }
@@ -200,7 +200,7 @@ impl FakeNode {
 
 #[tonic::async_trait]
 impl Fetch for FakeNode {
-    type FetchStream = Answers<v1::FetchResponse>;
+    type FetchStream = ResponseStream<v1::FetchResponse>;
 
     async fn fetch(
         &self,
@@ -228,17 +228,17 @@ impl Fetch for FakeNode {
                     .min(if request.follow { u64::MAX } else { end_offset }),
                 request,
                 position,
-                has_answered: false,
+                has_responded: false,
             }
         };
-        let (answers, stream) = mpsc::channel(1);
+        let (responses, stream) = mpsc::channel(1);
         tokio::spawn(async move {
             let mut changes = session.node.shared.changes();
             loop {
                 match session.next() {
-                    Next::Answer(answer) => {
-                        let is_broken = answer.is_err();
-                        if answers.send(answer).await.is_err() || is_broken {
+                    Next::Response(response) => {
+                        let is_broken = response.is_err();
+                        if responses.send(response).await.is_err() || is_broken {
                             return;
                         }
                     }
@@ -284,42 +284,42 @@ struct FetchSession {
     request: v1::FetchRequest,
     position: u64,
     end: u64,
-    has_answered: bool,
+    has_responded: bool,
 }
 
 enum Next {
-    Answer(Result<v1::FetchResponse, Status>),
+    Response(Result<v1::FetchResponse, Status>),
     Wait,
     End,
 }
 
 impl FetchSession {
-    /// One batch per answer.
+    /// One batch per response.
     fn next(&mut self) -> Next {
         let mut state = self.node.shared.state();
-        if self.has_answered && self.position >= self.end {
+        if self.has_responded && self.position >= self.end {
             return Next::End;
         }
         let (topic, partition) = (self.request.topic.as_str(), self.request.partition);
         let log = match state.led_partition(self.node.index, topic, partition) {
             Ok(log) => log,
-            Err(error) => return Next::Answer(Err(error.into())),
+            Err(error) => return Next::Response(Err(error.into())),
         };
         let found = log.batch_at(self.position);
         let (log_start, high_watermark) = (log.log_start, log.end_offset());
-        if found.is_none() && self.has_answered {
+        if found.is_none() && self.has_responded {
             return Next::Wait;
         }
         let (mut batches, next) = found.unwrap_or((Bytes::new(), self.position));
         match state.fetch_faults.pop_front().flatten() {
             None => {}
             Some(FetchFault::Break) => {
-                return Next::Answer(Err(Status::unavailable("connection reset by test")));
+                return Next::Response(Err(Status::unavailable("connection reset by test")));
             }
             Some(FetchFault::MoveLeader) => {
                 state.move_leader(topic, partition);
                 let error = state.led_partition(self.node.index, topic, partition);
-                return Next::Answer(Err(error.err().expect("another node leads now").into()));
+                return Next::Response(Err(error.err().expect("another node leads now").into()));
             }
             Some(FetchFault::Corrupt) => {
                 let mut bytes = batches.to_vec();
@@ -329,8 +329,8 @@ impl FetchSession {
         }
         state.fetched_bytes += batches.len() as u64;
         let start_offset = std::mem::replace(&mut self.position, next);
-        self.has_answered = true;
-        Next::Answer(Ok(v1::FetchResponse {
+        self.has_responded = true;
+        Next::Response(Ok(v1::FetchResponse {
             partition,
             log_start,
             high_watermark,

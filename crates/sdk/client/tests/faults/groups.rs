@@ -12,8 +12,8 @@ use tokio::time::timeout;
 use crate::fake_cluster::{FakeCluster, FetchFault, TOPIC, partition, topic};
 use crate::fake_groups::{Event, FakeGroup, GROUP};
 
-/// Far beyond what anything here takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Much longer than any step of these tests.
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn group() -> GroupId {
     GroupId::parse(GROUP).unwrap()
@@ -71,7 +71,7 @@ async fn first_member(
 async fn until(cluster: &FakeCluster, condition: impl Fn(&FakeGroup) -> bool) {
     let mut changes = cluster.shared.changes();
     let waiting = changes.wait_for(|_| condition(&cluster.state().group));
-    let met = timeout(PATIENCE, waiting).await;
+    let met = timeout(TEST_TIMEOUT, waiting).await;
     if met.is_err() {
         panic!(
             "it does not come to that: {:?}",
@@ -82,7 +82,7 @@ async fn until(cluster: &FakeCluster, condition: impl Fn(&FakeGroup) -> bool) {
 
 /// Polls until something is there.
 async fn poll(consumer: &mut GroupConsumer) -> Vec<(u32, u64)> {
-    let records = timeout(PATIENCE, consumer.poll(100)).await;
+    let records = timeout(TEST_TIMEOUT, consumer.poll(100)).await;
     offsets(&records.expect("records come in time").unwrap())
 }
 
@@ -130,7 +130,7 @@ fn released(member: &str, index: u32) -> Event {
 }
 
 #[tokio::test]
-async fn a_member_reads_what_it_is_given_and_commits_what_it_was_given() {
+async fn member_reads_its_assignment_and_commits_the_returned_records() {
     let cluster = filled(2, 2, 3).await;
     cluster.state().group.offsets.insert(0, 2);
     let mut consumer = first_member(&cluster, rarely_committing(), &[(0, 1), (1, 1)]).await;
@@ -160,7 +160,7 @@ async fn a_partition_that_could_not_be_read_is_tried_again() {
 }
 
 #[tokio::test]
-async fn polling_again_says_that_what_was_returned_is_processed() {
+async fn next_poll_marks_the_returned_records_as_processed() {
     let cluster = filled(1, 1, 2).await;
     let eager = GroupConfig {
         auto_commit: Some(Duration::from_millis(1)),
@@ -169,7 +169,10 @@ async fn polling_again_says_that_what_was_returned_is_processed() {
     let mut consumer = first_member(&cluster, eager, &[(0, 1)]).await;
     let mut read = 0;
     while read < 2 {
-        let records = timeout(PATIENCE, consumer.poll(1)).await.unwrap().unwrap();
+        let records = timeout(TEST_TIMEOUT, consumer.poll(1))
+            .await
+            .unwrap()
+            .unwrap();
         let last = cluster.state().group.offsets.get(&0).copied();
         assert!(last.unwrap_or(0) <= read, "nothing that is being processed");
         read += records.len() as u64;
@@ -181,7 +184,7 @@ async fn polling_again_says_that_what_was_returned_is_processed() {
 }
 
 #[tokio::test]
-async fn a_partition_without_a_committed_offset_begins_where_it_is_told() {
+async fn partition_without_a_committed_offset_starts_as_configured() {
     let cluster = filled(1, 1, 3).await;
     let from_the_end = GroupConfig {
         start: OffsetSpec::Latest,
@@ -283,7 +286,7 @@ async fn an_expelled_member_drops_everything_and_joins_again() {
 }
 
 #[tokio::test]
-async fn a_commit_in_a_generation_that_is_over_is_refused_and_not_repeated() {
+async fn commit_with_a_stale_generation_is_refused_and_not_retried() {
     let cluster = filled(1, 1, 3).await;
     let mut consumer = first_member(&cluster, rarely_committing(), &[(0, 1)]).await;
     poll_some(&mut consumer, 3).await;
@@ -301,7 +304,7 @@ async fn a_commit_in_a_generation_that_is_over_is_refused_and_not_repeated() {
 }
 
 #[tokio::test]
-async fn a_coordinator_out_of_reach_costs_the_partitions_until_it_is_back() {
+async fn member_gives_up_its_partitions_while_the_coordinator_is_unreachable() {
     for is_silent in [false, true] {
         let cluster = filled(3, 1, 3).await;
         let short = GroupConfig {
@@ -311,23 +314,23 @@ async fn a_coordinator_out_of_reach_costs_the_partitions_until_it_is_back() {
         let mut consumer = first_member(&cluster, short, &[(0, 1)]).await;
         poll_some(&mut consumer, 3).await;
         if is_silent {
-            cluster.shared.answering.send_replace(false);
+            cluster.shared.responding.send_replace(false);
         } else {
             cluster.change(|state| {
                 state.group.failing = Some(ErrorCode::LeaderNotAvailable);
             })
         }
-        let error = timeout(PATIENCE, consumer.poll(1)).await.unwrap();
+        let error = timeout(TEST_TIMEOUT, consumer.poll(1)).await.unwrap();
         assert_eq!(error.unwrap_err().code(), ErrorCode::Timeout);
         assert!(consumer.assignment().is_empty());
 
         // It was never expelled, and goes on as the member that it is.
-        cluster.shared.answering.send_replace(true);
+        cluster.shared.responding.send_replace(true);
         cluster.change(|state| state.group.failing = None);
         let mut again = Vec::new();
         while again.len() < 3 {
             // More of the same may have been on its way.
-            match timeout(PATIENCE, consumer.poll(100)).await.unwrap() {
+            match timeout(TEST_TIMEOUT, consumer.poll(100)).await.unwrap() {
                 Ok(records) => again.extend(offsets(&records)),
                 Err(error) => assert_eq!(error.code(), ErrorCode::Timeout),
             }
@@ -342,7 +345,7 @@ async fn a_coordinator_out_of_reach_costs_the_partitions_until_it_is_back() {
 }
 
 #[tokio::test]
-async fn trouble_that_passes_is_not_noticed() {
+async fn member_hides_transient_errors() {
     let cluster = filled(3, 1, 3).await;
     let mut consumer = first_member(&cluster, rarely_committing(), &[(0, 1)]).await;
     poll_some(&mut consumer, 3).await;
@@ -355,7 +358,7 @@ async fn trouble_that_passes_is_not_noticed() {
 }
 
 #[tokio::test]
-async fn closing_commits_and_leaves_and_leaving_only_leaves() {
+async fn close_commits_and_leave_does_not() {
     for closes in [true, false] {
         let cluster = filled(1, 1, 3).await;
         let mut consumer = first_member(&cluster, rarely_committing(), &[(0, 1)]).await;
@@ -390,19 +393,19 @@ async fn a_member_that_is_not_polled_leaves_and_the_next_poll_joins_again() {
 }
 
 #[tokio::test]
-async fn a_member_that_the_group_refuses_is_told_why() {
+async fn refused_member_gets_the_reason() {
     let cluster = filled(1, 1, 1).await;
     cluster.change(|state| state.group.failing = Some(ErrorCode::InvalidArgument));
     let mut consumer = first_member(&cluster, config(), &[]).await;
     for _ in 0..2 {
-        let error = timeout(PATIENCE, consumer.poll(1)).await.unwrap();
+        let error = timeout(TEST_TIMEOUT, consumer.poll(1)).await.unwrap();
         assert_eq!(error.unwrap_err().code(), ErrorCode::InvalidArgument);
     }
     consumer.close().await.unwrap();
 }
 
 #[tokio::test]
-async fn an_operator_sees_members_offsets_and_lag() {
+async fn admin_reports_members_offsets_and_lag() {
     let cluster = filled(2, 2, 3).await;
     cluster.state().group.offsets.insert(0, 1);
     let named = GroupConfig {
@@ -425,7 +428,7 @@ async fn an_operator_sees_members_offsets_and_lag() {
     assert_eq!(lag.committed, Some(Offset::new(1)));
     assert_eq!(lag.high_watermark, Some(Offset::new(3)));
     assert_eq!(lag.records, Some(2));
-    assert!(lag.time.unwrap() < PATIENCE, "the record is young");
+    assert!(lag.time.unwrap() < TEST_TIMEOUT, "the record is young");
     let held = &lags[1];
     assert_eq!(held.owner.as_ref(), Some(&member.member));
     assert_eq!(

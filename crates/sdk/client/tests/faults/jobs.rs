@@ -9,8 +9,8 @@ use crate::fake_cluster::FakeCluster;
 use crate::fake_jobs::FakeJobs;
 
 const JOB: &str = "export";
-/// Far beyond what anything here takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Much longer than any step of these tests.
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The shortest that there is.
 const SHORT: Duration = Duration::from_secs(1);
 
@@ -28,21 +28,21 @@ fn config(session_timeout: Duration) -> JobConfig {
 
 async fn acquire(cluster: &FakeCluster, session_timeout: Duration) -> JobOwnership {
     let jobs = cluster.client().await.jobs();
-    let acquired = timeout(PATIENCE, jobs.acquire(config(session_timeout))).await;
+    let acquired = timeout(TEST_TIMEOUT, jobs.acquire(config(session_timeout))).await;
     acquired.expect("the job is free").unwrap()
 }
 
 async fn until(cluster: &FakeCluster, condition: impl Fn(&FakeJobs) -> bool) {
     let mut changes = cluster.shared.changes();
     let met = timeout(
-        PATIENCE,
+        TEST_TIMEOUT,
         changes.wait_for(|_| condition(&cluster.state().jobs)),
     );
     assert!(met.await.is_ok(), "it does not come to that");
 }
 
 async fn lost(ownership: &JobOwnership) {
-    let lost = timeout(PATIENCE, ownership.lost()).await;
+    let lost = timeout(TEST_TIMEOUT, ownership.lost()).await;
     assert!(lost.is_ok() && ownership.is_lost());
 }
 
@@ -62,20 +62,20 @@ async fn an_owner_renews_until_it_releases_and_the_next_has_a_greater_token() {
         },
         acquire(&cluster, Duration::from_secs(1_800))
     );
-    timeout(PATIENCE, lost).await.unwrap();
+    timeout(TEST_TIMEOUT, lost).await.unwrap();
     assert_eq!(second.job(), &job());
     assert!(second.token() > token);
     assert!(!second.is_lost());
 }
 
 #[tokio::test]
-async fn an_owner_that_cannot_renew_stops_believing_in_time() {
+async fn owner_that_cannot_renew_loses_the_job_in_time() {
     for is_silent in [false, true] {
         let cluster = FakeCluster::start(3, 1).await;
         let ownership = acquire(&cluster, SHORT).await;
         until(&cluster, |jobs| jobs.renewed >= 1).await;
         if is_silent {
-            cluster.shared.answering.send_replace(false);
+            cluster.shared.responding.send_replace(false);
         } else {
             cluster.change(|state| {
                 state.jobs.failing = Some(ErrorCode::LeaderNotAvailable);
@@ -87,7 +87,7 @@ async fn an_owner_that_cannot_renew_stops_believing_in_time() {
         assert!(began.elapsed() < SHORT + SHORT / 2, "{:?}", began.elapsed());
 
         // It could be reached again, but what is lost stays lost.
-        cluster.shared.answering.send_replace(true);
+        cluster.shared.responding.send_replace(true);
         cluster.change(|state| state.jobs.failing = None);
         let jobs = cluster.client().await.jobs();
         assert!(jobs.list().await.unwrap()[0].owner.is_some());
@@ -98,7 +98,7 @@ async fn an_owner_that_cannot_renew_stops_believing_in_time() {
 }
 
 #[tokio::test]
-async fn trouble_that_passes_costs_nothing() {
+async fn ownership_survives_transient_errors() {
     let cluster = FakeCluster::start(3, 1).await;
     let ownership = acquire(&cluster, Duration::from_secs(3)).await;
     cluster.change(|state| state.jobs.failing = Some(ErrorCode::ShuttingDown));
@@ -111,7 +111,7 @@ async fn trouble_that_passes_costs_nothing() {
 }
 
 #[tokio::test]
-async fn an_owner_hears_at_its_next_renewal_that_it_is_none_any_more() {
+async fn replaced_owner_notices_at_its_next_renewal() {
     let cluster = FakeCluster::start(3, 1).await;
     let session_timeout = Duration::from_secs(6);
     let ownership = acquire(&cluster, session_timeout).await;
@@ -122,9 +122,9 @@ async fn an_owner_hears_at_its_next_renewal_that_it_is_none_any_more() {
 }
 
 #[tokio::test]
-async fn an_answer_that_is_lost_does_not_make_a_second_ownership() {
+async fn lost_response_does_not_create_a_second_ownership() {
     let cluster = FakeCluster::start(3, 1).await;
-    cluster.change(|state| state.jobs.answers_to_lose = 2);
+    cluster.change(|state| state.jobs.responses_to_lose = 2);
     let ownership = acquire(&cluster, SHORT).await;
     assert!(!ownership.is_lost());
     let state = cluster.state();
@@ -133,18 +133,18 @@ async fn an_answer_that_is_lost_does_not_make_a_second_ownership() {
 }
 
 #[tokio::test]
-async fn whoever_comes_second_waits_as_long_as_it_wants() {
+async fn second_candidate_waits_until_its_timeout() {
     let cluster = FakeCluster::start(3, 1).await;
     let first = acquire(&cluster, Duration::from_secs(1_800)).await;
     let jobs = cluster.client().await.jobs();
-    for limit in [Duration::ZERO, Duration::from_millis(50)] {
-        let none = jobs.acquire_within(config(SHORT), limit).await.unwrap();
+    for timeout in [Duration::ZERO, Duration::from_millis(50)] {
+        let none = jobs.acquire_within(config(SHORT), timeout).await.unwrap();
         assert!(none.is_none());
     }
     let asked = cluster.state().jobs.asked;
     let second = acquire(&cluster, SHORT);
     let (second, ()) = tokio::join!(second, async {
-        // It asks again and again, because no answer may come so late that it cannot be believed.
+        // It asks again and again, because no response may come so late that it cannot be believed.
         until(&cluster, |jobs| jobs.asked >= asked + 3).await;
         first.release().await.unwrap();
     });
@@ -152,7 +152,7 @@ async fn whoever_comes_second_waits_as_long_as_it_wants() {
 }
 
 #[tokio::test]
-async fn what_does_not_pass_ends_the_wait_for_a_job() {
+async fn permanent_error_ends_the_wait_for_a_job() {
     let cluster = FakeCluster::start(1, 1).await;
     let jobs = cluster.client().await.jobs();
     cluster.change(|state| state.jobs.failing = Some(ErrorCode::CoordinatorFull));
@@ -168,18 +168,18 @@ async fn what_does_not_pass_ends_the_wait_for_a_job() {
 }
 
 #[tokio::test]
-async fn an_ownership_that_is_dropped_is_not_renewed_any_more() {
+async fn dropped_ownership_is_no_longer_renewed() {
     let cluster = FakeCluster::start(1, 1).await;
     let ownership = acquire(&cluster, SHORT).await;
     until(&cluster, |jobs| jobs.renewed >= 1).await;
     let lost = ownership.lost();
     drop(ownership);
-    timeout(PATIENCE, lost).await.unwrap();
+    timeout(TEST_TIMEOUT, lost).await.unwrap();
     assert!(cluster.state().jobs.jobs[JOB].owner.is_some());
 }
 
 #[tokio::test]
-async fn the_list_shows_owners() {
+async fn job_list_shows_owners() {
     let cluster = FakeCluster::start(1, 1).await;
     let ownership = acquire(&cluster, SHORT).await;
     let jobs = cluster.client().await.jobs();

@@ -28,13 +28,13 @@ async fn send(producer: &Producer, value: &str) -> Delivery {
     producer.send(record).await.unwrap()
 }
 
-/// Sends `0` to `count - 1`, each in a batch of its own, while no answer comes.
+/// Sends `0` to `count - 1`, each in a batch of its own, while no response comes.
 async fn send_while_silent(
     cluster: &FakeCluster,
     producer: &Producer,
     count: usize,
 ) -> Vec<Delivery> {
-    cluster.shared.answering.send_replace(false);
+    cluster.shared.responding.send_replace(false);
     let mut deliveries = Vec::new();
     for number in 0..count {
         deliveries.push(send(producer, &number.to_string()).await);
@@ -47,7 +47,7 @@ fn faults(cluster: &FakeCluster, faults: &[Option<ProduceFault>]) {
 }
 
 #[tokio::test]
-async fn records_of_one_batch_get_offsets_one_after_the_other() {
+async fn records_of_one_batch_get_consecutive_offsets() {
     let cluster = FakeCluster::start(1, 1).await;
     for compression in Compression::ALL {
         let config = ProducerConfig {
@@ -67,15 +67,15 @@ async fn records_of_one_batch_get_offsets_one_after_the_other() {
 }
 
 #[tokio::test]
-async fn a_batch_whose_answer_is_lost_is_stored_once() {
+async fn batch_whose_response_is_lost_is_stored_once() {
     let cluster = FakeCluster::start(1, 1).await;
     let producer = producer(&cluster, one_by_one()).await;
     for fault in [
-        ProduceFault::LoseAnswer,
+        ProduceFault::LoseResponse,
         ProduceFault::LoseRequest,
-        ProduceFault::ApplyButAnswer(ErrorCode::Timeout),
-        ProduceFault::ApplyButAnswer(ErrorCode::ResultUnknown),
-        ProduceFault::ApplyButAnswer(ErrorCode::Internal),
+        ProduceFault::ApplyButFail(ErrorCode::Timeout),
+        ProduceFault::ApplyButFail(ErrorCode::ResultUnknown),
+        ProduceFault::ApplyButFail(ErrorCode::Internal),
     ] {
         faults(&cluster, &[Some(fault)]);
         send(&producer, "x").await.await.unwrap();
@@ -92,7 +92,7 @@ async fn batches_behind_a_refused_one_wait_for_it() {
         &[None, Some(ProduceFault::Refuse(ErrorCode::Overloaded))],
     );
     let deliveries = send_while_silent(&cluster, &producer, 5).await;
-    cluster.shared.answering.send_replace(true);
+    cluster.shared.responding.send_replace(true);
     for (delivery, offset) in deliveries.into_iter().zip(0..) {
         assert_eq!(delivery.await.unwrap().offset.get(), offset);
     }
@@ -112,7 +112,7 @@ async fn a_batch_follows_the_leader() {
 }
 
 #[tokio::test]
-async fn an_unfit_batch_fails_alone_and_the_others_keep_their_order() {
+async fn invalid_batch_fails_alone_and_the_others_keep_their_order() {
     let cluster = FakeCluster::start(1, 1).await;
     let producer = producer(&cluster, one_by_one()).await;
     faults(
@@ -121,7 +121,7 @@ async fn an_unfit_batch_fails_alone_and_the_others_keep_their_order() {
     );
     // The nodes refuse the second one for good, at its second attempt.
     let deliveries = send_while_silent(&cluster, &producer, 4).await;
-    cluster.shared.answering.send_replace(true);
+    cluster.shared.responding.send_replace(true);
 
     let mut outcomes = Vec::new();
     for delivery in deliveries {
@@ -169,7 +169,7 @@ async fn a_partition_that_was_just_added_is_written_to() {
 
 /// Goal: a producer that gives up reports why every attempt was refused, and that nothing was stored.
 #[tokio::test]
-async fn a_full_disk_is_named_when_a_record_is_given_up() {
+async fn error_of_an_expired_record_names_the_full_disk() {
     let cluster = FakeCluster::start(1, 1).await;
     let patient = cluster.client().await;
     let impatient = patient.with_full_disk_limit(Duration::from_millis(100));
@@ -193,7 +193,7 @@ async fn a_full_disk_is_named_when_a_record_is_given_up() {
 }
 
 #[tokio::test]
-async fn without_idempotence_what_may_be_applied_is_not_sent_again() {
+async fn indefinite_batch_is_not_retried_without_idempotence() {
     let cluster = FakeCluster::start(1, 1).await;
     let config = ProducerConfig {
         idempotent: false,
@@ -203,7 +203,7 @@ async fn without_idempotence_what_may_be_applied_is_not_sent_again() {
     faults(
         &cluster,
         &[
-            Some(ProduceFault::LoseAnswer),
+            Some(ProduceFault::LoseResponse),
             Some(ProduceFault::Refuse(ErrorCode::Overloaded)),
         ],
     );
@@ -215,7 +215,7 @@ async fn without_idempotence_what_may_be_applied_is_not_sent_again() {
 }
 
 #[tokio::test]
-async fn a_forgotten_producer_starts_over_under_another_identity() {
+async fn unknown_producer_restarts_with_a_new_identity() {
     let cluster = FakeCluster::start(1, 1).await;
     let producer = producer(&cluster, one_by_one()).await;
     send(&producer, "a").await.await.unwrap();
@@ -231,13 +231,13 @@ async fn a_forgotten_producer_starts_over_under_another_identity() {
 }
 
 #[tokio::test]
-async fn a_fenced_producer_writes_no_more() {
+async fn fenced_producer_cannot_write() {
     let cluster = FakeCluster::start(1, 1).await;
     let producer = producer(&cluster, one_by_one()).await;
     let fenced = ProduceFault::Refuse(ErrorCode::ProducerFenced);
     faults(&cluster, &[Some(fenced)]);
     for delivery in send_while_silent(&cluster, &producer, 8).await {
-        cluster.shared.answering.send_replace(true);
+        cluster.shared.responding.send_replace(true);
         let error = delivery.await.unwrap_err();
         assert_eq!(error.code(), ErrorCode::ProducerFenced);
     }
@@ -248,7 +248,7 @@ async fn a_fenced_producer_writes_no_more() {
 }
 
 #[tokio::test]
-async fn giving_up_says_whether_the_record_can_be_there() {
+async fn expired_record_reports_whether_it_may_be_stored() {
     let cluster = FakeCluster::start(1, 1).await;
     let config = ProducerConfig {
         delivery_timeout: Duration::from_millis(100),
@@ -264,7 +264,7 @@ async fn giving_up_says_whether_the_record_can_be_there() {
 
     cluster.state().partition(TOPIC, 0).unwrap().leader = Some(0);
     send(&producer, "b").await.await.unwrap();
-    let unknown = ProduceFault::ApplyButAnswer(ErrorCode::ResultUnknown);
+    let unknown = ProduceFault::ApplyButFail(ErrorCode::ResultUnknown);
     faults(&cluster, &[Some(unknown); 100]);
     let error = send(&producer, "in doubt").await.await.unwrap_err();
     assert_eq!(error.code(), ErrorCode::Timeout);
@@ -276,14 +276,14 @@ async fn giving_up_says_whether_the_record_can_be_there() {
 }
 
 #[tokio::test]
-async fn a_full_buffer_holds_the_sender() {
+async fn full_buffer_blocks_send() {
     let cluster = FakeCluster::start(1, 1).await;
     let config = ProducerConfig {
         buffer_bytes: 10_000,
         ..ProducerConfig::default()
     };
     let producer = producer(&cluster, config).await;
-    cluster.shared.answering.send_replace(false);
+    cluster.shared.responding.send_replace(false);
 
     let record = || ProducerRecord::new(topic(), vec![b'x'; 1_000]).partition(partition(0));
     let _first = producer.send(record()).await.unwrap();
@@ -298,14 +298,14 @@ async fn a_full_buffer_holds_the_sender() {
     };
     assert_eq!(taken, 9, "nine records and their overhead fit");
 
-    cluster.shared.answering.send_replace(true);
+    cluster.shared.responding.send_replace(true);
     blocked.await.unwrap().await.unwrap();
     producer.flush().await.unwrap();
     assert_eq!(cluster.values(0).len(), 10);
 }
 
 #[tokio::test]
-async fn a_record_larger_than_the_buffer_travels_alone() {
+async fn record_larger_than_the_buffer_is_sent_alone() {
     let cluster = FakeCluster::start(1, 1).await;
     let config = ProducerConfig {
         buffer_bytes: 100,
@@ -318,7 +318,7 @@ async fn a_record_larger_than_the_buffer_travels_alone() {
 }
 
 #[tokio::test]
-async fn closing_sends_what_is_there_and_takes_nothing_more() {
+async fn close_flushes_and_refuses_new_records() {
     let cluster = FakeCluster::start(1, 1).await;
     let config = ProducerConfig {
         linger: Duration::from_secs(3_600),
@@ -355,7 +355,7 @@ async fn a_key_always_goes_to_the_same_partition() {
 }
 
 #[tokio::test]
-async fn unknown_topics_and_partitions_are_refused_when_they_are_sent_to() {
+async fn send_refuses_unknown_topics_and_partitions() {
     let cluster = FakeCluster::start(1, 1).await;
     let producer = producer(&cluster, ProducerConfig::default()).await;
     let record = ProducerRecord::new(topic(), "v").partition(partition(1));
@@ -368,7 +368,7 @@ async fn unknown_topics_and_partitions_are_refused_when_they_are_sent_to() {
 }
 
 #[tokio::test]
-async fn a_topic_that_is_deleted_fails_what_is_sent_to_it() {
+async fn records_for_a_deleted_topic_fail() {
     let cluster = FakeCluster::start(1, 1).await;
     let producer = producer(&cluster, one_by_one()).await;
     send(&producer, "a").await.await.unwrap();

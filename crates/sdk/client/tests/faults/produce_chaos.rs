@@ -12,10 +12,10 @@ const PARTITIONS: u32 = 3;
 const RECORDS: u32 = 600;
 const SEEDS: u64 = 8;
 
-/// Whatever happens to requests, answers and leaders, every acknowledged record is stored exactly
+/// Even if requests or responses are lost and leaders change, every acknowledged record is stored exactly
 /// once, at the offset that was acknowledged, and in the order in which it was sent.
 #[tokio::test]
-async fn records_are_stored_once_and_in_order_whatever_fails() {
+async fn records_are_stored_once_and_in_order_under_random_faults() {
     for seed in 0..SEEDS {
         println!("seed {seed}");
         let cluster = FakeCluster::start(3, PARTITIONS).await;
@@ -55,7 +55,7 @@ async fn records_are_stored_once_and_in_order_whatever_fails() {
 
 /// Batches that are refused for good, between all the other faults: they fail, and they alone.
 #[tokio::test]
-async fn unfit_batches_fail_alone_whatever_else_fails() {
+async fn invalid_batches_fail_alone_under_random_faults() {
     for seed in 0..SEEDS {
         println!("seed {seed}");
         let cluster = FakeCluster::start(3, 1).await;
@@ -106,12 +106,12 @@ async fn unfit_batches_fail_alone_whatever_else_fails() {
 
 fn fault(random: &mut SmallRng) -> Option<ProduceFault> {
     match random.random_range(0..12) {
-        0 => Some(ProduceFault::LoseAnswer),
+        0 => Some(ProduceFault::LoseResponse),
         1 => Some(ProduceFault::LoseRequest),
         2 => Some(ProduceFault::DelayRequest),
         3 => Some(ProduceFault::MoveLeader),
-        4 => Some(ProduceFault::ApplyButAnswer(ErrorCode::ResultUnknown)),
-        5 => Some(ProduceFault::ApplyButAnswer(ErrorCode::Timeout)),
+        4 => Some(ProduceFault::ApplyButFail(ErrorCode::ResultUnknown)),
+        5 => Some(ProduceFault::ApplyButFail(ErrorCode::Timeout)),
         6 => Some(ProduceFault::Refuse(ErrorCode::Overloaded)),
         7 => Some(ProduceFault::Refuse(ErrorCode::LeaderNotAvailable)),
         _ => None,

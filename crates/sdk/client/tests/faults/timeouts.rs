@@ -16,7 +16,7 @@ use crate::consume::append;
 use crate::fake_cluster::{FakeCluster, FetchFault, partition, topic};
 use crate::fake_groups::GROUP;
 
-const LIMIT: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// What a busy machine may add. It is far below one attempt per node.
 const TOLERANCE: Duration = Duration::from_secs(2);
 
@@ -46,7 +46,7 @@ impl Freezable {
         let runtime = self.runtime.as_ref().unwrap();
         runtime.spawn(async move {
             blocked.send(()).unwrap();
-            // Always an error: nobody sends anything.
+            // Always an error: no records are sent.
             let _ = thaw.recv();
         });
         is_blocked.await.unwrap();
@@ -55,7 +55,7 @@ impl Freezable {
 
     fn client_config(&self) -> ClientConfig {
         ClientConfig {
-            deadline: LIMIT,
+            deadline: TIMEOUT,
             ..self.cluster.client_config()
         }
     }
@@ -82,17 +82,17 @@ fn assert_gave_up(error: &ClientError, began: Instant) {
     assert_eq!(error.code(), ErrorCode::Timeout);
     assert!(!last.message.contains("gave up"), "{}", last.message);
     let took = began.elapsed();
-    assert!(took < LIMIT + TOLERANCE, "it took {took:?}: {error:?}");
+    assert!(took < TIMEOUT + TOLERANCE, "it took {took:?}: {error:?}");
 }
 
 #[tokio::test]
-async fn looking_for_a_cluster_of_silent_nodes_ends_at_the_deadline() {
+async fn connect_to_silent_nodes_ends_at_the_deadline() {
     let mut nodes = Freezable::start().await;
     nodes.freeze().await;
     let began = Instant::now();
     let error = Client::connect(nodes.client_config()).await.unwrap_err();
     assert_gave_up(&error, began);
-    assert!(began.elapsed() >= LIMIT);
+    assert!(began.elapsed() >= TIMEOUT);
 }
 
 #[tokio::test]
@@ -103,16 +103,16 @@ async fn an_administrative_call_to_silent_nodes_ends_at_the_deadline() {
     let began = Instant::now();
     let error = client.admin().list_topics().await.unwrap_err();
     assert_gave_up(&error, began);
-    assert!(began.elapsed() >= LIMIT);
+    assert!(began.elapsed() >= TIMEOUT);
 }
 
 #[tokio::test]
-async fn a_record_for_silent_nodes_is_given_up_in_time() {
+async fn record_for_silent_nodes_expires_in_time() {
     for has_delivered in [false, true] {
         let mut nodes = Freezable::start().await;
         let client = nodes.client().await;
         let config = ProducerConfig {
-            delivery_timeout: LIMIT,
+            delivery_timeout: TIMEOUT,
             ..ProducerConfig::default()
         };
         let producer = client.producer(config).unwrap();
@@ -134,14 +134,14 @@ async fn a_record_for_silent_nodes_is_given_up_in_time() {
 }
 
 #[tokio::test]
-async fn a_consumer_of_silent_nodes_says_so_in_time() {
+async fn consumer_reports_silent_nodes_in_time() {
     let mut nodes = Freezable::start().await;
     let client = nodes.client().await;
     let producer = client.producer(ProducerConfig::default()).unwrap();
     let record = ProducerRecord::new(topic(), "x").partition(partition(0));
     producer.send(record).await.unwrap().await.unwrap();
     let config = ConsumerConfig {
-        retry_timeout: LIMIT,
+        retry_timeout: TIMEOUT,
         ..ConsumerConfig::default()
     };
     for has_read in [true, false] {
@@ -163,14 +163,14 @@ fn stop_this_process(time: Duration) {
     never.recv_timeout(time).unwrap_err();
 }
 
-/// Goal: what passes while a process is stopped (Ctrl-Z, `docker pause`, a laptop that sleeps) is no trouble.
+/// Goal: time during which a process is stopped (Ctrl-Z, `docker pause`, a laptop that sleeps) causes no timeout.
 #[tokio::test]
-async fn a_consumer_that_was_stopped_for_long_reads_on() {
+async fn consumer_resumes_after_a_long_process_pause() {
     let nodes = Freezable::start().await;
     let client = nodes.client().await;
     append(&nodes.cluster, 0..1);
     let config = ConsumerConfig {
-        retry_timeout: 2 * LIMIT,
+        retry_timeout: 2 * TIMEOUT,
         ..ConsumerConfig::default()
     };
     let mut consumer = client.consumer(config).unwrap();
@@ -180,13 +180,13 @@ async fn a_consumer_that_was_stopped_for_long_reads_on() {
     let breaking = Some(FetchFault::Break);
     nodes.cluster.state().fetch_faults.push_back(breaking);
     append(&nodes.cluster, 1..2);
-    stop_this_process(3 * LIMIT);
+    stop_this_process(3 * TIMEOUT);
     assert!(nodes.cluster.state().fetch_faults.is_empty());
     assert_eq!(consumer.poll(2).await.unwrap().len(), 2);
 }
 
 #[tokio::test]
-async fn a_member_that_was_stopped_for_long_reads_on() {
+async fn member_resumes_after_a_long_process_pause() {
     let nodes = Freezable::start().await;
     let client = nodes.client().await;
     let producer = client.producer(ProducerConfig::default()).unwrap();
@@ -197,27 +197,27 @@ async fn a_member_that_was_stopped_for_long_reads_on() {
         .change(|state| state.group.for_next = vec![(0, 1)]);
     let topics = Subscription::Topics(vec![topic()]);
     let config = GroupConfig {
-        session_timeout: 2 * LIMIT,
+        session_timeout: 2 * TIMEOUT,
         ..GroupConfig::new(GroupId::parse(GROUP).unwrap(), topics)
     };
     let mut consumer = client.group_consumer(config).unwrap();
     assert_eq!(consumer.poll(1).await.unwrap().len(), 1);
-    nodes.cluster.shared.answering.send_replace(false);
-    stop_this_process(3 * LIMIT);
-    nodes.cluster.shared.answering.send_replace(true);
+    nodes.cluster.shared.responding.send_replace(false);
+    stop_this_process(3 * TIMEOUT);
+    nodes.cluster.shared.responding.send_replace(true);
     producer.send(record()).await.unwrap().await.unwrap();
     assert!(!consumer.poll(1).await.unwrap().is_empty());
 }
 
-/// An address at which connections are made and nothing is ever said, as by a node that is frozen.
-struct Mute {
+/// An address that accepts connections and never responds, like a frozen node.
+struct SilentAddress {
     address: String,
     _listener: TcpListener,
 }
 
-impl Mute {
+impl SilentAddress {
     async fn start() -> Self {
-        // The kernel completes connections that nobody accepts.
+        // The kernel completes connections that are never accepted.
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         Self {
             address: listener.local_addr().unwrap().to_string(),
@@ -229,8 +229,8 @@ impl Mute {
 #[tokio::test]
 async fn one_silent_node_does_not_use_up_the_time_of_the_others() {
     let cluster = FakeCluster::start(1, 1).await;
-    let mute = Mute::start().await;
-    for deadline in [LIMIT / 2, LIMIT, 2 * LIMIT] {
+    let mute = SilentAddress::start().await;
+    for deadline in [TIMEOUT / 2, TIMEOUT, 2 * TIMEOUT] {
         let mut bootstrap = vec![mute.address.clone()];
         bootstrap.extend(cluster.client_config().bootstrap);
         let config = ClientConfig {
@@ -244,7 +244,7 @@ async fn one_silent_node_does_not_use_up_the_time_of_the_others() {
 }
 
 #[tokio::test]
-async fn limits_without_end_are_no_reason_to_stop() {
+async fn unbounded_timeouts_are_accepted() {
     let cluster = FakeCluster::start(1, 1).await;
     let config = ClientConfig {
         deadline: Duration::MAX,

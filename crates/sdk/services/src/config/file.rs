@@ -43,7 +43,7 @@ struct Written {
     flotilla: Option<Flotilla>,
 }
 
-/// Ports are texts, because they are often quoted.
+/// Ports are strings, because they are often quoted.
 #[derive(Default, Deserialize)]
 struct Server {
     host: Option<String>,
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_reads_the_same_however_it_was_saved() {
+    fn file_is_parsed_the_same_in_any_encoding() {
         let windows = format!("\u{feff}{}", FILE.replace('\n', "\r\n"));
         let utf_16: Vec<_> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [FILE.as_bytes(), windows.as_bytes(), &utf_16] {

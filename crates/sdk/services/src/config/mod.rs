@@ -37,15 +37,15 @@ pub struct Config {
     pub backoff_min: Duration,
     /// Default 30 seconds.
     pub backoff_max: Duration,
-    /// Time limit for one attempt of a handler. Default 30 seconds.
+    /// Timeout for one attempt of a handler. Default 30 seconds.
     pub handler_timeout: Duration,
     /// How long a call through the cluster waits for its reply. At most 60 seconds; default 10 seconds.
     pub call_timeout: Duration,
     /// How `call_direct` chooses instances and retries.
     pub direct_calls: CallOptions,
-    /// Time limit for the `start` of a service. Default 60 seconds.
+    /// Timeout for the `start` of a service. Default 60 seconds.
     pub start_timeout: Duration,
-    /// Time limit for finishing calls, for finishing the messages of a service, and for its `stop`, each. Default 10 seconds.
+    /// Timeout for finishing calls, for finishing the messages of a service, and for its `stop`, each. Default 10 seconds.
     pub stop_timeout: Duration,
     source: Source,
 }

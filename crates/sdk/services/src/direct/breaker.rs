@@ -74,7 +74,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_opens_at_half_of_sixteen_and_only_a_probe_closes_it(outcomes in prop::collection::vec(any::<bool>(), 0..100)) {
+        fn breaker_opens_at_8_of_16_failures_and_only_a_probe_closes_it(outcomes in prop::collection::vec(any::<bool>(), 0..100)) {
             let (options, mut now) = (BreakerOptions::default(), Instant::now());
             let (mut breaker, mut since_closed) = (Breaker::CLOSED, Vec::new());
             for has_failed in outcomes {

@@ -14,7 +14,7 @@ use flotilla_types::ErrorChain;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
 use http_body_util::{BodyExt, Full};
-use tokio::time::{Instant, timeout};
+use tokio::time::{self, Instant};
 use tonic::body::Body;
 use tonic::{Code, Status};
 use tower::ServiceExt;
@@ -34,7 +34,7 @@ const REPLAY_BYTES_MAX: usize = 4 << 20;
 /// Sends each call of a tonic client to one of the healthy instances of a service. Cheap to clone; clones share their connections,
 /// their retry budget and their circuit breakers. The connections are not encrypted.
 ///
-/// A request stream is not retried. The time limit ends when the response begins.
+/// A request stream is not retried. The timeout ends when the response begins.
 #[derive(Clone)]
 pub struct ServiceChannel {
     pool: Arc<Pool>,
@@ -50,13 +50,13 @@ pub(crate) struct OnlyInstance(pub(crate) InstanceId);
 /// What an attempt says about its instance.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Verdict {
-    /// The instance works, even if its answer is an error.
+    /// The instance works, even if its response is an error.
     Works,
     /// It has not handled the call.
     Unavailable,
     /// It may have handled the call.
     Silent,
-    /// It has answered with an internal error.
+    /// It has responded with an internal error.
     Faulty,
 }
 
@@ -87,7 +87,7 @@ impl ServiceChannel {
     async fn send(&self, request: Request<Body>) -> Result<Response<Body>, Status> {
         let (options, began) = (&self.pool.options, Instant::now());
         let (mut parts, body) = request.into_parts();
-        let limit =
+        let timeout =
             time_left(options.timeout).min(read_timeout(&parts.headers).unwrap_or(Duration::MAX));
         let trace = || {
             HeaderValue::try_from(outgoing_trace().to_string())
@@ -102,11 +102,11 @@ impl ServiceChannel {
         let (mut tried, mut last) = (Vec::new(), None);
         self.budget.deposit();
         loop {
-            let left = || limit.saturating_sub(began.elapsed());
+            let left = || timeout.saturating_sub(began.elapsed());
             let is_wanted = |id: &InstanceId| {
                 !tried.contains(id) && only.as_ref().is_none_or(|only| only.0 == *id)
             };
-            let chosen = match timeout(left(), self.pool.choose(is_wanted)).await {
+            let chosen = match time::timeout(left(), self.pool.choose(is_wanted)).await {
                 Ok(Ok(chosen)) if !left().is_zero() => chosen,
                 Ok(Err(status)) => return last.unwrap_or(Err(status)),
                 _ => {
@@ -116,9 +116,9 @@ impl ServiceChannel {
                     )));
                 }
             };
-            let attempt_limit = left().min(options.attempt_timeout.unwrap_or(Duration::MAX));
+            let attempt_timeout = left().min(options.attempt_timeout.unwrap_or(Duration::MAX));
             let (result, verdict) =
-                attempt(&chosen.member, parts.clone(), body.take(), attempt_limit).await;
+                attempt(&chosen.member, parts.clone(), body.take(), attempt_timeout).await;
             self.pool.on_outcome(&chosen, verdict != Verdict::Works);
             tried.push(chosen.member.id.clone());
             let is_safe = verdict == Verdict::Unavailable
@@ -137,20 +137,20 @@ async fn attempt(
     member: &Member,
     mut parts: Parts,
     body: Body,
-    limit: Duration,
+    timeout: Duration,
 ) -> (Result<Response<Body>, Status>, Verdict) {
-    write_timeout(&mut parts.headers, limit);
+    write_timeout(&mut parts.headers, timeout);
     let (began, id) = (Instant::now(), &member.id);
-    let sent = timeout(
-        limit,
+    let sent = time::timeout(
+        timeout,
         member
             .channel
             .clone()
             .oneshot(Request::from_parts(parts, body)),
     )
     .await;
-    // The channel and the server know the limit, too, and report it in ways of their own.
-    let is_late = began.elapsed() >= limit;
+    // The channel and the server know the timeout, too, and report it in ways of their own.
+    let is_late = began.elapsed() >= timeout;
     match sent {
         Ok(Ok(response)) if !is_late || code(&response) == Code::Ok => {
             let verdict = match code(&response) {
@@ -181,7 +181,7 @@ async fn attempt(
         _ => (
             Err(Status::deadline_exceeded(format!(
                 "instance {id} has not answered within {} ms",
-                limit.as_millis()
+                timeout.as_millis()
             ))),
             Verdict::Silent,
         ),

@@ -1,7 +1,7 @@
 //! Calls from one instance to another, which do not pass through the cluster.
 //!
 //! ```text
-//!   tonic client ── channel: time limit, retries within a budget ── pool: balancing ── breaker ── an instance
+//!   tonic client ── channel: timeout, retries within a budget ── pool: balancing ── breaker ── an instance
 //!                                                                    ▲
 //!                                                   the registry: healthy instances with an address
 //! ```

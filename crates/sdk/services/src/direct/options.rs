@@ -8,15 +8,15 @@ pub struct CallOptions {
     /// Only instances with a version in this range, such as `^1.4`. Default: all.
     pub version_range: String,
     pub balancing: Balancing,
-    /// Time limit for a call with all of its attempts. A shorter deadline of the request or of the current handler takes
+    /// Timeout for a call with all of its attempts. A shorter deadline of the request or of the current handler takes
     /// precedence. Default 10 seconds.
     pub timeout: Duration,
-    /// Time limit for one attempt. Default: none.
+    /// Timeout for one attempt. Default: none.
     pub attempt_timeout: Option<Duration>,
     /// Maximum number of attempts, each with another instance. Default 3.
     pub max_attempts: u32,
     /// Whether a call that may have been handled is tried again: after a broken connection or `attempt_timeout`. Otherwise it is
-    /// only if no connection was made, or the instance has answered `UNAVAILABLE`. Default false.
+    /// only if no connection was made, or the instance has returned `UNAVAILABLE`. Default false.
     pub is_idempotent: bool,
     /// Retries per call over the last 10 seconds, in addition to 10 per second. 0 to 1000; default 0.2.
     pub retry_budget: f32,

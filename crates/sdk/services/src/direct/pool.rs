@@ -17,11 +17,11 @@ use super::breaker::{Admission, Breaker};
 use super::{Balancing, CallOptions};
 use crate::{InstanceId, ServiceType};
 
-const CONNECT_LIMIT: Duration = Duration::from_secs(1);
-const WATCH_LIMIT: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const WATCH_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The members, or why there is no list. `None` until the registry has answered.
+/// The members, or why there is no list. `None` until the registry has responded.
 type Members = Option<Result<Vec<Arc<Member>>, String>>;
 
 pub(super) struct Pool {
@@ -144,7 +144,7 @@ impl Drop for Chosen {
 async fn follow(cluster: Client, query: ServiceQuery, members: watch::Sender<Members>) {
     let (mut etag, mut known) = (String::new(), Vec::new());
     loop {
-        match cluster.services().watch(&query, &etag, WATCH_LIMIT).await {
+        match cluster.services().watch(&query, &etag, WATCH_TIMEOUT).await {
             Ok(list) => {
                 let healthy = list.services.iter().flat_map(|service| service.healthy());
                 known = healthy
@@ -157,7 +157,7 @@ async fn follow(cluster: Client, query: ServiceQuery, members: watch::Sender<Mem
                 if etag.is_empty() {
                     members.send_replace(Some(Err(ErrorChain(&error).to_string())));
                 }
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -171,7 +171,7 @@ fn member(instance: &ServiceInstance, known: &[Arc<Member>]) -> Option<Arc<Membe
         .find(|member| member.id == instance.id && member.address == *address);
     same.cloned().or_else(|| {
         Some(Arc::new(Member {
-            channel: endpoint(address, CONNECT_LIMIT).ok()?.connect_lazy(),
+            channel: endpoint(address, CONNECT_TIMEOUT).ok()?.connect_lazy(),
             id: instance.id.clone(),
             address: address.clone(),
             in_flight: AtomicUsize::new(0),

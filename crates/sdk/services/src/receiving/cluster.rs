@@ -14,7 +14,7 @@ use flotilla_client::{
 };
 use flotilla_types::ErrorChain;
 use flotilla_types::limits::RECORD_BYTES_DEFAULT;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{self, Instant, MissedTickBehavior, interval, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
@@ -25,12 +25,12 @@ use crate::instance::Instance;
 use crate::{Message, Recipient, ServiceError};
 
 const COMMIT_INTERVAL: Duration = Duration::from_millis(200);
-/// Time limit for a call to the cluster, during which no messages are taken.
-const CALL_LIMIT: Duration = Duration::from_secs(1);
-/// Time limit for the last commit and for leaving the group.
-const LEAVE_LIMIT: Duration = Duration::from_secs(5);
-/// Pause after an error, and minimum time between two comparisons with the clock of the cluster.
-const PAUSE: Duration = Duration::from_secs(1);
+/// Timeout for a call to the cluster, during which no messages are taken.
+const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for the last commit and for leaving the group.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Delay after an error, and minimum time between two comparisons with the clock of the cluster.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of records that are taken at once.
 const POLL_MAX: usize = 64;
 const OWN: PartitionIndex = Inbox::INSTANCES_PARTITION;
@@ -151,7 +151,7 @@ impl InboxReader {
             }
             Err(error) => {
                 warn!(error = %ErrorChain(&error), "cannot read the inbox: trying again");
-                self.paused_until[0] = Some(Instant::now() + PAUSE);
+                self.paused_until[0] = Some(Instant::now() + RETRY_DELAY);
             }
         }
     }
@@ -168,7 +168,7 @@ impl InboxReader {
                     ?ended,
                     "cannot read the messages for this instance: trying again"
                 );
-                self.paused_until[1] = Some(Instant::now() + PAUSE);
+                self.paused_until[1] = Some(Instant::now() + RETRY_DELAY);
             }
         }
     }
@@ -184,12 +184,12 @@ impl InboxReader {
             self.inbox
                 .assign(&mut self.own, self.held[&OWN].ledger.next());
         }
-        if let Ok(Err(error)) = timeout(CALL_LIMIT, self.commit()).await {
+        if let Ok(Err(error)) = time::timeout(CALL_TIMEOUT, self.commit()).await {
             debug!(%error, "cannot commit offsets: trying again");
         }
         if !has_read_group {
             // A member that does not poll keeps revoked partitions, and finally leaves its group.
-            let _ = timeout(CALL_LIMIT, self.group.poll(0)).await;
+            let _ = time::timeout(CALL_TIMEOUT, self.group.poll(0)).await;
         }
         let assigned = self.group.assignment();
         let is_lost = |partition: &PartitionIndex, _: &mut Held| {
@@ -248,7 +248,7 @@ impl InboxReader {
     /// Before a request is skipped as expired, the clocks are compared again, because one of them may have been set.
     async fn read(&mut self, record: &ConsumerRecord) -> Result<InboxMessage, ClientError> {
         let read = self.inbox.read(record)?;
-        if !has_expired(&read) || self.opened_at.elapsed() < PAUSE {
+        if !has_expired(&read) || self.opened_at.elapsed() < RETRY_DELAY {
             return Ok(read);
         }
         self.reopen().await;
@@ -257,8 +257,8 @@ impl InboxReader {
 
     async fn reopen(&mut self) {
         let (context, messages) = (&self.instance.context, self.client.service_messages());
-        let opened = timeout(
-            CALL_LIMIT,
+        let opened = time::timeout(
+            CALL_TIMEOUT,
             messages.open_inbox(context.service_type(), context.instance_id()),
         )
         .await;
@@ -314,13 +314,13 @@ impl InboxReader {
     }
 
     async fn finish(mut self) {
-        let limit = self.instance.context.config().stop_timeout;
+        let timeout = self.instance.context.config().stop_timeout;
         let finishing = async {
             while let Some(ended) = self.dispatcher.next().await {
                 self.on_ended(ended);
             }
         };
-        if timeout(limit, finishing).await.is_err() {
+        if time::timeout(timeout, finishing).await.is_err() {
             warn!(
                 messages = self.dispatcher.len(),
                 "the service stops with unfinished messages: they are delivered again"
@@ -331,7 +331,7 @@ impl InboxReader {
             let committed = self.commit().await;
             committed.and(self.group.leave().await)
         };
-        if !matches!(timeout(LEAVE_LIMIT, leaving).await, Ok(Ok(()))) {
+        if !matches!(time::timeout(LEAVE_TIMEOUT, leaving).await, Ok(Ok(()))) {
             warn!("cannot commit the last offsets: some messages are delivered again");
         }
     }
@@ -374,7 +374,8 @@ impl Work {
                 request: Some((correlation_id, deadline)),
                 ..
             }) => {
-                self.answer(message, &correlation_id, deadline).await;
+                self.handle_request(message, &correlation_id, deadline)
+                    .await;
                 Some(())
             }
             Ok(InboxMessage { message, .. }) => {
@@ -397,18 +398,18 @@ impl Work {
         }
     }
 
-    async fn answer(&self, request: Message, correlation_id: &str, deadline: Instant) {
-        let result =
-            self.instance
-                .answer(request, deadline)
-                .await
-                .and_then(|payload| match payload.len() {
-                    ..=RECORD_BYTES_DEFAULT => Ok(payload),
-                    bytes => Err(ServiceError::new(
-                        ServiceError::INTERNAL,
-                        format!("the reply has {bytes} bytes, and 1 MiB is allowed"),
-                    )),
-                });
+    async fn handle_request(&self, request: Message, correlation_id: &str, deadline: Instant) {
+        let result = self
+            .instance
+            .handle_request(request, deadline)
+            .await
+            .and_then(|payload| match payload.len() {
+                ..=RECORD_BYTES_DEFAULT => Ok(payload),
+                bytes => Err(ServiceError::new(
+                    ServiceError::INTERNAL,
+                    format!("the reply has {bytes} bytes, and 1 MiB is allowed"),
+                )),
+            });
         let reply = ServiceReply {
             instance: self.instance.context.instance_id().clone(),
             result,
@@ -432,7 +433,9 @@ impl Work {
     ) -> Option<()> {
         while let Err(error) = self.inbox.dead_letter(&self.record, reason, attempts).await {
             warn!(error = %ErrorChain(&error), "cannot store a dead letter: trying again");
-            self.interrupt.run_until_cancelled(sleep(PAUSE)).await?;
+            self.interrupt
+                .run_until_cancelled(sleep(RETRY_DELAY))
+                .await?;
         }
         let (from, message_id) = message.map_or((None, None), |message| (message.from, message.id));
         warn!(

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_overtakes_abandoned_work() {
+    async fn abandoned_work_blocks_later_work_of_its_key() {
         let mut dispatcher = Dispatcher::new();
         dispatcher.add(Some("a"), IN_FLIGHT_BYTES_MAX, async { None });
         assert_eq!(

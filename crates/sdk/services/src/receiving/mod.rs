@@ -55,7 +55,7 @@ impl Receiver {
         }
     }
 
-    /// Takes no more messages, and waits for those that were taken, within the time limit for stopping.
+    /// Takes no more messages, and waits for those that were taken, within the timeout for stopping.
     pub(crate) async fn stop(self) {
         self.stop.cancel();
         // Panics of handlers are caught before they reach this task.

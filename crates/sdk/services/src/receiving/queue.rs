@@ -88,7 +88,7 @@ async fn handle(instance: &Instance, LocalMessage { message, request }: LocalMes
     match request {
         // Fails if the caller no longer waits.
         Some((caller, deadline)) if !caller.is_closed() => {
-            drop(caller.send(instance.answer(message, deadline).await))
+            drop(caller.send(instance.handle_request(message, deadline).await))
         }
         Some(_) => {}
         None => {
