@@ -1,4 +1,4 @@
-//! The names of the guarantees. The file with the same name in `check` contains the exact statement.
+//! The names of the guarantees. The file with the same name below `check` contains the exact statement.
 
 use std::fmt;
 
