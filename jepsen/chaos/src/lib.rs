@@ -31,6 +31,8 @@ mod recorder;
 mod report;
 mod resumption;
 mod story;
+#[cfg(test)]
+mod tests;
 mod workload;
 mod world;
 

@@ -42,6 +42,8 @@ mod check;
 mod contract;
 pub mod history;
 mod report;
+#[cfg(test)]
+mod tests;
 mod view;
 
 pub use check::judge;

@@ -36,6 +36,8 @@ mod leftovers;
 mod links;
 mod node;
 mod program;
+#[cfg(test)]
+mod tests;
 
 pub use binary::flotilla_binary;
 pub use clock::{ClockError, Clocks};

@@ -39,6 +39,8 @@ mod plan;
 mod report;
 mod route;
 mod sides;
+#[cfg(test)]
+mod tests;
 mod ways;
 
 pub use counters::{DirectionCounts, RouteCounts};

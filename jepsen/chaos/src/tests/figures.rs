@@ -1,0 +1,52 @@
+//! Runs a measurement on a real cluster and stores the result.
+
+use flotilla_chaos_cluster::{Disk, flotilla_binary};
+
+use crate::{Figure, FigureOptions};
+
+/// Goal: a short form of a figure without time limits is reached, tells its values, and leaves them behind.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_short_figure_is_reached_and_kept() {
+    if let Err(reason) = Disk::can_mount() {
+        eprintln!("skipped: {reason}");
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let options = FigureOptions {
+        seed: 5,
+        rounds: Some(2),
+        out: directory.path().to_owned(),
+        binary: flotilla_binary().expect("`make build` makes the binary"),
+    };
+    let say = |what: &str| eprintln!("{what}");
+    let measured = Figure::PowerCuts.measure(&options, &say).await.unwrap();
+    assert!(measured.is_reached(), "{}", measured.row());
+    assert!(
+        measured
+            .row()
+            .starts_with("| power-cuts | power cuts of all nodes: 2 (at least 2: reached);"),
+        "{}",
+        measured.row()
+    );
+    for kept in [
+        "figure.json",
+        "history.jsonl",
+        "judgement.txt",
+        "node-3.log",
+    ] {
+        let kept = directory.path().join("power-cuts").join(kept);
+        assert!(kept.exists(), "{}", kept.display());
+    }
+}
+
+#[test]
+fn every_figure_is_found_by_its_name() {
+    for figure in Figure::ALL {
+        assert_eq!(figure.name().parse(), Ok(figure));
+    }
+    let unknown = "speed".parse::<Figure>().unwrap_err();
+    assert!(
+        unknown.to_string().contains("power-cuts, leader-kills"),
+        "{unknown}"
+    );
+}

@@ -1,7 +1,0 @@
-//! Short runs with three broker processes that are killed and paused while clients work. They need the broker
-//! binary, either in `FLOTILLA_BIN` or built in the same directory.
-
-#![cfg(test)]
-
-mod figures;
-mod stories;

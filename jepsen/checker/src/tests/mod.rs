@@ -1,0 +1,14 @@
+//! Tests the checks with handwritten, generated and large histories.
+
+mod bad;
+mod captures;
+mod compacted;
+mod deliveries;
+mod forms;
+mod generated;
+mod good;
+mod large;
+mod runs;
+mod scenario;
+mod schedules;
+mod simulation;

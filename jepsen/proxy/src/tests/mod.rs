@@ -1,0 +1,12 @@
+//! Tests the effect of faults on both ends of a connection, with real sockets.
+
+mod cut;
+mod half_open;
+mod limits;
+mod link;
+mod reset;
+mod schedules;
+mod shared;
+mod sides;
+mod slow;
+mod speed;
