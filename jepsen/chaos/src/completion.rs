@@ -20,7 +20,7 @@ use crate::fault::FaultKind;
 use crate::final_phase::read_each;
 use crate::payload::decode;
 use crate::recorder::Recorder;
-use crate::story::StoryOptions;
+use crate::run::StoryOptions;
 use crate::workload::{REPEATED_MAX, SUBSCRIPTION, Workload, WorkloadContext, services};
 
 const PAUSE: Duration = Duration::from_millis(200);

@@ -7,7 +7,7 @@ use std::io::{self, BufWriter};
 use std::path::Path;
 
 use crate::report::page;
-use crate::story::Story;
+use crate::run::Story;
 
 /// Writes all files to this directory, which is created if it does not exist.
 pub fn write_files(story: &Story, directory: &Path) -> io::Result<()> {

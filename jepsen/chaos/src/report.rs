@@ -7,7 +7,7 @@ use flotilla_checker::Property;
 
 use crate::fault::FaultKind;
 use crate::nemesis::FaultSpan;
-use crate::story::Story;
+use crate::run::Story;
 use crate::workload::Workload;
 
 /// The HTML page with the results of a run.
@@ -184,7 +184,7 @@ mod tests {
 
     use super::*;
     use crate::availability::Availability;
-    use crate::story::{RunVerdict, StoryOptions};
+    use crate::run::{RunVerdict, StoryOptions};
 
     fn story() -> Story {
         let process = ProcessNumber::new(1);

@@ -27,8 +27,8 @@ use super::figure_cluster::READY_LIMIT;
 use super::measured::{Measure, Measured};
 use super::repair::{SETTINGS, corrupt_files};
 use super::{Figure, FigureOptions, ReportProgress};
+use crate::exit_log::{last_words, names_damage};
 use crate::final_phase::read_whole;
-use crate::last_words::{last_words, names_damage};
 use crate::payload::encode;
 use crate::workload::send_all;
 

@@ -22,7 +22,7 @@ use super::FigureOptions;
 use crate::final_phase::{self, read_whole};
 use crate::http::{HttpCall, call};
 use crate::recorder::{ProcessLog, Recorder};
-use crate::story::RunVerdict;
+use crate::run::RunVerdict;
 use crate::workload::{
     self, FieldOptions, LoadedTopic, Stream, StreamGauge, Workload, WorkloadContext,
 };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use flotilla_checker::{Property, Report};
 use serde_json::{Value, json};
 
-use crate::story::{CheckResult, RunVerdict};
+use crate::run::{CheckResult, RunVerdict};
 
 /// A measured value.
 #[derive(Clone, Debug, PartialEq, Eq)]

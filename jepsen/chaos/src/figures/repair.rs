@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::figure_cluster::{FigureCluster, READY_LIMIT, WHOLE_LIMIT};
 use super::measured::Measure;
-use crate::last_words::{last_words, names_damage};
+use crate::exit_log::{last_words, names_damage};
 
 /// Small files, so that there are many of each kind, and a fast scrub, so that all stored data is read often.
 pub(super) const SETTINGS: [(&str, &str); 10] = [

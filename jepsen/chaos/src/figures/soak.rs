@@ -10,7 +10,7 @@ use super::measured::{Measure, Measured, of_judgement};
 use super::{Figure, FigureOptions, ReportProgress};
 use crate::files::write_files;
 use crate::full_world::FullWorld;
-use crate::story::{StoryOptions, tell};
+use crate::run::{StoryOptions, tell};
 use crate::workload::{Stream, Workload};
 use crate::world::World;
 

@@ -5,13 +5,13 @@
 //! new node with a new ID takes its seat, as if an operator had replaced it.
 
 mod damage;
+mod heal;
+mod inject;
 mod left_behind;
 mod links;
 mod operator;
-mod relief;
 mod rules;
 mod site;
-mod strike;
 
 use std::fs;
 use std::io;

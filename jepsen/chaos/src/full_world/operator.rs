@@ -16,8 +16,8 @@ use flotilla_client::{
 };
 
 use super::site::Site;
+use crate::exit_log::{last_words, names_damage};
 use crate::fault::Fault;
-use crate::last_words::{last_words, names_damage};
 use crate::world::REPLICAS;
 
 /// Time limit of a call, and of one attempt.
