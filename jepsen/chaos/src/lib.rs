@@ -23,7 +23,6 @@ mod figures;
 mod files;
 mod final_phase;
 mod full_world;
-mod http;
 mod leaders;
 mod nemesis;
 mod payload;

@@ -7,12 +7,13 @@ use std::time::Duration;
 use flotilla_client::ClientTls;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::time::timeout;
 
 use crate::stream::{Stream, connect};
 
 /// Time limit for every read and write. It is longer than a node may take for a request.
 const ANSWER_LIMIT: Duration = Duration::from_secs(40);
+/// Maximum length of a response body for [`ask_once`]. All responses that it is used for are shorter.
+const SINGLE_BODY_BYTES_MAX: usize = 16 << 20;
 
 /// An HTTP request.
 #[derive(Clone, Debug)]
@@ -32,10 +33,22 @@ pub struct HttpResponse {
     pub body: Vec<u8>,
 }
 
+/// The reason why there is no response.
+#[derive(Debug, thiserror::Error)]
+pub enum HttpError {
+    /// The connection could not be opened: nothing was sent.
+    #[error(transparent)]
+    NotConnected(io::Error),
+    /// The request may have arrived.
+    #[error(transparent)]
+    Broken(io::Error),
+}
+
 /// A persistent connection.
 pub struct HttpConnection {
     address: String,
     stream: BufReader<Stream>,
+    body_bytes_max: usize,
 }
 
 /// A response that consists of server-sent events.
@@ -69,6 +82,22 @@ pub async fn ask_with(
 /// Sends a request on a new connection.
 pub async fn ask(address: &str, request: &HttpRequest) -> io::Result<HttpResponse> {
     HttpConnection::open(address).await?.ask(request).await
+}
+
+/// Sends the only request of a new connection to a server that may fail. The error tells whether the request can have
+/// arrived. `timeout` applies to the connection and to the response separately.
+pub async fn ask_once(
+    address: &str,
+    tls: Option<&ClientTls>,
+    request: HttpRequest,
+    timeout: Duration,
+) -> Result<HttpResponse, HttpError> {
+    let opened = with_timeout(timeout, Box::pin(HttpConnection::open_with(address, tls))).await;
+    let mut connection = opened.map_err(HttpError::NotConnected)?;
+    connection.body_bytes_max = SINGLE_BODY_BYTES_MAX;
+    let request = request.header("Connection", "close");
+    let response = with_timeout(timeout, connection.ask(&request)).await;
+    response.map_err(HttpError::Broken)
 }
 
 impl HttpRequest {
@@ -145,6 +174,7 @@ impl HttpConnection {
         Ok(Self {
             address: address.to_owned(),
             stream: BufReader::new(connect(address, tls).await?),
+            body_bytes_max: usize::MAX,
         })
     }
 
@@ -193,9 +223,12 @@ impl HttpConnection {
         while (100..200).contains(&answer.status) {
             answer = self.read_head().await?;
         }
-        if answer.header("transfer-encoding") == Some("chunked") {
+        let encoding = answer.header("transfer-encoding");
+        if encoding.is_some_and(|encoding| encoding.eq_ignore_ascii_case("chunked")) {
             loop {
-                let chunk = self.read_chunk().await?;
+                let chunk = self
+                    .read_chunk(self.body_bytes_max - answer.body.len())
+                    .await?;
                 if chunk.is_empty() {
                     return Ok(answer);
                 }
@@ -204,8 +237,7 @@ impl HttpConnection {
         }
         let length = answer.header("content-length").unwrap_or("0");
         let length = length.parse().map_err(|_| unreadable(length))?;
-        answer.body = vec![0; length];
-        self.stream.read_exact(&mut answer.body).await?;
+        answer.body = self.read_bytes(length, self.body_bytes_max).await?;
         Ok(answer)
     }
 
@@ -229,13 +261,21 @@ impl HttpConnection {
     }
 
     /// The next chunk of a body; the last one is empty.
-    async fn read_chunk(&mut self) -> io::Result<Vec<u8>> {
+    async fn read_chunk(&mut self, bytes_max: usize) -> io::Result<Vec<u8>> {
         let size = self.read_line().await?;
         let size = usize::from_str_radix(&size, 16).map_err(|_| unreadable(&size))?;
-        let mut chunk = vec![0; size];
-        self.stream.read_exact(&mut chunk).await?;
+        let chunk = self.read_bytes(size, bytes_max).await?;
         self.read_line().await?;
         Ok(chunk)
+    }
+
+    async fn read_bytes(&mut self, count: usize, bytes_max: usize) -> io::Result<Vec<u8>> {
+        if count > bytes_max {
+            return Err(unreadable("a body that is too long"));
+        }
+        let mut bytes = vec![0; count];
+        self.stream.read_exact(&mut bytes).await?;
+        Ok(bytes)
     }
 
     async fn read_line(&mut self) -> io::Result<String> {
@@ -277,7 +317,7 @@ impl EventStream {
                 }
                 continue;
             }
-            let chunk = within(self.connection.read_chunk()).await?;
+            let chunk = within(self.connection.read_chunk(usize::MAX)).await?;
             if chunk.is_empty() {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
@@ -303,7 +343,14 @@ fn parse_event(text: &str) -> ServerEvent {
 }
 
 async fn within<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let done = timeout(ANSWER_LIMIT, work).await;
+    with_timeout(ANSWER_LIMIT, work).await
+}
+
+async fn with_timeout<T>(
+    timeout: Duration,
+    work: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    let done = tokio::time::timeout(timeout, work).await;
     done.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
@@ -313,16 +360,17 @@ fn unreadable(text: &str) -> io::Error {
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::TcpListener;
+    use tokio::net::{TcpListener, TcpSocket};
 
     use super::*;
 
-    async fn server_that_says(words: &'static str) -> String {
+    async fn server_that_sends(words: &'static str) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
             stream.write_all(words.as_bytes()).await.unwrap();
+            stream.shutdown().await.unwrap();
             // If the connection were closed before the request is read, the client could lose the response.
             let _ = stream.read_to_end(&mut Vec::new()).await;
         });
@@ -331,7 +379,7 @@ mod tests {
 
     #[tokio::test]
     async fn answers_come_whole_and_in_chunks() {
-        let address = server_that_says(
+        let address = server_that_sends(
             "HTTP/1.1 100 Continue\r\n\r\n\
              HTTP/1.1 503 Not yet\r\nRetry-After: 1\r\ncontent-length: 3\r\n\r\nno\n\
              HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n3\r\nyes\r\nA\r\n0123456789\r\n0\r\n\r\n",
@@ -348,9 +396,49 @@ mod tests {
         );
     }
 
+    async fn post(address: &str) -> Result<HttpResponse, HttpError> {
+        let request = HttpRequest::post("/publish/orders", "x");
+        ask_once(address, None, request, Duration::from_secs(10)).await
+    }
+
+    #[tokio::test]
+    async fn single_request_reads_plain_and_chunked_bodies() {
+        let plain =
+            server_that_sends("HTTP/1.1 503 Not yet\r\ncontent-length: 3\r\n\r\nno\n").await;
+        let response = post(&plain).await.unwrap();
+        assert_eq!((response.status, response.text().as_str()), (503, "no\n"));
+        let chunked = server_that_sends(
+            "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nyes\r\nA\r\n0123456789\r\n0\r\n\r\n",
+        );
+        assert_eq!(post(&chunked.await).await.unwrap().body, b"yes0123456789");
+    }
+
+    #[tokio::test]
+    async fn truncated_response_leaves_the_outcome_unknown() {
+        for response in [
+            "",
+            "HTTP/1.1 200",
+            "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nshort",
+        ] {
+            let error = post(&server_that_sends(response).await).await.unwrap_err();
+            assert!(matches!(error, HttpError::Broken(_)), "{response:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn refused_connection_means_that_nothing_was_sent() {
+        // The socket reserves the port, but does not listen.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let error = post(&socket.local_addr().unwrap().to_string())
+            .await
+            .unwrap_err();
+        assert!(matches!(error, HttpError::NotConnected(_)));
+    }
+
     #[tokio::test]
     async fn events_are_told_from_signs_of_life() {
-        let address = server_that_says(
+        let address = server_that_sends(
             "HTTP/1.1 200 OK\r\n\r\n3\r\n:\n\n\r\n1d\r\nevent: record\nid: 0-1\ndata: {\r\n3\r\n}\n\n\r\n0\r\n\r\n",
         )
         .await;

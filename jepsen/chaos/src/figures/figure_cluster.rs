@@ -11,6 +11,7 @@ use flotilla_chaos_cluster::{Clocks, Cluster, ClusterOptions, Disk, DiskKind, No
 use flotilla_checker::history::{Action, Assign, AssignedBy, ClientKind, Fetch, Fetched, Nanos};
 use flotilla_checker::{Contract, Demand, History};
 use flotilla_client::{Admin, Client, ClientConfig, PartitionIndex, PartitionLeader};
+use flotilla_harness::http::{HttpRequest, ask_once};
 use flotilla_proxy::{Condition, Plan};
 use tempfile::TempDir;
 use tokio::net::TcpStream;
@@ -20,7 +21,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::FigureOptions;
 use crate::final_phase::{self, read_whole};
-use crate::http::{HttpCall, call};
 use crate::recorder::{ProcessLog, Recorder};
 use crate::run::RunVerdict;
 use crate::workload::{
@@ -331,16 +331,12 @@ impl FigureCluster {
 
     /// The health report of a node.
     pub(super) async fn health(&self, id: NodeId) -> anyhow::Result<String> {
-        let request = HttpCall {
-            method: "GET",
-            path: "/health",
-            headers: &[],
-            body: b"",
-        };
         let address = self.cluster.node(id)?.ports().http.to_string();
-        let answered = call(&address, &request, Duration::from_secs(2)).await;
-        let reply = answered.map_err(|failure| anyhow::anyhow!("{failure:?}"))?;
-        Ok(String::from_utf8_lossy(&reply.body).into_owned())
+        let request = HttpRequest::get("/health");
+        let response = ask_once(&address, None, request, Duration::from_secs(2)).await;
+        Ok(response
+            .map_err(|error| anyhow::anyhow!("{error:?}"))?
+            .text())
     }
 
     /// Restores the links, stops the load, reads everything from each replica and checks the history. `faults` are the

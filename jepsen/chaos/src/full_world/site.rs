@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use anyhow::{Context, bail};
 use flotilla_chaos_cluster::{Cluster, NodeId, Status};
 use flotilla_checker::history::{Offset, TopicPartition};
+use flotilla_harness::http::{HttpRequest, ask_once};
 
 use super::operator::NodeRepair;
 use super::rules::Situation;
 use crate::fault::Fault;
-use crate::http::{HttpCall, call};
 
 /// Time limit for reading the metrics of a node.
 const FIGURES_LIMIT: std::time::Duration = std::time::Duration::from_secs(2);
@@ -161,14 +161,8 @@ impl Site {
 
 /// The metrics of a node in Prometheus format. `None` if it does not respond in time.
 pub(super) async fn figures(http: &str) -> Option<String> {
-    let request = HttpCall {
-        method: "GET",
-        path: "/metrics",
-        headers: &[],
-        body: b"",
-    };
-    let reply = call(http, &request, FIGURES_LIMIT).await.ok()?;
-    Some(String::from_utf8_lossy(&reply.body).into_owned())
+    let response = ask_once(http, None, HttpRequest::get("/metrics"), FIGURES_LIMIT).await;
+    Some(response.ok()?.text())
 }
 
 /// The value of a metric. `name` includes its labels. Returns 0 if the metric does not exist.

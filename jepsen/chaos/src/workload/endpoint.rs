@@ -1,108 +1,67 @@
-//! The endpoint of a subscription: an HTTP server that accepts most messages. The others are refused, redirected or
+//! The endpoint of a subscription: it accepts most messages. The others are refused, redirected or
 //! left without a complete response. The seed, the message and the number of the attempt determine the response.
 
-use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_checker::history::{Delivery, Offset, TopicPartition};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
-use tokio::time::timeout;
+use flotilla_harness::endpoint::{Handler, Reaction, Reply, Request};
 
 use crate::payload::decode;
 use crate::recorder::ProcessLog;
 
-const BODY_BYTES_MAX: usize = 1 << 20;
-const REFUSED: &str = "HTTP/1.1 500 Internal Server Error\r\nContent-Length: 0\r\n\r\n";
-const OVERLOADED: &str =
-    "HTTP/1.1 429 Too Many Requests\r\nRetry-After: 1\r\nContent-Length: 0\r\n\r\n";
-const MOVED: &str =
-    "HTTP/1.1 307 Temporary Redirect\r\nLocation: /moved\r\nContent-Length: 0\r\n\r\n";
-const ACCEPTED: &str = "HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\naccepted";
-const INCOMPLETE: &str = "HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nacc";
-
-#[derive(Clone, Debug)]
-pub(super) struct Endpoint {
+#[derive(Debug)]
+pub(super) struct DeliveryHandler {
     pub(super) subscription: &'static str,
     pub(super) seed: u64,
-    pub(super) log: Arc<ProcessLog>,
+    pub(super) log: ProcessLog,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Reaction {
+enum Behavior {
     Accept,
-    /// A complete response with another status.
-    Refuse(&'static str),
+    Fail,
+    Throttle,
+    Redirect,
     /// Close the connection in the middle of the response.
     Break,
     /// Do not respond for this time, and then close the connection.
     Hang(Duration),
 }
 
-/// A request, with the names of its headers in lower case.
-struct Received {
-    path: String,
-    headers: BTreeMap<String, String>,
-    body: Vec<u8>,
+impl Handler for DeliveryHandler {
+    const BODY_BYTES_MAX: usize = 1 << 20;
+
+    fn handle(&self, request: Request) -> Reaction {
+        let Some(delivery) = self.delivery(&request) else {
+            return Reaction::new(Reply::CloseAfter(Duration::ZERO));
+        };
+        let behavior = behavior(self.seed, &delivery);
+        let pending = self.log.begin(delivery);
+        let (reply, reason) = match behavior {
+            Behavior::Accept => {
+                return Reaction::new(Reply::Status(200)).on_sent(|| pending.ok(()));
+            }
+            Behavior::Fail => (Reply::Status(500), "HTTP/1.1 500 Internal Server Error"),
+            Behavior::Throttle => (
+                Reply::With(429, "Retry-After", "1".to_owned()),
+                "HTTP/1.1 429 Too Many Requests",
+            ),
+            Behavior::Redirect => (
+                Reply::With(307, "Location", "/moved".to_owned()),
+                "HTTP/1.1 307 Temporary Redirect",
+            ),
+            Behavior::Break => (Reply::CloseHalfWay, "the response was incomplete"),
+            Behavior::Hang(time) => (Reply::CloseAfter(time), "there was no response"),
+        };
+        pending.failed(reason);
+        Reaction::new(reply)
+    }
 }
 
-impl Endpoint {
-    pub(super) async fn serve(self, listener: TcpListener) {
-        let mut connections = JoinSet::new();
-        loop {
-            tokio::select! {
-                Ok((stream, _)) = listener.accept() => {
-                    let endpoint = self.clone();
-                    connections.spawn(async move {
-                        // The node has closed the connection, for example because it was killed.
-                        let _ = endpoint.answer_all(BufReader::new(stream)).await;
-                    });
-                }
-                Some(_) = connections.join_next() => {}
-                // No connection could be accepted.
-                else => tokio::task::yield_now().await,
-            }
-        }
-    }
-
-    /// Responds to the requests of one connection until one side closes it.
-    async fn answer_all(&self, mut stream: BufReader<TcpStream>) -> io::Result<()> {
-        while let Some(request) = read_request(&mut stream).await? {
-            let Some(delivery) = self.delivery(&request) else {
-                return Ok(());
-            };
-            let reaction = reaction(self.seed, &delivery);
-            let pending = self.log.begin(delivery);
-            match reaction {
-                Reaction::Accept => {
-                    stream.write_all(ACCEPTED.as_bytes()).await?;
-                    pending.ok(());
-                }
-                Reaction::Refuse(response) => {
-                    pending.failed(response.lines().next().unwrap_or_default());
-                    stream.write_all(response.as_bytes()).await?;
-                }
-                Reaction::Break => {
-                    pending.failed("the response was incomplete");
-                    return stream.write_all(INCOMPLETE.as_bytes()).await;
-                }
-                Reaction::Hang(time) => {
-                    pending.failed("there was no response");
-                    // Ends earlier if the node closes the connection.
-                    let _ = timeout(time, stream.read_u8()).await;
-                    return Ok(());
-                }
-            }
-        }
-        Ok(())
-    }
-
+impl DeliveryHandler {
     /// The message in a request. `None` if the request does not come from the subscription, as after a redirect.
-    fn delivery(&self, request: &Received) -> Option<Delivery> {
+    fn delivery(&self, request: &Request) -> Option<Delivery> {
         let header = |name: &str| request.headers.get(name);
         let partition = header("x-kb-partition")?.parse().ok()?;
         (request.path == "/hook").then_some(Delivery {
@@ -115,64 +74,34 @@ impl Endpoint {
     }
 }
 
-fn reaction(seed: u64, delivery: &Delivery) -> Reaction {
+fn behavior(seed: u64, delivery: &Delivery) -> Behavior {
     let mut hasher = DefaultHasher::new();
     let (partition, offset) = (delivery.partition.index(), delivery.offset);
     (seed, partition, offset, delivery.attempt).hash(&mut hasher);
     let number = hasher.finish();
     match number % 1_000 {
-        0..100 => Reaction::Refuse(REFUSED),
-        100..140 => Reaction::Refuse(OVERLOADED),
-        140..190 => Reaction::Refuse(MOVED),
-        190..240 => Reaction::Break,
+        0..100 => Behavior::Fail,
+        100..140 => Behavior::Throttle,
+        140..190 => Behavior::Redirect,
+        190..240 => Behavior::Break,
         // Some responses take longer than the node waits. Each occupies one of its few open requests for that time.
-        240 => Reaction::Hang(Duration::from_secs(60)),
-        241..260 => Reaction::Hang(Duration::from_millis(number / 1_000 % 2_000)),
-        _ => Reaction::Accept,
+        240 => Behavior::Hang(Duration::from_secs(60)),
+        241..260 => Behavior::Hang(Duration::from_millis(number / 1_000 % 2_000)),
+        _ => Behavior::Accept,
     }
-}
-
-/// Reads a request. `None` if the connection was closed instead.
-async fn read_request(stream: &mut BufReader<TcpStream>) -> io::Result<Option<Received>> {
-    let first = line(stream).await?;
-    let Some(path) = first.split(' ').nth(1) else {
-        return Ok(None);
-    };
-    let mut headers = BTreeMap::new();
-    loop {
-        let header = line(stream).await?;
-        let Some((name, value)) = header.split_once(':') else {
-            break;
-        };
-        headers.insert(name.to_ascii_lowercase(), value.trim().to_owned());
-    }
-    let length = headers
-        .get("content-length")
-        .and_then(|text| text.parse().ok());
-    let length = length.filter(|length| *length <= BODY_BYTES_MAX);
-    let mut body = vec![0; length.ok_or(io::ErrorKind::InvalidData)?];
-    stream.read_exact(&mut body).await?;
-    let path = path.to_owned();
-    Ok(Some(Received {
-        path,
-        headers,
-        body,
-    }))
-}
-
-async fn line(stream: &mut BufReader<TcpStream>) -> io::Result<String> {
-    let mut line = String::new();
-    stream.read_line(&mut line).await?;
-    line.truncate(line.trim_end().len());
-    Ok(line)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use flotilla_checker::history::{Action, ClientKind, ProcessNumber, RecordValue};
+    use flotilla_harness::endpoint::serve;
+    use flotilla_harness::http::{HttpError, HttpRequest, ask_once};
+    use tokio::net::TcpListener;
+    use tokio::task::JoinSet;
 
     use super::*;
-    use crate::http::{HttpCall, HttpFailure, call};
     use crate::payload::encode;
     use crate::recorder::Recorder;
 
@@ -189,28 +118,19 @@ mod tests {
     }
 
     /// The first message that gets such a response.
-    fn message_for(is_wanted: impl Fn(Reaction) -> bool) -> Delivery {
+    fn message_for(is_wanted: impl Fn(Behavior) -> bool) -> Delivery {
         let mut deliveries = (0..).map(delivery);
-        let found = deliveries.find(|delivery| is_wanted(reaction(7, delivery)));
+        let found = deliveries.find(|delivery| is_wanted(behavior(7, delivery)));
         found.expect("every response has a message")
     }
 
-    async fn send(address: &str, delivery: &Delivery) -> Result<u16, HttpFailure> {
-        let headers = [
-            ("X-KB-Topic", "orders".to_owned()),
-            ("X-KB-Partition", "3".to_owned()),
-            ("X-KB-Offset", delivery.offset.to_string()),
-            ("X-KB-Attempt", "1".to_owned()),
-        ];
-        let request = HttpCall {
-            method: "POST",
-            path: "/hook",
-            headers: &headers,
-            body: &encode(delivery.value.unwrap()),
-        };
-        call(address, &request, LIMIT)
-            .await
-            .map(|reply| reply.status)
+    async fn send(address: &str, delivery: &Delivery) -> Result<u16, HttpError> {
+        let request = HttpRequest::post("/hook", encode(delivery.value.unwrap()))
+            .header("X-KB-Topic", "orders")
+            .header("X-KB-Partition", "3")
+            .header("X-KB-Offset", delivery.offset.to_string())
+            .header("X-KB-Attempt", "1");
+        Ok(ask_once(address, None, request, LIMIT).await?.status)
     }
 
     #[tokio::test]
@@ -218,17 +138,17 @@ mod tests {
         let recorder = Recorder::new();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let endpoint = Endpoint {
+        let handler = DeliveryHandler {
             subscription: "hook",
             seed: 7,
-            log: Arc::new(recorder.process(ClientKind::Http)),
+            log: recorder.process(ClientKind::Http),
         };
         let mut server = JoinSet::new();
-        server.spawn(endpoint.serve(listener));
+        server.spawn(serve(listener, Arc::new(handler)));
 
-        let accepted = message_for(|reaction| reaction == Reaction::Accept);
-        let refused = message_for(|reaction| reaction == Reaction::Refuse(OVERLOADED));
-        let broken = message_for(|reaction| reaction == Reaction::Break);
+        let accepted = message_for(|behavior| behavior == Behavior::Accept);
+        let refused = message_for(|behavior| behavior == Behavior::Throttle);
+        let broken = message_for(|behavior| behavior == Behavior::Break);
         assert_eq!(send(&address, &accepted).await.unwrap(), 200);
         assert_eq!(send(&address, &refused).await.unwrap(), 429);
         assert!(send(&address, &broken).await.is_err());

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use flotilla_checker::history::{ClientKind, Offset, Place, Produce, Produced, RecordValue};
+use flotilla_harness::http::{HttpError, HttpRequest, HttpResponse, ask_once};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::Value;
@@ -13,7 +14,6 @@ use tokio::task::JoinSet;
 use super::Workload;
 use super::context::{LoadedTopic, WorkloadContext};
 use super::pace::Pace;
-use crate::http::{HttpCall, HttpFailure, HttpReply, call};
 use crate::payload::encode;
 use crate::recorder::{Pending, ProcessLog};
 
@@ -73,28 +73,18 @@ impl Publisher {
         let mut request = Produce::new(name, [value]);
         request.records[0].message_id = Some(id.clone());
         let path = format!("/publish/{}", self.topic.name);
-        let (headers, body) = (
-            [
-                ("Idempotency-Key", id),
-                ("Flotilla-Partition", partition.to_string()),
-                ("Content-Type", "application/octet-stream".to_owned()),
-            ],
-            encode(value),
-        );
-        let http = HttpCall {
-            method: "POST",
-            path: &path,
-            headers: &headers,
-            body: &body,
-        };
+        let http = HttpRequest::post(path, encode(value))
+            .header("Idempotency-Key", id)
+            .header("Flotilla-Partition", partition.to_string())
+            .header("Content-Type", "application/octet-stream");
         let pending = self.log.begin(request);
-        match call(address, &http, LIMIT).await {
-            Ok(reply) => settle(pending, &reply),
-            Err(HttpFailure::NotConnected(error)) => {
+        match ask_once(address, None, http, LIMIT).await {
+            Ok(response) => settle(pending, &response),
+            Err(HttpError::NotConnected(error)) => {
                 pending.failed(&error.to_string());
                 false
             }
-            Err(HttpFailure::Broken(error)) => {
+            Err(HttpError::Broken(error)) => {
                 pending.unknown(&error.to_string());
                 false
             }
@@ -104,9 +94,9 @@ impl Publisher {
 
 /// Records the outcome. It is unknown if the response contains neither the position of the record nor a definite
 /// error.
-fn settle(pending: Pending<Produce>, reply: &HttpReply) -> bool {
-    let body: Value = serde_json::from_slice(&reply.body).unwrap_or_default();
-    if reply.status == 200
+fn settle(pending: Pending<Produce>, response: &HttpResponse) -> bool {
+    let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    if response.status == 200
         && let Some(offset) = body["offset"].as_u64()
     {
         let place = Place {
@@ -118,7 +108,7 @@ fn settle(pending: Pending<Produce>, reply: &HttpReply) -> bool {
         });
         return true;
     }
-    let reason = format!("{}: {}", reply.status, body["code"]);
+    let reason = format!("{}: {}", response.status, body["code"]);
     if body["definite"].as_bool() == Some(true) {
         pending.failed(&reason);
     } else {
@@ -139,11 +129,12 @@ mod tests {
         let mut log = recorder.process(ClientKind::Http);
         let value = log.next_value();
         let request = Produce::new(TopicPartition::new("http", 0), [value]);
-        let reply = HttpReply {
+        let response = HttpResponse {
             status,
+            headers: Vec::new(),
             body: body.as_bytes().to_vec(),
         };
-        settle(log.begin(request), &reply);
+        settle(log.begin(request), &response);
         let history = recorder.history();
         history.operations()[0].action.outcome().unwrap()
     }

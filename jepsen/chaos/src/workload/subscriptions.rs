@@ -1,4 +1,4 @@
-//! A subscription that delivers the messages of a topic to an [`Endpoint`]. The endpoint must accept every message, or
+//! A subscription that delivers the messages of a topic to an endpoint. The endpoint must accept every message, or
 //! the message must become a dead letter.
 
 use std::collections::BTreeMap;
@@ -8,13 +8,14 @@ use std::time::Duration;
 use flotilla_checker::history::{Action, ClientKind, DeliveryOwner, FencingToken};
 use flotilla_client::admin::{NewSubscription, SubscriptionStart};
 use flotilla_client::{Client, TopicName, WorkName, progress_topic};
+use flotilla_harness::endpoint::serve;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use super::Workload;
 use super::appender::Appender;
 use super::context::{RequestTimeouts, WorkloadContext};
-use super::endpoint::Endpoint;
+use super::endpoint::DeliveryHandler;
 use super::pace::Pace;
 use crate::recorder::ProcessLog;
 
@@ -35,13 +36,13 @@ pub(super) async fn start(
     let topic = field.topic(Workload::Subscriptions.name())?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let url = format!("http://{}/hook", listener.local_addr()?);
-    let endpoint = Endpoint {
+    let handler = DeliveryHandler {
         subscription: SUBSCRIPTION,
         seed: field.seed(),
-        log: Arc::new(field.process(ClientKind::Http)),
+        log: field.process(ClientKind::Http),
     };
     // Messages are delivered until the end of the final reads.
-    field.spawn_server(endpoint.serve(listener));
+    field.spawn_server(serve(listener, Arc::new(handler)));
     create(&field.client()?, topic.name.clone(), &url).await?;
     let observer = OwnerObserver {
         log: field.process(ClientKind::Harness),

@@ -1,19 +1,21 @@
 //! An HTTP endpoint on this machine that receives the messages of subscriptions. It records each request, and the test
-//! chooses the responses.
+//! chooses the responses. A long run that cannot keep all requests uses [`serve`] with its own [`Handler`].
+
+mod server;
 
 use std::collections::BTreeMap;
-use std::future::pending;
-use std::io;
 use std::ops::RangeBounds;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_net::{ClientCertificates, Listener};
+use flotilla_net::ClientCertificates;
 use parking_lot::Mutex;
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
+
+use server::serve_encrypted;
+pub use server::{Handler, Reaction, Reply, Request, serve};
 
 use crate::cluster::Certificates;
 use crate::tls_port;
@@ -40,21 +42,6 @@ pub struct Received {
     pub status: Option<u16>,
 }
 
-/// The reaction of an endpoint to a request.
-#[derive(Clone, Debug)]
-pub enum Reply {
-    Status(u16),
-    /// A status and an additional header.
-    With(u16, &'static str, String),
-    /// Status 200 and this body.
-    Body(String),
-    After(Duration, u16),
-    /// No response. The connection stays open.
-    Hang,
-    /// An incomplete response. The connection is closed after the first half.
-    CloseHalfWay,
-}
-
 type Decide = Box<dyn Fn(&Received) -> Reply + Send + Sync>;
 
 struct State {
@@ -63,7 +50,7 @@ struct State {
 }
 
 impl Endpoint {
-    /// Starts an endpoint that answers each request as `decide` returns.
+    /// Starts an endpoint that responds to each request with the reply of `decide`.
     ///
     /// # Panics
     ///
@@ -164,76 +151,6 @@ impl Received {
     }
 }
 
-async fn serve(listener: TcpListener, state: Arc<State>) {
-    let mut connections = JoinSet::new();
-    loop {
-        tokio::select! {
-            accepted = listener.accept() => {
-                if let Ok((stream, _)) = accepted {
-                    let state = Arc::clone(&state);
-                    // Without it, answers are only slower.
-                    let _ = stream.set_nodelay(true);
-                    // A client may disconnect at any time.
-                    connections.spawn(async move { drop(converse(stream, None, &state).await) });
-                }
-            }
-            Some(_) = connections.join_next() => {}
-        }
-    }
-}
-
-async fn serve_encrypted(mut listener: Listener, state: Arc<State>) {
-    let mut connections = JoinSet::new();
-    loop {
-        let mut connection = listener.accept().await;
-        let state = Arc::clone(&state);
-        connections.spawn(async move {
-            if connection.handshake().await.is_ok() {
-                let client = connection.remote().identity();
-                let client = client.and_then(|client| client.name.map(str::to_owned));
-                drop(converse(connection, client, &state).await);
-            }
-        });
-    }
-}
-
-async fn converse(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
-    client: Option<String>,
-    state: &State,
-) -> io::Result<()> {
-    let mut stream = BufReader::new(stream);
-    while let Some((headers, body)) = read_request(&mut stream).await? {
-        let reply = state.note(client.clone(), headers, body);
-        let mut body = None;
-        let (status, header) = match reply {
-            Reply::Status(status) => (status, String::new()),
-            Reply::Body(text) => {
-                body = Some(text);
-                (200, String::new())
-            }
-            Reply::With(status, name, value) => (status, format!("{name}: {value}\r\n")),
-            Reply::After(pause, status) => {
-                // This endpoint is slow on purpose.
-                sleep(pause).await;
-                (status, String::new())
-            }
-            Reply::Hang => pending().await,
-            Reply::CloseHalfWay => {
-                let half = b"HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nhalf";
-                return stream.get_mut().write_all(half).await;
-            }
-        };
-        let body = body.unwrap_or_else(|| format!("answer {status}"));
-        let answer = format!(
-            "HTTP/1.1 {status} Told\r\n{header}content-length: {}\r\n\r\n{body}",
-            body.len()
-        );
-        stream.get_mut().write_all(answer.as_bytes()).await?;
-    }
-    Ok(())
-}
-
 impl State {
     fn new(decide: impl Fn(&Received) -> Reply + Send + Sync + 'static) -> Arc<Self> {
         Arc::new(Self {
@@ -241,57 +158,24 @@ impl State {
             decide: Mutex::new(Box::new(decide)),
         })
     }
+}
 
-    fn note(
-        &self,
-        client: Option<String>,
-        headers: BTreeMap<String, String>,
-        body: Vec<u8>,
-    ) -> Reply {
+impl Handler for State {
+    fn handle(&self, request: Request) -> Reaction {
         let mut received = self.received.lock();
         let mut request = Received {
             number: received.len(),
-            headers,
-            body,
-            client,
+            headers: request.headers,
+            body: request.body,
+            client: request.client,
             at: Instant::now(),
             status: None,
         };
         let reply = (self.decide.lock())(&request);
-        request.status = match &reply {
-            Reply::Status(status) | Reply::With(status, ..) | Reply::After(_, status) => {
-                Some(*status)
-            }
-            Reply::Body(_) => Some(200),
-            Reply::Hang | Reply::CloseHalfWay => None,
-        };
+        request.status = reply.status();
         received.push(request);
-        reply
+        Reaction::new(reply)
     }
-}
-
-/// `None` at the end of the connection.
-async fn read_request(
-    stream: &mut (impl AsyncBufReadExt + Unpin),
-) -> io::Result<Option<(BTreeMap<String, String>, Vec<u8>)>> {
-    let mut line = String::new();
-    if stream.read_line(&mut line).await? == 0 {
-        return Ok(None);
-    }
-    let mut headers = BTreeMap::new();
-    loop {
-        line.clear();
-        stream.read_line(&mut line).await?;
-        let Some((name, value)) = line.split_once(':') else {
-            break;
-        };
-        headers.insert(name.to_ascii_lowercase(), value.trim().to_owned());
-    }
-    let length = headers.get("content-length");
-    let length = length.and_then(|length| length.parse().ok()).unwrap_or(0);
-    let mut body = vec![0; length];
-    stream.read_exact(&mut body).await?;
-    Ok(Some((headers, body)))
 }
 
 #[cfg(test)]
