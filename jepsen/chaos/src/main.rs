@@ -11,7 +11,7 @@ use flotilla_chaos::{
     ContainerWorld, FaultKind, Figure, FigureOptions, FullWorld, NodeOptions, StoryOptions,
     Workload, World, tell, write_files,
 };
-use flotilla_chaos_cluster::{Clocks, flotilla_binary};
+use flotilla_chaos_cluster::{Clocks, find_binary};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Injects faults into a cluster and checks the operations of its clients.
@@ -173,7 +173,7 @@ async fn run_story(run: &Run) -> anyhow::Result<ExitCode> {
 }
 
 fn broker() -> anyhow::Result<PathBuf> {
-    flotilla_binary().context(
+    find_binary().context(
         "there is no broker to run: `make build` makes it, and FLOTILLA_BIN names another one",
     )
 }

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use flotilla_harness::cluster::launcher::{NodeOrigin, ProcessError};
 use flotilla_proxy::{Network, OpenError, SplitError};
 use tokio::time::Instant;
 
@@ -17,7 +18,7 @@ use crate::clock::Clocks;
 use crate::damage::{DamageError, FileDamage, Written};
 use crate::disk::{Disk, DiskError, Speed};
 use crate::links::Links;
-use crate::node::{Node, NodeError, NodeId, NodeOrigin};
+use crate::node::{Node, NodeError, NodeId};
 
 /// Speed of a disk while a write on it is to be torn. It is so low that the node can be paused during a write.
 const TEARING: Speed = Speed::WritesPerSecond(NonZeroU64::new(2).expect("two is not nought"));
@@ -78,6 +79,8 @@ pub enum ClusterError {
     NodeCount(u64),
     #[error(transparent)]
     Node(#[from] NodeError),
+    #[error(transparent)]
+    Process(#[from] ProcessError),
     #[error("the disk of node {node}")]
     Disk { node: NodeId, source: DiskError },
     #[error("the files of node {node}")]
@@ -381,9 +384,13 @@ impl Cluster {
     fn write_settings_of(&self, id: NodeId) -> Result<(), ClusterError> {
         let (founders, _) = self.links.split_at(self.founder_count);
         let is_founder = founders.iter().any(|links| links.node() == id);
-        let birth = if is_founder {
+        let origin = if is_founder {
             let founders = founders.iter();
-            NodeOrigin::Founders(founders.map(|l| (l.node(), l.advertised())).collect())
+            NodeOrigin::Founders(
+                founders
+                    .map(|links| links.advertised().to_founder(links.node()))
+                    .collect(),
+            )
         } else {
             let others = self.present_links().filter(|links| links.node() != id);
             NodeOrigin::Join(others.map(|links| links.advertised().peer).collect())
@@ -393,7 +400,7 @@ impl Cluster {
             .find(|links| links.node() == id)
             .ok_or(ClusterError::NoSuchNode(id))?;
         let node = self.node(id)?;
-        Ok(node.configure(own.advertised(), birth, &self.options.settings)?)
+        Ok(node.configure(own.advertised(), origin, &self.options.settings)?)
     }
 }
 

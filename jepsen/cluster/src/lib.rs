@@ -13,6 +13,8 @@
 //! the proxy and still be distinguished. This crate does not depend on stored data, clients or guarantees. It only
 //! injects faults. Other crates check the results.
 //!
+//! The launcher of `flotilla-harness` starts, signals and watches the processes.
+//!
 //! [`Containers`] is a cluster of nodes in containers, as an operator runs them.
 //!
 //! Invariants:
@@ -24,7 +26,6 @@
 //!    their [`Containers`], or by the next run.
 //! 3. Random decisions depend on a seed, and all damage is reported.
 
-mod binary;
 mod clock;
 mod cluster;
 mod containers;
@@ -39,7 +40,6 @@ mod program;
 #[cfg(test)]
 mod tests;
 
-pub use binary::flotilla_binary;
 pub use clock::{ClockError, Clocks};
 pub use cluster::{Cluster, ClusterError, ClusterOptions, DiskKind, NodeAddresses};
 pub use containers::{ContainerState, ContainerStatus, Containers, ContainersError};
@@ -49,6 +49,7 @@ pub use damage::{
     put_back, truncate,
 };
 pub use disk::{CannotMount, Disk, DiskError, Speed, ThrottleError};
+pub use flotilla_harness::cluster::launcher::{Ports, ProcessError, Status, find_binary};
 pub use leftovers::{CleanUpError, CleanedUp, clean_up};
-pub use node::{Node, NodeError, NodeId, Ports, Status};
+pub use node::{Node, NodeError, NodeId};
 pub use program::ProgramError;

@@ -2,9 +2,10 @@
 
 use std::net::SocketAddr;
 
+use flotilla_harness::cluster::launcher::Ports;
 use flotilla_proxy::{Network, OpenError, Route, RouteOptions, SplitError};
 
-use crate::node::{Advertised, NodeId, Ports};
+use crate::node::{Advertised, NodeId};
 
 /// Name of the clients in the network.
 pub(crate) const CLIENT: &str = "client";

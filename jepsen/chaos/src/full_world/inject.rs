@@ -4,7 +4,7 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use flotilla_chaos_cluster::{Cluster, NodeError, NodeId, Speed, Status};
+use flotilla_chaos_cluster::{Cluster, NodeId, ProcessError, Speed, Status};
 use flotilla_client::PartitionDescription;
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -237,7 +237,7 @@ impl Site {
     /// will be repaired.
     async fn is_ready(&mut self, id: NodeId) -> anyhow::Result<bool> {
         match self.cluster.node_mut(id)?.wait_ready(READY_LIMIT).await {
-            Err(NodeError::Ended { .. }) if self.tainted == Some(id) => Ok(false),
+            Err(ProcessError::Ended { .. }) if self.tainted == Some(id) => Ok(false),
             ready => Ok(ready.map(|()| true)?),
         }
     }

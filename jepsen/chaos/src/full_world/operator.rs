@@ -9,7 +9,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use flotilla_chaos_cluster::{NodeError, NodeId, Status};
+use flotilla_chaos_cluster::{NodeId, ProcessError, Status};
 use flotilla_client::{
     Admin, Client, ClientConfig, ClientError, ClusterDescription, NodeId as ClientNodeId,
     PlacementGoal, PlacementOptions,
@@ -275,11 +275,11 @@ impl Site {
         let node = self.cluster.node_mut(care.node)?;
         match node.wait_ready(Duration::ZERO).await {
             Ok(()) => Ok(care.at(Stage::Settling)),
-            Err(NodeError::DoesNotRun(_)) => {
+            Err(ProcessError::NotRunning(_)) => {
                 node.start()?;
                 Ok(Some(care))
             }
-            Err(NodeError::Ended { status, log, .. }) => {
+            Err(ProcessError::Ended { status, log, .. }) => {
                 let name = care.node.name();
                 let said = last_words(&log);
                 let code = status.code();
@@ -295,7 +295,7 @@ impl Site {
                 self.cluster.retire(care.node).await?;
                 Ok(Some(self.replace(care.node).await?))
             }
-            Err(NodeError::NotReady { said, .. }) => Ok(Some(NodeRepair { said, ..care })),
+            Err(ProcessError::NotReady { said, .. }) => Ok(Some(NodeRepair { said, ..care })),
             Err(error) => Err(error.into()),
         }
     }

@@ -1,6 +1,6 @@
 //! Runs a measurement on a real cluster and stores the result.
 
-use flotilla_chaos_cluster::{Disk, flotilla_binary};
+use flotilla_chaos_cluster::{Disk, find_binary};
 
 use crate::{Figure, FigureOptions};
 
@@ -16,7 +16,7 @@ async fn a_short_figure_is_reached_and_kept() {
         seed: 5,
         rounds: Some(2),
         out: directory.path().to_owned(),
-        binary: flotilla_binary().expect("`make build` makes the binary"),
+        binary: find_binary().expect("`make build` makes the binary"),
     };
     let say = |what: &str| eprintln!("{what}");
     let measured = Figure::PowerCuts.measure(&options, &say).await.unwrap();

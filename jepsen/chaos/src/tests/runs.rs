@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_chaos_cluster::{Disk, flotilla_binary};
+use flotilla_chaos_cluster::{Disk, find_binary};
 use flotilla_checker::history::{Action, Offset, Outcome, TopicPartition};
 use flotilla_checker::{History, Property, Unmet};
 
@@ -13,7 +13,7 @@ use crate::{
 const SEED: u64 = 11;
 
 async fn short_story() -> Story {
-    let binary = flotilla_binary().expect("`make build` makes the binary");
+    let binary = find_binary().expect("`make build` makes the binary");
     let world = FullWorld::on_directories(&binary, 3, SEED).await.unwrap();
     let options = StoryOptions {
         seed: SEED,
@@ -66,7 +66,7 @@ async fn power_cuts_and_broken_links_lose_nothing() {
         eprintln!("skipped: {reason}");
         return;
     }
-    let binary = flotilla_binary().expect("`make build` makes the binary");
+    let binary = find_binary().expect("`make build` makes the binary");
     let world = FullWorld::start(&binary, 3, SEED).await.unwrap();
     let options = StoryOptions {
         seed: SEED,
@@ -102,7 +102,7 @@ async fn power_cuts_and_broken_links_lose_nothing() {
 /// Goal: a node is gone with its disk, another one takes its place, and every replica has everything again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_node_is_replaced_and_nothing_is_lost() {
-    let binary = flotilla_binary().expect("`make build` makes the binary");
+    let binary = find_binary().expect("`make build` makes the binary");
     let world = FullWorld::on_directories(&binary, 3, SEED).await.unwrap();
     let options = StoryOptions {
         seed: SEED,

@@ -26,12 +26,13 @@ use std::os::unix::net::{SocketAddr as LocalAddress, UnixListener};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use flotilla_harness::cluster::launcher::{log, readiness};
 use tokio::time::{Instant, sleep};
 
 use self::compose::Compose;
 use self::docker::Docker;
 use self::inspect::Inspected;
-use crate::node::{NodeId, log, readiness};
+use crate::node::NodeId;
 use crate::program::ProgramError;
 
 pub use inspect::ContainerState;
@@ -43,7 +44,7 @@ const IMAGE: &str = "flotilla:latest";
 const CLIENT_PORT: u16 = 7400;
 const HTTP_PORT: u16 = 7402;
 /// Interval between two readiness checks.
-const ASK_INTERVAL: Duration = Duration::from_millis(50);
+const READINESS_INTERVAL: Duration = Duration::from_millis(50);
 /// Number of log lines that are shown with an error.
 const TAIL_LINES: usize = 30;
 /// Exit code of a program that was killed because it did not stop when it was asked to.
@@ -233,7 +234,7 @@ impl Containers {
     pub async fn wait_ready(&self, id: NodeId, limit: Duration) -> Result<(), ContainersError> {
         let end = Instant::now() + limit;
         let http = self.node(id)?.http;
-        while let Err(said) = readiness::ask(http).await {
+        while let Err(said) = readiness::check(http, None).await {
             if Instant::now() > end {
                 return Err(ContainersError::NotReady {
                     node: id,
@@ -242,7 +243,7 @@ impl Containers {
                     log: self.log_tail(id, TAIL_LINES).await,
                 });
             }
-            sleep(ASK_INTERVAL).await;
+            sleep(READINESS_INTERVAL).await;
         }
         Ok(())
     }

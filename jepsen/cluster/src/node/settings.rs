@@ -3,7 +3,9 @@
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 
-use super::{NodeId, Ports};
+use flotilla_harness::cluster::launcher::{Founder, NodeOrigin, Ports};
+
+use super::NodeId;
 
 /// Settings of a node. All other processes reach it through the proxy.
 #[derive(Clone, Debug)]
@@ -25,13 +27,14 @@ pub(crate) struct Advertised {
     pub(crate) kafka: SocketAddr,
 }
 
-/// How a node joins its cluster.
-#[derive(Clone, Debug)]
-pub(crate) enum NodeOrigin {
-    /// The cluster is created with these nodes.
-    Founders(Vec<(NodeId, Advertised)>),
-    /// The node asks one of these addresses to let it join.
-    Join(Vec<SocketAddr>),
+impl Advertised {
+    pub(crate) fn to_founder(self, id: NodeId) -> Founder {
+        Founder {
+            id: id.get(),
+            peer: self.peer,
+            client: self.client,
+        }
+    }
 }
 
 impl Settings {
@@ -47,12 +50,8 @@ impl Settings {
             "node.id = {id}\nnode.data_dir = {data:?}\nlisten.host = \"{}\"\n",
             id.address()
         );
-        let birth = match &self.cluster {
-            NodeOrigin::Founders(nodes) => format!("cluster.nodes = [{}]", founders(nodes)),
-            NodeOrigin::Join(peers) => format!("cluster.join = \"{}\"", join(peers)),
-        };
         let lines = [
-            birth,
+            self.cluster.to_toml(),
             format!("listen.client = \"{}\"", ports.client),
             format!("listen.peer = \"{}\"", ports.peer),
             format!("listen.http = \"{}\"", ports.http),
@@ -71,18 +70,6 @@ impl Settings {
         }
         written
     }
-}
-
-fn founders(nodes: &[(NodeId, Advertised)]) -> String {
-    let entries = nodes.iter().map(|(id, Advertised { peer, client, .. })| {
-        format!("{{ id = {id}, peer = \"{peer}\", client = \"{client}\" }}")
-    });
-    entries.collect::<Vec<_>>().join(", ")
-}
-
-fn join(peers: &[SocketAddr]) -> String {
-    let peers = peers.iter().map(SocketAddr::to_string);
-    peers.collect::<Vec<_>>().join(",")
 }
 
 #[cfg(test)]
@@ -119,10 +106,8 @@ mod tests {
 
     #[test]
     fn others_are_told_to_dial_the_proxy() {
-        let written = settings(NodeOrigin::Founders(vec![(
-            NodeId::new(2).unwrap(),
-            proxy(),
-        )]));
+        let founder = proxy().to_founder(NodeId::new(2).unwrap());
+        let written = settings(NodeOrigin::Founders(vec![founder]));
         for line in [
             "node.data_dir = \"/disk/data\"",
             "cluster.nodes = [{ id = 2, peer = \"127.0.0.1:50\", client = \"127.0.0.1:51\" }]",

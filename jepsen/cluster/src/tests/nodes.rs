@@ -14,14 +14,14 @@ use tokio::time::timeout;
 use super::can_mount;
 use crate::{
     CleanedUp, Clocks, Cluster, ClusterError, ClusterOptions, Damage, DiskKind, FileCorruptor,
-    Node, NodeError, NodeId, Status, clean_up, flotilla_binary,
+    Node, NodeId, ProcessError, Status, clean_up, find_binary,
 };
 
 const LIMIT: Duration = Duration::from_secs(20);
 const GIB: u64 = 1 << 30;
 
 fn binary() -> PathBuf {
-    flotilla_binary().expect("`make build` makes the binary")
+    find_binary().expect("`make build` makes the binary")
 }
 
 fn options(binary: PathBuf, directory: &TempDir, disks: DiskKind) -> ClusterOptions {
@@ -234,7 +234,7 @@ async fn a_node_that_ends_by_itself_is_told_with_its_log() {
     options.settings = vec![("no.such_setting".to_owned(), "1".to_owned())];
     let mut cluster = Cluster::start(options).await.unwrap();
     let ended = cluster.wait_ready(id(1), LIMIT).await.unwrap_err();
-    let ClusterError::Node(NodeError::Ended { status, log, .. }) = ended else {
+    let ClusterError::Process(ProcessError::Ended { status, log, .. }) = ended else {
         panic!("{ended}");
     };
     assert!(

@@ -7,7 +7,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::binary::flotilla_binary;
+use super::launcher::{flotilla_binary, setting_variables};
 
 /// Time limit of a command.
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);
@@ -33,10 +33,8 @@ pub async fn flotilla(arguments: &[&str], input: &str) -> CommandOutcome {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .kill_on_drop(true);
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("FLOTILLA_") {
-            command.env_remove(name);
-        }
+    for name in setting_variables() {
+        command.env_remove(name);
     }
     let mut process = command.spawn().expect("the binary starts");
     let mut stdin = process.stdin.take().expect("stdin is a pipe");

@@ -4,9 +4,9 @@
 //! are killed and the directories are deleted. If the test fails, the last lines of the logs are printed, and the
 //! directories are kept.
 
-mod binary;
 mod certificates;
 mod command;
+pub mod launcher;
 mod node;
 mod ports;
 
@@ -18,9 +18,10 @@ use flotilla_client::{
 };
 use tempfile::TempDir;
 
-pub use binary::flotilla_binary;
 pub use certificates::Certificates;
 pub use command::{CommandOutcome, flotilla};
+use launcher::NodeOrigin;
+pub use launcher::flotilla_binary;
 pub use node::Node;
 pub use ports::next_port;
 
@@ -92,9 +93,9 @@ impl Cluster {
             .map(|id| Node::new(NodeId::new(id), directory.path()))
             .map(|node| node.encrypted(certificates.clone()))
             .collect();
-        let peers: Vec<_> = nodes.iter().map(Node::as_written).collect();
+        let origin = NodeOrigin::Founders(nodes.iter().map(Node::as_founder).collect());
         for node in &mut nodes {
-            node.configure(&peers, &options.settings);
+            node.configure(&origin, &options.settings);
             prepare(node);
             node.start();
         }
@@ -118,11 +119,11 @@ impl Cluster {
         let directory = self.directory.as_ref().expect("the cluster is there");
         let id = NodeId::new(self.nodes.len() as u64 + 1);
         let running = self.nodes.iter().filter(|node| node.is_running());
-        let peers: Vec<_> = running.map(Node::peer_address).collect();
+        let peers: Vec<_> = running.map(Node::peer).collect();
         assert!(!peers.is_empty(), "there is nobody to ask");
         let certificates = self.nodes.first().and_then(Node::certificates).cloned();
         let mut node = Node::new(id, directory.path()).encrypted(certificates);
-        node.configure_joining(&peers, settings);
+        node.configure(&NodeOrigin::Join(peers), settings);
         node.start();
         node.wait_ready(READY_LIMIT).await;
         self.nodes.push(node);
@@ -185,13 +186,13 @@ impl Cluster {
     /// Replaces the settings of all nodes. They apply from the next start.
     pub fn configure(&mut self, settings: &[(&'static str, String)]) {
         let (founders, joined) = self.nodes.split_at(self.founders);
-        let written: Vec<_> = founders.iter().map(Node::as_written).collect();
+        let origin = NodeOrigin::Founders(founders.iter().map(Node::as_founder).collect());
         for node in founders {
-            node.configure(&written, settings);
+            node.configure(&origin, settings);
         }
-        let peers: Vec<_> = founders.iter().map(Node::peer_address).collect();
+        let origin = NodeOrigin::Join(founders.iter().map(Node::peer).collect());
         for node in joined {
-            node.configure_joining(&peers, settings);
+            node.configure(&origin, settings);
         }
     }
 

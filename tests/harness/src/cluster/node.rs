@@ -1,62 +1,47 @@
 //! One node: its directory, its ports and, while it runs, its process.
 
+use std::error::Error;
 use std::fmt::Write as _;
-use std::fs::{self, File};
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::time::Duration;
 
 use flotilla_client::NodeId;
-use rustix::process::{Pid, Signal, kill_process};
 
-use super::binary::flotilla_binary;
 use super::certificates::Certificates;
-use super::ports::next_port;
-use crate::condition::until;
-use crate::http::{HttpRequest, ask_with};
+use super::launcher::{Founder, NodeOrigin, NodeProcess, Ports, ProcessError, flotilla_binary};
 
-/// Time limit for a node to stop after SIGTERM.
-const STOP_LIMIT: Duration = Duration::from_secs(20);
+/// Tests count the partitions and requests of a cluster, and the monitor and the audit log would add their own. The first
+/// release does not have these settings.
+const DEFAULT_ENVIRONMENT: [(&str, &str); 2] = [
+    ("FLOTILLA_MONITOR_INTERVAL_MS", "off"),
+    ("FLOTILLA_AUDIT_ENABLED", "off"),
+];
 
+/// A node of a test. Its methods panic if the process cannot be controlled.
 pub struct Node {
     id: NodeId,
-    directory: PathBuf,
     ports: Ports,
     environment: Vec<(&'static str, String)>,
     certificates: Option<Certificates>,
     /// Used instead of the binary that belongs to these tests.
     binary: Option<PathBuf>,
-    process: Option<Child>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Ports {
-    client: u16,
-    peer: u16,
-    http: u16,
-    text: u16,
-    kafka: u16,
+    process: NodeProcess,
 }
 
 impl Node {
     pub(super) fn new(id: NodeId, parent: &Path) -> Self {
         let directory = parent.join(format!("node-{id}"));
         fs::create_dir(&directory).expect("a directory for the node");
-        let ports = Ports {
-            client: next_port(),
-            peer: next_port(),
-            http: next_port(),
-            text: next_port(),
-            kafka: next_port(),
-        };
         Self {
             id,
-            directory,
-            ports,
+            ports: Ports::find(Ipv4Addr::LOCALHOST.into()).expect("free ports for the node"),
             environment: Vec::new(),
             certificates: None,
             binary: None,
-            process: None,
+            process: NodeProcess::new(id.get(), directory),
         }
     }
 
@@ -88,183 +73,145 @@ impl Node {
     }
 
     pub fn peer_address(&self) -> String {
-        format!("127.0.0.1:{}", self.ports.peer)
+        self.ports.peer.to_string()
     }
 
     pub fn client_address(&self) -> String {
-        format!("127.0.0.1:{}", self.ports.client)
+        self.ports.client.to_string()
     }
 
     pub fn http_address(&self) -> String {
-        format!("127.0.0.1:{}", self.ports.http)
+        self.ports.http.to_string()
     }
 
     pub fn text_address(&self) -> String {
-        format!("127.0.0.1:{}", self.ports.text)
+        self.ports.text.to_string()
     }
 
     /// Where the node serves Kafka's clients, if the setting `listen.kafka` is given. Its value does not matter, because
     /// each node has its own port.
     pub fn kafka_address(&self) -> String {
-        format!("127.0.0.1:{}", self.ports.kafka)
+        self.ports.kafka.to_string()
     }
 
     pub fn data_dir(&self) -> PathBuf {
-        self.directory.join("data")
+        self.process.directory().join("data")
     }
 
     /// The log of the node since its first start.
     pub fn log(&self) -> String {
-        let bytes = fs::read(self.log_file()).unwrap_or_default();
-        String::from_utf8_lossy(&bytes).into_owned()
+        self.process.log()
     }
 
     pub fn log_tail(&self, line_count: usize) -> String {
-        let log = self.log();
-        let lines: Vec<_> = log.lines().collect();
-        lines[lines.len().saturating_sub(line_count)..].join("\n")
+        self.process.log_tail(line_count)
     }
 
+    /// Whether the node was started, and the test has not ended it or waited for its end since.
     pub fn is_running(&self) -> bool {
-        self.process.is_some()
+        self.process_id().is_some()
     }
 
     /// `None` if the node is not running.
     pub fn process_id(&self) -> Option<u32> {
-        self.process.as_ref().map(Child::id)
+        self.process.id()
     }
 
     /// # Panics
     ///
     /// If the node is already running.
     pub fn start(&mut self) {
-        assert!(self.process.is_none(), "node {} runs already", self.id);
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(self.log_file());
-        let log = log.expect("a file for the log");
-        let mut command = Command::new(self.binary.clone().unwrap_or_else(flotilla_binary));
-        command
-            .arg("server")
-            .current_dir(&self.directory)
-            .stdin(Stdio::null());
-        command
-            .stdout(log.try_clone().expect("a second handle on the log"))
-            .stderr(log);
-        // The node would read these variables as settings, but they are meant for the tests.
-        for (name, _) in std::env::vars_os() {
-            if name.to_string_lossy().starts_with("FLOTILLA_") {
-                command.env_remove(name);
-            }
-        }
-        // Tests count the partitions and requests of a cluster, and the monitor and the audit log would add their own. They are not
-        // in the first release.
+        assert!(!self.is_running(), "node {} runs already", self.id);
+        let mut environment = Vec::new();
         if self.binary.is_none() {
-            command.env("FLOTILLA_MONITOR_INTERVAL_MS", "off");
-            command.env("FLOTILLA_AUDIT_ENABLED", "off");
+            environment.extend(DEFAULT_ENVIRONMENT.map(|(name, value)| (name, value.into())));
         }
-        for (name, value) in &self.environment {
-            command.env(name, value);
-        }
-        self.process = Some(command.spawn().expect("the binary starts"));
+        let own = self.environment.iter();
+        environment.extend(own.map(|(name, value)| (*name, value.into())));
+        let binary = self.binary.clone().unwrap_or_else(flotilla_binary);
+        or_panic(self.process.start(&binary, environment));
     }
 
     /// Sends SIGKILL without waiting for the process to end. Does nothing if the node is not running.
     pub(super) fn begin_kill(&mut self) {
-        if let Some(process) = &mut self.process {
-            // The process may have ended by itself.
-            let _ = process.kill();
-        }
+        self.process.begin_kill();
     }
 
     /// Kills the process and waits until it has ended. Does nothing if the node is not running.
     pub fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            // The process may have ended by itself. Even then it must be waited for.
-            let _ = process.kill();
-            process.wait().expect("a killed process ends");
-        }
+        self.process.kill();
     }
 
     /// Sends SIGTERM, and waits until the process has ended.
     pub async fn stop(&mut self) -> ExitStatus {
-        let process = self.process.as_ref().expect("the node runs");
-        let pid = i32::try_from(process.id()).ok().and_then(Pid::from_raw);
-        kill_process(pid.expect("a process has an id"), Signal::TERM).expect("the node runs");
-        self.wait_for_end(STOP_LIMIT).await
+        or_panic(self.process.stop().await)
     }
 
-    /// Waits until the process ends, whatever the reason.
-    pub async fn wait_for_end(&mut self, limit: Duration) -> ExitStatus {
-        let mut process = self.process.take().expect("the node runs");
-        let what = format!("node {} ends", self.id);
-        until(&what, limit, async || {
-            process.try_wait().expect("the process is ours")
-        })
-        .await
+    /// Waits until the process ends, for any reason.
+    pub async fn wait_for_end(&mut self, timeout: Duration) -> ExitStatus {
+        or_panic(self.process.wait_for_end(timeout).await)
     }
 
-    pub async fn wait_ready(&self, limit: Duration) {
-        let address = self.http_address();
-        let tls = self
-            .certificates
-            .as_ref()
-            .map(|certificates| certificates.client(None));
-        let request = HttpRequest::get("/readyz");
-        until(&format!("node {} is ready", self.id), limit, async || {
-            let answer = ask_with(&address, tls.as_ref(), &request).await.ok()?;
-            (answer.status == 200).then_some(())
-        })
-        .await;
+    pub async fn wait_ready(&self, timeout: Duration) {
+        let certificates = self.certificates.as_ref();
+        let tls = certificates.map(|certificates| certificates.client(None));
+        let ready = self
+            .process
+            .wait_ready(self.ports.http, tls.as_ref(), timeout);
+        or_panic(ready.await);
+    }
+
+    pub(super) fn peer(&self) -> SocketAddr {
+        self.ports.peer
     }
 
     /// The entry of this node in `cluster.nodes`.
-    pub(super) fn as_written(&self) -> String {
-        let Self { id, ports, .. } = self;
-        format!(
-            "{{ id = {id}, peer = \"127.0.0.1:{}\", client = \"127.0.0.1:{}\" }}",
-            ports.peer, ports.client
-        )
+    pub(super) fn as_founder(&self) -> Founder {
+        Founder {
+            id: self.id.get(),
+            peer: self.ports.peer,
+            client: self.ports.client,
+        }
     }
 
-    /// Writes the configuration of an initial node. `nodes` contains the entries of all initial nodes.
-    pub(super) fn configure(&self, nodes: &[String], settings: &[(&str, String)]) {
-        self.write_settings(&format!("cluster.nodes = [{}]", nodes.join(", ")), settings);
-    }
-
-    /// Writes the configuration of a node that joins a running cluster.
-    pub(super) fn configure_joining(&self, peers: &[String], settings: &[(&str, String)]) {
-        self.write_settings(&format!("cluster.join = \"{}\"", peers.join(",")), settings);
-    }
-
-    fn write_settings(&self, cluster: &str, settings: &[(&str, String)]) {
+    /// Writes the settings file.
+    pub(super) fn configure(&self, origin: &NodeOrigin, settings: &[(&str, String)]) {
         let Ports {
             client,
             peer,
             http,
             text,
-            ..
+            kafka,
         } = self.ports;
-        let mut written = format!(
-            "node.id = {}\nnode.data_dir = \"data\"\n{cluster}\nlisten.client = {client}\n\
+        let [client, peer, http, text, kafka] =
+            [client, peer, http, text, kafka].map(|address| address.port());
+        let mut toml = format!(
+            "node.id = {}\nnode.data_dir = \"data\"\n{}\nlisten.client = {client}\n\
              listen.peer = {peer}\nlisten.http = {http}\nlisten.text = {text}\n",
-            self.id
+            self.id,
+            origin.to_toml()
         );
         if let Some(certificates) = &self.certificates {
-            written.push_str(&certificates.settings_of(self.id));
+            toml.push_str(&certificates.settings_of(self.id));
         }
         for (key, value) in settings {
             let value = match *key {
-                "listen.kafka" => self.ports.kafka.to_string(),
+                "listen.kafka" => kafka.to_string(),
                 _ => value.clone(),
             };
-            writeln!(written, "{key} = {value}").expect("text takes more text");
+            writeln!(toml, "{key} = {value}").expect("writing to a string cannot fail");
         }
-        fs::write(self.directory.join("flotilla.toml"), written).expect("a configuration");
+        or_panic(self.process.write_settings(&toml));
     }
+}
 
-    fn log_file(&self) -> PathBuf {
-        self.directory.join("log")
+#[track_caller]
+fn or_panic<T>(result: Result<T, ProcessError>) -> T {
+    match result {
+        Ok(value) => value,
+        Err(error) => match error.source() {
+            Some(source) => panic!("{error}: {source}"),
+            None => panic!("{error}"),
+        },
     }
 }

@@ -3,13 +3,13 @@
 /// Text in the first line of a panic.
 const PANIC: &str = "panicked at";
 
-pub(crate) fn tail(log: &str, line_count: usize) -> String {
+pub fn tail(log: &str, line_count: usize) -> String {
     let lines: Vec<_> = log.lines().collect();
     lines[lines.len().saturating_sub(line_count)..].join("\n")
 }
 
 /// The panics in a log: for each one, the line with its location, and the next line, which contains its message.
-pub(crate) fn panics(log: &str) -> Vec<String> {
+pub fn panics(log: &str) -> Vec<String> {
     let mut lines = log.lines().peekable();
     let mut panics = Vec::new();
     while let Some(line) = lines.next() {

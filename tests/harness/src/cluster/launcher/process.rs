@@ -6,12 +6,17 @@ use std::io;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
+use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
+
+use super::binary::setting_variables;
 
 /// A process that is killed when it is dropped.
 #[derive(Debug)]
 pub(super) struct Process {
-    child: Child,
+    pid: Pid,
+    /// The lock allows to query the exit status through a shared reference.
+    child: Mutex<Child>,
     is_paused: bool,
 }
 
@@ -27,22 +32,20 @@ impl Process {
         let mut command = Command::new(binary);
         command.arg("server").current_dir(directory);
         command.stdin(Stdio::null()).stdout(log.try_clone()?);
-        command.stderr(log).env("RUST_BACKTRACE", "1");
-        command.envs(environment);
-        // The node would read its settings from these variables, but they are not meant for it.
-        for (name, _) in std::env::vars_os() {
-            if name.to_string_lossy().starts_with("FLOTILLA_") {
-                command.env_remove(name);
-            }
+        command.stderr(log);
+        for name in setting_variables() {
+            command.env_remove(name);
         }
+        let child = command.envs(environment).spawn()?;
         Ok(Self {
-            child: command.spawn()?,
+            pid: Pid::from_child(&child),
+            child: Mutex::new(child),
             is_paused: false,
         })
     }
 
     pub(super) fn id(&self) -> u32 {
-        self.child.id()
+        self.child.lock().id()
     }
 
     pub(super) fn is_paused(&self) -> bool {
@@ -50,8 +53,8 @@ impl Process {
     }
 
     /// The exit status, if the process has ended.
-    pub(super) fn end(&mut self) -> io::Result<Option<ExitStatus>> {
-        self.child.try_wait()
+    pub(super) fn exit_status(&self) -> io::Result<Option<ExitStatus>> {
+        self.child.lock().try_wait()
     }
 
     pub(super) fn pause(&mut self) -> io::Result<()> {
@@ -71,17 +74,17 @@ impl Process {
         let status = fs::read_to_string(format!("/proc/{}/status", self.id())).unwrap_or_default();
         let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
         let caught = caught.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-        !self.stands_still()
+        !self.is_stopped()
             && caught.is_some_and(|mask| mask & (1 << (Signal::TERM.as_raw() - 1)) == 0)
     }
 
     /// Asks the process to stop (SIGTERM).
-    pub(super) fn ask_to_stop(&self) -> io::Result<()> {
+    pub(super) fn terminate(&self) -> io::Result<()> {
         self.signal(Signal::TERM)
     }
 
     /// Whether the kernel has stopped all threads. This happens shortly after the signal.
-    pub(super) fn stands_still(&self) -> bool {
+    pub(super) fn is_stopped(&self) -> bool {
         let mut states = self.states().into_iter();
         states.all(|state| matches!(state, None | Some('T' | 'Z' | 'X')))
     }
@@ -109,11 +112,11 @@ impl Process {
     /// Sends SIGKILL without waiting for the end.
     pub(super) fn begin_kill(&mut self) {
         // The process may already have ended.
-        let _ = self.child.kill();
+        let _ = self.child.get_mut().kill();
     }
 
     fn signal(&self, signal: Signal) -> io::Result<()> {
-        Ok(kill_process(Pid::from_child(&self.child), signal)?)
+        Ok(kill_process(self.pid, signal)?)
     }
 }
 
@@ -121,7 +124,7 @@ impl Drop for Process {
     fn drop(&mut self) {
         self.begin_kill();
         // This only fails if the process was already reaped.
-        let _ = self.child.wait();
+        let _ = self.child.get_mut().wait();
     }
 }
 

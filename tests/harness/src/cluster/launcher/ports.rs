@@ -1,0 +1,50 @@
+//! The ports of a node.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use crate::cluster::ports::next_address;
+
+/// The addresses that a node listens on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Ports {
+    pub client: SocketAddr,
+    pub peer: SocketAddr,
+    pub http: SocketAddr,
+    pub text: SocketAddr,
+    pub kafka: SocketAddr,
+}
+
+impl Ports {
+    /// Chooses free ports of this address.
+    pub fn find(address: IpAddr) -> io::Result<Self> {
+        Ok(Self {
+            client: next_address(address)?,
+            peer: next_address(address)?,
+            http: next_address(address)?,
+            text: next_address(address)?,
+            kafka: next_address(address)?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_port_is_given_out_once() {
+        let address = IpAddr::from([127, 77, 0, 9]);
+        let Ports {
+            client,
+            peer,
+            http,
+            text,
+            kafka,
+        } = Ports::find(address).unwrap();
+        let mut ports = vec![client, peer, http, text, kafka];
+        ports.dedup();
+        assert_eq!(ports.len(), 5);
+        assert!(ports.iter().all(|port| port.ip() == address));
+    }
+}
