@@ -1,12 +1,13 @@
 //! **A key stays in one partition.** Records with the same key are always in the same partition.
 //!
-//! Source: records with the same key are ordered, because each partition is ordered.
+//! Source: records with the same key are ordered, because each partition is ordered. This check is not in
+//! `flotilla-checker`, because its histories name the partition of each record and know no partitioner.
 
 use std::collections::BTreeMap;
 
 use super::{History, Violation};
 
-const INVARIANT: &str = "a key stays in one partition";
+const INVARIANT: &str = "key-in-one-partition";
 
 pub(super) fn check(history: &History) -> Vec<Violation> {
     let mut homes = BTreeMap::new();

@@ -1,32 +1,31 @@
-//! The history of a test, and the checks of the guarantees.
+//! The history of a test. `flotilla-checker` checks it against the guarantees.
 //!
 //! ```text
 //!   producers ── sent, with its fate ──┐
-//!                                      ├── History ── invariants ── violations
+//!                                      ├── History ── translation ── flotilla-checker ── violations
 //!   consumers ── readings ─────────────┘
 //! ```
 //!
 //! Every record contains a unique [`RecordId`] in its value. A history is independent of the implementation of the
 //! cluster: the checks use only the responses that clients received.
 
-mod acknowledged_survive;
 mod keys_stay_together;
-mod nothing_invented;
-mod offsets_are_dense;
-mod order_is_kept;
-mod readings_agree;
 mod record_id;
 #[cfg(test)]
 mod samples;
-mod stored_once;
+mod translation;
+#[cfg(test)]
+mod violations_test;
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
+use flotilla_checker::{Contract, Demand, Report, judge};
 use flotilla_types::{Offset, PartitionIndex};
 
 pub use record_id::RecordId;
+use translation::Translation;
 
 /// The records of one topic that were sent, and the readings of its partitions.
 #[derive(Clone, Debug, Default)]
@@ -114,17 +113,16 @@ impl History {
         self.sent.values().filter(is_acknowledged).count()
     }
 
+    /// The first violations of each guarantee in each partition.
     pub fn violations(&self) -> Vec<Violation> {
-        let invariants: [fn(&Self) -> Vec<Violation>; 7] = [
-            acknowledged_survive::check,
-            keys_stay_together::check,
-            nothing_invented::check,
-            offsets_are_dense::check,
-            order_is_kept::check,
-            readings_agree::check,
-            stored_once::check,
-        ];
-        invariants.iter().flat_map(|check| check(self)).collect()
+        // Without a whole reading, lost records would go unnoticed.
+        let contract = Contract::new([Demand::FinalReads { replicas: 1 }]);
+        let mut violations = keys_stay_together::check(self);
+        // One partition at a time needs less memory.
+        for partition in Translation::new(self).into_histories() {
+            violations.extend(Violation::all_of(&judge(&partition, &contract)));
+        }
+        violations
     }
 
     /// # Panics
@@ -142,16 +140,23 @@ impl History {
         let count = violations.len();
         assert!(
             violations.is_empty(),
-            "{count} violations:\n{}\n",
+            "at least {count} violations:\n{}\n",
             lines.join("\n")
         );
     }
+}
 
-    /// The readings that cover a partition from its first record to its last.
-    fn whole_readings(&self) -> impl Iterator<Item = &Reading> {
-        self.readings
-            .iter()
-            .filter(|reading| reading.extent == Extent::Whole)
+impl Violation {
+    fn all_of(report: &Report) -> Vec<Self> {
+        let findings = report.findings.iter().map(|finding| Self {
+            invariant: finding.property.name(),
+            what: format!("{finding}, 1 of {}", report.counts[&finding.property]),
+        });
+        let unmet = report.unmet.iter().map(|unmet| Self {
+            invariant: "not covered",
+            what: unmet.to_string(),
+        });
+        findings.chain(unmet).collect()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Small histories for the tests of the invariants. All records come from producer 0 and have no key.
+//! Small histories for the tests of the checks. All records come from producer 0 and have no key.
 
 use flotilla_types::{Offset, PartitionIndex};
 
