@@ -101,7 +101,7 @@ impl CapturedTopic {
                     change: self.change(record),
                 });
             };
-            read_each(client, (&topic, PartitionIndex::new(index)), None, read).await?;
+            read_each(client, &topic, PartitionIndex::new(index), None, read).await?;
         }
         Ok(events)
     }

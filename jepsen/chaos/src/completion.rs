@@ -20,14 +20,13 @@ use crate::fault::FaultKind;
 use crate::final_phase::read_each;
 use crate::payload::decode;
 use crate::recorder::Recorder;
-use crate::run::StoryOptions;
 use crate::workload::{REPEATED_MAX, SUBSCRIPTION, Workload, WorkloadContext, services};
 
 const PAUSE: Duration = Duration::from_millis(200);
 /// A subscription reports its state every second. The first reports may be older than the last message.
 const REPORTS: usize = 3;
 /// How much the clocks of two nodes can differ before one of them uses the time of the others, as defined by
-/// `TOLERANCE_MS` in `crates/broker/src/agreed_time.rs`.
+/// `TOLERANCE_MS` in `flotilla-broker`.
 const CLOCK_DIFFERENCE_MS: i64 = 10_000;
 
 /// Waits for the nodes until `limit` has passed.
@@ -36,8 +35,10 @@ const CLOCK_DIFFERENCE_MS: i64 = 10_000;
 ///
 /// If a client cannot be created.
 pub(crate) async fn run(
-    (field, recorder): (&WorkloadContext, &Recorder),
-    options: &StoryOptions,
+    field: &WorkloadContext,
+    recorder: &Recorder,
+    workloads: &[Workload],
+    faults: &[FaultKind],
     limit: Duration,
 ) -> anyhow::Result<()> {
     let completion = Completion {
@@ -45,14 +46,14 @@ pub(crate) async fn run(
         recorder: recorder.clone(),
         deadline: Instant::now() + limit,
     };
-    let has = |workload| options.workloads.contains(&workload);
+    let has = |workload| workloads.contains(&workload);
     if has(Workload::Subscriptions) {
         completion
             .end_deliveries(WorkName::parse(SUBSCRIPTION)?)
             .await;
     }
     if has(Workload::Scheduled) {
-        let has_wrong_clocks = options.faults.contains(&FaultKind::ClockJump);
+        let has_wrong_clocks = faults.contains(&FaultKind::ClockJump);
         let topic = TopicName::parse(Workload::Scheduled.name())?;
         completion
             .end_schedule(topic, i64::from(has_wrong_clocks) * CLOCK_DIFFERENCE_MS)
@@ -275,8 +276,7 @@ impl Completion {
                     timestamp_ms: record.timestamp.as_millis(),
                 });
             };
-            let partition = (topic, PartitionIndex::new(index));
-            read_each(&self.client, partition, None, read).await?;
+            read_each(&self.client, topic, PartitionIndex::new(index), None, read).await?;
         }
         Ok(records)
     }

@@ -137,8 +137,7 @@ impl Reading {
         let Some(next) = next else { return Ok(()) };
 
         let invoked_at = self.log.now();
-        let partition = (&self.topic.name, self.index);
-        let stored = read_whole(&self.client, partition, Some(next)).await?;
+        let stored = read_whole(&self.client, &self.topic.name, self.index, Some(next)).await?;
         let pending = self.log.begin_at(invoked_at, self.request(next));
         pending.ok(stored);
         self.read.insert(next);
@@ -159,12 +158,13 @@ impl Reading {
 /// Reads the complete log of a partition from this replica or, if it is `None`, from any.
 pub(crate) async fn read_whole(
     client: &Client,
-    partition: (&TopicName, PartitionIndex),
+    topic: &TopicName,
+    partition: PartitionIndex,
     replica: Option<NodeId>,
 ) -> Result<StoredLog, ClientError> {
     let mut records: Vec<SeenRecord> = Vec::new();
     let read = |record: &ConsumerRecord| records.push(seen_record(record));
-    let (log_start, high_watermark) = read_each(client, partition, replica, read).await?;
+    let (log_start, high_watermark) = read_each(client, topic, partition, replica, read).await?;
     Ok(StoredLog {
         log_start,
         high_watermark,
@@ -175,7 +175,8 @@ pub(crate) async fn read_whole(
 /// As [`read_whole`], but passes each record to `read`. Returns the log start and the high watermark.
 pub(crate) async fn read_each(
     client: &Client,
-    (topic, partition): (&TopicName, PartitionIndex),
+    topic: &TopicName,
+    partition: PartitionIndex,
     replica: Option<NodeId>,
     mut read: impl FnMut(&ConsumerRecord),
 ) -> Result<(Offset, Offset), ClientError> {

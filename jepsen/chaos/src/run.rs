@@ -15,13 +15,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::availability::Availability;
 use crate::completion;
-use crate::fault::FaultKind;
+use crate::fault::{FaultKind, REPLICAS};
 use crate::final_phase;
 use crate::nemesis::{FaultSpan, Nemesis, Schedule, ScheduleOptions};
 use crate::recorder::Recorder;
 use crate::resumption::{Work, wait_until_resumed};
 use crate::workload::{self, FieldOptions, Workload, WorkloadContext};
-use crate::world::{REPLICAS, World};
+use crate::world::World;
 
 /// Time for which the workloads continue after the recovery of the cluster.
 const SETTLE: Duration = Duration::from_secs(2);
@@ -134,7 +134,14 @@ pub async fn tell<W: World>(
     final_phase::run(&field, &recorder, limit).await?;
     note_deletions(world, &recorder).await;
     say("waiting for the work of the nodes");
-    completion::run((&field, &recorder), &options, limit).await?;
+    completion::run(
+        &field,
+        &recorder,
+        &options.workloads,
+        &options.faults,
+        limit,
+    )
+    .await?;
 
     breakdowns.extend(world.panics().await);
     let (world_after, summary) = (world.describe().await, world.summary().await);

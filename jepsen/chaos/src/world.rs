@@ -9,9 +9,6 @@ use rand::rngs::StdRng;
 use crate::fault::{Fault, FaultKind};
 use crate::workload::Workload;
 
-/// Replicas of a partition if there are enough nodes.
-pub(crate) const REPLICAS: usize = 3;
-
 /// Describes the actual effect of a fault that has begun.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultNote {

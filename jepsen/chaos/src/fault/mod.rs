@@ -8,8 +8,8 @@ use rand::seq::SliceRandom;
 
 pub use kind::{FaultKind, UnknownFault};
 
-use crate::world::REPLICAS;
-
+/// Replicas of a partition if there are enough nodes.
+pub(crate) const REPLICAS: usize = 3;
 /// Maximum clock jump in seconds.
 const CLOCK_JUMP_MAX: i64 = 3_600;
 

@@ -60,7 +60,7 @@ impl Acknowledged {
     }
 
     /// The longest time without an acknowledgement from a partition, between `start` and `end`.
-    pub(super) fn longest_gap(&self, partition: u32, (start, end): (Nanos, Nanos)) -> Duration {
+    pub(super) fn longest_gap(&self, partition: u32, start: Nanos, end: Nanos) -> Duration {
         let batches = self.partitions.get(&partition).into_iter().flatten();
         let mut times: Vec<_> = batches
             .filter_map(|batch| batch.acknowledged_at)
@@ -74,7 +74,7 @@ impl Acknowledged {
 
     /// The latencies of all batches that were sent between `start` and `end`. A batch without an acknowledgement
     /// counts as `Duration::MAX`.
-    pub(super) fn latencies(&self, (start, end): (Nanos, Nanos)) -> Samples {
+    pub(super) fn latencies(&self, start: Nanos, end: Nanos) -> Samples {
         let batches = self.partitions.values().flatten();
         let sent = batches.filter(|batch| (start..end).contains(&batch.sent_at));
         sent.map(|batch| match batch.acknowledged_at {
@@ -176,7 +176,7 @@ mod tests {
     #[test]
     fn a_gap_may_be_at_the_ends() {
         let found = acknowledged(&[(10, Some(20)), (20, Some(30)), (90, Some(95))]);
-        let gap = |start, end| found.longest_gap(0, (ms(start), ms(end)));
+        let gap = |start, end| found.longest_gap(0, ms(start), ms(end));
         assert_eq!(gap(0, 100), Duration::from_millis(65));
         assert_eq!(gap(0, 40), Duration::from_millis(20));
         assert_eq!(gap(200, 290), Duration::from_millis(90));
@@ -185,7 +185,7 @@ mod tests {
     #[test]
     fn what_was_never_acknowledged_took_for_ever() {
         let found = acknowledged(&[(10, Some(20)), (20, None), (30, Some(33))]);
-        let latencies = found.latencies((ms(0), ms(100)));
+        let latencies = found.latencies(ms(0), ms(100));
         assert_eq!(latencies.0.len(), 3);
         assert_eq!(latencies.percentile(50), Some(Duration::from_millis(10)));
         assert_eq!(latencies.worst(), Some(Duration::MAX));

@@ -42,7 +42,7 @@ pub(super) async fn measure(
     .await?;
     let rounds = options.rounds.unwrap_or(ROUNDS);
     let mut tally = Tally::default();
-    if let Err(error) = damage_nodes(&mut stand, (rounds, options), &mut tally, say).await {
+    if let Err(error) = damage_nodes(&mut stand, rounds, options, &mut tally, say).await {
         stand.note_breakdown(format!("the run broke off: {error:#}"));
     }
     stand.keep_logs(&options.out)?;
@@ -60,7 +60,8 @@ pub(super) async fn measure(
 
 async fn damage_nodes(
     stand: &mut FigureCluster,
-    (rounds, options): (u32, &FigureOptions),
+    rounds: u32,
+    options: &FigureOptions,
     tally: &mut Tally,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<()> {
@@ -77,7 +78,7 @@ async fn damage_nodes(
         let seed = options.seed.wrapping_add(number as u64);
         let mut corruptor = FileCorruptor::new(seed, &stand.directory().join("copies"));
         let data = stand.cluster.node(node)?.data_directory();
-        let changes = corrupt_files(&mut corruptor, &data, (FLIPS, &[Damage::FlipBit]), &mut rng)?;
+        let changes = corrupt_files(&mut corruptor, &data, FLIPS, &[Damage::FlipBit], &mut rng)?;
         stand.note_fault("files-damaged");
         stand.load_for(LOAD).await;
         let what = match stand.cluster.node_mut(node)?.status() {

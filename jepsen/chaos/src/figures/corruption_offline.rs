@@ -97,7 +97,7 @@ pub(super) async fn measure(
     .await?;
     let rounds = options.rounds.unwrap_or(ROUNDS);
     let mut tally = Tally::default();
-    if let Err(error) = damage_nodes(&mut stand, (rounds, options), &mut tally, say).await {
+    if let Err(error) = damage_nodes(&mut stand, rounds, options, &mut tally, say).await {
         stand.note_breakdown(format!("the run broke off: {error:#}"));
     }
     stand.keep_logs(&options.out)?;
@@ -117,7 +117,8 @@ pub(super) async fn measure(
 
 async fn damage_nodes(
     stand: &mut FigureCluster,
-    (rounds, options): (u32, &FigureOptions),
+    rounds: u32,
+    options: &FigureOptions,
     tally: &mut Tally,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<()> {
@@ -144,7 +145,8 @@ async fn damage_nodes(
         let changes = corrupt_files(
             &mut corruptor,
             &data,
-            (target.changes, target.kinds),
+            target.changes,
+            target.kinds,
             &mut rng,
         )?;
         stand.note_fault("files-damaged");

@@ -147,7 +147,7 @@ impl Subject {
         };
         subject.write().await?;
         for partition in (0..PARTITIONS).map(PartitionIndex::new) {
-            let log = read_whole(&subject.client, (&subject.topic, partition), None).await?;
+            let log = read_whole(&subject.client, &subject.topic, partition, None).await?;
             subject.written.push((partition, log));
         }
         let status = subject.cluster.stop(subject.id).await?;
@@ -187,7 +187,7 @@ impl Subject {
         let copies = self.directory.path().join("copies");
         let mut corruptor = FileCorruptor::new(seed, &copies).with_candidates(&CANDIDATES);
         let mut rng = StdRng::seed_from_u64(seed);
-        let changes = corrupt_files(&mut corruptor, &data, (1, ANY_DAMAGE), &mut rng)?;
+        let changes = corrupt_files(&mut corruptor, &data, 1, ANY_DAMAGE, &mut rng)?;
         let change = changes.into_iter().next();
         let change = change.context("there is nothing to change")?;
         let log_start = self.cluster.node(self.id)?.log().len();
@@ -222,7 +222,7 @@ impl Subject {
         let mut fate = Fate::Harmless;
         for (partition, written) in &self.written {
             loop {
-                let error = match read_whole(&self.client, (&self.topic, *partition), None).await {
+                let error = match read_whole(&self.client, &self.topic, *partition, None).await {
                     Ok(found) if found == *written => break,
                     Ok(found) => return Ok(Fate::Wrong(difference(*partition, written, &found))),
                     Err(error) => error,

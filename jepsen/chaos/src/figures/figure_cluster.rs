@@ -48,7 +48,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 const NODES: usize = 3;
 /// Logs when connections between nodes open and close. Without this, it is not possible to find out afterwards which
 /// node did not respond.
-const LOG_LEVEL: (&str, &str) = ("log.level", "\"info,flotilla_raft::peer=debug\"");
+const LOG_LEVEL: (&str, &str) = ("log.level", "\"info,flotilla_raft=debug\"");
 
 /// The parameters of a [`FigureCluster`].
 pub(super) struct FigureClusterOptions<'a> {
@@ -313,7 +313,7 @@ impl FigureCluster {
                 assigned_by: AssignedBy::Assign,
             });
             let replica = flotilla_client::NodeId::new(node.get());
-            let reading = read_whole(&self.client, (&topic.name, index), Some(replica));
+            let reading = read_whole(&self.client, &topic.name, index, Some(replica));
             match timeout(READ_LIMIT, reading).await {
                 Ok(Ok(stored)) => {
                     served += 1;

@@ -57,7 +57,7 @@ pub(super) async fn measure(
     .await?;
     let count = options.rounds.unwrap_or(KILLS);
     let mut kills = Vec::new();
-    if let Err(error) = kill_leaders(&mut stand, (count, options), &mut kills, say).await {
+    if let Err(error) = kill_leaders(&mut stand, count, options, &mut kills, say).await {
         stand.note_breakdown(format!("the run broke off: {error:#}"));
     }
     stand.keep_logs(&options.out)?;
@@ -128,7 +128,8 @@ fn of_outages(kills: &[Kill], sent: &Acknowledged) -> Vec<Measure> {
 
 async fn kill_leaders(
     stand: &mut FigureCluster,
-    (count, options): (u32, &FigureOptions),
+    count: u32,
+    options: &FigureOptions,
     kills: &mut Vec<Kill>,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<()> {

@@ -75,10 +75,9 @@ pub(super) async fn measure(
     conclusion.keep(&options.out)?;
     let sent = Acknowledged::of(&conclusion.history, STREAM.topic);
     let silences = |cut: &Cut| -> Samples {
-        let window = (cut.at, cut.until);
         let partitions = sent.partitions();
         partitions
-            .map(|partition| sent.longest_gap(partition, window))
+            .map(|partition| sent.longest_gap(partition, cut.at, cut.until))
             .collect()
     };
     let mut measures = vec![Measure::at_least("one-way cuts", cuts.len() as u64, 2)];

@@ -155,11 +155,10 @@ async fn stop_nodes(
 /// For each move, the longest time without an acknowledgement from each of its partitions.
 fn gaps(sent: &Acknowledged, moves: &[Move]) -> Samples {
     let of_move = |one: &Move| {
-        let window = (one.begun_at, one.ended_at);
         let gaps = one
             .partitions
             .iter()
-            .map(|partition| sent.longest_gap(*partition, window));
+            .map(|partition| sent.longest_gap(*partition, one.begun_at, one.ended_at));
         gaps.collect::<Vec<_>>()
     };
     moves.iter().flat_map(of_move).collect()

@@ -129,7 +129,8 @@ impl Fate {
 pub(super) fn corrupt_files(
     corruptor: &mut FileCorruptor,
     data: &Path,
-    (count, kinds): (usize, &[Damage]),
+    count: usize,
+    kinds: &[Damage],
     rng: &mut StdRng,
 ) -> anyhow::Result<Vec<String>> {
     let mut changes = Vec::new();

@@ -93,21 +93,20 @@ pub(super) async fn measure(
 }
 
 fn of_slowness(slowness: &Slowness, sent: &Acknowledged) -> Vec<Measure> {
-    let before = sent.latencies((Nanos::new(0), slowness.began_at));
+    let before = sent.latencies(Nanos::new(0), slowness.began_at);
     let before = before.percentile(99);
     let enough = before.map_or(RECOVERED_LEAST, |before| {
         RECOVERED_LEAST.max(RECOVERED_FACTOR * before)
     });
     let window = |second: u64, seconds: Duration| {
         let start = after(slowness.began_at, Duration::from_secs(second));
-        sent.latencies((start, after(start, seconds)))
-            .percentile(99)
+        sent.latencies(start, after(start, seconds)).percentile(99)
     };
     let is_enough = |p99: Option<Duration>| p99.is_some_and(|p99| p99 <= enough);
     let whole = (by_second(slowness, sent).len() as u64).saturating_sub(CALM.as_secs());
     let recovered = (0..whole).find(|second| is_enough(window(*second, CALM)));
     let later = after(slowness.began_at, RECOVERY_LIMIT);
-    let later = sent.latencies((later, slowness.ended_at)).percentile(99);
+    let later = sent.latencies(later, slowness.ended_at).percentile(99);
     let (node, sync) = (slowness.node.name(), slowness.syncs.percentile(50));
     vec![
         Measure::told(
@@ -149,7 +148,7 @@ fn by_second(slowness: &Slowness, sent: &Acknowledged) -> Vec<Option<Duration>> 
     let mut start = slowness.began_at;
     let mut seconds = Vec::new();
     while after(start, second) <= slowness.ended_at {
-        seconds.push(sent.latencies((start, after(start, second))).percentile(99));
+        seconds.push(sent.latencies(start, after(start, second)).percentile(99));
         start = after(start, second);
     }
     seconds

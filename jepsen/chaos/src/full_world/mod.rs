@@ -102,7 +102,7 @@ impl FullWorld {
             Ok(()) => DiskKind::Image { bytes: DISK_BYTES },
             Err(_) => DiskKind::Directory,
         };
-        Self::on((disks, options), binary, node_count, seed).await
+        Self::on(disks, options, binary, node_count, seed).await
     }
 
     /// Starts nodes with directories on a shared disk. Their power cannot be cut.
@@ -112,7 +112,7 @@ impl FullWorld {
         seed: u64,
     ) -> anyhow::Result<Self> {
         let options = NodeOptions::default();
-        Self::on((DiskKind::Directory, &options), binary, node_count, seed).await
+        Self::on(DiskKind::Directory, &options, binary, node_count, seed).await
     }
 
     /// From this call on, faults that make nodes unavailable do not overlap. Most of the time there is then a
@@ -122,7 +122,8 @@ impl FullWorld {
     }
 
     async fn on(
-        (disks, options): (DiskKind, &NodeOptions),
+        disks: DiskKind,
+        options: &NodeOptions,
         binary: &Path,
         node_count: usize,
         seed: u64,

@@ -17,8 +17,7 @@ use flotilla_client::{
 
 use super::site::Site;
 use crate::exit_log::{last_words, names_damage};
-use crate::fault::Fault;
-use crate::world::REPLICAS;
+use crate::fault::{Fault, REPLICAS};
 
 /// Time limit of a call, and of one attempt.
 const CALL_LIMIT: Duration = Duration::from_secs(2);
@@ -235,7 +234,7 @@ impl Site {
                 if !nodes.any(|node| node.id == wanted && node.alive) {
                     return Ok(Some(care));
                 }
-                give_order(admin, care.node, (substitute, way)).await?;
+                give_order(admin, care.node, substitute, way).await?;
                 if way == Way::ReplaceAlive {
                     // The other nodes no longer communicate with the replaced node, so its data becomes stale.
                     self.cluster.retire(care.node).await?;
@@ -350,7 +349,8 @@ fn lack(cluster: &ClusterDescription, seats: usize) -> Option<String> {
 async fn give_order(
     admin: &Admin,
     old: NodeId,
-    (substitute, way): (NodeId, Way),
+    substitute: NodeId,
+    way: Way,
 ) -> Result<(), ClientError> {
     let (old, substitute) = (client_id(old), client_id(substitute));
     let replace = |force| PlacementGoal::ReplaceNode {

@@ -62,10 +62,10 @@ enum Move {
 
 /// Sort key of the moves: first by time. At the same time, faults end before others begin, and postponed faults begin
 /// in the order of the schedule.
-fn turn((at, next): &(Duration, Move)) -> (Duration, Duration) {
+fn turn(at: Duration, next: &Move) -> (Duration, Duration) {
     match next {
-        Move::Begin(step, _) => (*at, step.begins),
-        Move::End { .. } => (*at, Duration::ZERO),
+        Move::Begin(step, _) => (at, step.begins),
+        Move::End { .. } => (at, Duration::ZERO),
     }
 }
 
@@ -94,7 +94,9 @@ impl<'a, W: World> Nemesis<'a, W> {
         let mut moves: Vec<(Duration, Move)> = begins
             .map(|step| (step.begins, Move::Begin(step, 0)))
             .collect();
-        while let Some(next) = (0..moves.len()).min_by_key(|index| turn(&moves[*index])) {
+        while let Some(next) =
+            (0..moves.len()).min_by_key(|index| turn(moves[*index].0, &moves[*index].1))
+        {
             let (at, next) = moves.remove(next);
             if self.attend_until(start + at, stop).await.is_none() {
                 return;
@@ -307,9 +309,12 @@ mod tests {
             )
         };
         let moves = [put_off(8, 9_010), put_off(3, 9_020), put_off(5, 9_030)];
-        let next = moves.iter().min_by_key(|one| turn(one)).unwrap();
+        let (at, next) = moves
+            .iter()
+            .min_by_key(|(at, next)| turn(*at, next))
+            .unwrap();
         assert_eq!(
-            turn(next),
+            turn(*at, next),
             (Duration::from_millis(9_250), Duration::from_secs(3))
         );
     }

@@ -84,7 +84,7 @@ impl Schedule {
                 storms += 1;
                 for (index, kind) in kinds.iter().enumerate() {
                     if index == turn || rng.random_ratio(1, kinds.len() as u32 + 1) {
-                        steps.push(draw_step(*kind, options, (start, length), &mut rng));
+                        steps.push(draw_step(*kind, options, start, length, &mut rng));
                     }
                 }
             }
@@ -118,7 +118,8 @@ fn draw_round(options: &ScheduleOptions, start: Duration, rng: &mut StdRng) -> O
 fn draw_step(
     kind: FaultKind,
     options: &ScheduleOptions,
-    (start, length): (Duration, Duration),
+    start: Duration,
+    length: Duration,
     rng: &mut StdRng,
 ) -> Step {
     let begins = start + length.mul_f64(rng.random_range(0.0..0.25));

@@ -38,7 +38,7 @@ pub(super) fn start(
 ) -> anyhow::Result<()> {
     let topic = field.topic(workload.name())?;
     for number in 0..PRODUCERS {
-        let pace = Pace::of_rate(field.rate(), (PRODUCERS, BATCH), field.stop());
+        let pace = Pace::of_rate(field.rate(), PRODUCERS, BATCH, field.stop());
         let patience = match number % 3 {
             0 => RequestTimeouts::Little,
             _ => RequestTimeouts::Usual,

@@ -110,7 +110,7 @@ pub(super) async fn start(
             rng: field.rng(&log),
             session: None,
         };
-        processes.spawn(writer.run(Pace::of_rate(field.rate(), (PROCESSES, 1), field.stop())));
+        processes.spawn(writer.run(Pace::of_rate(field.rate(), PROCESSES, 1, field.stop())));
     }
     Ok(())
 }

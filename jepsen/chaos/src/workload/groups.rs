@@ -45,7 +45,7 @@ const LATE_ONE_IN: u32 = 10;
 pub(super) fn start(field: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
     let topic = field.topic(Workload::Groups.name())?;
     for _ in 0..PRODUCERS {
-        let pace = Pace::of_rate(field.rate(), (PRODUCERS, BATCH), field.stop());
+        let pace = Pace::of_rate(field.rate(), PRODUCERS, BATCH, field.stop());
         let appender = Appender::new(field, topic.clone(), RequestTimeouts::Usual)?;
         processes.spawn(appender.run(field.clone(), pace, BATCH));
     }

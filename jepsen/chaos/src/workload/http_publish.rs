@@ -33,7 +33,7 @@ pub(super) fn start(field: &WorkloadContext, processes: &mut JoinSet<()>) -> any
             rng: field.rng(&log),
             log,
         };
-        let pace = Pace::of_rate(field.rate(), (PROCESSES, 1), field.stop());
+        let pace = Pace::of_rate(field.rate(), PROCESSES, 1, field.stop());
         processes.spawn(publisher.run(pace));
     }
     Ok(())

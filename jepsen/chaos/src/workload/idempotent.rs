@@ -36,7 +36,7 @@ pub(super) fn start(field: &WorkloadContext, processes: &mut JoinSet<()>) -> any
             topic: topic.clone(),
             partitions: BTreeMap::new(),
         };
-        let pace = Pace::of_rate(field.rate(), (PRODUCERS, BATCH), field.stop());
+        let pace = Pace::of_rate(field.rate(), PRODUCERS, BATCH, field.stop());
         processes.spawn(writer.run(field.clone(), pace));
     }
     Ok(())

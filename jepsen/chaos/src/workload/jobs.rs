@@ -56,7 +56,7 @@ struct JobContender {
 
 impl JobContender {
     async fn run(mut self) {
-        let mut pace = Pace::of_rate(self.field.rate(), (1, BATCH), self.field.stop());
+        let mut pace = Pace::of_rate(self.field.rate(), 1, BATCH, self.field.stop());
         while pace.next().await {
             let Some(ownership) = self.acquire().await else {
                 continue;

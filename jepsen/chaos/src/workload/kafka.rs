@@ -69,8 +69,8 @@ pub(super) async fn start(
 /// The producer is never replaced. If it ends because of a fatal error, the run notices that its work does not continue.
 async fn produce(field: WorkloadContext, topic: LoadedTopic, mut program: Program) {
     let mut log = field.process(ClientKind::Kafka);
-    let round = (PRODUCERS.len() as u32, BATCH * topic.partitions);
-    let mut pace = Pace::of_rate(field.rate(), round, field.stop());
+    let (producers, records) = (PRODUCERS.len() as u32, BATCH * topic.partitions);
+    let mut pace = Pace::of_rate(field.rate(), producers, records, field.stop());
     while pace.next().await {
         let indexes = topic.indexes().flat_map(|index| [index; BATCH as usize]);
         let sent: Vec<_> = indexes.map(|index| (index, log.next_value())).collect();

@@ -24,7 +24,8 @@ impl Pace {
     /// The pace of each process if `processes` with batches of `records` together send `rate` records per second.
     pub(super) fn of_rate(
         rate: u32,
-        (processes, records): (u32, u32),
+        processes: u32,
+        records: u32,
         stop: &CancellationToken,
     ) -> Self {
         let seconds = f64::from(processes * records) / f64::from(rate.max(1));

@@ -48,7 +48,7 @@ pub(super) async fn start(
             log,
             cancellations: Vec::new(),
         };
-        let pace = Pace::of_rate(field.rate(), (PROCESSES, 1), field.stop());
+        let pace = Pace::of_rate(field.rate(), PROCESSES, 1, field.stop());
         processes.spawn(scheduler.run(field.clone(), pace));
     }
     Ok(())
@@ -87,10 +87,9 @@ impl Scheduler {
             let publication = Publication::new(message.partition(partition));
             let name = TopicPartition::new(self.topic.as_str(), partition.get());
             let id = if self.rng.random() {
-                self.schedule_with_id((name, value), publication, delay)
-                    .await
+                self.schedule_with_id(name, value, publication, delay).await
             } else {
-                self.schedule((name, value), publication, delay).await
+                self.schedule(name, value, publication, delay).await
             };
             if let Some(id) = id
                 && self.rng.random_ratio(1, CANCEL_ONE_IN)
@@ -104,7 +103,8 @@ impl Scheduler {
     /// Schedules a message without an ID, after a delay. Returns the ID of the scheduled message if it is stored.
     async fn schedule(
         &self,
-        (partition, value): (TopicPartition, RecordValue),
+        partition: TopicPartition,
+        value: RecordValue,
         publication: Publication,
         delay: Duration,
     ) -> Option<String> {
@@ -122,7 +122,8 @@ impl Scheduler {
     /// Schedules a message with an ID, for a fixed time. Tries again until the message is stored.
     async fn schedule_with_id(
         &self,
-        (partition, value): (TopicPartition, RecordValue),
+        partition: TopicPartition,
+        value: RecordValue,
         publication: Publication,
         delay: Duration,
     ) -> Option<String> {

@@ -107,7 +107,7 @@ pub(super) async fn start(
         );
     }
     for _ in 0..SENDERS {
-        processes.spawn(send(field.clone(), (service()?, topic.clone())));
+        processes.spawn(send(field.clone(), service()?, topic.clone()));
     }
     Ok(())
 }
@@ -131,11 +131,11 @@ async fn come_and_go(field: WorkloadContext) {
     }
 }
 
-async fn send(field: WorkloadContext, (service, topic): (ServiceType, LoadedTopic)) {
+async fn send(field: WorkloadContext, service: ServiceType, topic: LoadedTopic) {
     let mut log = field.process(ClientKind::Native);
     let (mut rng, mut pace) = (
         field.rng(&log),
-        Pace::of_rate(field.rate(), (SENDERS, 1), field.stop()),
+        Pace::of_rate(field.rate(), SENDERS, 1, field.stop()),
     );
     let Ok(client) = field.client() else { return };
     while pace.next().await {

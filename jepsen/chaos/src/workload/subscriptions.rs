@@ -21,7 +21,7 @@ use crate::recorder::ProcessLog;
 
 pub(crate) const SUBSCRIPTION: &str = "hook";
 /// Maximum number of deliveries that a new owner repeats: the outcomes that the previous one may not have stored yet, as
-/// limited by `UNSAVED_MAX` in `crates/workers/worker/src/journal.rs`, and its requests in flight.
+/// limited by `UNSAVED_MAX` in `flotilla-worker`, and its requests in flight.
 pub(crate) const REPEATED_MAX: usize = 256 + IN_FLIGHT_MAX;
 const IN_FLIGHT_MAX: usize = 16;
 const PRODUCERS: u32 = 2;
@@ -51,7 +51,7 @@ pub(super) async fn start(
     processes.spawn(observer.run(field.clone()));
     for _ in 0..PRODUCERS {
         let appender = Appender::new(field, topic.clone(), RequestTimeouts::Usual)?;
-        let pace = Pace::of_rate(field.rate(), (PRODUCERS, BATCH), field.stop());
+        let pace = Pace::of_rate(field.rate(), PRODUCERS, BATCH, field.stop());
         processes.spawn(appender.run(field.clone(), pace, BATCH));
     }
     Ok(())

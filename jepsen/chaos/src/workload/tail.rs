@@ -19,7 +19,7 @@ const PERIOD: Duration = Duration::from_millis(100);
 pub(super) fn start(field: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
     let topic = field.topic(Workload::Tail.name())?;
     for _ in 0..PRODUCERS {
-        let pace = Pace::of_rate(field.rate(), (PRODUCERS, BATCH), field.stop());
+        let pace = Pace::of_rate(field.rate(), PRODUCERS, BATCH, field.stop());
         let appender = Appender::new(field, topic.clone(), RequestTimeouts::Usual)?;
         processes.spawn(appender.run(field.clone(), pace, BATCH));
     }

@@ -70,7 +70,7 @@ pub(super) fn trials<'a>(view: &View<'a>) -> Vec<Trial<'a>> {
     }
     for (index, operation) in view.operations.iter().enumerate() {
         if operation.invoked_at >= window.0 && operation.invoked_at <= window.1 {
-            note(view, &mut trials, (index, operation), window.1);
+            note(view, &mut trials, index, operation, window.1);
         }
     }
     trials.into_iter().flatten().collect()
@@ -79,7 +79,8 @@ pub(super) fn trials<'a>(view: &View<'a>) -> Vec<Trial<'a>> {
 fn note(
     view: &View<'_>,
     trials: &mut [Option<Trial<'_>>],
-    (index, operation): (usize, &Operation),
+    index: usize,
+    operation: &Operation,
     deadline: Nanos,
 ) {
     let mut add = |name: &TopicPartition, is_read: bool, done_at: Option<Nanos>| {

@@ -56,8 +56,8 @@ const BROKEN_LOGS: &[Case] = &[
         "an offset that was acknowledged for two records",
         &["inconsistent-offsets"],
         |story| {
-            story.between(1, (0, 9), send((1, 0)), at(0));
-            story.between(2, (0, 9), send((2, 0)), at(0));
+            story.between(1, 0..9, send((1, 0)), at(0));
+            story.between(2, 0..9, send((2, 0)), at(0));
             story.fetched(READER, 0, &[(1, 0)]);
             story.fetched(READER + 1, 0, &[(2, 0)]);
         },
@@ -297,8 +297,8 @@ const BROKEN_ORDERS: &[Case] = &[
         "overlapping sends of a process that are turned round",
         &["nonmonotonic-send"],
         |story| {
-            story.between(1, (0, 20), send((1, 0)), at(1));
-            story.between(1, (5, 25), send((1, 1)), at(0));
+            story.between(1, 0..20, send((1, 0)), at(1));
+            story.between(1, 5..25, send((1, 1)), at(0));
             story.fetched(READER, 0, &[(1, 1), (1, 0)]);
         },
     ),
@@ -315,9 +315,9 @@ const BROKEN_ORDERS: &[Case] = &[
         "a record too early, with one behind it that came late",
         &["real-time-order"],
         |story| {
-            story.between(1, (0, 10), send((1, 0)), at(2));
-            story.between(2, (0, 100), send((2, 0)), at(1));
-            story.between(3, (50, 60), send((3, 0)), at(0));
+            story.between(1, 0..10, send((1, 0)), at(2));
+            story.between(2, 0..100, send((2, 0)), at(1));
+            story.between(3, 50..60, send((3, 0)), at(0));
             story.stored(1, 0, &[(3, 0), (2, 0), (1, 0)]);
         },
     ),
@@ -342,10 +342,10 @@ const BROKEN_ORDERS: &[Case] = &[
         "a record below one that was read before it was sent",
         &["cycle"],
         |story| {
-            story.between(1, (0, 900), send((1, 0)), at(1));
-            story.between(READER, (100, 110), fetch(), fetched(1, (1, 0)));
-            story.between(2, (200, 210), send((2, 0)), at(0));
-            story.between(READER + 1, (910, 920), fetch(), fetched(0, (2, 0)));
+            story.between(1, 0..900, send((1, 0)), at(1));
+            story.between(READER, 100..110, fetch(), fetched(1, (1, 0)));
+            story.between(2, 200..210, send((2, 0)), at(0));
+            story.between(READER + 1, 910..920, fetch(), fetched(0, (2, 0)));
         },
     ),
     ("a tail that is behind", &["fresh-tail"], |story| {
@@ -641,7 +641,7 @@ const BROKEN_ADMINISTRATION_AND_RECOVERY: &[Case] = &[
             let tail = TailRead {
                 partition: orders(),
             };
-            story.between(READER, (40, 5_000), tail, Offset::new(2));
+            story.between(READER, 40..5_000, tail, Offset::new(2));
             story.fetched(READER, 0, &[(1, 0), (1, 1)]);
         },
     ),

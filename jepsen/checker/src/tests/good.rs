@@ -60,10 +60,10 @@ const ODD_LOGS: &[Case] = &[
         story.stored(1, 0, &[(1, 1)]);
     }),
     ("two producers interleaved", |story| {
-        story.between(1, (0, 40), send((1, 0)), at(1));
-        story.between(2, (5, 30), send((2, 0)), at(0));
-        story.between(1, (50, 90), send((1, 1)), at(3));
-        story.between(2, (55, 80), send((2, 1)), at(2));
+        story.between(1, 0..40, send((1, 0)), at(1));
+        story.between(2, 5..30, send((2, 0)), at(0));
+        story.between(1, 50..90, send((1, 1)), at(3));
+        story.between(2, 55..80, send((2, 1)), at(2));
         story.stored(1, 0, &[(2, 0), (1, 0), (2, 1), (1, 1)]);
     }),
     (
@@ -226,7 +226,7 @@ const ODD_GROUPS_AND_TOPICS: &[Case] = &[
     }),
     ("a commit that overlaps a read", |story| {
         story.done(3, 0, 9);
-        story.between(3, (20, 60), commit(1, 5), ());
+        story.between(3, 20..60, commit(1, 5), ());
         story.read_committed(4, Some(5));
     }),
     ("commits of a successor that began earlier", |story| {
@@ -263,10 +263,10 @@ const ODD_GROUPS_AND_TOPICS: &[Case] = &[
         let topic = || "a".to_owned();
         let deletion = DeleteTopic { topic: topic() };
         story.created("a");
-        story.between(1, (20, 90), deletion, ());
+        story.between(1, 20..90, deletion, ());
         let listed = [topic()].into();
         let list = ListTopics {};
-        story.between(2, (30, 40), list, listed);
+        story.between(2, 30..40, list, listed);
         story.listed(&[]);
     }),
     ("an unknown deletion that comes late", |story| {
@@ -286,48 +286,48 @@ fn what_touches_at_one_moment_came_in_either_order() {
 
 const AT_ONE_MOMENT: &[Case] = &[
     ("an acknowledgement and a send", |story| {
-        story.between(1, (0, 10), send((1, 0)), at(1));
-        story.between(2, (10, 20), send((2, 0)), at(0));
+        story.between(1, 0..10, send((1, 0)), at(1));
+        story.between(2, 10..20, send((2, 0)), at(0));
         story.stored(1, 0, &[(2, 0), (1, 0)]);
     }),
     ("an acknowledgement and a read of the tail", |story| {
         let partition = orders();
-        story.between(1, (0, 10), send((1, 0)), at(0));
-        story.between(READER, (10, 20), TailRead { partition }, Offset::new(0));
+        story.between(1, 0..10, send((1, 0)), at(0));
+        story.between(READER, 10..20, TailRead { partition }, Offset::new(0));
         story.stored(1, 0, &[(1, 0)]);
     }),
     ("a read of the tail and a send", |story| {
         let partition = orders();
-        story.between(READER, (0, 10), TailRead { partition }, Offset::new(1));
-        story.between(1, (10, 20), send((1, 0)), at(0));
+        story.between(READER, 0..10, TailRead { partition }, Offset::new(1));
+        story.between(1, 10..20, send((1, 0)), at(0));
         story.stored(1, 0, &[(1, 0)]);
     }),
     ("a fetch and the send of what it has", |story| {
         let assigned_by = AssignedBy::Assign;
         let answer = Fetched::of(orders(), vec![seen(0, (1, 0))]);
-        story.between(READER, (0, 10), Fetch { assigned_by }, answer);
-        story.between(1, (10, 20), send((1, 0)), at(0));
+        story.between(READER, 0..10, Fetch { assigned_by }, answer);
+        story.between(1, 10..20, send((1, 0)), at(0));
     }),
     ("an offset commit and a read of it", |story| {
         story.done(3, 0, 9);
-        story.between(3, (10, 20), commit(1, 5), ());
+        story.between(3, 10..20, commit(1, 5), ());
         let request = || CommittedOffsetRead {
             group: "billing".to_owned(),
             partition: orders(),
         };
-        story.between(4, (20, 30), request(), None);
-        story.between(5, (5, 10), request(), Some(Offset::new(5)));
+        story.between(4, 20..30, request(), None);
+        story.between(5, 5..10, request(), Some(Offset::new(5)));
     }),
     ("two offset commits and a read of the first", |story| {
         story.done(3, 0, 9);
-        story.between(3, (10, 20), commit(1, 5), ());
-        story.between(3, (20, 30), commit(1, 4), ());
+        story.between(3, 10..20, commit(1, 5), ());
+        story.between(3, 20..30, commit(1, 4), ());
         story.read_committed(4, Some(5));
     }),
     ("a later generation and an offset commit", |story| {
         story.done(3, 0, 9);
-        story.between(4, (10, 20), commit(2, 5), ());
-        story.between(3, (20, 30), commit(1, 5), ());
+        story.between(4, 10..20, commit(2, 5), ());
+        story.between(3, 20..30, commit(1, 5), ());
     }),
     ("two owners of a job", |story| {
         let acquire = || JobAcquire {
@@ -336,22 +336,22 @@ const AT_ONE_MOMENT: &[Case] = &[
         let token = |token| JobAcquired {
             token: FencingToken::new(token),
         };
-        story.between(1, (0, 10), acquire(), token(2));
-        story.between(2, (10, 20), acquire(), token(1));
+        story.between(1, 0..10, acquire(), token(2));
+        story.between(2, 10..20, acquire(), token(1));
     }),
     ("a creation, a deletion and lists", |story| {
         let topic = || "a".to_owned();
         let (none, one) = (BTreeSet::new(), BTreeSet::from([topic()]));
-        story.between(1, (0, 10), CreateTopic { topic: topic() }, ());
-        story.between(2, (10, 20), ListTopics {}, none.clone());
-        story.between(1, (30, 40), DeleteTopic { topic: topic() }, ());
-        story.between(2, (22, 30), ListTopics {}, none);
-        story.between(2, (40, 50), ListTopics {}, one);
+        story.between(1, 0..10, CreateTopic { topic: topic() }, ());
+        story.between(2, 10..20, ListTopics {}, none.clone());
+        story.between(1, 30..40, DeleteTopic { topic: topic() }, ());
+        story.between(2, 22..30, ListTopics {}, none);
+        story.between(2, 40..50, ListTopics {}, one);
     }),
     ("a deletion and a creation", |story| {
         let topic = || "a".to_owned();
-        story.between(1, (0, 10), DeleteTopic { topic: topic() }, ());
-        story.between(2, (10, 20), CreateTopic { topic: topic() }, ());
+        story.between(1, 0..10, DeleteTopic { topic: topic() }, ());
+        story.between(2, 10..20, CreateTopic { topic: topic() }, ());
         story.listed(&[]);
     }),
 ];

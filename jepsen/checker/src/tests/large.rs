@@ -14,8 +14,8 @@ fn a_million_operations_are_judged() {
     for round in 0..OPERATIONS / 4 {
         let (first, second) = ((1, round), (2, round));
         let now = round * 100;
-        story.between(1, (now, now + 30), send(first), at(2 * round));
-        story.between(2, (now + 10, now + 40), send(second), at(2 * round + 1));
+        story.between(1, now..now + 30, send(first), at(2 * round));
+        story.between(2, now + 10..now + 40, send(second), at(2 * round + 1));
         story.fetched(READER, 2 * round, &[first, second]);
         if round % 2 == 0 {
             let tail = TailRead {

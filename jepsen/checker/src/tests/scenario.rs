@@ -2,6 +2,7 @@
 //! other, and take 10 ns each.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use crate::History;
 use crate::history::{
@@ -28,8 +29,8 @@ pub(crate) fn orders() -> TopicPartition {
     TopicPartition::new("orders", 0)
 }
 
-pub(crate) fn value((process, counter): Value) -> RecordValue {
-    RecordValue::new(ProcessNumber::new(process), counter)
+pub(crate) fn value(of: Value) -> RecordValue {
+    RecordValue::new(ProcessNumber::new(of.0), of.1)
 }
 
 pub(crate) fn seen(offset: u64, of: Value) -> SeenRecord {
@@ -80,13 +81,17 @@ impl Story {
     pub(crate) fn between<Q: Request>(
         &mut self,
         process: u32,
-        (start, end): (u64, u64),
+        times: Range<u64>,
         request: Q,
         answer: Q::Answer,
     ) {
-        let draft = Operation::call(ProcessNumber::new(process), Nanos::new(start), request);
-        self.history.push(draft.ok(Nanos::new(end), answer));
-        self.now = self.now.max(end + 1);
+        let draft = Operation::call(
+            ProcessNumber::new(process),
+            Nanos::new(times.start),
+            request,
+        );
+        self.history.push(draft.ok(Nanos::new(times.end), answer));
+        self.now = self.now.max(times.end + 1);
     }
 
     /// A call that takes the next 10 ns, with its outcome.

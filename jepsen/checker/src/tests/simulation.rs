@@ -50,8 +50,8 @@ pub(crate) fn simulate(steps: &[Step]) -> (History, Simulation) {
         generation: 1,
         ..Simulation::default()
     };
-    for step in steps {
-        simulation.take(*step);
+    for &(what, who, how) in steps {
+        simulation.take(what, who, how);
         simulation.now += 10;
     }
     simulation.finish();
@@ -60,7 +60,7 @@ pub(crate) fn simulate(steps: &[Step]) -> (History, Simulation) {
 }
 
 impl Simulation {
-    fn take(&mut self, (what, who, how): Step) {
+    fn take(&mut self, what: u8, who: u8, how: u8) {
         match what % 16 {
             0..=6 => self.send(usize::from(who) % PRODUCERS, how),
             7..=9 => self.fetch(usize::from(who) % READERS, usize::from(how % 7)),

@@ -72,7 +72,7 @@ impl<'a> Walk<'a> {
             Action::Crash => positions.clear(),
             Action::Fetch(call) => {
                 if let Some((at, answer)) = call.outcome.ok() {
-                    self.on_fetched(view, (index, operation.process), (at, answer));
+                    self.on_fetched(view, index, operation.process, at, answer);
                 }
             }
             _ => {}
@@ -82,8 +82,10 @@ impl<'a> Walk<'a> {
     fn on_fetched(
         &mut self,
         view: &View<'_>,
-        (index, process): (usize, ProcessNumber),
-        (at, answer): (Nanos, &'a Fetched),
+        index: usize,
+        process: ProcessNumber,
+        at: Nanos,
+        answer: &'a Fetched,
     ) {
         let positions = self.positions.entry(process).or_default();
         forget(positions, &answer.rebalanced);
@@ -97,7 +99,7 @@ impl<'a> Walk<'a> {
             let before = positions.insert(name, (index, last.offset));
             let partition = &view.partitions[place];
             let mut note = |poll, from: (usize, Offset), to: &SeenRecord| {
-                if let Some(fault) = fault_of(partition, (from.1, to.offset), at) {
+                if let Some(fault) = fault_of(partition, from.1, to.offset, at) {
                     self.steps.push(PollStep {
                         partition: place,
                         poll,
@@ -128,7 +130,8 @@ fn forget(positions: &mut Positions<'_>, partitions: &BTreeSet<TopicPartition>) 
 /// already, or if compaction may have removed them.
 fn fault_of(
     partition: &PartitionView<'_>,
-    (from, to): (Offset, Offset),
+    from: Offset,
+    to: Offset,
     at: Nanos,
 ) -> Option<StepFault> {
     let (from_position, to_position) = (partition.position(from), partition.position(to));

@@ -36,9 +36,8 @@ async fn run_schedule(seed: u64) {
         let (listener_read, listener_write) = listener.into_split();
         streams.spawn(write_all(listener_write, chance.random(), number));
         streams.spawn(write_all(dialer_write, chance.random(), number));
-        let seeds = (seed, number);
-        streams.spawn(check_all(dialer_read, seeds));
-        streams.spawn(check_all(listener_read, seeds));
+        streams.spawn(check_all(dialer_read, seed, number));
+        streams.spawn(check_all(listener_read, seed, number));
     }
     for _ in 0..PLANS {
         let forth = draw_condition(&mut chance);
@@ -84,7 +83,7 @@ async fn write_all(mut to: OwnedWriteHalf, seed: u64, number: u64) {
     to.shutdown().await.unwrap();
 }
 
-async fn check_all(mut from: OwnedReadHalf, (schedule, number): (u64, u64)) {
+async fn check_all(mut from: OwnedReadHalf, schedule: u64, number: u64) {
     let place = format!("seed {schedule}, connection {number}");
     let seed = from.read_u64().await.expect(&place);
     let length = from.read_u64().await.expect(&place);
