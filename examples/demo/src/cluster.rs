@@ -11,10 +11,10 @@ use tokio::time::{Instant, sleep, timeout};
 use flotilla_harness::cluster::Cluster;
 
 const NODE_COUNT: u64 = 3;
-/// Time limit until the other nodes see a restarted node as running.
-const START_LIMIT: Duration = Duration::from_secs(60);
-const COMMAND_LIMIT: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(20);
+/// Timeout until the other nodes see a restarted node as running.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Lines of each node's log that are printed if the demo fails.
 const LOG_LINES: usize = 40;
 
@@ -117,7 +117,7 @@ async fn run(command: &str, node: NodeId) -> anyhow::Result<()> {
     shell
         .args(["-c", &command])
         .stdout(std::process::Stdio::null());
-    let status = timeout(COMMAND_LIMIT, shell.kill_on_drop(true).status()).await;
+    let status = timeout(COMMAND_TIMEOUT, shell.kill_on_drop(true).status()).await;
     let status = status.with_context(context)?.with_context(context)?;
     ensure!(status.success(), "{status}: {command}");
     Ok(())
@@ -132,10 +132,10 @@ async fn wait_alive(client: &Client, node: NodeId) -> anyhow::Result<()> {
             return Ok(());
         }
         ensure!(
-            begun.elapsed() < START_LIMIT,
-            "node {node} is not back after {START_LIMIT:?}"
+            begun.elapsed() < START_TIMEOUT,
+            "node {node} is not back after {START_TIMEOUT:?}"
         );
         // Another process cannot notify this one, so it is polled.
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

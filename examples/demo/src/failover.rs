@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn the_gap_ends_with_the_first_answer_of_a_new_leader() {
+    fn gap_ends_with_the_first_response_of_a_new_leader() {
         let begun = Instant::now();
         let killed_at = begun + Duration::from_millis(100);
         let feeding = feeding(

@@ -57,7 +57,7 @@ pub(crate) async fn feed(
 ) -> anyhow::Result<Feeding> {
     let begun = Instant::now();
     let producer = client.producer(ProducerConfig::default())?;
-    let shares = share_out(&input, topic.partitions.len());
+    let shares = distribute(&input, topic.partitions.len());
     let lanes = topic
         .partitions
         .iter()
@@ -81,7 +81,7 @@ pub(crate) async fn feed(
 }
 
 /// The numbers of the records of each partition.
-fn share_out(input: &Input, partition_count: usize) -> Vec<Vec<usize>> {
+fn distribute(input: &Input, partition_count: usize) -> Vec<Vec<usize>> {
     let mut shares = vec![Vec::new(); partition_count];
     for (number, line) in input.records().iter().enumerate() {
         let partition = partition_of_key(&line.key, partition_count as u32);

@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_small_package_lacks_comes_from_a_large_one() {
+    fn large_packages_make_up_for_small_ones() {
         let long: String = (0..1_000).map(|line| format!("{line}\n")).collect();
         let documents = documents(&[("a/changelog.gz", "x\n"), ("b/changelog.gz", &long)]);
         let records = read(&documents, 100);
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_without_changelogs_is_told_so() {
+    fn missing_changelogs_are_reported() {
         let empty = TempDir::new().unwrap();
         let error = Input::read(empty.path(), 3).unwrap_err();
         assert!(error.to_string().contains("has a changelog"), "{error}");

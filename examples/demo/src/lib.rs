@@ -42,9 +42,9 @@ pub use self::cluster::ExternalCluster;
 const PARTITION_COUNT: u32 = 12;
 const REPLICATION_FACTOR: u32 = 3;
 
-/// Time limit for the restarted node to catch up.
-const CATCH_UP_LIMIT: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(20);
+/// Timeout for the restarted node to catch up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Options of the demo.
 #[derive(Clone, Debug)]
@@ -70,14 +70,14 @@ pub async fn run(options: DemoOptions) -> anyhow::Result<Verdict> {
     account.line("Flotilla: three nodes, one is killed, nothing is lost");
     let input = read_input(&options, &account).await?;
     let mut cluster = start_cluster(&options, &account).await?;
-    let told = tell(&options, &input, &mut cluster, &account).await;
+    let told = run_phases(&options, &input, &mut cluster, &account).await;
     if !matches!(told, Ok(Verdict::Pass(_))) {
         cluster.show_logs();
     }
     told
 }
 
-async fn tell(
+async fn run_phases(
     options: &DemoOptions,
     input: &Arc<Input>,
     cluster: &mut DemoCluster,
@@ -90,10 +90,10 @@ async fn tell(
     let feeding = feed(&client, &topic, Arc::clone(input), acknowledged);
     let disturbing = disturb(cluster, &client, progress, input, account);
     let (feeding, loss) = tokio::try_join!(feeding, disturbing)?;
-    tell_feeding(input, &feeding, account);
+    report_feeding(input, &feeding, account);
     let failover = Failover::measure(&feeding, &loss.led, loss.killed_at)
         .context("no partition of the dead node was written after its death")?;
-    tell_failover(&loss, &failover, account);
+    report_failover(&loss, &failover, account);
 
     catch_up(&client, &options.topic, &loss, account).await?;
     let comparison = replay(&client, &options.topic, input, &feeding).await?;
@@ -236,7 +236,7 @@ fn busiest_node(cluster: &ClusterDescription) -> Option<(NodeId, Vec<PartitionIn
         .filter(|(_, led)| !led.is_empty())
 }
 
-fn tell_feeding(input: &Input, feeding: &Feeding, account: &Account) {
+fn report_feeding(input: &Input, feeding: &Feeding, account: &Account) {
     account.line(format_args!(
         "all {} records are acknowledged after {:.2} s of producing, failure included: {}",
         grouped(input.len()),
@@ -245,7 +245,7 @@ fn tell_feeding(input: &Input, feeding: &Feeding, account: &Account) {
     ));
 }
 
-fn tell_failover(loss: &Loss, failover: &Failover, account: &Account) {
+fn report_failover(loss: &Loss, failover: &Failover, account: &Account) {
     account.line(format_args!(
         "failover gap: {} ms from the kill to the first acknowledgement of a partition of node {}, \
          {} ms until all its {} partitions went on",
@@ -272,12 +272,12 @@ async fn catch_up(
     let begun = Instant::now();
     while !has_caught_up(&client.admin().describe_cluster().await?, topic, loss.node) {
         ensure!(
-            begun.elapsed() < CATCH_UP_LIMIT,
-            "node {} has not caught up in {CATCH_UP_LIMIT:?}",
+            begun.elapsed() < CATCH_UP_TIMEOUT,
+            "node {} has not caught up in {CATCH_UP_TIMEOUT:?}",
             loss.node
         );
         // Another process cannot notify this one, so it is polled.
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
     account.line(format_args!(
         "node {} has every entry of all {PARTITION_COUNT} partitions again, {:.2} s after the last \

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_equals_the_input_is_exact() {
+    fn replay_equal_to_the_input_is_exact() {
         let comparison = compare(&[record(0, 0), record(1, 1), record(2, 2)]);
         assert!(comparison.is_exact(), "{comparison}");
         assert_eq!(comparison.record_count, 3);
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_comes_again_is_a_duplicate() {
+    fn repeated_record_is_a_duplicate() {
         let comparison = compare(&[record(0, 0), record(1, 1), record(2, 2), record(2, 3)]);
         assert_eq!((comparison.duplicated, comparison.lost), (1, 0));
         assert!(!comparison.is_exact());
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_different_value_and_a_record_that_nobody_sent_are_noticed() {
+    fn changed_and_foreign_records_are_found() {
         let mut altered = record(1, 1);
         altered.value = Some("tow".into());
         let mut stray = record(2, 3);

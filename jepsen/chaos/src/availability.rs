@@ -55,8 +55,8 @@ impl Availability {
             {
                 continue;
             }
-            let answered_at = call.outcome.ok().map(|(at, _)| at.get());
-            let in_time = answered_at.is_some_and(|at| at - invoked_at <= SECOND);
+            let responded_at = call.outcome.ok().map(|(at, _)| at.get());
+            let in_time = responded_at.is_some_and(|at| at - invoked_at <= SECOND);
             *seconds.entry((partition, invoked_at / SECOND)).or_default() |= in_time;
         }
         let mut silences: Vec<Silence> = Vec::new();
@@ -85,8 +85,8 @@ impl Availability {
     pub fn standstills(&self, faults: &[FaultKind]) -> Vec<String> {
         let lasts = |silence: &&Silence| silence.until - silence.from >= STANDSTILL;
         let long = self.silences.iter().filter(lasts);
-        let told = long.map(|silence| format!("nobody took over {silence}"));
-        told.filter(|_| faults.len() == 1).collect()
+        let reported = long.map(|silence| format!("nobody took over {silence}"));
+        reported.filter(|_| faults.len() == 1).collect()
     }
 
     /// `None` if no second counts.
@@ -127,7 +127,7 @@ fn is_excused(second: u64, spans: &[FaultSpan]) -> bool {
     let (start, end) = (second * SECOND, (second + 1) * SECOND);
     spans.iter().any(|span| {
         let stands_until = match span.ended_at {
-            _ if !span.takes_majority => span.struck_at.get(),
+            _ if !span.takes_majority => span.injected_at.get(),
             Some(ended_at) => ended_at.get(),
             None => u64::MAX,
         };
@@ -164,14 +164,14 @@ mod tests {
             kind: FaultKind::Kill,
             what: String::new(),
             begun_at: Nanos::new(begun_s * SECOND),
-            struck_at: Nanos::new(begun_s * SECOND),
+            injected_at: Nanos::new(begun_s * SECOND),
             ended_at: ended_s.map(|second| Nanos::new(second * SECOND)),
             takes_majority,
         }
     }
 
     #[test]
-    fn a_second_is_good_if_one_of_its_writes_is_answered_in_time() {
+    fn second_is_available_if_one_write_is_acknowledged_in_time() {
         let history = [
             at(0, 100, Some(20)),
             at(0, 200, None),
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn seconds_after_a_fault_do_not_count_nor_do_those_without_a_majority() {
+    fn seconds_after_a_fault_or_without_a_majority_are_excluded() {
         let history: History = (0..40)
             .map(|second| at(0, second * 1_000, Some(5)))
             .collect();
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn producers_that_wait_for_answers_say_nothing() {
+    fn seconds_in_which_producers_wait_are_not_counted() {
         let history = [sent("idempotent", 0, 100, Some(5))];
         let availability = Availability::of(&history.into_iter().collect(), &[]);
         assert_eq!(availability.to_string(), "unknown, no second counts");

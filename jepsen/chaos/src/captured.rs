@@ -67,9 +67,9 @@ impl CapturedTopic {
     }
 
     /// Reads the topic, and then the database: the changes of all events that are found were committed by then.
-    pub(crate) async fn read(self, field: &WorkloadContext) -> anyhow::Result<CaptureResult> {
-        let events = self.events(&field.client()?).await?;
-        let source = field.database().context("the run has no database")?;
+    pub(crate) async fn read(self, context: &WorkloadContext) -> anyhow::Result<CaptureResult> {
+        let events = self.events(&context.client()?).await?;
+        let source = context.database().context("the run has no database")?;
         let session = Session::connect(&source).await?;
         let committed = numbers(&session, self.committed()).await?;
         let committed = committed

@@ -22,29 +22,29 @@ use crate::payload::decode;
 use crate::recorder::Recorder;
 use crate::workload::{REPEATED_MAX, SUBSCRIPTION, Workload, WorkloadContext, services};
 
-const PAUSE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A subscription reports its state every second. The first reports may be older than the last message.
 const REPORTS: usize = 3;
 /// How much the clocks of two nodes can differ before one of them uses the time of the others, as defined by
 /// `TOLERANCE_MS` in `flotilla-broker`.
 const CLOCK_DIFFERENCE_MS: i64 = 10_000;
 
-/// Waits for the nodes until `limit` has passed.
+/// Waits for the nodes until `timeout` has passed.
 ///
 /// # Errors
 ///
 /// If a client cannot be created.
 pub(crate) async fn run(
-    field: &WorkloadContext,
+    context: &WorkloadContext,
     recorder: &Recorder,
     workloads: &[Workload],
     faults: &[FaultKind],
-    limit: Duration,
+    timeout: Duration,
 ) -> anyhow::Result<()> {
     let completion = Completion {
-        client: field.client()?,
+        client: context.client()?,
         recorder: recorder.clone(),
-        deadline: Instant::now() + limit,
+        deadline: Instant::now() + timeout,
     };
     let has = |workload| workloads.contains(&workload);
     if has(Workload::Subscriptions) {
@@ -60,11 +60,11 @@ pub(crate) async fn run(
             .await;
     }
     if has(Workload::Services) {
-        completion.end_services(field).await?;
+        completion.end_services(context).await?;
     }
     if has(Workload::Capture) {
         for topic in CapturedTopic::ALL {
-            completion.end_capture(topic, field).await;
+            completion.end_capture(topic, context).await;
         }
     }
     Ok(())
@@ -98,9 +98,9 @@ impl Completion {
     }
 
     /// Runs an instance until nothing waits. Handlers do not know offsets, so their deliveries are recorded here, once each.
-    async fn end_services(&self, field: &WorkloadContext) -> anyhow::Result<()> {
+    async fn end_services(&self, context: &WorkloadContext) -> anyhow::Result<()> {
         let (service, messages) = (services::service()?, self.client.service_messages());
-        let _instance = services::start_instance(field).await?;
+        let _instance = services::start_instance(context).await?;
         let inbox = loop {
             match messages.inbox_status(&service).await {
                 Ok(Some(inbox)) if inbox.waiting == 0 || !self.has_time() => break inbox,
@@ -109,13 +109,13 @@ impl Completion {
                     "the inbox of the service cannot be described"
                 ),
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         };
         let log = self.recorder.process(ClientKind::Harness);
         for record in self.read_topic(&inbox.topic).await? {
             if record
                 .value
-                .is_some_and(|value| services::is_handled(field, value))
+                .is_some_and(|value| services::is_handled(context, value))
             {
                 let (partition, offset, value) = (record.partition, record.offset, record.value);
                 log.begin(Delivery {
@@ -155,7 +155,7 @@ impl Completion {
                     reports.push(state.reported_at);
                 }
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         open
     }
@@ -181,19 +181,19 @@ impl Completion {
             if is_complete || !self.has_time() {
                 break ended;
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         };
         pending.end_with(ended.as_ref().cloned());
     }
 
-    async fn end_capture(&self, topic: CapturedTopic, field: &WorkloadContext) {
+    async fn end_capture(&self, topic: CapturedTopic, context: &WorkloadContext) {
         let log = self.recorder.process(ClientKind::Harness);
         let pending = log.begin(FinalCapture {
             topic: topic.name().to_owned(),
         });
         let deleted = self.deleted_partitions();
         loop {
-            let read = topic.read(field).await;
+            let read = topic.read(context).await;
             let is_complete = read
                 .as_ref()
                 .is_ok_and(|result| is_captured(result, topic.name(), &deleted));
@@ -203,7 +203,7 @@ impl Completion {
                     Err(error) => pending.failed(&format!("{error:#}")),
                 };
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -258,7 +258,7 @@ impl Completion {
             if read.is_ok() || !self.has_time() {
                 return read;
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 

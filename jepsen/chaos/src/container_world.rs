@@ -22,8 +22,8 @@ use crate::leaders::busiest_leader;
 use crate::workload::Workload;
 use crate::world::{FaultNote, World};
 
-/// Time limit for the start of a node.
-const READY_LIMIT: Duration = Duration::from_secs(60);
+/// Timeout for the start of a node.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A cluster of containers. They are removed when this value is dropped.
 pub struct ContainerWorld {
@@ -93,16 +93,16 @@ impl Inner {
         let leader = || leader.context("nobody leads");
         match fault {
             Fault::Kill { node } => {
-                let hit = self.at_work(*node).await?;
+                let hit = self.running_node(*node).await?;
                 Ok((vec![hit], format!("killed {}", hit.name())))
             }
             Fault::KillLeader => {
-                let hit = self.at_work(leader()?).await?;
+                let hit = self.running_node(leader()?).await?;
                 Ok((vec![hit], format!("killed {}, which led most", hit.name())))
             }
             Fault::KillAll => Ok((self.containers.ids(), "killed all nodes at once".to_owned())),
             Fault::Pause { node } => {
-                let hit = self.at_work(*node).await?;
+                let hit = self.running_node(*node).await?;
                 Ok((vec![hit], format!("paused {}", hit.name())))
             }
             Fault::Isolate { node } => {
@@ -130,14 +130,14 @@ impl Inner {
             if self.wanted(id) == NodeTarget::default() {
                 self.containers.stop(id).await?;
                 self.containers.start_node(id).await?;
-                self.containers.wait_ready(id, READY_LIMIT).await?;
+                self.containers.wait_ready(id, READY_TIMEOUT).await?;
             }
         }
         Ok(())
     }
 
     /// This node or, if it is not running, the next one that is.
-    async fn at_work(&self, wanted: usize) -> anyhow::Result<NodeId> {
+    async fn running_node(&self, wanted: usize) -> anyhow::Result<NodeId> {
         let ids = self.containers.ids();
         let first = named(wanted)?;
         let first = ids.iter().position(|id| *id == first);
@@ -205,8 +205,8 @@ impl NodeTarget {
     /// Combines the active faults of a node. Each effect lasts until the last fault that causes it has ended.
     fn of(id: NodeId, faults: &[ActiveFault]) -> Self {
         let mut wanted = Self::default();
-        for standing in faults.iter().filter(|fault| fault.hit.contains(&id)) {
-            match standing.fault.kind() {
+        for active in faults.iter().filter(|fault| fault.hit.contains(&id)) {
+            match active.fault.kind() {
                 FaultKind::Kill | FaultKind::KillLeader | FaultKind::KillAll => {
                     wanted.is_down = true;
                 }
@@ -256,8 +256,8 @@ impl World for ContainerWorld {
     /// must not begin while other faults affect nodes.
     async fn admits(&self, fault: &Fault) -> bool {
         let inner = self.inner.lock().await;
-        let mut standing = inner.faults.iter();
-        *fault != Fault::RollingRestart || standing.all(|fault| fault.hit.is_empty())
+        let mut active = inner.faults.iter();
+        *fault != Fault::RollingRestart || active.all(|fault| fault.hit.is_empty())
     }
 
     async fn begin(&self, fault: &Fault, _rng: &mut StdRng) -> anyhow::Result<FaultNote> {
@@ -283,7 +283,7 @@ impl World for ContainerWorld {
     async fn end(&self, fault: &Fault) -> anyhow::Result<()> {
         let mut inner = self.inner.lock().await;
         let mut faults = inner.faults.iter();
-        if let Some(found) = faults.position(|standing| standing.fault == *fault) {
+        if let Some(found) = faults.position(|active| active.fault == *fault) {
             inner.faults.remove(found);
             inner.settle().await?;
         }
@@ -299,7 +299,7 @@ impl World for ContainerWorld {
     async fn wait_ready(&self) -> anyhow::Result<()> {
         let inner = self.inner.lock().await;
         for id in inner.containers.ids() {
-            inner.containers.wait_ready(id, READY_LIMIT).await?;
+            inner.containers.wait_ready(id, READY_TIMEOUT).await?;
         }
         Ok(())
     }
@@ -326,7 +326,7 @@ impl World for ContainerWorld {
 mod tests {
     use super::*;
 
-    fn standing(fault: Fault, nodes: &[u64]) -> ActiveFault {
+    fn active(fault: Fault, nodes: &[u64]) -> ActiveFault {
         let hit = nodes.iter().filter_map(|node| NodeId::new(*node)).collect();
         ActiveFault { fault, hit }
     }
@@ -335,8 +335,8 @@ mod tests {
     fn a_node_stays_down_until_the_last_fault_that_killed_it_is_over() {
         let node = NodeId::new(2).unwrap();
         let mut faults = vec![
-            standing(Fault::Kill { node: 1 }, &[2]),
-            standing(Fault::KillAll, &[1, 2, 3]),
+            active(Fault::Kill { node: 1 }, &[2]),
+            active(Fault::KillAll, &[1, 2, 3]),
         ];
         assert!(NodeTarget::of(node, &faults).is_down);
         faults.remove(0);
@@ -346,10 +346,10 @@ mod tests {
     }
 
     #[test]
-    fn faults_of_different_sorts_come_together_and_hit_nobody_else() {
+    fn different_faults_combine_and_spare_other_nodes() {
         let faults = [
-            standing(Fault::Pause { node: 0 }, &[1]),
-            standing(Fault::MinorityLeader, &[1]),
+            active(Fault::Pause { node: 0 }, &[1]),
+            active(Fault::MinorityLeader, &[1]),
         ];
         let hit = NodeTarget {
             is_down: false,

@@ -11,7 +11,7 @@ const REASONS: [&str; 6] = [
 ];
 
 /// The last errors in a log, on one line.
-pub(crate) fn last_words(log: &str) -> String {
+pub(crate) fn last_errors(log: &str) -> String {
     const LINES: usize = 3;
     const CHARACTERS_MAX: usize = 500;
     let is_error = |line: &&str| line.contains("ERROR") || line.starts_with("flotilla:");
@@ -38,11 +38,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_words_of_a_node_are_its_errors() {
+    fn last_errors_prefers_error_lines() {
         let log = "INFO a\nERROR b is damaged\nINFO c\n";
-        assert_eq!(last_words(log), "ERROR b is damaged");
-        assert!(names_damage(&last_words(log)));
-        assert_eq!(last_words("a\nb\nc\nd\n"), "b / c / d");
-        assert_eq!(last_words(""), "");
+        assert_eq!(last_errors(log), "ERROR b is damaged");
+        assert!(names_damage(&last_errors(log)));
+        assert_eq!(last_errors("a\nb\nc\nd\n"), "b / c / d");
+        assert_eq!(last_errors(""), "");
     }
 }

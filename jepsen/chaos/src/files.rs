@@ -7,25 +7,25 @@ use std::io::{self, BufWriter};
 use std::path::Path;
 
 use crate::report::page;
-use crate::run::Story;
+use crate::run::RunResult;
 
 /// Writes all files to this directory, which is created if it does not exist.
-pub fn write_files(story: &Story, directory: &Path) -> io::Result<()> {
+pub fn write_files(run: &RunResult, directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     let create = |name: &str| File::create(directory.join(name)).map(BufWriter::new);
-    story.history.write_json_lines(create("history.jsonl")?)?;
-    story.history.write_edn(create("history.edn")?)?;
-    fs::write(directory.join("faults.txt"), faults(story))?;
-    fs::write(directory.join("silences.txt"), lines(story.silences()))?;
-    fs::write(directory.join("world.txt"), &story.world_after)?;
-    fs::write(directory.join("judgement.txt"), judgement(story))?;
-    fs::write(directory.join("report.html"), page(story))
+    run.history.write_json_lines(create("history.jsonl")?)?;
+    run.history.write_edn(create("history.edn")?)?;
+    fs::write(directory.join("faults.txt"), faults(run))?;
+    fs::write(directory.join("silences.txt"), lines(run.silences()))?;
+    fs::write(directory.join("world.txt"), &run.world_after)?;
+    fs::write(directory.join("judgement.txt"), judgement(run))?;
+    fs::write(directory.join("report.html"), page(run))
 }
 
 /// One line per fault: begin and end in seconds, kind and description.
-fn faults(story: &Story) -> String {
+fn faults(run: &RunResult) -> String {
     let mut text = String::new();
-    for span in &story.spans {
+    for span in &run.spans {
         let seconds = |nanos: u64| nanos as f64 / 1e9;
         let begun = seconds(span.begun_at.get());
         let ended = span.ended_at.map_or(f64::NAN, |at| seconds(at.get()));
@@ -36,10 +36,10 @@ fn faults(story: &Story) -> String {
     text
 }
 
-fn judgement(story: &Story) -> String {
-    let mut text = story.judgement.report.to_string();
-    text.push_str(&lines(story.remarks()));
-    text.push_str(&story.judgement.line(story.options.seed));
+fn judgement(run: &RunResult) -> String {
+    let mut text = run.judgement.report.to_string();
+    text.push_str(&lines(run.remarks()));
+    text.push_str(&run.judgement.line(run.options.seed));
     text.push('\n');
     text
 }

@@ -15,31 +15,31 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::recorder::{ProcessLog, Recorder};
 use crate::workload::{LoadedTopic, WorkloadContext, append_one, seen_record};
 
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 const FETCH_BYTES: usize = 4 << 20;
 const FETCH_RECORDS: usize = 50_000;
 /// Number of partitions that are read concurrently.
 const AT_A_TIME: usize = 6;
-/// Time limit for the append and the first complete read of a partition that has no problems.
-const FIRST_LIMIT: Duration = Duration::from_secs(20);
+/// Timeout for the append and the first complete read of a partition that has no problems.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Appends a record to every partition and reads its complete log from one replica. Then reads the other replicas.
-/// Failed steps are repeated until `limit` has passed.
+/// Failed steps are repeated until `timeout` has passed.
 ///
 /// # Errors
 ///
 /// If a client cannot be created.
 pub(crate) async fn run(
-    field: &WorkloadContext,
+    context: &WorkloadContext,
     recorder: &Recorder,
-    limit: Duration,
+    timeout: Duration,
 ) -> anyhow::Result<()> {
-    let deadline = Instant::now() + limit;
+    let deadline = Instant::now() + timeout;
     let mut readings = Vec::new();
-    for topic in field.topics() {
+    for topic in context.topics() {
         for index in topic.indexes() {
             readings.push(Reading {
-                client: field.client()?,
+                client: context.client()?,
                 log: recorder.process(ClientKind::Harness),
                 topic: topic.clone(),
                 index,
@@ -49,12 +49,12 @@ pub(crate) async fn run(
             });
         }
     }
-    // Each partition has its own time limit, so that one that is unavailable does not prevent the others from being
+    // Each partition has its own timeout, so that one that is unavailable does not prevent the others from being
     // read.
     for group in readings.chunks_mut(AT_A_TIME) {
         let first = group.iter_mut().map(|reading| async move {
-            let end = deadline.min(Instant::now() + FIRST_LIMIT);
-            append_one(field, &reading.topic, reading.index, end).await?;
+            let end = deadline.min(Instant::now() + FIRST_TIMEOUT);
+            append_one(context, &reading.topic, reading.index, end).await?;
             reading.read(Extent::One, end).await;
             anyhow::Ok(())
         });
@@ -100,7 +100,7 @@ impl Reading {
         while Instant::now() < end && !self.is_done(extent) {
             if let Ok(Err(error)) = timeout_at(end, self.step()).await {
                 self.obstacle = error.to_string();
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }

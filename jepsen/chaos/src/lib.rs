@@ -37,14 +37,14 @@ mod world;
 
 pub use availability::{Availability, Silence};
 pub use container_world::ContainerWorld;
-pub use fault::{Fault, FaultKind, UnknownFault};
-pub use figures::{Figure, FigureOptions, Measure, Measured, UnknownFigure};
+pub use fault::{Fault, FaultKind, UnknownFaultError};
+pub use figures::{Figure, FigureOptions, Measure, Measured, UnknownFigureError};
 pub use files::write_files;
 pub use full_world::{FullWorld, NodeOptions};
 pub use leaders::busiest_leader;
 pub use nemesis::{FaultSpan, Nemesis, Schedule, ScheduleOptions, Step};
 pub use recorder::{Pending, ProcessLog, Recorder};
 pub use report::page;
-pub use run::{CheckResult, RunVerdict, Story, StoryOptions, tell};
-pub use workload::{FieldOptions, LoadedTopic, UnknownWorkload, Workload, WorkloadContext};
+pub use run::{CheckResult, RunOptions, RunResult, RunVerdict, execute_run};
+pub use workload::{ContextOptions, LoadedTopic, UnknownWorkloadError, Workload, WorkloadContext};
 pub use world::{FaultNote, World};

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow, bail};
 use clap::{Parser, Subcommand};
 use flotilla_chaos::{
-    ContainerWorld, FaultKind, Figure, FigureOptions, FullWorld, NodeOptions, StoryOptions,
-    Workload, World, tell, write_files,
+    ContainerWorld, FaultKind, Figure, FigureOptions, FullWorld, NodeOptions, RunOptions, Workload,
+    World, execute_run, write_files,
 };
 use flotilla_chaos_cluster::{Clocks, find_binary};
 use tokio::signal::unix::{SignalKind, signal};
@@ -27,7 +27,7 @@ enum Command {
     /// Starts nodes on this machine and runs workloads while faults are injected.
     ///
     /// The last line is the verdict. The exit code is 0 if all guarantees were kept, 1 if one was violated, and 2 if
-    /// the run is inconclusive. All nodes are stopped at the end of the run, also after Ctrl-C.
+    /// the run is inconclusive. All nodes are stopped at the end of the run, even after Ctrl-C.
     Run(Run),
     /// Lists the values of --faults with a description.
     Faults,
@@ -114,7 +114,7 @@ fn main() -> ExitCode {
     };
     let outcome = runtime.block_on(async {
         tokio::select! {
-            outcome = Box::pin(obey(&command)) => outcome,
+            outcome = Box::pin(execute(&command)) => outcome,
             outcome = interrupted() => outcome,
         }
     });
@@ -134,9 +134,9 @@ async fn interrupted() -> anyhow::Result<ExitCode> {
     Err(anyhow!("interrupted"))
 }
 
-async fn obey(command: &Command) -> anyhow::Result<ExitCode> {
+async fn execute(command: &Command) -> anyhow::Result<ExitCode> {
     match command {
-        Command::Run(run) => Box::pin(run_story(run)).await,
+        Command::Run(run) => Box::pin(start_run(run)).await,
         Command::Faults => {
             list_faults();
             Ok(ExitCode::SUCCESS)
@@ -145,7 +145,7 @@ async fn obey(command: &Command) -> anyhow::Result<ExitCode> {
     }
 }
 
-async fn run_story(run: &Run) -> anyhow::Result<ExitCode> {
+async fn start_run(run: &Run) -> anyhow::Result<ExitCode> {
     let (nodes, seed) = (run.nodes, run.seed);
     match run.world {
         WorldKind::Full => {
@@ -154,11 +154,11 @@ async fn run_story(run: &Run) -> anyhow::Result<ExitCode> {
                 settings: run.settings.clone(),
             };
             let world = FullWorld::start_with(&broker()?, nodes, seed, &options).await?;
-            Box::pin(tell_story(run, &world)).await
+            Box::pin(run_and_report(run, &world)).await
         }
         WorldKind::Processes => {
             let world = FullWorld::on_directories(&broker()?, nodes, seed).await?;
-            Box::pin(tell_story(run, &world)).await
+            Box::pin(run_and_report(run, &world)).await
         }
         WorldKind::Containers => {
             refuse_impossible(&run.faults, &ContainerWorld::FAULT_KINDS)?;
@@ -167,7 +167,7 @@ async fn run_story(run: &Run) -> anyhow::Result<ExitCode> {
             if count != nodes {
                 bail!("the compose file has {count} nodes: say --nodes {count}");
             }
-            Box::pin(tell_story(run, &world)).await
+            Box::pin(run_and_report(run, &world)).await
         }
     }
 }
@@ -236,7 +236,7 @@ async fn measure_figures(run: &FigureRun) -> anyhow::Result<ExitCode> {
 }
 
 #[expect(clippy::print_stdout, reason = "the verdict is the output")]
-async fn tell_story<W: World>(run: &Run, world: &W) -> anyhow::Result<ExitCode> {
+async fn run_and_report<W: World>(run: &Run, world: &W) -> anyhow::Result<ExitCode> {
     let possible = world.fault_kinds();
     refuse_impossible(&run.faults, &possible)?;
     let workloads = world.workloads();
@@ -245,7 +245,7 @@ async fn tell_story<W: World>(run: &Run, world: &W) -> anyhow::Result<ExitCode> 
     }
     let usual = Workload::ALL.into_iter();
     let usual: Vec<_> = usual.filter(|one| workloads.contains(one)).collect();
-    let options = StoryOptions {
+    let options = RunOptions {
         seed: run.seed,
         length: Duration::from_secs(run.seconds),
         faults: or_all(&run.faults, &possible),
@@ -254,16 +254,16 @@ async fn tell_story<W: World>(run: &Run, world: &W) -> anyhow::Result<ExitCode> 
     };
     let started = Instant::now();
     let say = |what: &str| progress(started, what);
-    let story = tell(world, options, say).await?;
-    write_files(&story, &run.out).context("the report cannot be written")?;
+    let result = execute_run(world, options, say).await?;
+    write_files(&result, &run.out).context("the report cannot be written")?;
     let kept = world.keep_logs(&run.out).await;
     kept.context("what the nodes have said cannot be kept")?;
-    print!("{}", story.judgement.report);
-    for line in story.remarks() {
+    print!("{}", result.judgement.report);
+    for line in result.remarks() {
         println!("{line}");
     }
-    println!("{}", story.judgement.line(run.seed));
-    Ok(ExitCode::from(story.judgement.ruling.exit_code()))
+    println!("{}", result.judgement.line(run.seed));
+    Ok(ExitCode::from(result.judgement.ruling.exit_code()))
 }
 
 fn refuse_impossible(wanted: &[FaultKind], possible: &[FaultKind]) -> anyhow::Result<()> {

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_that_was_harmed_has_no_value() {
+    fn damaged_record_has_no_value() {
         let value = RecordValue::new(ProcessNumber::new(3), 1_234);
         let bytes = encode(value);
         assert_eq!(bytes.len(), PAYLOAD_BYTES);

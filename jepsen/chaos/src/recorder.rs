@@ -175,8 +175,8 @@ impl ProcessLog {
 }
 
 impl<Q: Request> Pending<Q> {
-    pub fn ok(mut self, answer: Q::Answer) {
-        self.end(|draft, at| draft.ok(at, answer));
+    pub fn ok(mut self, response: Q::Answer) {
+        self.end(|draft, at| draft.ok(at, response));
     }
 
     pub fn failed(mut self, reason: &str) {
@@ -205,7 +205,7 @@ impl<Q: Request> Pending<Q> {
     /// Records the result of the call.
     pub fn end_with(self, outcome: Result<Q::Answer, &ClientError>) {
         match outcome {
-            Ok(answer) => self.ok(answer),
+            Ok(response) => self.ok(response),
             Err(error) => self.error(error),
         }
     }
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_are_in_the_order_of_their_invocations_whoever_ends_first() {
+    fn operations_are_ordered_by_invocation() {
         let recorder = Recorder::new();
         let one = recorder.process(ClientKind::Native);
         let other = recorder.process(ClientKind::Http);
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_surely_did_not_happen_has_failed() {
+    fn only_definite_errors_are_failures() {
         let recorder = Recorder::new();
         let process = recorder.process(ClientKind::Native);
         let api = |code| ClientError::from(ApiError::new(code, "no"));
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_records_have_one_value() {
+    fn record_values_are_unique() {
         let recorder = Recorder::new();
         let mut one = recorder.process(ClientKind::Native);
         let mut other = recorder.process(ClientKind::Native);

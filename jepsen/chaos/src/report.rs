@@ -7,16 +7,16 @@ use flotilla_checker::Property;
 
 use crate::fault::FaultKind;
 use crate::nemesis::FaultSpan;
-use crate::run::Story;
+use crate::run::RunResult;
 use crate::workload::Workload;
 
 /// The HTML page with the results of a run.
-pub fn page(story: &Story) -> String {
-    let series = Series::of(&story.history);
-    let (word, seed) = (story.judgement.ruling.word(), story.options.seed);
+pub fn page(run: &RunResult) -> String {
+    let series = Series::of(&run.history);
+    let (word, seed) = (run.judgement.ruling.word(), run.options.seed);
     let class = word.to_lowercase();
-    let seconds = story.options.length.as_secs();
-    let rate = story.options.rate;
+    let seconds = run.options.length.as_secs();
+    let rate = run.options.rate;
     let mut page = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
@@ -24,20 +24,20 @@ pub fn page(story: &Story) -> String {
          <h1>Chaos run {seed}: <span class=\"{class}\">{word}</span></h1>\n\
          <p class=\"soft\">{seconds} seconds of faults, {rate} records per second wanted.</p>\n\
          <p>Again: <code>{}</code></p>\n",
-        escape(&command(story))
+        escape(&command(run))
     );
-    facts(story, &series, &mut page);
-    page.push_str(&charts(&series, &bands(story)));
-    faults(story, &mut page);
-    properties(story, &mut page);
-    gaps(story, &mut page);
+    facts(run, &series, &mut page);
+    page.push_str(&charts(&series, &bands(run)));
+    faults(run, &mut page);
+    properties(run, &mut page);
+    gaps(run, &mut page);
     page.push_str("</body>\n</html>\n");
     page
 }
 
 /// The command that repeats the run with the same random decisions.
-fn command(story: &Story) -> String {
-    let (world, node_count, options) = (story.world, story.node_count, &story.options);
+fn command(run: &RunResult) -> String {
+    let (world, node_count, options) = (run.world, run.node_count, &run.options);
     let faults: Vec<_> = options.faults.iter().map(|kind| kind.name()).collect();
     let workloads: Vec<_> = options.workloads.iter().map(|one| one.name()).collect();
     format!(
@@ -50,13 +50,13 @@ fn command(story: &Story) -> String {
     )
 }
 
-fn facts(story: &Story, series: &Series, page: &mut String) {
-    let coverage = &story.judgement.report.coverage;
-    let count = |property| story.judgement.report.counts.get(&property).copied();
+fn facts(run: &RunResult, series: &Series, page: &mut String) {
+    let coverage = &run.judgement.report.coverage;
+    let count = |property| run.judgement.report.counts.get(&property).copied();
     let lost = count(Property::LostWrite).unwrap_or(0) + count(Property::Unseen).unwrap_or(0);
     let millis =
         |value: Option<f64>| value.map_or_else(|| "–".to_owned(), |ms| format!("{ms:.1} ms"));
-    let availability = &story.availability;
+    let availability = &run.availability;
     let available = availability
         .percent()
         .map_or_else(|| "–".to_owned(), |percent| format!("{percent:.2} %"));
@@ -88,24 +88,24 @@ fn facts(story: &Story, series: &Series, page: &mut String) {
         "</div>\n<p class=\"soft\">Available: in {good} of {all} partition-seconds a record was sent and \
          acknowledged within a second. Seconds without a try do not count, nor do the five after a fault \
          struck, nor those without a majority and the five after them.</p>\n<p class=\"soft\">{}</p>",
-        escape(&format!("{coverage}. {}", story.summary))
+        escape(&format!("{coverage}. {}", run.summary))
     );
 }
 
-fn bands(story: &Story) -> Vec<Band> {
+fn bands(run: &RunResult) -> Vec<Band> {
     let band = |span: &FaultSpan| Band {
         start: span.begun_at.get() as f64 / 1e9,
         end: span.ended_at.unwrap_or(span.begun_at).get() as f64 / 1e9,
         what: format!("{}: {}", span.kind, span.what),
     };
-    story.spans.iter().map(band).collect()
+    run.spans.iter().map(band).collect()
 }
 
-fn faults(story: &Story, page: &mut String) {
+fn faults(run: &RunResult, page: &mut String) {
     page.push_str(
         "<h2>Faults</h2>\n<table>\n<tr><th>From</th><th>To</th><th>Fault</th><th>What</th></tr>\n",
     );
-    for span in &story.spans {
+    for span in &run.spans {
         let seconds = |nanos: u64| format!("{:.1} s", nanos as f64 / 1e9);
         let begun = seconds(span.begun_at.get());
         let ended = span
@@ -117,9 +117,9 @@ fn faults(story: &Story, page: &mut String) {
     page.push_str("</table>\n");
 }
 
-fn properties(story: &Story, page: &mut String) {
-    let report = &story.judgement.report;
-    let names: Vec<_> = story
+fn properties(run: &RunResult, page: &mut String) {
+    let report = &run.judgement.report;
+    let names: Vec<_> = run
         .options
         .workloads
         .iter()
@@ -160,10 +160,10 @@ fn properties(story: &Story, page: &mut String) {
 }
 
 /// The unmet conditions and the failures of the run.
-fn gaps(story: &Story, page: &mut String) {
-    let unmet = story.judgement.report.unmet.iter().map(ToString::to_string);
-    let others = story.breakdowns.iter().chain(&story.troubles).cloned();
-    let lines: Vec<_> = unmet.chain(others).chain(story.silences()).collect();
+fn gaps(run: &RunResult, page: &mut String) {
+    let unmet = run.judgement.report.unmet.iter().map(ToString::to_string);
+    let others = run.breakdowns.iter().chain(&run.troubles).cloned();
+    let lines: Vec<_> = unmet.chain(others).chain(run.silences()).collect();
     if lines.is_empty() {
         return;
     }
@@ -184,22 +184,22 @@ mod tests {
 
     use super::*;
     use crate::availability::Availability;
-    use crate::run::{RunVerdict, StoryOptions};
+    use crate::run::{RunOptions, RunVerdict};
 
-    fn story() -> Story {
+    fn run() -> RunResult {
         let process = ProcessNumber::new(1);
         let mut history = History::new();
         for (number, partition) in [(0, "orders/0"), (1, "orders/1")] {
             let value = RecordValue::new(process, number);
             let request = Produce::new(partition.parse().unwrap(), [value]);
             let call = Operation::call(process, Nanos::new(1_000_000 * number), request);
-            let answer = Produced::from(Offset::new(0), 1);
-            history.push(call.ok(Nanos::new(9_000_000), answer));
+            let response = Produced::from(Offset::new(0), 1);
+            history.push(call.ok(Nanos::new(9_000_000), response));
         }
         let contract = Contract::default();
         let judgement = RunVerdict::of(&history, &contract, &[]);
-        Story {
-            options: StoryOptions {
+        RunResult {
+            options: RunOptions {
                 seed: 4_711,
                 length: Duration::from_secs(60),
                 faults: vec![FaultKind::Kill, FaultKind::Pause],
@@ -215,7 +215,7 @@ mod tests {
                 kind: FaultKind::Kill,
                 what: "killed <node> 2".to_owned(),
                 begun_at: Nanos::new(1_000_000),
-                struck_at: Nanos::new(2_000_000),
+                injected_at: Nanos::new(2_000_000),
                 ended_at: Some(Nanos::new(5_000_000)),
                 takes_majority: false,
             }],
@@ -229,8 +229,8 @@ mod tests {
     }
 
     #[test]
-    fn the_page_says_how_it_was_and_how_to_repeat_it() {
-        let page = page(&story());
+    fn page_shows_the_result_and_the_command() {
+        let page = page(&run());
         for wanted in [
             "Chaos run 4711: <span class=\"unknown\">UNKNOWN</span>",
             "chaos run --world full --seed 4711 --seconds 60 --nodes 3 --rate 5000 --faults kill,pause --workloads assigned,tail",
@@ -251,8 +251,8 @@ mod tests {
     }
 
     #[test]
-    fn the_page_needs_nothing_else() {
-        let page = page(&story());
+    fn page_is_self_contained() {
+        let page = page(&run());
         for foreign in ["<script", "<link", "http://", "https://", "url("] {
             assert!(!page.contains(foreign), "{foreign}");
         }

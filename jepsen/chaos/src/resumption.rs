@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 use crate::recorder::Recorder;
 use crate::workload::Workload;
 
-const PAUSE: Duration = Duration::from_millis(250);
-/// Operations whose average interval was longer are not awaited, because they may not occur within the time limit.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Operations whose average interval was longer are not awaited, because they may not occur within the timeout.
 const INTERVAL_MAX: Duration = Duration::from_secs(5);
 
 /// The kinds of successful operations.
@@ -52,14 +52,14 @@ impl fmt::Display for Work {
 }
 
 /// Waits until every operation that was frequent before `healed_at` has succeeded again, and until every main
-/// operation of these workloads has succeeded at least once. Returns those that have not when `limit` has passed.
+/// operation of these workloads has succeeded at least once. Returns those that have not when `timeout` has passed.
 pub(crate) async fn wait_until_resumed(
     recorder: &Recorder,
     workloads: &[Workload],
     healed_at: Nanos,
-    limit: Duration,
+    timeout: Duration,
 ) -> Vec<Work> {
-    let end = Instant::now() + limit;
+    let end = Instant::now() + timeout;
     let often = Duration::from_nanos(healed_at.get()).as_secs() / INTERVAL_MAX.as_secs();
     let mut left = recorder.successes(Nanos::new(0), work_of);
     for work in workloads.iter().flat_map(|workload| work_in(*workload)) {
@@ -72,7 +72,7 @@ pub(crate) async fn wait_until_resumed(
         if left.is_empty() || Instant::now() >= end {
             return left.into_keys().collect();
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -123,11 +123,11 @@ mod tests {
 
     use super::*;
 
-    fn succeed<Q: Request>(recorder: &Recorder, request: Q, answer: Q::Answer) {
+    fn succeed<Q: Request>(recorder: &Recorder, request: Q, response: Q::Answer) {
         recorder
             .process(ClientKind::Native)
             .begin(request)
-            .ok(answer);
+            .ok(response);
     }
 
     fn tail_read() -> TailRead {
@@ -137,15 +137,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_not_done_again_is_told() {
+    async fn work_that_does_not_resume_is_reported() {
         let recorder = Recorder::new();
         let topic = "orders".to_owned();
         succeed(&recorder, tail_read(), Offset::new(0));
         succeed(&recorder, DeleteTopic { topic }, ());
         let healed_at = recorder.now();
         succeed(&recorder, tail_read(), Offset::new(0));
-        let limit = Duration::from_secs(60);
-        let left = wait_until_resumed(&recorder, &[Workload::Tail], healed_at, limit).await;
+        let timeout = Duration::from_secs(60);
+        let left = wait_until_resumed(&recorder, &[Workload::Tail], healed_at, timeout).await;
         assert_eq!(left, [Work::Produce, Work::DeleteTopic]);
     }
 }

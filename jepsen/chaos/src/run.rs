@@ -20,22 +20,22 @@ use crate::final_phase;
 use crate::nemesis::{FaultSpan, Nemesis, Schedule, ScheduleOptions};
 use crate::recorder::Recorder;
 use crate::resumption::{Work, wait_until_resumed};
-use crate::workload::{self, FieldOptions, Workload, WorkloadContext};
+use crate::workload::{self, ContextOptions, Workload, WorkloadContext};
 use crate::world::World;
 
 /// Time for which the workloads continue after the recovery of the cluster.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Time limit for clients to finish their operations.
-const STOP_LIMIT: Duration = Duration::from_secs(20);
-/// Time limit for the final reads of all replicas.
-const FINAL_LIMIT: Duration = Duration::from_secs(300);
-/// Time limit for the recovery after all faults have ended. By then every partition must accept and return records,
+/// Timeout for clients to finish their operations.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+/// Timeout for the final reads of all replicas.
+const FINAL_TIMEOUT: Duration = Duration::from_secs(300);
+/// Timeout for the recovery after all faults have ended. By then every partition must accept and return records,
 /// and clients must be able to do everything that they could do before.
-const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The parameters of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoryOptions {
+pub struct RunOptions {
     pub seed: u64,
     /// Duration of the fault injection.
     pub length: Duration,
@@ -47,8 +47,8 @@ pub struct StoryOptions {
 
 /// The result of a run.
 #[derive(Clone, Debug)]
-pub struct Story {
-    pub options: StoryOptions,
+pub struct RunResult {
+    pub options: RunOptions,
     /// The name of the [`World`].
     pub world: &'static str,
     pub node_count: usize,
@@ -88,14 +88,14 @@ pub enum CheckResult {
 /// # Errors
 ///
 /// If the run cannot start or the final reads cannot be set up. Later failures of the cluster are part of the result.
-pub async fn tell<W: World>(
+pub async fn execute_run<W: World>(
     world: &W,
-    options: StoryOptions,
+    options: RunOptions,
     mut say: impl FnMut(&str) + Send,
-) -> anyhow::Result<Story> {
+) -> anyhow::Result<RunResult> {
     let recorder = Recorder::new();
     let stop = CancellationToken::new();
-    let field = WorkloadContext::new(FieldOptions {
+    let context = WorkloadContext::new(ContextOptions {
         recorder: recorder.clone(),
         client_addresses: world.client_addresses(),
         http_addresses: world.http_addresses(),
@@ -104,13 +104,13 @@ pub async fn tell<W: World>(
         stop: stop.clone(),
     });
     let mut processes = JoinSet::new();
-    workload::start(&options.workloads, &field, &mut processes).await?;
+    workload::start(&options.workloads, &context, &mut processes).await?;
     say(&format!("{} processes at work", processes.len()));
 
     let (kinds, nodes) = (options.faults.clone(), world.node_count());
     let drawn = ScheduleOptions::new(options.seed, nodes, kinds, options.length);
     let schedule = Schedule::draw(&drawn);
-    let mut nemesis = Nemesis::new(world, &field, &recorder);
+    let mut nemesis = Nemesis::new(world, &context, &recorder);
     say(&format!(
         "{} faults in {:?}",
         schedule.steps.len(),
@@ -128,20 +128,9 @@ pub async fn tell<W: World>(
     if !end_all(&mut processes).await {
         say("some clients were still waiting, and are left behind");
     }
-    say("reading everything");
-    // If the cluster did not recover, most reads fail, so a shorter limit is sufficient.
-    let limit = FINAL_LIMIT / if breakdowns.is_empty() { 1 } else { 6 };
-    final_phase::run(&field, &recorder, limit).await?;
-    note_deletions(world, &recorder).await;
-    say("waiting for the work of the nodes");
-    completion::run(
-        &field,
-        &recorder,
-        &options.workloads,
-        &options.faults,
-        limit,
-    )
-    .await?;
+    // If the cluster did not recover, most reads fail, so a shorter timeout is sufficient.
+    let timeout = FINAL_TIMEOUT / if breakdowns.is_empty() { 1 } else { 6 };
+    read_results(world, &context, &recorder, &options, timeout, &mut say).await?;
 
     breakdowns.extend(world.panics().await);
     let (world_after, summary) = (world.describe().await, world.summary().await);
@@ -155,7 +144,7 @@ pub async fn tell<W: World>(
     breakdowns.extend(availability.standstills(&options.faults));
     let contract = contract(&schedule, nodes);
     let judgement = RunVerdict::of(&history, &contract, &breakdowns);
-    Ok(Story {
+    Ok(RunResult {
         options,
         world: world.name(),
         node_count: nodes,
@@ -186,12 +175,35 @@ async fn recover<W: World>(
 
 /// Waits until clients can do everything again. Returns a description of the operations that still fail.
 async fn resume(recorder: &Recorder, workloads: &[Workload]) -> Option<String> {
-    let left = wait_until_resumed(recorder, workloads, recorder.now(), RECOVERY_LIMIT).await;
+    let left = wait_until_resumed(recorder, workloads, recorder.now(), RECOVERY_TIMEOUT).await;
     let left: Vec<_> = left.iter().map(Work::to_string).collect();
     let left = (!left.is_empty()).then(|| left.join(", "))?;
     Some(format!(
-        "{RECOVERY_LIMIT:?} after healing no client has got any further with {left}"
+        "{RECOVERY_TIMEOUT:?} after healing no client has got any further with {left}"
     ))
+}
+
+/// Reads all replicas, and then waits for the work that clients left to the nodes. `timeout` applies to each step.
+async fn read_results<W: World>(
+    world: &W,
+    context: &WorkloadContext,
+    recorder: &Recorder,
+    options: &RunOptions,
+    timeout: Duration,
+    mut say: impl FnMut(&str) + Send,
+) -> anyhow::Result<()> {
+    say("reading everything");
+    final_phase::run(context, recorder, timeout).await?;
+    note_deletions(world, recorder).await;
+    say("waiting for the work of the nodes");
+    completion::run(
+        context,
+        recorder,
+        &options.workloads,
+        &options.faults,
+        timeout,
+    )
+    .await
 }
 
 async fn note_deletions<W: World>(world: &W, recorder: &Recorder) {
@@ -204,7 +216,7 @@ async fn note_deletions<W: World>(world: &W, recorder: &Recorder) {
 /// Waits for the processes to end. Returns false if some had to be aborted.
 async fn end_all(processes: &mut JoinSet<()>) -> bool {
     let ending = async { while processes.join_next().await.is_some() {} };
-    let ended = timeout(STOP_LIMIT, ending).await.is_ok();
+    let ended = timeout(STOP_TIMEOUT, ending).await.is_ok();
     processes.shutdown().await;
     ended
 }
@@ -220,7 +232,7 @@ fn contract(schedule: &Schedule, node_count: usize) -> Contract {
     if !kinds.iter().all(|kind| kind.may_pass_unnoticed()) {
         demands.push(Demand::UnknownOutcome);
     }
-    let within = u64::try_from(RECOVERY_LIMIT.as_nanos()).unwrap_or(u64::MAX);
+    let within = u64::try_from(RECOVERY_TIMEOUT.as_nanos()).unwrap_or(u64::MAX);
     demands.extend([
         Demand::AcknowledgedRecord,
         Demand::Read,
@@ -260,7 +272,7 @@ impl RunVerdict {
     }
 }
 
-impl Story {
+impl RunResult {
     /// The lines that are printed before the verdict.
     pub fn remarks(&self) -> Vec<String> {
         let mut lines = [self.breakdowns.as_slice(), &self.troubles].concat();

@@ -69,7 +69,7 @@ pub trait World: Send + Sync {
     /// Ends all faults and starts every node that is not running.
     fn heal_all(&self) -> impl Future<Output = anyhow::Result<()>> + Send;
 
-    /// Waits until every node is ready and has all its replicas. Fails after a time limit.
+    /// Waits until every node is ready and has all its replicas. Fails after a timeout.
     fn wait_ready(&self) -> impl Future<Output = anyhow::Result<()>> + Send;
 
     /// A readable description of the nodes, the links and the events so far.

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_was_started_without_it_is_told_apart() {
+    fn process_without_the_clock_library_is_detected() {
         let clock = Clock {
             library: PathBuf::from("/no/such/library.so"),
             file: PathBuf::new(),

@@ -101,7 +101,7 @@ impl Cluster {
         let ids = ids
             .filter(|ids| !ids.is_empty())
             .ok_or(ClusterError::NodeCount(options.nodes))?;
-        let options = with_whole_paths(options)?;
+        let options = with_absolute_paths(options)?;
         let mut cluster = Self {
             network: Network::new(options.seed),
             options,
@@ -146,7 +146,7 @@ impl Cluster {
     pub async fn retire(&mut self, id: NodeId) -> Result<(), ClusterError> {
         let node = self.node_mut(id)?;
         node.kill();
-        node.feed();
+        node.lift_cpu_limit();
         self.retired.insert(id);
         let disk = self.node_mut(id)?.disk_mut();
         disk.discard().await.map_err(on_disk(id))
@@ -173,11 +173,6 @@ impl Cluster {
     /// HTTP addresses, like [`client_addresses`](Self::client_addresses).
     pub fn http_addresses(&self) -> Vec<SocketAddr> {
         self.present_links().map(Links::http).collect()
-    }
-
-    /// Addresses for the text protocol, like [`client_addresses`](Self::client_addresses).
-    pub fn text_addresses(&self) -> Vec<SocketAddr> {
-        self.present_links().map(Links::text).collect()
     }
 
     /// Addresses of one node, like [`client_addresses`](Self::client_addresses).
@@ -288,13 +283,13 @@ impl Cluster {
     }
 
     /// Waits until the node reports that it is ready. The request does not go through the proxy.
-    pub async fn wait_ready(&mut self, id: NodeId, limit: Duration) -> Result<(), ClusterError> {
-        Ok(self.node_mut(id)?.wait_ready(limit).await?)
+    pub async fn wait_ready(&mut self, id: NodeId, timeout: Duration) -> Result<(), ClusterError> {
+        Ok(self.node_mut(id)?.wait_ready(timeout).await?)
     }
 
-    /// Waits until all nodes are ready. `limit` is the total time for all of them.
-    pub async fn wait_all_ready(&mut self, limit: Duration) -> Result<(), ClusterError> {
-        let end = Instant::now() + limit;
+    /// Waits until all nodes are ready. `timeout` is the total time for all of them.
+    pub async fn wait_all_ready(&mut self, timeout: Duration) -> Result<(), ClusterError> {
+        let end = Instant::now() + timeout;
         let retired = &self.retired;
         let present = self.nodes.iter_mut();
         for node in present.filter(|node| !retired.contains(&node.id())) {
@@ -326,7 +321,7 @@ impl Cluster {
         for node in &mut self.nodes {
             if self.retired.contains(&node.id()) {
                 writeln!(text, "{}: gone for good", node.id().name())
-                    .expect("text takes more text");
+                    .expect("writing to a string cannot fail");
                 continue;
             }
             let status = node.status();
@@ -337,10 +332,10 @@ impl Cluster {
                 "{}: {status:?}, started again {restarts} times, at {client}, data in {disk}",
                 id.name()
             )
-            .expect("text takes more text");
+            .expect("writing to a string cannot fail");
         }
         for report in self.network.describe() {
-            writeln!(text, "{report}").expect("text takes more text");
+            writeln!(text, "{report}").expect("writing to a string cannot fail");
         }
         text
     }
@@ -357,7 +352,7 @@ impl Cluster {
         let disk = disk.map_err(on_disk(id))?;
         let mut node = Node::new(id, directory, self.options.binary.clone(), disk)?;
         if self.options.clocks == Clocks::Own {
-            node.take_clock()?;
+            node.use_own_clock()?;
         }
         let own = Links::open(&self.network, id, node.ports())?;
         for other in &self.links {
@@ -405,7 +400,7 @@ impl Cluster {
 }
 
 /// Makes all paths absolute, because every process has its own working directory.
-fn with_whole_paths(mut options: ClusterOptions) -> Result<ClusterOptions, ClusterError> {
+fn with_absolute_paths(mut options: ClusterOptions) -> Result<ClusterOptions, ClusterError> {
     fs::create_dir_all(&options.directory).map_err(in_file(&options.directory))?;
     for path in [&mut options.directory, &mut options.binary] {
         let whole = path.canonicalize().map_err(in_file(path))?;

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn directories_have_names_that_can_be_told_apart() {
+    fn group_name_is_derived_from_the_directory() {
         let name = |path: &str| group_name(Path::new(path));
         assert_eq!(name("/tmp/a/node-1"), "flotilla-chaos-tmp-a-node-1");
         assert!(name("/tmp/a/node-1").starts_with(&name("/tmp/a")));

@@ -13,9 +13,9 @@ use crate::disk::{mount_points_in, unmount_now};
 use crate::node::PROCESS_ID_FILE;
 use crate::program::{LOSETUP, ProgramError};
 
-/// Time limit for the end of a killed process. It is only exceeded if the disk hangs.
-const END_LIMIT: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(5);
+/// Timeout for the end of a killed process. It is only exceeded if the disk hangs.
+const END_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Remains of an earlier run that were removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -80,14 +80,14 @@ fn works_in(process: i32, node: &Path) -> bool {
 
 async fn end(process: i32, node: &Path) -> Result<(), CleanUpError> {
     let id = Pid::from_raw(process).ok_or(CleanUpError::Process(process))?;
-    let limit = Instant::now() + END_LIMIT;
+    let deadline = Instant::now() + END_TIMEOUT;
     // The process may already have ended.
     let _ = kill_process(id, Signal::KILL);
     while works_in(process, node) || has_threads(process) {
-        if Instant::now() > limit {
+        if Instant::now() > deadline {
             return Err(CleanUpError::Process(process));
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
@@ -99,7 +99,7 @@ fn has_threads(process: i32) -> bool {
 }
 
 async fn detach(device: &Path, directory: &Path) -> Result<(), CleanUpError> {
-    let limit = Instant::now() + END_LIMIT;
+    let deadline = Instant::now() + END_TIMEOUT;
     let detached = LOSETUP.run(&["-d".as_ref(), device.as_os_str()]).await;
     let is_bound = || devices_of(directory).iter().any(|bound| bound == device);
     // The device is detached automatically when its last mount is gone, which may have just happened.
@@ -107,10 +107,10 @@ async fn detach(device: &Path, directory: &Path) -> Result<(), CleanUpError> {
         detached?;
     }
     while is_bound() {
-        if Instant::now() > limit {
+        if Instant::now() > deadline {
             return Err(CleanUpError::Device(device.to_owned()));
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_process_that_works_elsewhere_is_left_alone() {
+    async fn process_in_another_directory_is_not_killed() {
         let directory = TempDir::new().unwrap();
         let node = directory.path().join("node-1");
         fs::create_dir(&node).unwrap();

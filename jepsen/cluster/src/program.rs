@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_fails_is_quoted() {
+    fn error_contains_the_output_of_the_program() {
         let program = Program::new("ls", "coreutils");
         let error = program.run_now(&["/no/such/file".as_ref()]).unwrap_err();
         assert!(error.to_string().contains("/no/such/file"), "{error}");

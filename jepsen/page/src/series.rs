@@ -36,16 +36,16 @@ impl Series {
             match &operation.action {
                 Action::Produce(call) => {
                     let invoked_at = operation.invoked_at.get();
-                    let Some((at, answer)) = call.outcome.ok() else {
+                    let Some((at, response)) = call.outcome.ok() else {
                         continue;
                     };
                     let (second, latency) = (at.get() / SECOND, at.get() - invoked_at);
-                    at_second(&mut seconds, second).acknowledged += answer.places.len() as u64;
+                    at_second(&mut seconds, second).acknowledged += response.places.len() as u64;
                     latencies.entry(second).or_default().push(latency);
                 }
                 Action::Fetch(call) => {
-                    if let Some((at, answer)) = call.outcome.ok() {
-                        let count: usize = answer.records.values().map(Vec::len).sum();
+                    if let Some((at, response)) = call.outcome.ok() {
+                        let count: usize = response.records.values().map(Vec::len).sum();
                         at_second(&mut seconds, at.get() / SECOND).consumed += count as u64;
                     }
                 }

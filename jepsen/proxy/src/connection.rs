@@ -25,7 +25,7 @@ pub(crate) struct Connection {
     dialer: TcpStream,
     forth: Intake,
     back: Intake,
-    strikes: ConnectionFaults,
+    faults: ConnectionFaults,
     _open: Open,
 }
 
@@ -42,7 +42,7 @@ enum Outcome {
     /// One side is gone, and the other side is notified.
     Reset,
     /// A fault ends it.
-    Struck(ConnectionFault),
+    Faulted(ConnectionFault),
     /// The sender of this direction has ended it, and the other side is not notified.
     HalfOpen(Direction),
 }
@@ -64,7 +64,7 @@ impl Connection {
                 Arc::clone(route.lane(Direction::Back)),
                 seed(Direction::Back),
             ),
-            strikes: ConnectionFaults {
+            faults: ConnectionFaults {
                 orders: route.orders(),
                 seen: orders,
             },
@@ -78,9 +78,9 @@ impl Connection {
     pub(crate) async fn run(mut self) {
         // If the dialer is already gone, the first read returns the error.
         let _ = self.dialer.set_nodelay(true);
-        let strike = tokio::select! {
+        let fault = tokio::select! {
             biased;
-            strike = self.strikes.next() => Some(strike),
+            fault = self.faults.next() => Some(fault),
             is_wanted = wait_for_way(&self.route, &mut self.dialer, &mut self.forth) => {
                 if !is_wanted {
                     return;
@@ -88,17 +88,17 @@ impl Connection {
                 None
             }
         };
-        match strike {
+        match fault {
             // A fault that occurs during this call is applied when the connection is complete.
             None => match dial(self.route.upstream()).await {
                 Ok(listener) => self.carry(listener).await,
                 Err(error) => self.give_up(&error),
             },
-            Some(strike) => {
-                self.count_strike(strike);
-                match strike {
+            Some(fault) => {
+                self.count_fault(fault);
+                match fault {
                     ConnectionFault::HalfOpen(Direction::Back) => {
-                        outlive(self.dialer, self.forth, self.strikes).await;
+                        keep_half_open(self.dialer, self.forth, self.faults).await;
                     }
                     ConnectionFault::HalfOpen(Direction::Forth) | ConnectionFault::Reset => {
                         reset(self.dialer)
@@ -138,7 +138,7 @@ impl Connection {
         };
         let outcome = tokio::select! {
             biased;
-            strike = self.strikes.next() => Outcome::Struck(strike),
+            fault = self.faults.next() => Outcome::Faulted(fault),
             outcome = pass(&self.route, &mut forth, &mut back) => outcome,
         };
         (self.forth, self.back) = (forth.intake, back.intake);
@@ -149,9 +149,9 @@ impl Connection {
         let lost = match outcome {
             Outcome::Closed => return,
             Outcome::Reset => None,
-            Outcome::Struck(strike) => {
-                self.count_strike(strike);
-                match strike {
+            Outcome::Faulted(fault) => {
+                self.count_fault(fault);
+                match fault {
                     ConnectionFault::Reset => None,
                     ConnectionFault::HalfOpen(direction) => Some(direction),
                 }
@@ -165,17 +165,17 @@ impl Connection {
             }
             Some(Direction::Forth) => {
                 reset(self.dialer);
-                outlive(listener, self.back, self.strikes).await;
+                keep_half_open(listener, self.back, self.faults).await;
             }
             Some(Direction::Back) => {
                 reset(listener);
-                outlive(self.dialer, self.forth, self.strikes).await;
+                keep_half_open(self.dialer, self.forth, self.faults).await;
             }
         }
     }
 
-    fn count_strike(&mut self, strike: ConnectionFault) {
-        match strike {
+    fn count_fault(&mut self, fault: ConnectionFault) {
+        match fault {
             ConnectionFault::Reset => {
                 add(&self.route.counters().resets, 1);
                 self.forth.count_hit();
@@ -198,13 +198,13 @@ async fn wait_for_way(route: &RouteState, dialer: &mut TcpStream, forth: &mut In
     let (read, _) = dialer.split();
     tokio::select! {
         biased;
-        _ = route.wait_for_plan(Orders::lets_dial) => return true,
+        _ = route.wait_for_plan(Orders::allows_connections) => return true,
         () = forth.fill(&read) => {}
     }
     if forth.end().is_some() {
         return false;
     }
-    route.wait_for_plan(Orders::lets_dial).await;
+    route.wait_for_plan(Orders::allows_connections).await;
     true
 }
 
@@ -236,14 +236,18 @@ async fn pass(route: &RouteState, forth: &mut Pipe<'_>, back: &mut Pipe<'_>) -> 
         }
     }
     match (forth_end, back_end) {
-        (Some(PipeEnd::ReceiverGone), Some(PipeEnd::Closed)) => tell(route, Direction::Back).await,
-        (Some(PipeEnd::Closed), Some(PipeEnd::ReceiverGone)) => tell(route, Direction::Forth).await,
+        (Some(PipeEnd::ReceiverGone), Some(PipeEnd::Closed)) => {
+            wait_until_end_is_visible(route, Direction::Back).await
+        }
+        (Some(PipeEnd::Closed), Some(PipeEnd::ReceiverGone)) => {
+            wait_until_end_is_visible(route, Direction::Forth).await
+        }
         _ => Outcome::Closed,
     }
 }
 
 /// Waits until the plan lets the receiver of this direction learn that the sender is gone.
-async fn tell(route: &RouteState, direction: Direction) -> Outcome {
+async fn wait_until_end_is_visible(route: &RouteState, direction: Direction) -> Outcome {
     let passes = |orders: &Orders| orders.plan.condition(direction) != Condition::Cut;
     let condition = route.wait_for_plan(passes).await.condition(direction);
     match condition {
@@ -254,7 +258,7 @@ async fn tell(route: &RouteState, direction: Direction) -> Outcome {
 
 /// Keeps one side of a connection open after the other side is gone, and does not notify it. Data that it sends is not
 /// forwarded.
-async fn outlive(mut stream: TcpStream, mut intake: Intake, mut strikes: ConnectionFaults) {
+async fn keep_half_open(mut stream: TcpStream, mut intake: Intake, mut faults: ConnectionFaults) {
     intake.set_condition(Condition::Cut);
     let ends_by_itself = async {
         let (read, _) = stream.split();
@@ -265,7 +269,7 @@ async fn outlive(mut stream: TcpStream, mut intake: Intake, mut strikes: Connect
     };
     let is_reset = tokio::select! {
         biased;
-        () = strikes.reset() => true,
+        () = faults.reset() => true,
         () = ends_by_itself => false,
     };
     if is_reset {
@@ -283,9 +287,9 @@ impl ConnectionFaults {
     async fn next(&mut self) -> ConnectionFault {
         loop {
             let now = *self.orders.borrow_and_update();
-            if let Some(strike) = now.strike_since(&self.seen) {
+            if let Some(fault) = now.fault_since(&self.seen) {
                 self.seen = now;
-                return strike;
+                return fault;
             }
             if self.orders.changed().await.is_err() {
                 pending::<()>().await;

@@ -18,7 +18,7 @@ use crate::ways::{Way, Ways};
 /// Maximum number of connections that wait to be accepted.
 const BACKLOG: u32 = 1_024;
 /// Pause after a failed system call, which usually means that a resource is exhausted.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// A port that stays reserved, even while nothing listens on it. Connections are refused during this time.
 pub(crate) struct ProxyListener {
@@ -60,7 +60,7 @@ impl ProxyListener {
             // then accepted and reset.
             if let Err(error) = self.set_open(!now.iter().all(Way::refuses)) {
                 tracing::warn!(%error, address = %self.address, "cannot listen for a route again");
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
                 continue;
             }
             let accepted = tokio::select! {
@@ -79,7 +79,7 @@ impl ProxyListener {
                 }
                 Err(error) => {
                     tracing::warn!(%error, address = %self.address, "cannot accept a connection");
-                    sleep(PAUSE).await;
+                    sleep(RETRY_DELAY).await;
                 }
             }
         }

@@ -85,7 +85,7 @@ impl Network {
         if ways.has(source) {
             return Err(SplitError::SourceTaken(source));
         }
-        let own = self.add_route(route.options_for(from), address, Arc::clone(ways.bell()));
+        let own = self.add_route(route.options_for(from), address, Arc::clone(ways.notify()));
         ways.add(source, Arc::clone(own.state()));
         Ok(own)
     }

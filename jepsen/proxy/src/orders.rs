@@ -48,7 +48,7 @@ impl Orders {
     }
 
     /// The fault since `before` that affects the connections that existed then.
-    pub(crate) fn strike_since(&self, before: &Self) -> Option<ConnectionFault> {
+    pub(crate) fn fault_since(&self, before: &Self) -> Option<ConnectionFault> {
         if self.resets > before.resets {
             return Some(ConnectionFault::Reset);
         }
@@ -69,7 +69,7 @@ impl Orders {
     }
 
     /// Whether a connection can be established. This requires both directions.
-    pub(crate) fn lets_dial(&self) -> bool {
+    pub(crate) fn allows_connections(&self) -> bool {
         !self.plan.has(Condition::Cut) && !self.plan.has(Condition::Reset)
     }
 }
@@ -83,43 +83,43 @@ fn is_unheard(condition: Condition) -> bool {
 mod tests {
     use super::*;
 
-    fn strike(cut: CutOptions, plans: &[Plan]) -> Option<ConnectionFault> {
+    fn fault(cut: CutOptions, plans: &[Plan]) -> Option<ConnectionFault> {
         let before = Orders::new(cut);
         let mut orders = before;
         for plan in plans {
             orders.set_plan(*plan);
         }
-        orders.strike_since(&before)
+        orders.fault_since(&before)
     }
 
     #[test]
-    fn a_fault_that_has_gone_is_still_seen() {
+    fn short_fault_is_seen_after_its_end() {
         let keep = CutOptions::default();
         let reset = Plan::one_way(Direction::Back, Condition::Reset);
         assert_eq!(
-            strike(keep, &[reset, Plan::HEALTHY]),
+            fault(keep, &[reset, Plan::HEALTHY]),
             Some(ConnectionFault::Reset)
         );
         let half_open = Plan::one_way(Direction::Back, Condition::HalfOpen);
         assert_eq!(
-            strike(keep, &[half_open, Plan::HEALTHY]),
+            fault(keep, &[half_open, Plan::HEALTHY]),
             Some(ConnectionFault::HalfOpen(Direction::Back))
         );
     }
 
     #[test]
-    fn a_cut_that_heals_resets_only_if_it_is_told_to() {
+    fn healed_cut_resets_only_if_configured() {
         let cut = Plan::one_way(Direction::Forth, Condition::Cut);
         let wider = Plan::both(Condition::Cut);
         let reset = CutOptions {
             on_heal: OnHeal::Reset,
             ..CutOptions::default()
         };
-        assert_eq!(strike(reset, &[cut, wider]), None, "it has not healed");
+        assert_eq!(fault(reset, &[cut, wider]), None, "it has not healed");
         assert_eq!(
-            strike(reset, &[cut, Plan::HEALTHY]),
+            fault(reset, &[cut, Plan::HEALTHY]),
             Some(ConnectionFault::Reset)
         );
-        assert_eq!(strike(CutOptions::default(), &[cut, Plan::HEALTHY]), None);
+        assert_eq!(fault(CutOptions::default(), &[cut, Plan::HEALTHY]), None);
     }
 }

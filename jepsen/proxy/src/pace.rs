@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_sent_in_time_is_not_saved_up() {
+    fn unused_rate_does_not_accumulate() {
         let now = Instant::now();
         let rate = NonZeroU64::new(1_000).unwrap();
         let mut pace = Pace::default();

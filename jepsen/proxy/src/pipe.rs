@@ -53,14 +53,14 @@ enum Sent {
 impl Pipe<'_> {
     /// Runs until the transfer in this direction ends. Cancel safe.
     pub(crate) async fn run(&mut self) -> PipeEnd {
-        self.heed_orders();
+        self.apply_orders();
         loop {
             consume_budget().await;
             let has_read = self
                 .intake
                 .read(&self.from, self.is_sender_gone.load(Relaxed));
             if self.orders.has_changed().unwrap_or(false) {
-                self.heed_orders();
+                self.apply_orders();
             }
             let (until, is_blocked) = match self.send() {
                 Sent::Some => continue,
@@ -84,7 +84,7 @@ impl Pipe<'_> {
         }
     }
 
-    fn heed_orders(&mut self) {
+    fn apply_orders(&mut self) {
         let plan = self.orders.borrow_and_update().plan;
         let condition = plan.condition(self.intake.lane().direction());
         if condition != self.intake.condition() {
@@ -158,7 +158,7 @@ impl Pipe<'_> {
         tokio::select! {
             biased;
             changed = self.orders.changed() => match changed {
-                Ok(()) => self.heed_orders(),
+                Ok(()) => self.apply_orders(),
                 // The sender of the orders is gone, so the last orders stay in force.
                 Err(_) => pending().await,
             },

@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_says_what_it_does() {
+    fn plan_describes_its_faults() {
         assert_eq!(Plan::HEALTHY.to_string(), "healthy");
         let one_way = Plan::one_way(Direction::Back, Condition::Cut);
         assert_eq!(one_way.to_string(), "healthy forth, cut back");

@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ends_of_different_sides_are_parted() {
+    fn endpoints_on_different_sides_are_separated() {
         let sides = Sides(&[&["a"], &["b", "c"]]);
         assert!(sides.part("a", "b") && sides.part("c", "a"));
         assert!(!sides.part("b", "c"));

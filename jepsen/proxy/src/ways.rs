@@ -32,7 +32,7 @@ impl Ways {
         }
     }
 
-    pub(crate) fn bell(&self) -> &Arc<Notify> {
+    pub(crate) fn notify(&self) -> &Arc<Notify> {
         &self.changed
     }
 

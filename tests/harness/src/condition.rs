@@ -4,25 +4,25 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-const PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Calls `ask` repeatedly until it returns a value.
 ///
 /// # Panics
 ///
-/// If there is no value within `limit`.
-pub async fn until<T>(what: &str, limit: Duration, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
-    let end = Instant::now() + limit;
+/// If there is no value within `timeout`.
+pub async fn until<T>(what: &str, timeout: Duration, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
+    let end = Instant::now() + timeout;
     loop {
-        if let Some(answer) = ask().await {
-            return answer;
+        if let Some(response) = ask().await {
+            return response;
         }
         assert!(
             Instant::now() < end,
-            "waited {limit:?} in vain until {what}"
+            "waited {timeout:?} in vain until {what}"
         );
         // Another process cannot notify this one, so it is polled.
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -31,18 +31,18 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_answer_is_returned_when_it_is_there() {
+    async fn until_returns_the_first_value() {
         let mut asked = 0;
-        let answer = until("the third time", Duration::from_secs(5), async || {
+        let response = until("the third time", Duration::from_secs(5), async || {
             asked += 1;
             (asked == 3).then_some(asked)
         });
-        assert_eq!(answer.await, 3);
+        assert_eq!(response.await, 3);
     }
 
     #[tokio::test]
     #[should_panic(expected = "in vain until it is there")]
-    async fn waiting_ends_with_the_limit() {
+    async fn until_panics_after_the_timeout() {
         until(
             "it is there",
             Duration::from_millis(50),

@@ -16,7 +16,7 @@ use crate::condition::until;
 
 /// Maximum number of records per poll.
 const POLL_RECORDS: usize = 200;
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The offsets that the members of a group have processed, by partition of one topic.
 #[derive(Clone, Debug, Default)]
@@ -182,7 +182,7 @@ pub async fn wait_until_settled(
     members: usize,
     partitions: usize,
 ) -> BTreeMap<MemberId, BTreeSet<PartitionName>> {
-    until("the group has settled", LIMIT, async || {
+    until("the group has settled", TIMEOUT, async || {
         let described = client.admin().describe_group(group).await.ok()?;
         let held = described.members.iter().map(|member| {
             let held = member.partitions.iter().map(|held| held.name.clone());

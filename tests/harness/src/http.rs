@@ -1,5 +1,5 @@
 //! A small HTTP/1.1 client with persistent connections, chunked bodies and server-sent events. It sends exactly the
-//! given bytes, and all waits have a time limit.
+//! given bytes, and all waits have a timeout.
 
 use std::io;
 use std::time::Duration;
@@ -10,8 +10,8 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use crate::stream::{Stream, connect};
 
-/// Time limit for every read and write. It is longer than a node may take for a request.
-const ANSWER_LIMIT: Duration = Duration::from_secs(40);
+/// Timeout for every read and write. It is longer than a node may take for a request.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(40);
 /// Maximum length of a response body for [`ask_once`]. All responses that it is used for are shorter.
 const SINGLE_BODY_BYTES_MAX: usize = 16 << 20;
 
@@ -208,7 +208,7 @@ impl HttpConnection {
 
     /// Reads the next response.
     pub async fn answer(&mut self) -> io::Result<HttpResponse> {
-        within(self.read_answer()).await
+        within(self.read_response()).await
     }
 
     /// Waits until the server has closed the connection, and returns the bytes that it sent before.
@@ -218,33 +218,33 @@ impl HttpConnection {
         Ok(rest)
     }
 
-    async fn read_answer(&mut self) -> io::Result<HttpResponse> {
-        let mut answer = self.read_head().await?;
-        while (100..200).contains(&answer.status) {
-            answer = self.read_head().await?;
+    async fn read_response(&mut self) -> io::Result<HttpResponse> {
+        let mut response = self.read_head().await?;
+        while (100..200).contains(&response.status) {
+            response = self.read_head().await?;
         }
-        let encoding = answer.header("transfer-encoding");
+        let encoding = response.header("transfer-encoding");
         if encoding.is_some_and(|encoding| encoding.eq_ignore_ascii_case("chunked")) {
             loop {
                 let chunk = self
-                    .read_chunk(self.body_bytes_max - answer.body.len())
+                    .read_chunk(self.body_bytes_max - response.body.len())
                     .await?;
                 if chunk.is_empty() {
-                    return Ok(answer);
+                    return Ok(response);
                 }
-                answer.body.extend(chunk);
+                response.body.extend(chunk);
             }
         }
-        let length = answer.header("content-length").unwrap_or("0");
+        let length = response.header("content-length").unwrap_or("0");
         let length = length.parse().map_err(|_| unreadable(length))?;
-        answer.body = self.read_bytes(length, self.body_bytes_max).await?;
-        Ok(answer)
+        response.body = self.read_bytes(length, self.body_bytes_max).await?;
+        Ok(response)
     }
 
     async fn read_head(&mut self) -> io::Result<HttpResponse> {
         let first = self.read_line().await?;
         let status = first.split(' ').nth(1).and_then(|word| word.parse().ok());
-        let mut answer = HttpResponse {
+        let mut response = HttpResponse {
             status: status.ok_or_else(|| unreadable(&first))?,
             headers: Vec::new(),
             body: Vec::new(),
@@ -252,11 +252,11 @@ impl HttpConnection {
         loop {
             let line = self.read_line().await?;
             if line.is_empty() {
-                return Ok(answer);
+                return Ok(response);
             }
             let (name, value) = line.split_once(':').ok_or_else(|| unreadable(&line))?;
             let name = name.to_ascii_lowercase();
-            answer.headers.push((name, value.trim().to_owned()));
+            response.headers.push((name, value.trim().to_owned()));
         }
     }
 
@@ -343,7 +343,7 @@ fn parse_event(text: &str) -> ServerEvent {
 }
 
 async fn within<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    with_timeout(ANSWER_LIMIT, work).await
+    with_timeout(RESPONSE_TIMEOUT, work).await
 }
 
 async fn with_timeout<T>(
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn answers_come_whole_and_in_chunks() {
+    async fn plain_and_chunked_responses_are_read() {
         let address = server_that_sends(
             "HTTP/1.1 100 Continue\r\n\r\n\
              HTTP/1.1 503 Not yet\r\nRetry-After: 1\r\ncontent-length: 3\r\n\r\nno\n\
@@ -386,12 +386,12 @@ mod tests {
         )
         .await;
         let mut connection = HttpConnection::open(&address).await.unwrap();
-        let answer = connection.ask(&HttpRequest::get("/")).await.unwrap();
-        assert_eq!((answer.status, answer.text().as_str()), (503, "no\n"));
-        assert_eq!(answer.header("retry-after"), Some("1"));
-        let answer = connection.answer().await.unwrap();
+        let response = connection.ask(&HttpRequest::get("/")).await.unwrap();
+        assert_eq!((response.status, response.text().as_str()), (503, "no\n"));
+        assert_eq!(response.header("retry-after"), Some("1"));
+        let response = connection.answer().await.unwrap();
         assert_eq!(
-            (answer.status, answer.text().as_str()),
+            (response.status, response.text().as_str()),
             (200, "yes0123456789")
         );
     }
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn events_are_told_from_signs_of_life() {
+    async fn event_stream_skips_keep_alive_lines() {
         let address = server_that_sends(
             "HTTP/1.1 200 OK\r\n\r\n3\r\n:\n\n\r\n1d\r\nevent: record\nid: 0-1\ndata: {\r\n3\r\n}\n\n\r\n0\r\n\r\n",
         )

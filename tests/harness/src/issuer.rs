@@ -41,11 +41,11 @@ impl Issuer {
         let documents = Arc::new(Documents::new(&address, &key));
         let mut serving = JoinSet::new();
         serving.spawn(async move {
-            let mut answering = JoinSet::new();
+            let mut connections = JoinSet::new();
             loop {
                 let connection = listener.accept().await;
                 let documents = Arc::clone(&documents);
-                answering.spawn(async move { drop(documents.serve(connection).await) });
+                connections.spawn(async move { drop(documents.serve(connection).await) });
             }
         });
         Self {
@@ -129,12 +129,12 @@ impl Documents {
             Some("/oidc/jwks") => ("200 OK", self.keys.as_str()),
             _ => ("404 Not Found", "{}"),
         };
-        let answer = format!(
+        let response = format!(
             "HTTP/1.1 {status}\r\ncontent-type: application/json\r\nconnection: close\r\n\
              content-length: {}\r\n\r\n{body}",
             body.len()
         );
-        stream.get_mut().write_all(answer.as_bytes()).await?;
+        stream.get_mut().write_all(response.as_bytes()).await?;
         stream.get_mut().shutdown().await
     }
 }

@@ -19,7 +19,7 @@ use super::cluster::next_port;
 const PROGRAMS: &str = "/usr/lib/postgresql";
 /// PostgreSQL does not run as root. Debian's packages create this user.
 const USER: &str = "postgres";
-const START_LIMIT: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The line of the log after which clients can connect.
 const READY: &str = "database system is ready to accept connections";
 
@@ -107,7 +107,7 @@ impl Postgres {
         let log = process.stderr.take().expect("the log is a pipe");
         self.process = Some(process);
         let ready = keep_log(log, self.log_file());
-        let ready = tokio::time::timeout(START_LIMIT, ready).await;
+        let ready = tokio::time::timeout(START_TIMEOUT, ready).await;
         assert!(
             matches!(ready, Ok(Ok(()))),
             "PostgreSQL does not accept connections"

@@ -8,13 +8,13 @@ use flotilla_client::{
 
 use crate::condition::until;
 
-/// Time limit for the election of a leader.
-const LEADER_LIMIT: Duration = Duration::from_secs(30);
-/// Time limit for a node to catch up.
-const CATCH_UP_LIMIT: Duration = Duration::from_secs(60);
+/// Timeout for the election of a leader.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for a node to catch up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Time limit for all replica moves to finish.
-const MOVE_LIMIT: Duration = Duration::from_secs(120);
+/// Timeout for all replica moves to finish.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub fn partition_of<'a>(
     cluster: &'a ClusterDescription,
@@ -79,7 +79,7 @@ pub async fn wait_for_leader(
     partition: PartitionIndex,
 ) -> NodeId {
     let what = format!("somebody leads {topic}/{partition}");
-    until(&what, LEADER_LIMIT, async || {
+    until(&what, LEADER_TIMEOUT, async || {
         let cluster = client.admin().describe_cluster().await.ok()?;
         leader_of(&cluster, topic, partition)
     })
@@ -91,7 +91,7 @@ pub async fn wait_for_leader(
 /// If the node has not caught up within a minute.
 pub async fn wait_until_caught_up(client: &Client, topic: &TopicName, node: NodeId) {
     let what = format!("node {node} has every record of {topic}");
-    until(&what, CATCH_UP_LIMIT, async || {
+    until(&what, CATCH_UP_TIMEOUT, async || {
         let cluster = client.admin().describe_cluster().await.ok()?;
         has_caught_up(&cluster, topic, node).then_some(())
     })
@@ -104,7 +104,7 @@ pub async fn wait_until_caught_up(client: &Client, topic: &TopicName, node: Node
 ///
 /// If they take longer than two minutes.
 pub async fn wait_until_settled(client: &Client) -> ClusterDescription {
-    until("nothing moves any more", MOVE_LIMIT, async || {
+    until("nothing moves any more", MOVE_TIMEOUT, async || {
         let cluster = client.admin().describe_cluster().await.ok()?;
         cluster.is_settled().then_some(cluster)
     })

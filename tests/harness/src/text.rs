@@ -9,8 +9,8 @@ use tokio::time::timeout;
 
 use crate::stream::{Stream, connect};
 
-/// Time limit for every read and write.
-const ANSWER_LIMIT: Duration = Duration::from_secs(40);
+/// Timeout for every read and write.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// A connection whose two directions can be used at the same time.
 pub struct TextConnection {
@@ -103,6 +103,6 @@ impl TextReader {
 }
 
 async fn within<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let done = timeout(ANSWER_LIMIT, work).await;
+    let done = timeout(RESPONSE_TIMEOUT, work).await;
     done.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }

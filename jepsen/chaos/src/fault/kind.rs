@@ -38,9 +38,9 @@ pub enum FaultKind {
     NodeLost,
 }
 
-/// The error for a text that is not the name of a fault.
+/// The error for a string that is not the name of a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UnknownFault {
+pub struct UnknownFaultError {
     text: String,
 }
 
@@ -148,11 +148,11 @@ impl FaultKind {
 }
 
 impl FromStr for FaultKind {
-    type Err = UnknownFault;
+    type Err = UnknownFaultError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let found = Self::ALL.into_iter().find(|kind| kind.name() == text);
-        found.ok_or_else(|| UnknownFault {
+        found.ok_or_else(|| UnknownFaultError {
             text: text.to_owned(),
         })
     }
@@ -164,21 +164,21 @@ impl fmt::Display for FaultKind {
     }
 }
 
-impl fmt::Display for UnknownFault {
+impl fmt::Display for UnknownFaultError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<_> = FaultKind::ALL.into_iter().map(FaultKind::name).collect();
         write!(f, "{:?} is no fault: {}", self.text, names.join(", "))
     }
 }
 
-impl std::error::Error for UnknownFault {}
+impl std::error::Error for UnknownFaultError {}
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_table_is_in_the_order_of_the_kinds_and_tells_them_apart() {
+    fn fault_table_is_ordered_and_unambiguous() {
         for (index, row) in ALL.iter().enumerate() {
             assert_eq!(row.kind as usize, index, "{}", row.name);
             assert_eq!(row.name.parse(), Ok(row.kind));

@@ -6,7 +6,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
-pub use kind::{FaultKind, UnknownFault};
+pub use kind::{FaultKind, UnknownFaultError};
 
 /// Replicas of a partition if there are enough nodes.
 pub(crate) const REPLICAS: usize = 3;
@@ -49,7 +49,7 @@ pub enum Fault {
     /// Breaks the connections from one node to another. Only the node that opened them notices.
     HalfOpen { from: usize, to: usize },
     /// Disconnects clients from the node that leads the most partitions at that time, or drops only its responses.
-    ClientCut { loses_answers_only: bool },
+    ClientCut { responses_only: bool },
     /// Fills the disk.
     DiskFull { node: usize },
     /// Limits the throughput of the disk.
@@ -116,7 +116,7 @@ impl FaultKind {
                 Fault::HalfOpen { from: node, to }
             }
             Self::ClientCut => Fault::ClientCut {
-                loses_answers_only: rng.random(),
+                responses_only: rng.random(),
             },
             Self::Isolate => Fault::Isolate { node },
             Self::MinorityLeader => Fault::MinorityLeader,
@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_is_drawn_as_what_it_is() {
+    fn drawn_fault_has_the_requested_kind() {
         let mut rng = StdRng::seed_from_u64(1);
         for kind in FaultKind::ALL {
             assert_eq!(kind.draw(3, &mut rng).kind(), kind);

@@ -147,12 +147,12 @@ mod tests {
     fn acknowledged(batches: &[(u64, Option<u64>)]) -> Acknowledged {
         let process = ProcessNumber::new(1);
         let mut history = History::new();
-        for (number, (sent, answered)) in (0..).zip(batches) {
+        for (number, (sent, responded)) in (0..).zip(batches) {
             for topic in ["s", "other"] {
                 let value = RecordValue::new(process, number);
                 let request = Produce::new(TopicPartition::new(topic, 0), [value]);
                 let call = Operation::call(process, ms(*sent), request);
-                history.push(match answered {
+                history.push(match responded {
                     Some(at) => call.ok(ms(*at), Produced::from(Offset::new(number), 1)),
                     None => call.open(),
                 });
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_sent_after_a_moment_is_first_after_it() {
+    fn first_after_ignores_batches_sent_earlier() {
         let found = acknowledged(&[(10, Some(60)), (20, None), (30, Some(80)), (40, Some(75))]);
         assert_eq!(
             found.first_after(0, ms(25)),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_may_be_at_the_ends() {
+    fn longest_gap_includes_the_edges_of_the_window() {
         let found = acknowledged(&[(10, Some(20)), (20, Some(30)), (90, Some(95))]);
         let gap = |start, end| found.longest_gap(0, ms(start), ms(end));
         assert_eq!(gap(0, 100), Duration::from_millis(65));
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_never_acknowledged_took_for_ever() {
+    fn unacknowledged_batch_has_maximum_latency() {
         let found = acknowledged(&[(10, Some(20)), (20, None), (30, Some(33))]);
         let latencies = found.latencies(ms(0), ms(100));
         assert_eq!(latencies.0.len(), 3);

@@ -9,9 +9,9 @@ use flotilla_chaos_cluster::{Damage, FileCorruptor, Status};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use super::figure_cluster::{FigureCluster, FigureClusterOptions, WHOLE_LIMIT};
+use super::figure_cluster::{FigureCluster, FigureClusterOptions, WHOLE_TIMEOUT};
 use super::measured::{Measured, of_judgement};
-use super::repair::{Round, SETTINGS, Tally, bring_back, corrupt_files};
+use super::repair::{Round, SETTINGS, Tally, corrupt_files, restore_node};
 use super::{Figure, FigureOptions, ReportProgress};
 use crate::workload::{Stream, Workload};
 
@@ -32,7 +32,7 @@ pub(super) async fn measure(
     options: &FigureOptions,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<Measured> {
-    let mut stand = FigureCluster::start(&FigureClusterOptions {
+    let mut testbed = FigureCluster::start(&FigureClusterOptions {
         figure: options,
         stream: STREAM,
         workloads: &[Workload::Idempotent, Workload::Assigned],
@@ -42,11 +42,11 @@ pub(super) async fn measure(
     .await?;
     let rounds = options.rounds.unwrap_or(ROUNDS);
     let mut tally = Tally::default();
-    if let Err(error) = damage_nodes(&mut stand, rounds, options, &mut tally, say).await {
-        stand.note_breakdown(format!("the run broke off: {error:#}"));
+    if let Err(error) = damage_nodes(&mut testbed, rounds, options, &mut tally, say).await {
+        testbed.note_breakdown(format!("the run broke off: {error:#}"));
     }
-    stand.keep_logs(&options.out)?;
-    let conclusion = stand.conclude(&["files-damaged"]).await?;
+    testbed.keep_logs(&options.out)?;
+    let conclusion = testbed.conclude(&["files-damaged"]).await?;
     conclusion.keep(&options.out)?;
     let mut measures = tally.measures(rounds as usize * FLIPS);
     measures.extend(of_judgement(&conclusion.judgement, &conclusion.breakdowns));
@@ -59,39 +59,39 @@ pub(super) async fn measure(
 }
 
 async fn damage_nodes(
-    stand: &mut FigureCluster,
+    testbed: &mut FigureCluster,
     rounds: u32,
     options: &FigureOptions,
     tally: &mut Tally,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<()> {
     let mut rng = StdRng::seed_from_u64(options.seed);
-    stand.load_for(FIRST_LOAD).await;
+    testbed.load_for(FIRST_LOAD).await;
     for number in 0..rounds as usize {
-        stand.wait_whole(WHOLE_LIMIT).await?;
-        stand.load_for(LOAD).await;
+        testbed.wait_whole(WHOLE_TIMEOUT).await?;
+        testbed.load_for(LOAD).await;
         // Always damage the same node, or its replacement: damage that has not been detected remains, and damage to a
         // majority cannot be repaired.
-        let ids = stand.cluster.ids().into_iter();
+        let ids = testbed.cluster.ids().into_iter();
         let node = ids.max().context("there is no node")?;
-        let log_start = stand.cluster.node(node)?.log().len();
+        let log_start = testbed.cluster.node(node)?.log().len();
         let seed = options.seed.wrapping_add(number as u64);
-        let mut corruptor = FileCorruptor::new(seed, &stand.directory().join("copies"));
-        let data = stand.cluster.node(node)?.data_directory();
+        let mut corruptor = FileCorruptor::new(seed, &testbed.directory().join("copies"));
+        let data = testbed.cluster.node(node)?.data_directory();
         let changes = corrupt_files(&mut corruptor, &data, FLIPS, &[Damage::FlipBit], &mut rng)?;
-        stand.note_fault("files-damaged");
-        stand.load_for(LOAD).await;
-        let what = match stand.cluster.node_mut(node)?.status() {
+        testbed.note_fault("files-damaged");
+        testbed.load_for(LOAD).await;
+        let what = match testbed.cluster.node_mut(node)?.status() {
             Status::Up => {
-                let served = stand.read_replicas(node).await;
+                let served = testbed.read_replicas(node).await;
                 format!("{} runs and serves {served} partitions", node.name())
             }
             _ => format!("{} runs no more", node.name()),
         };
-        if stand.cluster.node_mut(node)?.status() == Status::Up {
-            stand.cluster.stop(node).await?;
+        if testbed.cluster.node_mut(node)?.status() == Status::Up {
+            testbed.cluster.stop(node).await?;
         }
-        let fate = bring_back(stand, node, log_start).await?;
+        let fate = restore_node(testbed, node, log_start).await?;
         say(&format!(
             "{}: {what}, {} flips: {} {}",
             number + 1,
@@ -106,5 +106,5 @@ async fn damage_nodes(
             fate,
         });
     }
-    stand.wait_whole(WHOLE_LIMIT).await
+    testbed.wait_whole(WHOLE_TIMEOUT).await
 }

@@ -11,9 +11,9 @@ use flotilla_chaos_cluster::{CANDIDATES, Damage, FileCorruptor, NodeId};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use super::figure_cluster::{FigureCluster, FigureClusterOptions, WHOLE_LIMIT};
+use super::figure_cluster::{FigureCluster, FigureClusterOptions, WHOLE_TIMEOUT};
 use super::measured::{Measured, of_judgement};
-use super::repair::{Round, SETTINGS, Tally, bring_back, corrupt_files};
+use super::repair::{Round, SETTINGS, Tally, corrupt_files, restore_node};
 use super::{Figure, FigureOptions, ReportProgress};
 use crate::workload::{Stream, Workload};
 
@@ -87,7 +87,7 @@ pub(super) async fn measure(
     options: &FigureOptions,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<Measured> {
-    let mut stand = FigureCluster::start(&FigureClusterOptions {
+    let mut testbed = FigureCluster::start(&FigureClusterOptions {
         figure: options,
         stream: STREAM,
         workloads: &[Workload::Idempotent, Workload::Assigned],
@@ -97,11 +97,11 @@ pub(super) async fn measure(
     .await?;
     let rounds = options.rounds.unwrap_or(ROUNDS);
     let mut tally = Tally::default();
-    if let Err(error) = damage_nodes(&mut stand, rounds, options, &mut tally, say).await {
-        stand.note_breakdown(format!("the run broke off: {error:#}"));
+    if let Err(error) = damage_nodes(&mut testbed, rounds, options, &mut tally, say).await {
+        testbed.note_breakdown(format!("the run broke off: {error:#}"));
     }
-    stand.keep_logs(&options.out)?;
-    let conclusion = stand.conclude(&["files-damaged"]).await?;
+    testbed.keep_logs(&options.out)?;
+    let conclusion = testbed.conclude(&["files-damaged"]).await?;
     conclusion.keep(&options.out)?;
     let targets = TARGETS.iter().cycle().take(rounds as usize);
     let wanted: usize = targets.map(|target| target.changes).sum();
@@ -116,26 +116,26 @@ pub(super) async fn measure(
 }
 
 async fn damage_nodes(
-    stand: &mut FigureCluster,
+    testbed: &mut FigureCluster,
     rounds: u32,
     options: &FigureOptions,
     tally: &mut Tally,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<()> {
     let mut rng = StdRng::seed_from_u64(options.seed);
-    stand.load_for(FIRST_LOAD).await;
+    testbed.load_for(FIRST_LOAD).await;
     for number in 0..rounds as usize {
-        stand.wait_whole(WHOLE_LIMIT).await?;
-        stand.load_for(LOAD).await;
-        let ids = stand.cluster.ids();
+        testbed.wait_whole(WHOLE_TIMEOUT).await?;
+        testbed.load_for(LOAD).await;
+        let ids = testbed.cluster.ids();
         let node = ids[number % ids.len()];
         let target = &TARGETS[number % TARGETS.len()];
-        let log_start = stand.cluster.node(node)?.log().len();
+        let log_start = testbed.cluster.node(node)?.log().len();
         // Combines each way of stopping the node with each target.
-        let down = take_down(stand, node, number + number / TARGETS.len()).await?;
+        let down = take_down(testbed, node, number + number / TARGETS.len()).await?;
         let seed = options.seed.wrapping_add(number as u64);
-        let copies = stand.directory().join("copies");
-        let data = stand.cluster.node(node)?.data_directory();
+        let copies = testbed.directory().join("copies");
+        let data = testbed.cluster.node(node)?.data_directory();
         let newest = newest_of_journal(&data)?;
         let candidates = match target.candidates {
             [] => &[newest.as_str()],
@@ -149,8 +149,8 @@ async fn damage_nodes(
             target.kinds,
             &mut rng,
         )?;
-        stand.note_fault("files-damaged");
-        let fate = bring_back(stand, node, log_start).await?;
+        testbed.note_fault("files-damaged");
+        let fate = restore_node(testbed, node, log_start).await?;
         let what = format!("{down} {}, {}", node.name(), target.name);
         say(&format!(
             "{}: {what}, {} changes: {} {}",
@@ -166,26 +166,26 @@ async fn damage_nodes(
             fate,
         });
     }
-    stand.wait_whole(WHOLE_LIMIT).await
+    testbed.wait_whole(WHOLE_TIMEOUT).await
 }
 
 /// Stops the node gracefully, kills it or cuts its power, depending on `number`.
 async fn take_down(
-    stand: &mut FigureCluster,
+    testbed: &mut FigureCluster,
     node: NodeId,
     number: usize,
 ) -> anyhow::Result<&'static str> {
     match number % 4 {
         0 => {
-            stand.cluster.stop(node).await?;
+            testbed.cluster.stop(node).await?;
             Ok("stopped")
         }
         1 | 2 => {
-            stand.cluster.power_cut(&[node]).await?;
+            testbed.cluster.power_cut(&[node]).await?;
             Ok("cut the power of")
         }
         _ => {
-            stand.cluster.kill(node)?;
+            testbed.cluster.kill(node)?;
             Ok("killed")
         }
     }

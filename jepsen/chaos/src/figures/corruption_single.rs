@@ -23,11 +23,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::corruption_offline::ANY_DAMAGE;
-use super::figure_cluster::READY_LIMIT;
+use super::figure_cluster::READY_TIMEOUT;
 use super::measured::{Measure, Measured};
 use super::repair::{SETTINGS, corrupt_files};
 use super::{Figure, FigureOptions, ReportProgress};
-use crate::exit_log::{last_words, names_damage};
+use crate::exit_log::{last_errors, names_damage};
 use crate::final_phase::read_whole;
 use crate::payload::encode;
 use crate::workload::send_all;
@@ -39,9 +39,9 @@ const PARTITIONS: u32 = 3;
 /// About 3 MB, in files of 256 KiB.
 const RECORDS: u64 = 30_000;
 const BATCH: u64 = 1_000;
-/// Time limit for a node to start, and to serve its data or report the damage.
-const LIMIT: Duration = Duration::from_secs(20);
-const PAUSE: Duration = Duration::from_millis(50);
+/// Timeout for a node to start, and to serve its data or report the damage.
+const TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const PARKED: &str = "a replica is parked";
 
 /// The result of a change.
@@ -101,9 +101,9 @@ pub(super) async fn measure(
         seed: options.seed,
         measures: vec![
             Measure::at_least("changes", fates.len() as u64, count.into()),
-            Measure::told("harmless", count_of(Fate::Harmless)),
-            Measure::told("detected, replica parked", count_of(Fate::Parked)),
-            Measure::told("detected, node refused", count_of(Fate::Refused)),
+            Measure::reported("harmless", count_of(Fate::Harmless)),
+            Measure::reported("detected, replica parked", count_of(Fate::Parked)),
+            Measure::reported("detected, node refused", count_of(Fate::Refused)),
             Measure::none("wrong, or not explained", wrong.len()),
         ],
         details: json!({ "wrong": wrong }),
@@ -129,7 +129,7 @@ impl Subject {
             clocks: Clocks::Shared,
         })
         .await?;
-        cluster.wait_all_ready(READY_LIMIT).await?;
+        cluster.wait_all_ready(READY_TIMEOUT).await?;
         let addresses = cluster.client_addresses().into_iter();
         let client = Client::unconnected(ClientConfig {
             deadline: Duration::from_secs(2),
@@ -192,7 +192,7 @@ impl Subject {
         let change = change.context("there is nothing to change")?;
         let log_start = self.cluster.node(self.id)?.log().len();
         self.cluster.start_node(self.id)?;
-        let fate = match self.cluster.wait_ready(self.id, LIMIT).await {
+        let fate = match self.cluster.wait_ready(self.id, TIMEOUT).await {
             Ok(()) => self.read_back(log_start).await?,
             Err(_) => self.last_fate(log_start)?,
         };
@@ -207,7 +207,7 @@ impl Subject {
 
     /// The result for a node that does not serve any data.
     fn last_fate(&mut self, log_start: usize) -> anyhow::Result<Fate> {
-        let said = last_words(&self.said_since(log_start)?);
+        let said = last_errors(&self.said_since(log_start)?);
         let has_ended = matches!(self.cluster.node_mut(self.id)?.status(), Status::Ended(_));
         let says_why = has_ended && names_damage(&said);
         Ok(if says_why {
@@ -218,7 +218,7 @@ impl Subject {
     }
 
     async fn read_back(&mut self, log_start: usize) -> anyhow::Result<Fate> {
-        let end = Instant::now() + LIMIT;
+        let end = Instant::now() + TIMEOUT;
         let mut fate = Fate::Harmless;
         for (partition, written) in &self.written {
             loop {
@@ -239,7 +239,7 @@ impl Subject {
                     let what = format!("partition {partition} cannot be read: {error}");
                     return Ok(Fate::Wrong(what));
                 }
-                sleep(PAUSE).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
         Ok(fate)

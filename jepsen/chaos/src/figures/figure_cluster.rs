@@ -24,26 +24,26 @@ use crate::final_phase::{self, read_whole};
 use crate::recorder::{ProcessLog, Recorder};
 use crate::run::RunVerdict;
 use crate::workload::{
-    self, FieldOptions, LoadedTopic, Stream, StreamGauge, Workload, WorkloadContext,
+    self, ContextOptions, LoadedTopic, Stream, StreamGauge, Workload, WorkloadContext,
 };
 
-/// Time limit for the start of a node.
-pub(super) const READY_LIMIT: Duration = Duration::from_secs(60);
-/// Time limit for a cluster without faults to become complete.
-pub(super) const WHOLE_LIMIT: Duration = Duration::from_secs(120);
-/// Time limit after the last fault. By then every partition must accept and return records.
-const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
-/// Time limit for the final reads of all replicas.
-const FINAL_LIMIT: Duration = Duration::from_secs(120);
-/// Time limit for reading one partition of the stream.
-const READ_LIMIT: Duration = Duration::from_secs(20);
-/// Time limit for clients to finish their operations.
-const STOP_LIMIT: Duration = Duration::from_secs(100);
+/// Timeout for the start of a node.
+pub(super) const READY_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for a cluster without faults to become complete.
+pub(super) const WHOLE_TIMEOUT: Duration = Duration::from_secs(120);
+/// Timeout after the last fault. By then every partition must accept and return records.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for the final reads of all replicas.
+const FINAL_TIMEOUT: Duration = Duration::from_secs(120);
+/// Timeout for reading one partition of the stream.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+/// Timeout for clients to finish their operations.
+const STOP_TIMEOUT: Duration = Duration::from_secs(100);
 /// Size of a disk image in bytes. The image is sparse: only written data uses space.
 const DISK_BYTES: u64 = 4 << 30;
 /// Maximum lag, in log entries, at which a replica counts as complete. These entries are in transit.
 const LAG_MAX: u64 = 500;
-const PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Number of nodes. Each one has a replica of every partition.
 const NODES: usize = 3;
 /// Logs when connections between nodes open and close. Without this, it is not possible to find out afterwards which
@@ -64,7 +64,7 @@ pub(super) struct FigureClusterOptions<'a> {
 
 pub(super) struct FigureCluster {
     pub(super) cluster: Cluster,
-    pub(super) field: WorkloadContext,
+    pub(super) context: WorkloadContext,
     pub(super) gauge: StreamGauge,
     /// The client of the operator, with longer timeouts.
     client: Client,
@@ -105,10 +105,10 @@ impl FigureCluster {
             clocks: Clocks::Shared,
         })
         .await?;
-        cluster.wait_all_ready(READY_LIMIT).await?;
+        cluster.wait_all_ready(READY_TIMEOUT).await?;
         let (recorder, stop) = (Recorder::new(), CancellationToken::new());
         let client_addresses = texts(cluster.client_addresses());
-        let field = WorkloadContext::new(FieldOptions {
+        let context = WorkloadContext::new(ContextOptions {
             recorder: recorder.clone(),
             client_addresses: client_addresses.clone(),
             http_addresses: texts(cluster.http_addresses()),
@@ -117,14 +117,14 @@ impl FigureCluster {
             stop: stop.clone(),
         });
         let mut processes = JoinSet::new();
-        let gauge = options.stream.start(&field, &mut processes).await?;
-        workload::start(options.workloads, &field, &mut processes).await?;
+        let gauge = options.stream.start(&context, &mut processes).await?;
+        workload::start(options.workloads, &context, &mut processes).await?;
         Ok(Self {
             client: operator(client_addresses)?,
             log: recorder.process(ClientKind::Harness),
             stream: options.stream,
             cluster,
-            field,
+            context,
             gauge,
             recorder,
             processes,
@@ -149,7 +149,7 @@ impl FigureCluster {
     /// The topic of the stream.
     pub(super) fn topic(&self) -> LoadedTopic {
         let mut topics = self
-            .field
+            .context
             .topics()
             .into_iter()
             .filter(|topic| topic.name.as_str() == self.stream.topic);
@@ -170,7 +170,7 @@ impl FigureCluster {
     }
 
     /// Kills a node together with its machine. Other nodes receive no more packets, not even the end of a connection.
-    pub(super) fn kill_in_silence(&mut self, id: NodeId) -> anyhow::Result<()> {
+    pub(super) fn kill_with_machine(&mut self, id: NodeId) -> anyhow::Result<()> {
         self.cluster.network().isolate(&id.name())?;
         self.cluster.kill(id)?;
         Ok(())
@@ -180,9 +180,9 @@ impl FigureCluster {
     pub(super) async fn start_again(&mut self, id: NodeId) -> anyhow::Result<()> {
         self.cluster.start_node(id)?;
         let peer = self.cluster.node(id)?.ports().peer;
-        let end = Instant::now() + READY_LIMIT;
+        let end = Instant::now() + READY_TIMEOUT;
         while TcpStream::connect(peer).await.is_err() && Instant::now() < end {
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.cluster.network().heal();
         Ok(())
@@ -199,11 +199,11 @@ impl FigureCluster {
     }
 
     /// Updates the addresses for the operator and for new clients to those of the current nodes.
-    pub(super) fn meet_all(&mut self) -> anyhow::Result<()> {
+    pub(super) fn refresh_addresses(&mut self) -> anyhow::Result<()> {
         let client_addresses = texts(self.cluster.client_addresses());
         self.client = operator(client_addresses.clone())?;
-        self.field
-            .meet(client_addresses, texts(self.cluster.http_addresses()));
+        self.context
+            .set_addresses(client_addresses, texts(self.cluster.http_addresses()));
         Ok(())
     }
 
@@ -227,15 +227,15 @@ impl FigureCluster {
         &self,
         partitions: &[PartitionIndex],
         moment: Nanos,
-        limit: Duration,
+        timeout: Duration,
     ) -> anyhow::Result<()> {
-        let end = Instant::now() + limit;
+        let end = Instant::now() + timeout;
         for partition in partitions {
             while !self.gauge.is_acknowledged_since(*partition, moment) {
                 if Instant::now() > end {
-                    bail!("partition {partition} acknowledges nothing for {limit:?}");
+                    bail!("partition {partition} acknowledges nothing for {timeout:?}");
                 }
-                sleep(PAUSE).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
         Ok(())
@@ -247,23 +247,23 @@ impl FigureCluster {
     }
 
     /// Waits until all nodes are running and all replicas are complete.
-    pub(super) async fn wait_whole(&self, limit: Duration) -> anyhow::Result<()> {
-        let end = Instant::now() + limit;
+    pub(super) async fn wait_whole(&self, timeout: Duration) -> anyhow::Result<()> {
+        let end = Instant::now() + timeout;
         loop {
-            let lacks = match self.what_is_missing().await {
+            let lacks = match self.describe_incomplete().await {
                 Ok(None) => return Ok(()),
                 Ok(Some(lacks)) => lacks,
                 Err(error) => format!("{error:#}"),
             };
             if Instant::now() > end {
-                bail!("the cluster is not whole after {limit:?}: {lacks}");
+                bail!("the cluster is not whole after {timeout:?}: {lacks}");
             }
-            sleep(5 * PAUSE).await;
+            sleep(5 * POLL_INTERVAL).await;
         }
     }
 
     /// Describes why the cluster is not complete. `None` if it is.
-    pub(super) async fn what_is_missing(&self) -> anyhow::Result<Option<String>> {
+    pub(super) async fn describe_incomplete(&self) -> anyhow::Result<Option<String>> {
         let cluster = self.admin().describe_cluster().await?;
         if let Some(node) = cluster.nodes.iter().find(|node| !node.alive) {
             return Ok(Some(format!("node {} is down", node.id)));
@@ -314,7 +314,7 @@ impl FigureCluster {
             });
             let replica = flotilla_client::NodeId::new(node.get());
             let reading = read_whole(&self.client, &topic.name, index, Some(replica));
-            match timeout(READ_LIMIT, reading).await {
+            match timeout(READ_TIMEOUT, reading).await {
                 Ok(Ok(stored)) => {
                     served += 1;
                     fetching.ok(Fetched {
@@ -344,21 +344,21 @@ impl FigureCluster {
     pub(super) async fn conclude(mut self, faults: &[&str]) -> anyhow::Result<Conclusion> {
         self.cluster.network().heal();
         self.log.event(Action::Healed);
-        if let Err(error) = self.cluster.wait_all_ready(READY_LIMIT).await {
+        if let Err(error) = self.cluster.wait_all_ready(READY_TIMEOUT).await {
             self.note_breakdown(format!("the cluster did not come back: {error}"));
         }
         self.stop.cancel();
         let processes = &mut self.processes;
         let ended = async { while processes.join_next().await.is_some() {} };
-        if timeout(STOP_LIMIT, ended).await.is_err() {
+        if timeout(STOP_TIMEOUT, ended).await.is_err() {
             self.note_breakdown("clients still waited for an answer at the end".to_owned());
             self.processes.shutdown().await;
         }
-        final_phase::run(&self.field, &self.recorder, FINAL_LIMIT).await?;
+        final_phase::run(&self.context, &self.recorder, FINAL_TIMEOUT).await?;
         self.breakdowns.extend(self.cluster.panics());
         let history = self.recorder.history();
         let faults = faults.iter().map(|name| Demand::Fault((*name).to_owned()));
-        let within = Nanos::new(RECOVERY_LIMIT.as_nanos() as u64);
+        let within = Nanos::new(RECOVERY_TIMEOUT.as_nanos() as u64);
         let contract = Contract::new(faults.chain([
             Demand::AcknowledgedRecord,
             Demand::FinalReads { replicas: NODES },

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::acknowledged::{Acknowledged, Samples};
 use super::figure_cluster::{
-    FigureCluster, FigureClusterOptions, READY_LIMIT, WHOLE_LIMIT, node_of,
+    FigureCluster, FigureClusterOptions, READY_TIMEOUT, WHOLE_TIMEOUT, node_of,
 };
 use super::measured::{Measure, Measured, of_judgement, shown};
 use super::{Figure, FigureOptions, ReportProgress};
@@ -27,12 +27,12 @@ const RATE: u32 = 600;
 const KILLS: u32 = 100;
 /// Time before each kill.
 const CALM: Duration = Duration::from_millis(500);
-/// Time limit for an outage. A longer one aborts the run.
-const OUTAGE_LIMIT: Duration = Duration::from_secs(60);
-const P50_LIMIT: Duration = Duration::from_millis(1_500);
-const WORST_LIMIT: Duration = Duration::from_secs(3);
+/// Timeout for an outage. A longer one aborts the run.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
+const P50_MAX: Duration = Duration::from_millis(1_500);
+const WORST_MAX: Duration = Duration::from_secs(3);
 /// The limit if the machine fails as well. It is higher because the other nodes must detect the failure by themselves.
-const SILENT_WORST_LIMIT: Duration = Duration::from_secs(5);
+const SILENT_WORST_MAX: Duration = Duration::from_secs(5);
 
 struct Kill {
     at: Nanos,
@@ -47,7 +47,7 @@ pub(super) async fn measure(
     options: &FigureOptions,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<Measured> {
-    let mut stand = FigureCluster::start(&FigureClusterOptions {
+    let mut testbed = FigureCluster::start(&FigureClusterOptions {
         figure: options,
         stream: STREAM,
         workloads: &[Workload::Idempotent, Workload::Assigned],
@@ -57,11 +57,11 @@ pub(super) async fn measure(
     .await?;
     let count = options.rounds.unwrap_or(KILLS);
     let mut kills = Vec::new();
-    if let Err(error) = kill_leaders(&mut stand, count, options, &mut kills, say).await {
-        stand.note_breakdown(format!("the run broke off: {error:#}"));
+    if let Err(error) = kill_leaders(&mut testbed, count, options, &mut kills, say).await {
+        testbed.note_breakdown(format!("the run broke off: {error:#}"));
     }
-    stand.keep_logs(&options.out)?;
-    let conclusion = stand.conclude(&["leader-killed"]).await?;
+    testbed.keep_logs(&options.out)?;
+    let conclusion = testbed.conclude(&["leader-killed"]).await?;
     conclusion.keep(&options.out)?;
     let sent = Acknowledged::of(&conclusion.history, STREAM.topic);
     let mut measures = vec![Measure::at_least(
@@ -72,7 +72,7 @@ pub(super) async fn measure(
     measures.extend(of_outages(&kills, &sent));
     measures.push(Measure::none("failed sends", sent.failed_count()));
     measures.extend(of_judgement(&conclusion.judgement, &conclusion.breakdowns));
-    let told = |kill: &Kill| {
+    let reported = |kill: &Kill| {
         json!({
             "node": kill.node,
             "at_seconds": kill.at.get() as f64 / 1e9,
@@ -86,7 +86,7 @@ pub(super) async fn measure(
         figure: Figure::LeaderKills.name(),
         seed: options.seed,
         measures,
-        details: json!({ "kills": kills.iter().map(told).collect::<Vec<_>>() }),
+        details: json!({ "kills": kills.iter().map(reported).collect::<Vec<_>>() }),
     })
 }
 
@@ -108,64 +108,67 @@ fn of_outages(kills: &[Kill], sent: &Acknowledged) -> Vec<Measure> {
             .flat_map(|kill| kill.outages(sent).iter().collect::<Vec<_>>())
             .collect()
     };
-    let (told, silent) = (outages(false), outages(true));
+    let (reported, silent) = (outages(false), outages(true));
     let mut measures = vec![
         Measure::below(
             "kill to first acknowledgement of a partition that it led, p50",
-            told.percentile(50),
-            P50_LIMIT,
+            reported.percentile(50),
+            P50_MAX,
         ),
-        Measure::below("worst", told.worst(), WORST_LIMIT),
-        Measure::told("p90", shown(told.percentile(90))),
+        Measure::below("worst", reported.worst(), WORST_MAX),
+        Measure::reported("p90", shown(reported.percentile(90))),
     ];
     if silent.worst().is_some() {
         let what = "the same where the machine went with it, p50";
-        measures.push(Measure::told(what, shown(silent.percentile(50))));
-        measures.push(Measure::below("worst", silent.worst(), SILENT_WORST_LIMIT));
+        measures.push(Measure::reported(what, shown(silent.percentile(50))));
+        measures.push(Measure::below("worst", silent.worst(), SILENT_WORST_MAX));
     }
     measures
 }
 
 async fn kill_leaders(
-    stand: &mut FigureCluster,
+    testbed: &mut FigureCluster,
     count: u32,
     options: &FigureOptions,
     kills: &mut Vec<Kill>,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<()> {
     for number in 0..count {
-        stand.wait_whole(WHOLE_LIMIT).await?;
-        stand.load_for(CALM).await;
-        let leaders = stand.leaders().await?;
+        testbed.wait_whole(WHOLE_TIMEOUT).await?;
+        testbed.load_for(CALM).await;
+        let leaders = testbed.leaders().await?;
         let (_, leader) = leaders[number as usize % leaders.len()];
         let of_node = leaders.iter().filter(|(_, one)| one.node == leader.node);
         let led: Vec<_> = of_node.map(|(partition, _)| *partition).collect();
         let id = node_of(leader)?;
-        let at = stand.now();
+        let at = testbed.now();
         let is_silent = number % 4 == 3;
         if is_silent {
-            stand.kill_in_silence(id)?
+            testbed.kill_with_machine(id)?
         } else {
-            stand.kill(id)?
+            testbed.kill(id)?
         }
-        stand.note_fault("leader-killed");
+        testbed.note_fault("leader-killed");
         let is_at_once = number % 2 == 0;
         if is_at_once {
-            stand.start_again(id).await?;
+            testbed.start_again(id).await?;
         }
-        if stand
-            .wait_acknowledged(&led, at, WORST_LIMIT)
+        if testbed
+            .wait_acknowledged(&led, at, WORST_MAX)
             .await
             .is_err()
         {
-            let told = stand.cluster.describe();
-            fs::write(options.out.join(format!("outage-{}.txt", number + 1)), told)?;
-            stand.wait_acknowledged(&led, at, OUTAGE_LIMIT).await?;
+            let reported = testbed.cluster.describe();
+            fs::write(
+                options.out.join(format!("outage-{}.txt", number + 1)),
+                reported,
+            )?;
+            testbed.wait_acknowledged(&led, at, OUTAGE_TIMEOUT).await?;
         }
         if !is_at_once {
-            stand.start_again(id).await?;
+            testbed.start_again(id).await?;
         }
-        stand.cluster.wait_ready(id, READY_LIMIT).await?;
+        testbed.cluster.wait_ready(id, READY_TIMEOUT).await?;
         say(&format!(
             "{}: killed {}, which led {}",
             number + 1,

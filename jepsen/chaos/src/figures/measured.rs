@@ -30,7 +30,7 @@ pub struct Measured {
 
 impl Measure {
     /// A value without a limit.
-    pub(super) fn told(what: impl Into<String>, value: impl fmt::Display) -> Self {
+    pub(super) fn reported(what: impl Into<String>, value: impl fmt::Display) -> Self {
         Self {
             what: what.into(),
             value: value.to_string(),
@@ -159,7 +159,7 @@ pub(super) fn of_judgement(judgement: &RunVerdict, breakdowns: &[String]) -> Vec
     let rest = Property::ALL.into_iter().filter(|one| !named.contains(one));
     let rest: Vec<_> = rest.collect();
     let mut measures = vec![
-        Measure::told("acknowledged records", report.coverage.acknowledged_records),
+        Measure::reported("acknowledged records", report.coverage.acknowledged_records),
         Measure::none("lost", count(report, &lost)),
         Measure::none("duplicated", count(report, &duplicated)),
         Measure::none("out of order", count(report, &out_of_order)),
@@ -202,13 +202,13 @@ mod tests {
 
     #[test]
     fn a_figure_is_reached_if_every_limit_is() {
-        let told = Measure::told("kills", 100);
+        let reported = Measure::reported("kills", 100);
         let good = Measure::below(
             "p50",
             Some(Duration::from_millis(900)),
             Duration::from_secs(1),
         );
-        let reached = measured(vec![told, good.clone(), Measure::none("lost", 0)]);
+        let reached = measured(vec![reported, good.clone(), Measure::none("lost", 0)]);
         assert!(reached.is_reached());
         assert_eq!(
             reached.row(),

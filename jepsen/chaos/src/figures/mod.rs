@@ -65,9 +65,9 @@ pub struct FigureOptions {
     pub binary: PathBuf,
 }
 
-/// The error for a text that is not the name of a figure.
+/// The error for a string that is not the name of a figure.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UnknownFigure {
+pub struct UnknownFigureError {
     text: String,
 }
 
@@ -134,11 +134,11 @@ impl Figure {
 }
 
 impl FromStr for Figure {
-    type Err = UnknownFigure;
+    type Err = UnknownFigureError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let found = Self::ALL.into_iter().find(|figure| figure.name() == text);
-        found.ok_or_else(|| UnknownFigure {
+        found.ok_or_else(|| UnknownFigureError {
             text: text.to_owned(),
         })
     }
@@ -150,11 +150,11 @@ impl std::fmt::Display for Figure {
     }
 }
 
-impl std::fmt::Display for UnknownFigure {
+impl std::fmt::Display for UnknownFigureError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let names: Vec<_> = Figure::ALL.into_iter().map(Figure::name).collect();
         write!(f, "{:?} is no figure: all, {}", self.text, names.join(", "))
     }
 }
 
-impl std::error::Error for UnknownFigure {}
+impl std::error::Error for UnknownFigureError {}

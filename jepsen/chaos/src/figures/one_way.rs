@@ -10,7 +10,7 @@ use flotilla_checker::history::Nanos;
 use serde_json::json;
 
 use super::acknowledged::{Acknowledged, Samples};
-use super::figure_cluster::{FigureCluster, FigureClusterOptions, WHOLE_LIMIT, node_of};
+use super::figure_cluster::{FigureCluster, FigureClusterOptions, WHOLE_TIMEOUT, node_of};
 use super::measured::{Measure, Measured, of_judgement, shown};
 use super::{Figure, FigureOptions, ReportProgress};
 use crate::workload::Stream;
@@ -24,15 +24,15 @@ const STREAM: Stream = Stream {
 /// Duration of an interruption in seconds.
 const CUT_SECONDS: u32 = 60;
 const CALM: Duration = Duration::from_secs(2);
-const GROWTH_LIMIT: u64 = 2;
-const RESUME_LIMIT: Duration = Duration::from_secs(10);
+const GROWTH_MAX: u64 = 2;
+const RESUME_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy)]
 enum Lost {
     /// Messages from the leader.
-    Words,
+    Outgoing,
     /// Messages to the leader.
-    Answers,
+    Incoming,
 }
 
 struct Cut {
@@ -48,7 +48,7 @@ pub(super) async fn measure(
     options: &FigureOptions,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<Measured> {
-    let mut stand = FigureCluster::start(&FigureClusterOptions {
+    let mut testbed = FigureCluster::start(&FigureClusterOptions {
         figure: options,
         stream: STREAM,
         workloads: &[],
@@ -58,20 +58,20 @@ pub(super) async fn measure(
     .await?;
     let length = Duration::from_secs(options.rounds.unwrap_or(CUT_SECONDS).into());
     let mut cuts = Vec::new();
-    for lost in [Lost::Words, Lost::Answers] {
-        match cut(&mut stand, lost, length).await {
+    for lost in [Lost::Outgoing, Lost::Incoming] {
+        match cut(&mut testbed, lost, length).await {
             Ok(cut) => {
                 say(&format!("{}; terms grew by {:?}", cut.what, cut.growth));
                 cuts.push(cut);
             }
             Err(error) => {
-                stand.note_breakdown(format!("the run broke off: {error:#}"));
+                testbed.note_breakdown(format!("the run broke off: {error:#}"));
                 break;
             }
         }
     }
-    stand.keep_logs(&options.out)?;
-    let conclusion = stand.conclude(&["one-way-cut"]).await?;
+    testbed.keep_logs(&options.out)?;
+    let conclusion = testbed.conclude(&["one-way-cut"]).await?;
     conclusion.keep(&options.out)?;
     let sent = Acknowledged::of(&conclusion.history, STREAM.topic);
     let silences = |cut: &Cut| -> Samples {
@@ -85,17 +85,17 @@ pub(super) async fn measure(
         let growth = cut.growth.values().copied().max().unwrap_or(0);
         let what = &cut.what;
         measures.extend([
-            Measure::at_most(format!("{what}: growth of a term"), growth, GROWTH_LIMIT),
+            Measure::at_most(format!("{what}: growth of a term"), growth, GROWTH_MAX),
             Measure::below(
                 "longest silence of a partition",
                 silences(cut).worst(),
-                RESUME_LIMIT,
+                RESUME_MAX,
             ),
         ]);
     }
     measures.push(Measure::none("failed sends", sent.failed_count()));
     measures.extend(of_judgement(&conclusion.judgement, &conclusion.breakdowns));
-    let told = |cut: &Cut| {
+    let reported = |cut: &Cut| {
         let silences: Vec<_> = silences(cut).iter().map(|one| shown(Some(one))).collect();
         json!({ "what": cut.what, "growth": cut.growth, "silences": silences })
     };
@@ -103,38 +103,38 @@ pub(super) async fn measure(
         figure: Figure::OneWay.name(),
         seed: options.seed,
         measures,
-        details: json!({ "cuts": cuts.iter().map(told).collect::<Vec<_>>() }),
+        details: json!({ "cuts": cuts.iter().map(reported).collect::<Vec<_>>() }),
     })
 }
 
-async fn cut(stand: &mut FigureCluster, lost: Lost, length: Duration) -> anyhow::Result<Cut> {
-    stand.wait_whole(WHOLE_LIMIT).await?;
-    stand.load_for(CALM).await;
-    let before = terms(stand).await?;
-    let leaders = stand.leaders().await?;
+async fn cut(testbed: &mut FigureCluster, lost: Lost, length: Duration) -> anyhow::Result<Cut> {
+    testbed.wait_whole(WHOLE_TIMEOUT).await?;
+    testbed.load_for(CALM).await;
+    let before = terms(testbed).await?;
+    let leaders = testbed.leaders().await?;
     let leader = node_of(leaders[0].1)?;
-    let at = stand.now();
-    let others = stand.cluster.ids().into_iter();
+    let at = testbed.now();
+    let others = testbed.cluster.ids().into_iter();
     for other in others.filter(|other| *other != leader) {
         let (from, to) = ends(lost, leader, other);
-        stand.cluster.network().cut_one_way(&from, &to)?;
+        testbed.cluster.network().cut_one_way(&from, &to)?;
     }
-    stand.note_fault("one-way-cut");
-    stand.load_for(length).await;
-    let until = stand.now();
-    stand.cluster.network().heal();
+    testbed.note_fault("one-way-cut");
+    testbed.load_for(length).await;
+    let until = testbed.now();
+    testbed.cluster.network().heal();
     // A node that stood for election without success can reach the others again, which may raise the terms.
-    stand.load_for(CALM).await;
-    stand.wait_whole(WHOLE_LIMIT).await?;
-    let grown = terms(stand).await?.into_iter();
+    testbed.load_for(CALM).await;
+    testbed.wait_whole(WHOLE_TIMEOUT).await?;
+    let grown = terms(testbed).await?.into_iter();
     let growth = grown.map(|(name, term)| {
         let before = before.get(&name).copied().unwrap_or(term);
         (name, term.saturating_sub(before))
     });
     Ok(Cut {
         what: match lost {
-            Lost::Words => format!("what {} says is lost", leader.name()),
-            Lost::Answers => format!("what is said to {} is lost", leader.name()),
+            Lost::Outgoing => format!("what {} says is lost", leader.name()),
+            Lost::Incoming => format!("what is said to {} is lost", leader.name()),
         },
         at,
         until,
@@ -144,14 +144,14 @@ async fn cut(stand: &mut FigureCluster, lost: Lost, length: Duration) -> anyhow:
 
 fn ends(lost: Lost, leader: NodeId, other: NodeId) -> (String, String) {
     match lost {
-        Lost::Words => (leader.name(), other.name()),
-        Lost::Answers => (other.name(), leader.name()),
+        Lost::Outgoing => (leader.name(), other.name()),
+        Lost::Incoming => (other.name(), leader.name()),
     }
 }
 
 /// The leader epochs: each is the term of a raft group.
-async fn terms(stand: &FigureCluster) -> anyhow::Result<BTreeMap<String, u64>> {
-    let cluster = stand.admin().describe_cluster().await?;
+async fn terms(testbed: &FigureCluster) -> anyhow::Result<BTreeMap<String, u64>> {
+    let cluster = testbed.admin().describe_cluster().await?;
     let metadata = cluster.metadata_leader.into_iter();
     let mut terms: BTreeMap<String, u64> = metadata
         .map(|leader| ("metadata".to_owned(), leader.epoch.get()))

@@ -8,7 +8,7 @@ use flotilla_client::NodeId;
 use serde_json::json;
 
 use super::acknowledged::{Acknowledged, Samples};
-use super::figure_cluster::{FigureCluster, FigureClusterOptions, READY_LIMIT, WHOLE_LIMIT};
+use super::figure_cluster::{FigureCluster, FigureClusterOptions, READY_TIMEOUT, WHOLE_TIMEOUT};
 use super::measured::{Measure, Measured, of_judgement, shown};
 use super::{Figure, FigureOptions, ReportProgress};
 use crate::workload::Stream;
@@ -22,7 +22,7 @@ const STREAM: Stream = Stream {
 const MOVES: u32 = 24;
 /// Time between two moves.
 const CALM: Duration = Duration::from_secs(1);
-const GAP_LIMIT: Duration = Duration::from_millis(300);
+const GAP_MAX: Duration = Duration::from_millis(300);
 
 /// A requested transfer of leadership. It may have failed.
 struct Move {
@@ -37,7 +37,7 @@ pub(super) async fn measure(
     options: &FigureOptions,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<Measured> {
-    let mut stand = FigureCluster::start(&FigureClusterOptions {
+    let mut testbed = FigureCluster::start(&FigureClusterOptions {
         figure: options,
         stream: STREAM,
         workloads: &[],
@@ -46,19 +46,19 @@ pub(super) async fn measure(
         settings: &[("broker.leader_balance_ms", "\"off\"")],
     })
     .await?;
-    stand.wait_whole(WHOLE_LIMIT).await?;
-    stand.load_for(CALM).await;
+    testbed.wait_whole(WHOLE_TIMEOUT).await?;
+    testbed.load_for(CALM).await;
     let (mut ordered, mut stops) = (Vec::new(), Vec::new());
     let count = options.rounds.unwrap_or(MOVES);
-    let mut went = order_moves(&mut stand, count, &mut ordered, say).await;
+    let mut went = order_moves(&mut testbed, count, &mut ordered, say).await;
     if went.is_ok() {
-        went = stop_nodes(&mut stand, &mut stops, say).await;
+        went = stop_nodes(&mut testbed, &mut stops, say).await;
     }
     if let Err(error) = went {
-        stand.note_breakdown(format!("the run broke off: {error:#}"));
+        testbed.note_breakdown(format!("the run broke off: {error:#}"));
     }
-    stand.keep_logs(&options.out)?;
-    let conclusion = stand.conclude(&["leader-moved", "node-stopped"]).await?;
+    testbed.keep_logs(&options.out)?;
+    let conclusion = testbed.conclude(&["leader-moved", "node-stopped"]).await?;
     conclusion.keep(&options.out)?;
     let sent = Acknowledged::of(&conclusion.history, STREAM.topic);
     let (by_order, by_stop) = (gaps(&sent, &ordered), gaps(&sent, &stops));
@@ -69,13 +69,13 @@ pub(super) async fn measure(
         Measure::below(
             "longest gap in a move by command",
             by_order.worst(),
-            GAP_LIMIT,
+            GAP_MAX,
         ),
-        Measure::below("longest gap while a node stops", by_stop.worst(), GAP_LIMIT),
+        Measure::below("longest gap while a node stops", by_stop.worst(), GAP_MAX),
         Measure::none("failed sends", sent.failed_count()),
     ];
     measures.extend(of_judgement(&conclusion.judgement, &conclusion.breakdowns));
-    let told = |one: &Move| {
+    let reported = |one: &Move| {
         let gap = gaps(&sent, std::slice::from_ref(one)).worst();
         json!({ "what": one.what, "gap": shown(gap), "done": one.is_done })
     };
@@ -83,27 +83,27 @@ pub(super) async fn measure(
         figure: Figure::PlannedMove.name(),
         seed: options.seed,
         measures,
-        details: json!({ "moves": ordered.iter().chain(&stops).map(told).collect::<Vec<_>>() }),
+        details: json!({ "moves": ordered.iter().chain(&stops).map(reported).collect::<Vec<_>>() }),
     })
 }
 
 /// Transfers the leadership of one partition after the other to the next node.
 async fn order_moves(
-    stand: &mut FigureCluster,
+    testbed: &mut FigureCluster,
     count: u32,
     moves: &mut Vec<Move>,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<()> {
-    let topic = stand.topic();
+    let topic = testbed.topic();
     for number in 0..count {
-        let leaders = stand.leaders().await?;
+        let leaders = testbed.leaders().await?;
         let (partition, leader) = leaders[number as usize % leaders.len()];
         let to = NodeId::new(leader.node.get() % 3 + 1);
-        let begun_at = stand.now();
-        let admin = stand.admin();
+        let begun_at = testbed.now();
+        let admin = testbed.admin();
         let moved = admin.transfer_leader(&topic.name, partition, to).await;
-        stand.note_fault("leader-moved");
-        stand.load_for(CALM).await;
+        testbed.note_fault("leader-moved");
+        testbed.load_for(CALM).await;
         let what = match &moved {
             Ok(_) => format!("{partition} from node {} to node {to}", leader.node),
             Err(error) => format!("{partition} did not go to node {to}: {error}"),
@@ -113,7 +113,7 @@ async fn order_moves(
             what,
             partitions: vec![partition.get()],
             begun_at,
-            ended_at: stand.now(),
+            ended_at: testbed.now(),
             is_done: moved.is_ok(),
         });
     }
@@ -122,32 +122,32 @@ async fn order_moves(
 
 /// Stops one node after the other gracefully, and starts it again.
 async fn stop_nodes(
-    stand: &mut FigureCluster,
+    testbed: &mut FigureCluster,
     stops: &mut Vec<Move>,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<()> {
-    for id in stand.cluster.ids() {
-        stand.wait_whole(WHOLE_LIMIT).await?;
-        let leaders = stand.leaders().await?;
+    for id in testbed.cluster.ids() {
+        testbed.wait_whole(WHOLE_TIMEOUT).await?;
+        let leaders = testbed.leaders().await?;
         let led = leaders
             .iter()
             .filter(|(_, leader)| leader.node.get() == id.get());
         let partitions: Vec<_> = led.map(|(partition, _)| partition.get()).collect();
-        let begun_at = stand.now();
-        stand.cluster.stop(id).await?;
-        stand.note_fault("node-stopped");
-        stand.load_for(CALM).await;
+        let begun_at = testbed.now();
+        testbed.cluster.stop(id).await?;
+        testbed.note_fault("node-stopped");
+        testbed.load_for(CALM).await;
         let what = format!("stopped {}, which led {}", id.name(), partitions.len());
         say(&what);
         stops.push(Move {
             what,
             partitions,
             begun_at,
-            ended_at: stand.now(),
+            ended_at: testbed.now(),
             is_done: true,
         });
-        stand.cluster.start_node(id)?;
-        stand.cluster.wait_ready(id, READY_LIMIT).await?;
+        testbed.cluster.start_node(id)?;
+        testbed.cluster.wait_ready(id, READY_TIMEOUT).await?;
     }
     Ok(())
 }

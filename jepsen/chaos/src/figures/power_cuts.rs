@@ -8,7 +8,7 @@ use flotilla_checker::history::Nanos;
 use serde_json::json;
 
 use super::acknowledged::{Acknowledged, Samples};
-use super::figure_cluster::{FigureCluster, FigureClusterOptions, READY_LIMIT, WHOLE_LIMIT};
+use super::figure_cluster::{FigureCluster, FigureClusterOptions, READY_TIMEOUT, WHOLE_TIMEOUT};
 use super::measured::{Measure, Measured, of_judgement, shown};
 use super::{Figure, FigureOptions, ReportProgress};
 use crate::workload::{Stream, Workload};
@@ -23,13 +23,13 @@ const RATE: u32 = 1_500;
 const ROUNDS: u32 = 30;
 /// Duration of the load before each power cut.
 const LOAD: Duration = Duration::from_secs(2);
-const OUTAGE_LIMIT: Duration = Duration::from_secs(60);
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn measure(
     options: &FigureOptions,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<Measured> {
-    let mut stand = FigureCluster::start(&FigureClusterOptions {
+    let mut testbed = FigureCluster::start(&FigureClusterOptions {
         figure: options,
         stream: STREAM,
         workloads: &[Workload::Idempotent, Workload::Assigned],
@@ -44,11 +44,11 @@ pub(super) async fn measure(
     .await?;
     let count = options.rounds.unwrap_or(ROUNDS);
     let mut backs = Vec::new();
-    if let Err(error) = cut_power(&mut stand, count, &mut backs, say).await {
-        stand.note_breakdown(format!("the run broke off: {error:#}"));
+    if let Err(error) = cut_power(&mut testbed, count, &mut backs, say).await {
+        testbed.note_breakdown(format!("the run broke off: {error:#}"));
     }
-    stand.keep_logs(&options.out)?;
-    let conclusion = stand.conclude(&["power-cut"]).await?;
+    testbed.keep_logs(&options.out)?;
+    let conclusion = testbed.conclude(&["power-cut"]).await?;
     conclusion.keep(&options.out)?;
     let sent = Acknowledged::of(&conclusion.history, STREAM.topic);
     let recovery = |back: &Nanos| -> Samples {
@@ -73,17 +73,17 @@ pub(super) async fn measure(
             backs.len() as u64,
             u64::from(count),
         ),
-        Measure::told(
+        Measure::reported(
             "power back to first acknowledgement, p50",
             shown(firsts.percentile(50)),
         ),
-        Measure::told("worst", shown(firsts.worst())),
-        Measure::told("to one of every partition, p50", shown(alls.percentile(50))),
-        Measure::told("worst", shown(alls.worst())),
+        Measure::reported("worst", shown(firsts.worst())),
+        Measure::reported("to one of every partition, p50", shown(alls.percentile(50))),
+        Measure::reported("worst", shown(alls.worst())),
         Measure::none("failed sends", sent.failed_count()),
     ];
     measures.extend(of_judgement(&conclusion.judgement, &conclusion.breakdowns));
-    let told = |back: &Nanos| {
+    let reported = |back: &Nanos| {
         let recovery = recovery(back);
         json!({ "first": shown(recovery.iter().next()), "all": shown(recovery.worst()) })
     };
@@ -91,43 +91,43 @@ pub(super) async fn measure(
         figure: Figure::PowerCuts.name(),
         seed: options.seed,
         measures,
-        details: json!({ "recoveries": backs.iter().map(told).collect::<Vec<_>>() }),
+        details: json!({ "recoveries": backs.iter().map(reported).collect::<Vec<_>>() }),
     })
 }
 
 async fn cut_power(
-    stand: &mut FigureCluster,
+    testbed: &mut FigureCluster,
     count: u32,
     backs: &mut Vec<Nanos>,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<()> {
-    let partitions = stand.partitions();
+    let partitions = testbed.partitions();
     for number in 0..count {
-        let flowing_since = stand.now();
-        stand
-            .wait_acknowledged(&partitions, flowing_since, OUTAGE_LIMIT)
+        let flowing_since = testbed.now();
+        testbed
+            .wait_acknowledged(&partitions, flowing_since, OUTAGE_TIMEOUT)
             .await?;
-        stand.load_for(LOAD).await;
-        let ids = stand.cluster.ids();
+        testbed.load_for(LOAD).await;
+        let ids = testbed.cluster.ids();
         for id in &ids {
             // Checked here, because a node that has already ended cannot be detected after the power cut.
-            let status = stand.cluster.node_mut(*id)?.status();
+            let status = testbed.cluster.node_mut(*id)?.status();
             if status != Status::Up {
-                stand.note_breakdown(format!("{} was {status:?}", id.name()));
+                testbed.note_breakdown(format!("{} was {status:?}", id.name()));
             }
         }
-        stand.cluster.power_cut(&ids).await?;
-        stand.note_fault("power-cut");
-        let back = stand.now();
+        testbed.cluster.power_cut(&ids).await?;
+        testbed.note_fault("power-cut");
+        let back = testbed.now();
         for id in ids {
-            stand.cluster.start_node(id)?;
+            testbed.cluster.start_node(id)?;
         }
-        stand.cluster.wait_all_ready(READY_LIMIT).await?;
-        stand
-            .wait_acknowledged(&partitions, back, OUTAGE_LIMIT)
+        testbed.cluster.wait_all_ready(READY_TIMEOUT).await?;
+        testbed
+            .wait_acknowledged(&partitions, back, OUTAGE_TIMEOUT)
             .await?;
         backs.push(back);
         say(&format!("{}: cut the power of all nodes", number + 1));
     }
-    stand.wait_whole(WHOLE_LIMIT).await
+    testbed.wait_whole(WHOLE_TIMEOUT).await
 }

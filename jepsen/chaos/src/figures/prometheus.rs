@@ -58,10 +58,14 @@ impl Prometheus {
 
     /// The names of the alerts that fire.
     pub(super) async fn firing(&self) -> anyhow::Result<BTreeSet<String>> {
-        let answer = get(&self.address, "/api/v1/alerts").await?;
-        ensure!(answer.status == 200, "Prometheus answers {}", answer.status);
-        let answer = answer.json();
-        let alerts = answer["data"]["alerts"].as_array().into_iter().flatten();
+        let response = get(&self.address, "/api/v1/alerts").await?;
+        ensure!(
+            response.status == 200,
+            "Prometheus answers {}",
+            response.status
+        );
+        let response = response.json();
+        let alerts = response["data"]["alerts"].as_array().into_iter().flatten();
         let firing = alerts.filter(|alert| alert["state"] == "firing");
         let names = firing.filter_map(|alert| alert["labels"]["alertname"].as_str());
         Ok(names.map(str::to_owned).collect())

@@ -13,9 +13,9 @@ use rand::rngs::StdRng;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::figure_cluster::{FigureCluster, READY_LIMIT, WHOLE_LIMIT};
+use super::figure_cluster::{FigureCluster, READY_TIMEOUT, WHOLE_TIMEOUT};
 use super::measured::Measure;
-use crate::exit_log::{last_words, names_damage};
+use crate::exit_log::{last_errors, names_damage};
 
 /// Small files, so that there are many of each kind, and a fast scrub, so that all stored data is read often.
 pub(super) const SETTINGS: [(&str, &str); 10] = [
@@ -31,9 +31,9 @@ pub(super) const SETTINGS: [(&str, &str); 10] = [
     ("broker.leader_balance_ms", "\"off\""),
 ];
 
-/// Time limit for a node with damaged files to become ready or to report the reason why it does not.
-const START_LIMIT: Duration = Duration::from_secs(40);
-const PAUSE: Duration = Duration::from_millis(100);
+/// Timeout for a node with damaged files to become ready or to report the reason why it does not.
+const START_TIMEOUT: Duration = Duration::from_secs(40);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The result of the changes of a round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
@@ -73,17 +73,17 @@ impl Tally {
             *rounds.entry(word).or_insert(0_usize) += 1;
             *changes.entry(word).or_insert(0_usize) += round.changes.len();
         }
-        let told = |word| {
+        let reported = |word| {
             let rounds = rounds.get(word).copied().unwrap_or(0);
             let changes = changes.get(word).copied().unwrap_or(0);
-            Measure::told(word, format!("{changes} in {rounds} rounds"))
+            Measure::reported(word, format!("{changes} in {rounds} rounds"))
         };
         let silent = Fate::Silent(String::new()).word();
         vec![
             Measure::at_least("changes", self.change_count() as u64, wanted as u64),
-            told(Fate::Harmless.word()),
-            told(Fate::Rebuilt(1).word()),
-            told(Fate::Refused(String::new()).word()),
+            reported(Fate::Harmless.word()),
+            reported(Fate::Rebuilt(1).word()),
+            reported(Fate::Refused(String::new()).word()),
             Measure::none(
                 format!("{silent}, rounds"),
                 rounds.get(silent).copied().unwrap_or(0),
@@ -92,7 +92,7 @@ impl Tally {
     }
 
     pub(super) fn to_json(&self) -> Value {
-        let told = |round: &Round| {
+        let reported = |round: &Round| {
             json!({
                 "node": round.node.get(),
                 "what": round.what,
@@ -101,7 +101,7 @@ impl Tally {
                 "changes": round.changes,
             })
         };
-        self.rounds.iter().map(told).collect()
+        self.rounds.iter().map(reported).collect()
     }
 }
 
@@ -150,19 +150,19 @@ pub(super) fn corrupt_files(
 
 /// Starts a node with damaged files, unless it is running, and waits until the cluster is complete. If that fails, the
 /// node is replaced. `log_start` is the length of the log of the node before its files were damaged.
-pub(super) async fn bring_back(
-    stand: &mut FigureCluster,
+pub(super) async fn restore_node(
+    testbed: &mut FigureCluster,
     id: NodeId,
     log_start: usize,
 ) -> anyhow::Result<Fate> {
-    if stand.cluster.node_mut(id)?.status() != Status::Up {
-        stand.cluster.start_node(id)?;
+    if testbed.cluster.node_mut(id)?.status() != Status::Up {
+        testbed.cluster.start_node(id)?;
     }
-    let trouble = match stand.cluster.wait_ready(id, START_LIMIT).await {
-        Ok(()) => wait_whole_or_ended(stand, id).await?,
+    let trouble = match testbed.cluster.wait_ready(id, START_TIMEOUT).await {
+        Ok(()) => wait_whole_or_ended(testbed, id).await?,
         Err(error) => Some(error.to_string()),
     };
-    let log = stand.cluster.node(id)?.log().split_off(log_start);
+    let log = testbed.cluster.node(id)?.log().split_off(log_start);
     match trouble {
         None => {
             let parked = log
@@ -174,10 +174,10 @@ pub(super) async fn bring_back(
             })
         }
         Some(trouble) => {
-            let said = last_words(&log);
-            let has_ended = matches!(stand.cluster.node_mut(id)?.status(), Status::Ended(_));
+            let said = last_errors(&log);
+            let has_ended = matches!(testbed.cluster.node_mut(id)?.status(), Status::Ended(_));
             let says_why = has_ended && names_damage(&said);
-            replace(stand, id).await?;
+            replace(testbed, id).await?;
             Ok(if says_why {
                 Fate::Refused(said)
             } else {
@@ -190,15 +190,15 @@ pub(super) async fn bring_back(
 /// Waits until the cluster is complete. If it does not become complete in time, or if the node ends, returns the
 /// reason.
 async fn wait_whole_or_ended(
-    stand: &mut FigureCluster,
+    testbed: &mut FigureCluster,
     id: NodeId,
 ) -> anyhow::Result<Option<String>> {
-    let end = Instant::now() + WHOLE_LIMIT;
+    let end = Instant::now() + WHOLE_TIMEOUT;
     loop {
-        if let Status::Ended(status) = stand.cluster.node_mut(id)?.status() {
+        if let Status::Ended(status) = testbed.cluster.node_mut(id)?.status() {
             return Ok(Some(format!("it ended by itself: {status}")));
         }
-        let missing = match stand.what_is_missing().await {
+        let missing = match testbed.describe_incomplete().await {
             Ok(None) => return Ok(None),
             Ok(Some(missing)) => missing,
             Err(error) => format!("{error:#}"),
@@ -206,24 +206,24 @@ async fn wait_whole_or_ended(
         if Instant::now() > end {
             return Ok(Some(format!("the cluster is not whole: {missing}")));
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Replaces a lost node with a new one that has its own id, as an operator would.
-async fn replace(stand: &mut FigureCluster, lost: NodeId) -> anyhow::Result<()> {
-    stand.cluster.retire(lost).await?;
-    let fresh = stand.cluster.add_node().await?;
-    stand.cluster.wait_ready(fresh, READY_LIMIT).await?;
-    stand.meet_all()?;
+async fn replace(testbed: &mut FigureCluster, lost: NodeId) -> anyhow::Result<()> {
+    testbed.cluster.retire(lost).await?;
+    let fresh = testbed.cluster.add_node().await?;
+    testbed.cluster.wait_ready(fresh, READY_TIMEOUT).await?;
+    testbed.refresh_addresses()?;
     let goal = PlacementGoal::ReplaceNode {
         node: flotilla_client::NodeId::new(lost.get()),
         with: Some(flotilla_client::NodeId::new(fresh.get())),
         force: false,
     };
-    let end = Instant::now() + READY_LIMIT;
+    let end = Instant::now() + READY_TIMEOUT;
     // The other nodes may not have detected yet that the node is lost.
-    while let Err(error) = stand
+    while let Err(error) = testbed
         .admin()
         .change_placement(goal, PlacementOptions::default())
         .await
@@ -231,9 +231,9 @@ async fn replace(stand: &mut FigureCluster, lost: NodeId) -> anyhow::Result<()> 
         if Instant::now() > end {
             bail!("{} cannot be replaced: {error}", lost.name());
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
-    stand.wait_whole(WHOLE_LIMIT).await
+    testbed.wait_whole(WHOLE_TIMEOUT).await
 }
 
 #[cfg(test)]
@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_are_counted_by_what_became_of_their_round() {
+    fn changes_are_counted_by_the_outcome_of_their_round() {
         let round = |fate, count| Round {
             node: NodeId::new(1).expect("there is a node 1"),
             what: String::new(),
@@ -256,11 +256,11 @@ mod tests {
             ],
         };
         assert_eq!(tally.change_count(), 9);
-        let told: Vec<_> = tally.measures(9).iter().map(Measure::to_string).collect();
-        assert_eq!(told[1], "harmless: 5 in 2 rounds");
-        assert_eq!(told[3], "detected, node refused: 4 in 1 rounds");
+        let reported: Vec<_> = tally.measures(9).iter().map(Measure::to_string).collect();
+        assert_eq!(reported[1], "harmless: 5 in 2 rounds");
+        assert_eq!(reported[3], "detected, node refused: 4 in 1 rounds");
         assert_eq!(
-            told[4],
+            reported[4],
             "neither whole nor refused with a reason, rounds: 0 (0: reached)"
         );
     }

@@ -15,7 +15,7 @@ use flotilla_checker::history::Nanos;
 use serde_json::json;
 
 use super::acknowledged::{Acknowledged, Samples, after};
-use super::figure_cluster::{FigureCluster, FigureClusterOptions, WHOLE_LIMIT, node_of};
+use super::figure_cluster::{FigureCluster, FigureClusterOptions, WHOLE_TIMEOUT, node_of};
 use super::measured::{Measure, Measured, of_judgement, shown};
 use super::{Figure, FigureOptions, ReportProgress};
 use crate::workload::Stream;
@@ -32,7 +32,7 @@ const SYNC_MIN: Duration = Duration::from_millis(500);
 /// Time for which the disk is slow, in seconds.
 const SLOW_SECONDS: u32 = 40;
 const CALM: Duration = Duration::from_secs(5);
-const RECOVERY_LIMIT: Duration = Duration::from_secs(10);
+const RECOVERY_MAX: Duration = Duration::from_secs(10);
 /// Producers have recovered if their p99 latency is at most this many times the value before the fault, or at most
 /// `RECOVERED_LEAST`.
 const RECOVERED_FACTOR: u32 = 3;
@@ -55,7 +55,7 @@ pub(super) async fn measure(
     options: &FigureOptions,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<Measured> {
-    let mut stand = FigureCluster::start(&FigureClusterOptions {
+    let mut testbed = FigureCluster::start(&FigureClusterOptions {
         figure: options,
         stream: STREAM,
         workloads: &[],
@@ -64,16 +64,16 @@ pub(super) async fn measure(
     })
     .await?;
     let length = Duration::from_secs(options.rounds.unwrap_or(SLOW_SECONDS).into());
-    let slowness = slow_down(&mut stand, length, say).await;
+    let slowness = slow_down(&mut testbed, length, say).await;
     let slowness = match slowness {
         Ok(slowness) => Some(slowness),
         Err(error) => {
-            stand.note_breakdown(format!("the run broke off: {error:#}"));
+            testbed.note_breakdown(format!("the run broke off: {error:#}"));
             None
         }
     };
-    stand.keep_logs(&options.out)?;
-    let conclusion = stand.conclude(&["disk-slowed"]).await?;
+    testbed.keep_logs(&options.out)?;
+    let conclusion = testbed.conclude(&["disk-slowed"]).await?;
     conclusion.keep(&options.out)?;
     let sent = Acknowledged::of(&conclusion.history, STREAM.topic);
     let mut measures = Vec::new();
@@ -105,11 +105,11 @@ fn of_slowness(slowness: &Slowness, sent: &Acknowledged) -> Vec<Measure> {
     let is_enough = |p99: Option<Duration>| p99.is_some_and(|p99| p99 <= enough);
     let whole = (by_second(slowness, sent).len() as u64).saturating_sub(CALM.as_secs());
     let recovered = (0..whole).find(|second| is_enough(window(*second, CALM)));
-    let later = after(slowness.began_at, RECOVERY_LIMIT);
+    let later = after(slowness.began_at, RECOVERY_MAX);
     let later = sent.latencies(later, slowness.ended_at).percentile(99);
     let (node, sync) = (slowness.node.name(), slowness.syncs.percentile(50));
     vec![
-        Measure::told(
+        Measure::reported(
             "a sync before, p50",
             shown(slowness.syncs_before.percentile(50)),
         ),
@@ -119,19 +119,19 @@ fn of_slowness(slowness: &Slowness, sent: &Acknowledged) -> Vec<Measure> {
             &format!("at least {}", shown(Some(SYNC_MIN))),
             sync.is_some_and(|sync| sync >= SYNC_MIN),
         ),
-        Measure::told(format!("{node} led"), slowness.led_before),
+        Measure::reported(format!("{node} led"), slowness.led_before),
         Measure::none(
             format!("still led by {node} after 10 s"),
             slowness.led_after,
         ),
-        Measure::told("p99 before", shown(before)),
+        Measure::reported("p99 before", shown(before)),
         Measure::below(
             format!(
                 "p99 of five seconds is within {} after",
                 shown(Some(enough))
             ),
             recovered.map(Duration::from_secs),
-            RECOVERY_LIMIT,
+            RECOVERY_MAX,
         ),
         Measure::holds(
             "p99 of all that is sent after 10 s",
@@ -159,37 +159,37 @@ fn p99s(slowness: &Slowness, sent: &Acknowledged) -> Vec<String> {
 }
 
 async fn slow_down(
-    stand: &mut FigureCluster,
+    testbed: &mut FigureCluster,
     length: Duration,
     say: ReportProgress<'_>,
 ) -> anyhow::Result<Slowness> {
-    stand.wait_whole(WHOLE_LIMIT).await?;
-    stand.load_for(CALM).await;
-    let leaders = stand.leaders().await?;
+    testbed.wait_whole(WHOLE_TIMEOUT).await?;
+    testbed.load_for(CALM).await;
+    let leaders = testbed.leaders().await?;
     let node = node_of(leaders[0].1)?;
-    let led_before = led_by(node, stand).await?;
-    let disk = stand.cluster.node(node)?.disk().path().to_owned();
+    let led_before = led_by(node, testbed).await?;
+    let disk = testbed.cluster.node(node)?.disk().path().to_owned();
     let syncs_before = time_syncs(&disk).await?;
-    let began_at = stand.now();
+    let began_at = testbed.now();
     let rate = NonZeroU64::new(WRITES_PER_SECOND).context("a disk does something")?;
-    let slow = stand.cluster.node_mut(node)?.disk_mut();
+    let slow = testbed.cluster.node_mut(node)?.disk_mut();
     slow.set_speed(Some(Speed::WritesPerSecond(rate)))?;
-    stand.note_fault("disk-slowed");
+    testbed.note_fault("disk-slowed");
     say(&format!(
         "{} leads {led_before}, and its disk is slow now",
         node.name()
     ));
-    stand.load_for(RECOVERY_LIMIT).await;
-    let led_after = led_by(node, stand).await?;
+    testbed.load_for(RECOVERY_MAX).await;
+    let led_after = led_by(node, testbed).await?;
     say(&format!("after 10 s it leads {led_after}"));
-    stand.load_for(length.saturating_sub(RECOVERY_LIMIT)).await;
-    let ended_at = stand.now();
+    testbed.load_for(length.saturating_sub(RECOVERY_MAX)).await;
+    let ended_at = testbed.now();
     // Measured last, because the disk images of all nodes are on the same disk, and syncing a new file delays all of
     // them.
     let syncs = time_syncs(&disk).await?;
-    let slow = stand.cluster.node_mut(node)?.disk_mut();
+    let slow = testbed.cluster.node_mut(node)?.disk_mut();
     slow.set_speed(None)?;
-    stand.wait_whole(WHOLE_LIMIT).await?;
+    testbed.wait_whole(WHOLE_TIMEOUT).await?;
     Ok(Slowness {
         node,
         began_at,
@@ -201,8 +201,8 @@ async fn slow_down(
     })
 }
 
-async fn led_by(node: NodeId, stand: &FigureCluster) -> anyhow::Result<usize> {
-    let leaders = stand.leaders().await?;
+async fn led_by(node: NodeId, testbed: &FigureCluster) -> anyhow::Result<usize> {
+    let leaders = testbed.leaders().await?;
     let of_node = leaders
         .iter()
         .filter(|(_, leader)| leader.node.get() == node.get());

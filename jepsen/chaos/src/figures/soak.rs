@@ -10,7 +10,7 @@ use super::measured::{Measure, Measured, of_judgement};
 use super::{Figure, FigureOptions, ReportProgress};
 use crate::files::write_files;
 use crate::full_world::FullWorld;
-use crate::run::{StoryOptions, tell};
+use crate::run::{RunOptions, execute_run};
 use crate::workload::{Stream, Workload};
 use crate::world::World;
 
@@ -31,26 +31,26 @@ pub(super) async fn measure(
     let world = FullWorld::start(&options.binary, NODES, options.seed).await?;
     world.keep_majority().await;
     let seconds = options.rounds.unwrap_or(SECONDS);
-    let story = StoryOptions {
+    let run_options = RunOptions {
         seed: options.seed,
         length: Duration::from_secs(seconds.into()),
         faults: world.fault_kinds(),
         workloads: Workload::ALL.to_vec(),
         rate: RATE,
     };
-    let story = tell(&world, story, |what: &str| say(what)).await?;
-    write_files(&story, &options.out)?;
+    let run = execute_run(&world, run_options, |what: &str| say(what)).await?;
+    write_files(&run, &options.out)?;
     world.keep_logs(&options.out).await?;
-    let available = &story.availability;
+    let available = &run.availability;
     let is_available = available
         .percent()
         .is_some_and(|percent| percent >= AVAILABLE_PERCENT);
     let mut measures = vec![
-        Measure::told("faults", story.spans.len()),
+        Measure::reported("faults", run.spans.len()),
         Measure::at_least(
             "acknowledged records per second",
-            story.judgement.report.coverage.acknowledged_records as u64
-                / story.worked_for.as_secs().max(1),
+            run.judgement.report.coverage.acknowledged_records as u64
+                / run.worked_for.as_secs().max(1),
             ACKNOWLEDGED_PER_SECOND,
         ),
         Measure::holds(
@@ -65,11 +65,11 @@ pub(super) async fn measure(
             (Stream::STEADY_PARTITIONS * seconds / COUNTED_ONE_IN).into(),
         ),
     ];
-    measures.extend(of_judgement(&story.judgement, &story.breakdowns));
+    measures.extend(of_judgement(&run.judgement, &run.breakdowns));
     Ok(Measured {
         figure: Figure::Soak.name(),
         seed: options.seed,
         measures,
-        details: json!({ "breakdowns": story.breakdowns, "troubles": story.troubles }),
+        details: json!({ "breakdowns": run.breakdowns, "troubles": run.troubles }),
     })
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use flotilla_chaos_cluster::{CANDIDATES, Damage, DamageError, FileCorruptor, FileDamage, NodeId};
 use tokio::time::sleep;
 
-use super::READY_LIMIT;
+use super::READY_TIMEOUT;
 use super::site::Site;
 use crate::fault::Fault;
 
@@ -17,7 +17,7 @@ const TRIES_MAX: usize = 20;
 impl Site {
     /// Damages files of the only node that may be damaged. Unless the fault affects a running node, its power is cut,
     /// and it stays down until the fault ends.
-    pub(super) async fn strike_files(
+    pub(super) async fn inject_into_files(
         &mut self,
         fault: &Fault,
         seed: u64,
@@ -39,7 +39,7 @@ impl Site {
             self.cluster.kill(hit)?;
             corruptor.keep_copies(&data)?;
             self.cluster.start_node(hit)?;
-            self.cluster.wait_ready(hit, READY_LIMIT).await?;
+            self.cluster.wait_ready(hit, READY_TIMEOUT).await?;
             sleep(LIFE).await;
         }
         if !matches!(fault, Fault::LiveBitFlips { .. }) {
@@ -57,14 +57,14 @@ impl Site {
                 // The files that have already been damaged are sufficient.
                 Err(_) if !damaged_files.is_empty() => break,
                 Err(error) => {
-                    self.look_after(hit);
+                    self.start_repair(hit);
                     return Err(error.into());
                 }
             }
         }
         let damaged_files: Vec<_> = damaged_files
             .iter()
-            .map(|damaged| in_short(damaged, &data))
+            .map(|damaged| describe_damage(damaged, &data))
             .collect();
         let damaged_files = damaged_files.join("; ");
         Ok((vec![hit], format!("{}: {damaged_files}", hit.name())))
@@ -98,7 +98,7 @@ fn corrupt(
 }
 
 /// Describes the damage, with the path relative to the data directory.
-fn in_short(damaged: &FileDamage, data: &std::path::Path) -> String {
+fn describe_damage(damaged: &FileDamage, data: &std::path::Path) -> String {
     let file = damaged.file.strip_prefix(data).unwrap_or(&damaged.file);
     format!("{}: {}", file.display(), damaged.change)
 }

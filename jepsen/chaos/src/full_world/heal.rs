@@ -9,28 +9,28 @@ use crate::fault::Fault;
 impl Site {
     /// Ends a fault if it is active.
     pub(super) async fn end(&mut self, fault: &Fault) -> anyhow::Result<()> {
-        let mut standing = self.standing.iter();
-        let Some(found) = standing.position(|standing| standing.fault == *fault) else {
+        let mut active = self.active.iter();
+        let Some(found) = active.position(|active| active.fault == *fault) else {
             return Ok(());
         };
-        let ActiveFault { fault, hit } = self.standing.remove(found);
+        let ActiveFault { fault, hit } = self.active.remove(found);
         if is_of_links(fault.kind()) {
-            return self.mend_links();
+            return self.heal_links();
         }
         if matches!(fault, Fault::NodeLost { .. }) {
             return self.replace_lost().await;
         }
         let present = self.cluster.ids();
         for id in hit.into_iter().filter(|id| present.contains(id)) {
-            self.relieve(&fault, id).await?;
+            self.heal_node(&fault, id).await?;
         }
         Ok(())
     }
 
     /// Ends all faults, and starts every node that is not running.
     pub(super) async fn heal_all(&mut self) -> anyhow::Result<()> {
-        let standing: Vec<_> = self.standing.iter().map(|one| one.fault.clone()).collect();
-        for fault in standing {
+        let active: Vec<_> = self.active.iter().map(|one| one.fault.clone()).collect();
+        for fault in active {
             self.end(&fault).await?;
         }
         self.cluster.network().heal();
@@ -46,14 +46,14 @@ impl Site {
     }
 
     /// Ends the effect of a fault on one node, whose status another fault may have changed in the meantime.
-    async fn relieve(&mut self, fault: &Fault, id: NodeId) -> anyhow::Result<()> {
+    async fn heal_node(&mut self, fault: &Fault, id: NodeId) -> anyhow::Result<()> {
         let node = self.cluster.node_mut(id)?;
         match (fault, node.status()) {
             (Fault::DiskFull { .. }, _) => node.disk().empty()?,
             (Fault::SlowDisk { .. } | Fault::SlowLeaderDisk, _) => {
                 node.disk_mut().set_speed(None)?;
             }
-            (Fault::CpuStarvation { .. }, _) => node.feed(),
+            (Fault::CpuStarvation { .. }, _) => node.lift_cpu_limit(),
             (Fault::ClockJump { .. }, _) => node.correct_clock()?,
             (Fault::Pause { .. } | Fault::PauseThenPowerCut, Status::Paused) => node.resume()?,
             (Fault::FsyncError { .. }, _) => {
@@ -75,7 +75,7 @@ impl Site {
                 if matches!(status, Status::Up | Status::Down) {
                     self.cluster.start_node(id)?;
                 }
-                self.look_after(id);
+                self.start_repair(id);
             }
             (_, Status::Down) => node.start()?,
             _ => {}

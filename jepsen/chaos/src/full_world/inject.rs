@@ -13,13 +13,13 @@ use tokio::time::{Instant, sleep};
 
 use super::operator::{NodeRepair, Way, admin};
 use super::site::{Site, names};
-use super::{READY_LIMIT, addresses};
+use super::{READY_TIMEOUT, addresses};
 use crate::fault::Fault;
 
 /// Time for which the remaining nodes accept writes before one of them loses power.
 const HEAD_START: Duration = Duration::from_secs(2);
-/// Time limit for other nodes to take over all partitions.
-const TAKEOVER_LIMIT: Duration = Duration::from_secs(20);
+/// Timeout for other nodes to take over all partitions.
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Free space that remains on a full disk, in bytes.
 const FULL_BYTES_FREE: u64 = 8 << 20;
 /// With this number of writes per second, a sync takes about half a second.
@@ -31,13 +31,13 @@ const SLOW_MIN: Duration = Duration::from_millis(50);
 const SLOW_SYNC_MIN: Duration = Duration::from_millis(400);
 /// CPU limit of a starved node, in percent of one processor.
 const STARVED_PERCENT: u32 = 10;
-/// Time limit for a node to stop after its disk has failed under load.
-const STOP_LIMIT: Duration = Duration::from_secs(15);
-const PAUSE: Duration = Duration::from_millis(20);
+/// Timeout for a node to stop after its disk has failed under load.
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Site {
     /// Begins a fault. Returns the affected nodes and a description.
-    pub(super) async fn strike(
+    pub(super) async fn inject(
         &mut self,
         fault: &Fault,
         leader: Option<NodeId>,
@@ -45,7 +45,7 @@ impl Site {
     ) -> anyhow::Result<(Vec<NodeId>, String)> {
         match fault {
             Fault::Kill { .. } | Fault::KillLeader | Fault::KillAll | Fault::Pause { .. } => {
-                self.strike_process(fault, leader)
+                self.inject_into_process(fault, leader)
             }
             Fault::PowerCut { .. } | Fault::PowerCutAll => {
                 let hit = match fault {
@@ -61,17 +61,17 @@ impl Site {
             Fault::DiskFull { .. }
             | Fault::SlowDisk { .. }
             | Fault::SlowLeaderDisk
-            | Fault::FsyncError { .. } => self.strike_disk(fault, leader).await,
+            | Fault::FsyncError { .. } => self.inject_into_disk(fault, leader).await,
             Fault::BitFlips { .. }
             | Fault::LiveBitFlips { .. }
             | Fault::CutFiles { .. }
-            | Fault::OldFile { .. } => self.strike_files(fault, rng.random()).await,
+            | Fault::OldFile { .. } => self.inject_into_files(fault, rng.random()).await,
             Fault::ClockJump {
                 node,
                 seconds,
                 is_strobe,
             } => {
-                let hit = self.at_work(*node)?;
+                let hit = self.running_node(*node)?;
                 self.cluster.node_mut(hit)?.set_clock(*seconds)?;
                 let how = if *is_strobe {
                     "jumps to and fro"
@@ -82,8 +82,8 @@ impl Site {
                 Ok((vec![hit], what))
             }
             Fault::CpuStarvation { node } => {
-                let hit = self.at_work(*node)?;
-                self.cluster.node_mut(hit)?.starve(STARVED_PERCENT)?;
+                let hit = self.running_node(*node)?;
+                self.cluster.node_mut(hit)?.limit_cpu(STARVED_PERCENT)?;
                 let what = format!("{} gets {STARVED_PERCENT} % of a processor", hit.name());
                 Ok((vec![hit], what))
             }
@@ -102,20 +102,20 @@ impl Site {
                     }
                     _ => Vec::new(),
                 };
-                let what = self.strike_links(link, &hit)?;
+                let what = self.inject_into_links(link, &hit)?;
                 Ok((hit, what))
             }
         }
     }
 
-    fn strike_process(
+    fn inject_into_process(
         &mut self,
         fault: &Fault,
         leader: Option<NodeId>,
     ) -> anyhow::Result<(Vec<NodeId>, String)> {
         match fault {
             Fault::Kill { node } => {
-                let hit = self.at_work(*node)?;
+                let hit = self.running_node(*node)?;
                 self.cluster.kill(hit)?;
                 Ok((vec![hit], format!("killed {}", hit.name())))
             }
@@ -127,7 +127,7 @@ impl Site {
                 Ok((hit, "killed all nodes at once".to_owned()))
             }
             Fault::Pause { node } => {
-                let hit = self.at_work(*node)?;
+                let hit = self.running_node(*node)?;
                 self.cluster.pause(hit)?;
                 Ok((vec![hit], format!("paused {}", hit.name())))
             }
@@ -142,7 +142,7 @@ impl Site {
         }
     }
 
-    async fn strike_disk(
+    async fn inject_into_disk(
         &mut self,
         fault: &Fault,
         leader: Option<NodeId>,
@@ -157,7 +157,7 @@ impl Site {
                 node,
                 bytes_per_second,
             } => {
-                let hit = self.at_work(*node)?;
+                let hit = self.running_node(*node)?;
                 let speed = NonZeroU64::new(*bytes_per_second).context("a disk has some speed")?;
                 let speed = Speed::BytesPerSecond(speed);
                 let took = self.slow_down(hit, speed, SLOW_MIN).await?;
@@ -172,7 +172,7 @@ impl Site {
                 Ok((vec![hit], what))
             }
             Fault::FsyncError { node } => {
-                let hit = self.at_work(*node)?;
+                let hit = self.running_node(*node)?;
                 self.cluster.node(hit)?.disk().shut_down().await?;
                 let status = wait_for_end(&mut self.cluster, hit).await?;
                 let what = match status {
@@ -209,7 +209,7 @@ impl Site {
     }
 
     async fn tear_tail(&mut self, seat: usize, seed: u64) -> anyhow::Result<(Vec<NodeId>, String)> {
-        let hit = self.at_work(seat)?;
+        let hit = self.running_node(seat)?;
         match self.cluster.tear_write(hit, seed).await {
             Ok(damaged) => Ok((vec![hit], format!("{} lost power: {damaged}", hit.name()))),
             Err(error) => {
@@ -236,7 +236,7 @@ impl Site {
     /// Waits until the node is ready. Returns false if it has ended because of its damaged files, in which case it
     /// will be repaired.
     async fn is_ready(&mut self, id: NodeId) -> anyhow::Result<bool> {
-        match self.cluster.node_mut(id)?.wait_ready(READY_LIMIT).await {
+        match self.cluster.node_mut(id)?.wait_ready(READY_TIMEOUT).await {
             Err(ProcessError::Ended { .. }) if self.tainted == Some(id) => Ok(false),
             ready => Ok(ready.map(|()| true)?),
         }
@@ -263,7 +263,7 @@ impl Site {
                 Status::Up | Status::Ended(_) => {}
             }
         }
-        cluster.wait_all_ready(READY_LIMIT).await?;
+        cluster.wait_all_ready(READY_TIMEOUT).await?;
         cluster.pause(sleeper)?;
         sleep(HEAD_START).await;
         cluster.power_cut(&[loser]).await?;
@@ -276,29 +276,29 @@ impl Site {
             loser.name(),
             last.name()
         );
-        if !self.is_succeeded(last).await? {
-            let breach = format!("{what}, and {TAKEOVER_LIMIT:?} later others do not lead yet");
+        if !self.wait_for_takeover(last).await? {
+            let breach = format!("{what}, and {TAKEOVER_TIMEOUT:?} later others do not lead yet");
             self.breaches.push(breach);
         }
         Ok((vec![last], what))
     }
 
     /// Waits until other nodes lead all partitions. Returns false if that takes too long.
-    async fn is_succeeded(&self, asleep: NodeId) -> anyhow::Result<bool> {
+    async fn wait_for_takeover(&self, paused: NodeId) -> anyhow::Result<bool> {
         let admin = admin(&addresses(self)?.client)?;
         let is_led = |partition: &PartitionDescription| {
             let leader = partition.leader.as_ref();
-            leader.is_some_and(|leader| leader.node.get() != asleep.get())
+            leader.is_some_and(|leader| leader.node.get() != paused.get())
         };
-        let limit = Instant::now() + TAKEOVER_LIMIT;
-        while Instant::now() < limit {
+        let deadline = Instant::now() + TAKEOVER_TIMEOUT;
+        while Instant::now() < deadline {
             // The cluster may not respond yet.
             if let Ok(cluster) = admin.describe_cluster().await
                 && cluster.partitions.iter().all(is_led)
             {
                 return Ok(true);
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(false)
     }
@@ -307,7 +307,7 @@ impl Site {
     async fn lose_node(&mut self, seat: usize) -> anyhow::Result<(Vec<NodeId>, String)> {
         let hit = self.damageable(seat)?;
         self.cluster.retire(hit).await?;
-        self.cares.push(NodeRepair::lost(hit));
+        self.repairs.push(NodeRepair::lost(hit));
         Ok((vec![hit], format!("{} is gone with its disk", hit.name())))
     }
 
@@ -324,23 +324,23 @@ impl Site {
         } else {
             (Way::ReplaceAlive, "is replaced")
         };
-        self.cares.push(NodeRepair::joining(old, substitute, way));
+        self.repairs.push(NodeRepair::joining(old, substitute, way));
         let what = format!("{} joins, and {} {verb}", substitute.name(), old.name());
         Ok((Vec::new(), what))
     }
 }
 
-/// Waits for the node to end, and returns its exit status. `None` if it is still running after the time limit.
+/// Waits for the node to end, and returns its exit status. `None` if it is still running after the timeout.
 async fn wait_for_end(
     cluster: &mut Cluster,
     id: NodeId,
 ) -> anyhow::Result<Option<std::process::ExitStatus>> {
-    let limit = Instant::now() + STOP_LIMIT;
-    while Instant::now() < limit {
+    let deadline = Instant::now() + STOP_TIMEOUT;
+    while Instant::now() < deadline {
         if let Status::Ended(status) = cluster.node_mut(id)?.status() {
             return Ok(Some(status));
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
     Ok(None)
 }

@@ -12,15 +12,15 @@ use tokio::time::{Instant, sleep};
 
 use super::operator::admin;
 use super::site::{Site, figure, figures};
-use super::{READY_LIMIT, addresses};
+use super::{READY_TIMEOUT, addresses};
 
 /// Time for which the other nodes accept writes while the node is down.
 const ABSENCE: Duration = Duration::from_secs(2);
 /// Time for the other nodes to purge their logs.
 const CUT: Duration = Duration::from_secs(2);
-/// Time limit for the installation of the snapshot.
-const SNAPSHOT_LIMIT: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(100);
+/// Timeout for the installation of the snapshot.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Names of internal topics begin with this.
 const INTERNAL_PREFIX: &str = "_flotilla.";
 const INSTALLED: &str = "flotilla_raft_snapshots_installed_total{kind=\"partition\"}";
@@ -30,16 +30,16 @@ impl Site {
         &mut self,
         seat: usize,
     ) -> anyhow::Result<(Vec<NodeId>, String)> {
-        let hit = self.at_work(seat)?;
+        let hit = self.running_node(seat)?;
         self.cluster.kill(hit)?;
         sleep(ABSENCE).await;
         let deleted = self.delete_records().await;
         sleep(CUT).await;
         self.cluster.start_node(hit)?;
         let deleted = deleted?;
-        self.cluster.wait_ready(hit, READY_LIMIT).await?;
+        self.cluster.wait_ready(hit, READY_TIMEOUT).await?;
         let http = self.cluster.addresses_of(hit)?.http.to_string();
-        let end = Instant::now() + SNAPSHOT_LIMIT;
+        let end = Instant::now() + SNAPSHOT_TIMEOUT;
         loop {
             if figure(&figures(&http).await.unwrap_or_default(), INSTALLED) > 0.0 {
                 let what = format!(
@@ -51,7 +51,7 @@ impl Site {
             if Instant::now() > end {
                 bail!("{} needed no snapshot", hit.name());
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -31,23 +31,27 @@ const fn is_of_all_links(kind: FaultKind) -> bool {
 
 impl Site {
     /// Applies a fault to the links. Links that are already cut remain cut.
-    pub(super) fn strike_links(&self, fault: &Fault, hit: &[NodeId]) -> anyhow::Result<String> {
+    pub(super) fn inject_into_links(
+        &self,
+        fault: &Fault,
+        hit: &[NodeId],
+    ) -> anyhow::Result<String> {
         let what = break_links(&self.cluster, fault, hit)?;
         if is_of_all_links(fault.kind()) {
-            self.break_again(|kind| !is_of_all_links(kind))?;
+            self.reapply_link_faults(|kind| !is_of_all_links(kind))?;
         }
         Ok(what)
     }
 
     /// Resets all links, and applies the active faults again.
-    pub(super) fn mend_links(&self) -> anyhow::Result<()> {
+    pub(super) fn heal_links(&self) -> anyhow::Result<()> {
         self.cluster.network().heal();
-        self.break_again(is_of_all_links)?;
-        self.break_again(|kind| !is_of_all_links(kind))
+        self.reapply_link_faults(is_of_all_links)?;
+        self.reapply_link_faults(|kind| !is_of_all_links(kind))
     }
 
-    fn break_again(&self, is_meant: impl Fn(FaultKind) -> bool) -> anyhow::Result<()> {
-        for ActiveFault { fault, hit } in &self.standing {
+    fn reapply_link_faults(&self, is_meant: impl Fn(FaultKind) -> bool) -> anyhow::Result<()> {
+        for ActiveFault { fault, hit } in &self.active {
             if is_of_links(fault.kind()) && is_meant(fault.kind()) {
                 break_links(&self.cluster, fault, hit)?;
             }
@@ -112,8 +116,8 @@ fn break_links(cluster: &Cluster, fault: &Fault, hit: &[NodeId]) -> anyhow::Resu
                 "{from} loses its connections to {to}, which does not hear of it"
             ))
         }
-        (Fault::ClientCut { loses_answers_only }, [leader]) => {
-            if *loses_answers_only {
+        (Fault::ClientCut { responses_only }, [leader]) => {
+            if *responses_only {
                 network.silence_to_clients(leader)?;
                 return Ok(format!(
                     "clients reach {leader}, which led most, and get no answer"

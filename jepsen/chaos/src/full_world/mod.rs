@@ -34,11 +34,11 @@ use crate::fault::{Fault, FaultKind};
 use crate::leaders::busiest_leader;
 use crate::world::{FaultNote, World};
 
-/// Time limit for the start of a node.
-const READY_LIMIT: Duration = Duration::from_secs(60);
-/// Time limit after the last fault until all replicas are complete.
-const WHOLE_LIMIT: Duration = Duration::from_secs(120);
-const PAUSE: Duration = Duration::from_millis(250);
+/// Timeout for the start of a node.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout after the last fault until all replicas are complete.
+const WHOLE_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Size of the disk image of a node in bytes. The image is sparse: only written data uses space.
 const DISK_BYTES: u64 = 4 << 30;
 
@@ -158,7 +158,7 @@ impl FullWorld {
             _directory: directory,
         };
         let mut site = world.site.lock().await;
-        site.cluster.wait_all_ready(READY_LIMIT).await?;
+        site.cluster.wait_all_ready(READY_TIMEOUT).await?;
         *world.addresses.lock() = addresses(&site)?;
         drop(site);
         Ok(world)
@@ -182,7 +182,7 @@ fn possible_kinds(disks: DiskKind, clocks: Clocks) -> Vec<FaultKind> {
             has_images && Disk::can_be_slow()
         }
         FaultKind::ClockJump => clocks == Clocks::Own,
-        FaultKind::CpuStarvation => Node::can_be_starved().is_ok(),
+        FaultKind::CpuStarvation => Node::can_limit_cpu().is_ok(),
         _ => true,
     };
     kinds.filter(is_possible).collect()
@@ -237,9 +237,9 @@ impl World for FullWorld {
             _ => None,
         };
         let mut site = self.site.lock().await;
-        let (hit, what) = site.strike(fault, leader, rng).await?;
+        let (hit, what) = site.inject(fault, leader, rng).await?;
         let fault = fault.clone();
-        site.standing.push(ActiveFault { fault, hit });
+        site.active.push(ActiveFault { fault, hit });
         Ok(FaultNote::new(what))
     }
 
@@ -267,12 +267,12 @@ impl World for FullWorld {
             let addresses = self.client_addresses();
             let mut site = self.site.lock().await;
             let lacks = if site.is_at_rest() {
-                match site.cluster.wait_all_ready(PAUSE).await {
-                    Ok(()) => operator::what_is_lacking(&addresses, self.node_count).await,
+                match site.cluster.wait_all_ready(POLL_INTERVAL).await {
+                    Ok(()) => operator::missing_replicas(&addresses, self.node_count).await,
                     Err(error) => Some(format!("{:#}", anyhow::Error::from(error))),
                 }
             } else {
-                Some(site.describe_cares())
+                Some(site.describe_repairs())
             };
             let Some(lacks) = lacks else {
                 if let Some(last) = last {
@@ -284,11 +284,11 @@ impl World for FullWorld {
                 return Ok(());
             };
             drop(site);
-            if started.elapsed() > WHOLE_LIMIT {
-                bail!("after {WHOLE_LIMIT:?} {lacks}");
+            if started.elapsed() > WHOLE_TIMEOUT {
+                bail!("after {WHOLE_TIMEOUT:?} {lacks}");
             }
             last = Some(lacks);
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -320,19 +320,19 @@ impl World for FullWorld {
 
     async fn panics(&self) -> Vec<String> {
         let mut site = self.site.lock().await;
-        let mut told = site.cluster.panics();
-        told.extend(site.breaches.clone());
+        let mut reported = site.cluster.panics();
+        reported.extend(site.breaches.clone());
         for id in site.cluster.ids() {
             if let Ok(node) = site.cluster.node_mut(id)
                 && let Status::Ended(status) = node.status()
             {
-                told.push(format!(
+                reported.push(format!(
                     "{} ended by itself: {status}; its log ends with {}",
                     id.name(),
                     node.log_tail(5)
                 ));
             }
         }
-        told
+        reported
     }
 }

@@ -16,12 +16,12 @@ use flotilla_client::{
 };
 
 use super::site::Site;
-use crate::exit_log::{last_words, names_damage};
+use crate::exit_log::{last_errors, names_damage};
 use crate::fault::{Fault, REPLICAS};
 
-/// Time limit of a call, and of one attempt.
-const CALL_LIMIT: Duration = Duration::from_secs(2);
-const TRY_LIMIT: Duration = Duration::from_secs(1);
+/// Timeout of a call, and of one attempt.
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+const TRY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum lag, in log entries, at which a replica counts as complete while there is load.
 const LAG_ENTRIES_MAX: u64 = 512;
 /// Exit codes of a server that cannot start or must not continue, and has logged the reason.
@@ -115,19 +115,19 @@ impl Site {
     /// Performs the next possible step for every node under repair. `addresses` are the client addresses of the
     /// cluster.
     pub(super) async fn attend(&mut self, addresses: &[String]) -> anyhow::Result<()> {
-        self.swing_clocks()?;
+        self.toggle_clocks()?;
         self.notice_ends()?;
-        if self.cares.is_empty() {
+        if self.repairs.is_empty() {
             return Ok(());
         }
         let admin = admin(addresses)?;
         let cluster = admin.describe_cluster().await;
-        for care in std::mem::take(&mut self.cares) {
-            let before = care.clone();
-            match Box::pin(self.advance(care, &admin, &cluster)).await {
-                Ok(Some(care)) => self.cares.push(care),
+        for repair in std::mem::take(&mut self.repairs) {
+            let before = repair.clone();
+            match Box::pin(self.advance(repair, &admin, &cluster)).await {
+                Ok(Some(repair)) => self.repairs.push(repair),
                 Ok(None) => {}
-                Err(error) => self.cares.push(NodeRepair {
+                Err(error) => self.repairs.push(NodeRepair {
                     said: format!("{error:#}"),
                     ..before
                 }),
@@ -137,40 +137,40 @@ impl Site {
     }
 
     /// Starts the repair of a node whose files may be damaged, unless it is already under repair.
-    pub(super) fn look_after(&mut self, node: NodeId) {
-        if self.cares.iter().all(|care| care.node != node) {
-            self.cares.push(NodeRepair::damaged(node));
+    pub(super) fn start_repair(&mut self, node: NodeId) {
+        if self.repairs.iter().all(|repair| repair.node != node) {
+            self.repairs.push(NodeRepair::damaged(node));
         }
     }
 
     /// Starts replacements for lost nodes.
     pub(super) async fn replace_lost(&mut self) -> anyhow::Result<()> {
-        for care in std::mem::take(&mut self.cares) {
-            let care = match care.stage {
-                Stage::Lost => self.replace(care.node).await?,
-                _ => care,
+        for repair in std::mem::take(&mut self.repairs) {
+            let repair = match repair.stage {
+                Stage::Lost => self.replace(repair.node).await?,
+                _ => repair,
             };
-            self.cares.push(care);
+            self.repairs.push(repair);
         }
         Ok(())
     }
 
     /// Toggles the clocks that alternate between the correct and a wrong time.
-    fn swing_clocks(&mut self) -> anyhow::Result<()> {
+    fn toggle_clocks(&mut self) -> anyhow::Result<()> {
         self.beat += 1;
-        for standing in &self.standing {
+        for active in &self.active {
             if let Fault::ClockJump {
                 seconds,
                 is_strobe: true,
                 ..
-            } = standing.fault
+            } = active.fault
             {
                 let ahead = if self.beat.is_multiple_of(2) {
                     seconds
                 } else {
                     0
                 };
-                for id in &standing.hit {
+                for id in &active.hit {
                     // This fails if the node is not running.
                     let _ = self.cluster.node_mut(*id)?.set_clock(ahead);
                 }
@@ -187,11 +187,11 @@ impl Site {
                 continue;
             };
             if self.tainted == Some(id) {
-                self.look_after(id);
+                self.start_repair(id);
                 continue;
             }
-            let mut standing = self.standing.iter();
-            let has_failed_disk = standing
+            let mut active = self.active.iter();
+            let has_failed_disk = active
                 .any(|one| matches!(one.fault, Fault::FsyncError { .. }) && one.hit.contains(&id));
             let what = format!("{} ended by itself: {status}", id.name());
             if !has_failed_disk && !self.breaches.contains(&what) {
@@ -215,54 +215,57 @@ impl Site {
     /// Performs the next step of a repair, if it is possible. Returns `None` when the repair is complete.
     async fn advance(
         &mut self,
-        care: NodeRepair,
+        repair: NodeRepair,
         admin: &Admin,
         cluster: &Result<ClusterDescription, ClientError>,
     ) -> anyhow::Result<Option<NodeRepair>> {
-        match care.stage {
-            Stage::Starting => return self.advance_start(care).await,
-            Stage::Lost => return Ok(Some(care)),
+        match repair.stage {
+            Stage::Starting => return self.advance_start(repair).await,
+            Stage::Lost => return Ok(Some(repair)),
             _ => {}
         }
         let cluster = cluster
             .as_ref()
             .map_err(|error| anyhow::anyhow!("{error}"))?;
-        match care.stage {
+        match repair.stage {
             Stage::Joining(substitute, way) => {
                 let wanted = client_id(substitute);
                 let mut nodes = cluster.nodes.iter();
                 if !nodes.any(|node| node.id == wanted && node.alive) {
-                    return Ok(Some(care));
+                    return Ok(Some(repair));
                 }
-                give_order(admin, care.node, substitute, way).await?;
+                request_replacement(admin, repair.node, substitute, way).await?;
                 if way == Way::ReplaceAlive {
                     // The other nodes no longer communicate with the replaced node, so its data becomes stale.
-                    self.cluster.retire(care.node).await?;
-                    self.succeed(care.node, substitute);
-                    let gone = NodeRepair::new(care.node, true, care.stage);
+                    self.cluster.retire(repair.node).await?;
+                    self.succeed(repair.node, substitute);
+                    let gone = NodeRepair::new(repair.node, true, repair.stage);
                     return Ok(gone.at(Stage::Moving(substitute, Way::Replace)));
                 }
-                Ok(care.at(Stage::Moving(substitute, way)))
+                Ok(repair.at(Stage::Moving(substitute, way)))
             }
             Stage::Moving(substitute, way) => match way {
-                _ if !cluster.is_settled() => Ok(Some(care)),
-                Way::Drain => Ok(care.at(Stage::Leaving(substitute))),
-                Way::Replace | Way::ReplaceAlive => Ok(care.at(Stage::Settling)),
+                _ if !cluster.is_settled() => Ok(Some(repair)),
+                Way::Drain => Ok(repair.at(Stage::Leaving(substitute))),
+                Way::Replace | Way::ReplaceAlive => Ok(repair.at(Stage::Settling)),
             },
             Stage::Leaving(substitute) => {
-                if self.cluster.node_mut(care.node)?.status() == Status::Up {
-                    self.stop(care.node).await?;
+                if self.cluster.node_mut(repair.node)?.status() == Status::Up {
+                    self.stop(repair.node).await?;
                 }
-                forget(admin, care.node).await?;
-                self.cluster.retire(care.node).await?;
-                self.succeed(care.node, substitute);
-                Ok(care.at(Stage::Settling))
+                forget(admin, repair.node).await?;
+                self.cluster.retire(repair.node).await?;
+                self.succeed(repair.node, substitute);
+                Ok(repair.at(Stage::Settling))
             }
             _ => match lack(cluster, self.seats.len()) {
-                Some(lack) => Ok(Some(NodeRepair { said: lack, ..care })),
+                Some(lack) => Ok(Some(NodeRepair {
+                    said: lack,
+                    ..repair
+                })),
                 None => {
                     self.notes
-                        .push(format!("after {} all is whole", care.node.name()));
+                        .push(format!("after {} all is whole", repair.node.name()));
                     Ok(None)
                 }
             },
@@ -270,31 +273,31 @@ impl Site {
     }
 
     /// Checks whether the node has become ready or has refused to start.
-    async fn advance_start(&mut self, care: NodeRepair) -> anyhow::Result<Option<NodeRepair>> {
-        let node = self.cluster.node_mut(care.node)?;
+    async fn advance_start(&mut self, repair: NodeRepair) -> anyhow::Result<Option<NodeRepair>> {
+        let node = self.cluster.node_mut(repair.node)?;
         match node.wait_ready(Duration::ZERO).await {
-            Ok(()) => Ok(care.at(Stage::Settling)),
+            Ok(()) => Ok(repair.at(Stage::Settling)),
             Err(ProcessError::NotRunning(_)) => {
                 node.start()?;
-                Ok(Some(care))
+                Ok(Some(repair))
             }
             Err(ProcessError::Ended { status, log, .. }) => {
-                let name = care.node.name();
-                let said = last_words(&log);
+                let name = repair.node.name();
+                let said = last_errors(&log);
                 let code = status.code();
                 let is_honest = code.is_some_and(|code| HONEST_EXITS.contains(&code));
                 // Another active fault on this node can also be the reason for the exit.
-                let mut standing = self.standing.iter();
-                let is_hit = standing.any(|one| one.hit.contains(&care.node));
+                let mut active = self.active.iter();
+                let is_hit = active.any(|one| one.hit.contains(&repair.node));
                 if !is_honest || !(names_damage(&said) || is_hit) {
                     self.breaches
                         .push(format!("{name} ended by {status}: {said}"));
                 }
                 self.notes.push(format!("{name} refused to go on: {said}"));
-                self.cluster.retire(care.node).await?;
-                Ok(Some(self.replace(care.node).await?))
+                self.cluster.retire(repair.node).await?;
+                Ok(Some(self.replace(repair.node).await?))
             }
-            Err(ProcessError::NotReady { said, .. }) => Ok(Some(NodeRepair { said, ..care })),
+            Err(ProcessError::NotReady { said, .. }) => Ok(Some(NodeRepair { said, ..repair })),
             Err(error) => Err(error.into()),
         }
     }
@@ -315,7 +318,7 @@ impl Site {
 
 /// Describes what is missing in a cluster with this number of seats. `None` if every partition has a leader and all
 /// its replicas are complete.
-pub(super) async fn what_is_lacking(addresses: &[String], seats: usize) -> Option<String> {
+pub(super) async fn missing_replicas(addresses: &[String], seats: usize) -> Option<String> {
     let described = match admin(addresses) {
         Ok(admin) => admin.describe_cluster().await.map_err(Into::into),
         Err(error) => Err(error),
@@ -346,7 +349,7 @@ fn lack(cluster: &ClusterDescription, seats: usize) -> Option<String> {
     })
 }
 
-async fn give_order(
+async fn request_replacement(
     admin: &Admin,
     old: NodeId,
     substitute: NodeId,
@@ -386,8 +389,8 @@ async fn forget(admin: &Admin, node: NodeId) -> Result<(), ClientError> {
 
 pub(super) fn admin(addresses: &[String]) -> anyhow::Result<Admin> {
     let config = ClientConfig {
-        deadline: CALL_LIMIT,
-        attempt_timeout: TRY_LIMIT,
+        deadline: CALL_TIMEOUT,
+        attempt_timeout: TRY_TIMEOUT,
         ..ClientConfig::new(addresses.iter().cloned())
     };
     Ok(Client::unconnected(config)?.admin())

@@ -8,7 +8,7 @@ use crate::fault::FaultKind;
 pub(super) struct Situation {
     /// The processes of all nodes are running.
     pub(super) are_all_up: bool,
-    pub(super) standing: Vec<FaultKind>,
+    pub(super) active: Vec<FaultKind>,
     /// A node has lost data, and the other nodes do not yet hold all of it again.
     pub(super) lacks_data: bool,
     /// A node is being replaced, or may have to be.
@@ -37,7 +37,7 @@ pub(super) fn admits(kind: FaultKind, now: &Situation) -> bool {
     match impact_of(kind) {
         FaultImpact::Nothing => true,
         // That fault depends on exactly the nodes that are still running.
-        _ if now.standing.contains(&FaultKind::PauseThenPowerCut) => false,
+        _ if now.active.contains(&FaultKind::PauseThenPowerCut) => false,
         // A replaced node is stopped before its replacement has all of its data.
         _ if now.keeps_majority => !now.is_changing && is_untouched(now),
         FaultImpact::Nodes => !now.lacks_data,
@@ -49,8 +49,8 @@ pub(super) fn admits(kind: FaultKind, now: &Situation) -> bool {
 
 /// All nodes are running and connected to each other.
 fn is_untouched(now: &Situation) -> bool {
-    let mut standing = now.standing.iter();
-    now.are_all_up && standing.all(|kind| impact_of(*kind) == FaultImpact::Nothing)
+    let mut active = now.active.iter();
+    now.are_all_up && active.all(|kind| impact_of(*kind) == FaultImpact::Nothing)
 }
 
 const fn impact_of(kind: FaultKind) -> FaultImpact {
@@ -94,19 +94,19 @@ mod tests {
 
     const FINE: Situation = Situation {
         are_all_up: true,
-        standing: Vec::new(),
+        active: Vec::new(),
         lacks_data: false,
         is_changing: false,
         keeps_majority: false,
     };
 
     #[test]
-    fn everything_may_happen_to_a_cluster_that_is_whole() {
+    fn healthy_cluster_admits_every_fault() {
         assert!(FaultKind::ALL.into_iter().all(|kind| admits(kind, &FINE)));
     }
 
     #[test]
-    fn while_data_is_missing_nothing_else_takes_a_node() {
+    fn no_node_is_taken_down_while_data_is_missing() {
         let lacking = Situation {
             lacks_data: true,
             is_changing: true,
@@ -126,9 +126,9 @@ mod tests {
     }
 
     #[test]
-    fn nobody_disturbs_those_that_were_chosen_to_lead() {
+    fn nodes_chosen_to_lead_get_no_other_fault() {
         let chosen = Situation {
-            standing: vec![FaultKind::PauseThenPowerCut],
+            active: vec![FaultKind::PauseThenPowerCut],
             ..FINE
         };
         assert!(!admits(FaultKind::PowerCut, &chosen));
@@ -137,9 +137,9 @@ mod tests {
     }
 
     #[test]
-    fn where_a_majority_is_kept_one_node_is_away_at_a_time() {
+    fn keeping_a_majority_allows_one_node_down() {
         let mut isolated = Situation {
-            standing: vec![FaultKind::Isolate],
+            active: vec![FaultKind::Isolate],
             ..FINE
         };
         assert!(admits(FaultKind::Kill, &isolated));
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn no_node_is_damaged_while_another_one_is_away_or_leaves() {
         let isolated = Situation {
-            standing: vec![FaultKind::ClockJump, FaultKind::Isolate],
+            active: vec![FaultKind::ClockJump, FaultKind::Isolate],
             ..FINE
         };
         let down = Situation {
@@ -179,7 +179,7 @@ mod tests {
         assert!(admits(FaultKind::RollingRestart, &leaving));
         assert!(admits(FaultKind::PowerCutAll, &leaving));
         let slow = Situation {
-            standing: vec![FaultKind::Delay],
+            active: vec![FaultKind::Delay],
             ..FINE
         };
         assert!(admits(FaultKind::NodeLost, &slow));

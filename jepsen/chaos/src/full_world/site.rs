@@ -11,8 +11,8 @@ use super::operator::NodeRepair;
 use super::rules::Situation;
 use crate::fault::Fault;
 
-/// Time limit for reading the metrics of a node.
-const FIGURES_LIMIT: std::time::Duration = std::time::Duration::from_secs(2);
+/// Timeout for reading the metrics of a node.
+const FIGURES_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 /// Metrics that are summed over all nodes, with their descriptions. Each one counts from the start of its node.
 const FIGURES: [(&str, &str); 4] = [
     (
@@ -34,8 +34,8 @@ pub(super) struct Site {
     pub(super) cluster: Cluster,
     /// The node in each seat.
     pub(super) seats: Vec<NodeId>,
-    pub(super) standing: Vec<ActiveFault>,
-    pub(super) cares: Vec<NodeRepair>,
+    pub(super) active: Vec<ActiveFault>,
+    pub(super) repairs: Vec<NodeRepair>,
     /// The only node whose files may be damaged. No other node is damaged until this one has been replaced, so that
     /// damage, including damage that has not been detected, is limited to a minority.
     pub(super) tainted: Option<NodeId>,
@@ -66,8 +66,8 @@ impl Site {
         Self {
             seats: cluster.ids(),
             cluster,
-            standing: Vec::new(),
-            cares: Vec::new(),
+            active: Vec::new(),
+            repairs: Vec::new(),
             tainted: None,
             breaches: Vec::new(),
             deletions: Vec::new(),
@@ -86,7 +86,7 @@ impl Site {
     }
 
     /// The node in this seat or, if it is not running, the next one that is.
-    pub(super) fn at_work(&mut self, seat: usize) -> anyhow::Result<NodeId> {
+    pub(super) fn running_node(&mut self, seat: usize) -> anyhow::Result<NodeId> {
         for step in 0..self.seats.len() {
             let id = self.at((seat + step) % self.seats.len())?;
             if self.cluster.node_mut(id)?.status() == Status::Up {
@@ -123,21 +123,21 @@ impl Site {
         let are_all_up = ids.iter().all(&mut is_up);
         Situation {
             are_all_up,
-            standing: self.standing.iter().map(|one| one.fault.kind()).collect(),
-            lacks_data: self.cares.iter().any(NodeRepair::lacks_data),
-            is_changing: !self.cares.is_empty(),
+            active: self.active.iter().map(|one| one.fault.kind()).collect(),
+            lacks_data: self.repairs.iter().any(NodeRepair::lacks_data),
+            is_changing: !self.repairs.is_empty(),
             keeps_majority: self.keeps_majority,
         }
     }
 
     /// Whether the operator has nothing to do.
     pub(super) fn is_at_rest(&self) -> bool {
-        self.cares.is_empty()
+        self.repairs.is_empty()
     }
 
-    pub(super) fn describe_cares(&self) -> String {
-        let cares: Vec<_> = self.cares.iter().map(NodeRepair::to_string).collect();
-        cares.join(", ")
+    pub(super) fn describe_repairs(&self) -> String {
+        let repairs: Vec<_> = self.repairs.iter().map(NodeRepair::to_string).collect();
+        repairs.join(", ")
     }
 
     /// The summed metrics of the nodes in one line.
@@ -151,17 +151,17 @@ impl Site {
                 *sum += figure(&text, name);
             }
         }
-        let told = sums.iter().zip(FIGURES);
-        let told: Vec<_> = told
+        let reported = sums.iter().zip(FIGURES);
+        let reported: Vec<_> = reported
             .map(|(sum, (_, what))| format!("{sum:.0} {what}"))
             .collect();
-        format!("nodes since their last start: {}", told.join(", "))
+        format!("nodes since their last start: {}", reported.join(", "))
     }
 }
 
 /// The metrics of a node in Prometheus format. `None` if it does not respond in time.
 pub(super) async fn figures(http: &str) -> Option<String> {
-    let response = ask_once(http, None, HttpRequest::get("/metrics"), FIGURES_LIMIT).await;
+    let response = ask_once(http, None, HttpRequest::get("/metrics"), FIGURES_TIMEOUT).await;
     Some(response.ok()?.text())
 }
 
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_figure_is_found_by_its_whole_name() {
+    fn metric_is_found_by_its_full_name() {
         let text = "# HELP a_total what\na_total_more 7\na_total 42\n";
         assert_eq!(figure(text, "a_total"), 42.0);
         assert_eq!(figure(text, "b_total"), 0.0);

@@ -32,7 +32,7 @@ pub struct FaultSpan {
     pub what: String,
     pub begun_at: Nanos,
     /// The time at which the fault was fully in effect. Some faults take a while to begin.
-    pub struck_at: Nanos,
+    pub injected_at: Nanos,
     /// `None` while the fault is active.
     pub ended_at: Option<Nanos>,
     /// Whether a partition has no majority until the fault ends.
@@ -43,7 +43,7 @@ pub struct FaultSpan {
 pub struct Nemesis<'a, W> {
     world: &'a W,
     /// Receives the new addresses when nodes are replaced.
-    field: &'a WorkloadContext,
+    context: &'a WorkloadContext,
     log: ProcessLog,
     spans: Vec<FaultSpan>,
     /// Faults that could not be begun or ended, one line each.
@@ -62,24 +62,24 @@ enum Move {
 
 /// Sort key of the moves: first by time. At the same time, faults end before others begin, and postponed faults begin
 /// in the order of the schedule.
-fn turn(at: Duration, next: &Move) -> (Duration, Duration) {
+fn sort_key(at: Duration, next: &Move) -> (Duration, Duration) {
     match next {
         Move::Begin(step, _) => (at, step.begins),
         Move::End { .. } => (at, Duration::ZERO),
     }
 }
 
-/// The next time at which postponed faults are tried again. It is the same for all of them, so that [`turn`] decides
+/// The next time at which postponed faults are tried again. It is the same for all of them, so that [`sort_key`] decides
 /// their order.
-fn next_beat(now: Duration) -> Duration {
+fn next_retry(now: Duration) -> Duration {
     BEAT * (now.as_millis() / BEAT.as_millis() + 1) as u32
 }
 
 impl<'a, W: World> Nemesis<'a, W> {
-    pub fn new(world: &'a W, field: &'a WorkloadContext, recorder: &Recorder) -> Self {
+    pub fn new(world: &'a W, context: &'a WorkloadContext, recorder: &Recorder) -> Self {
         Self {
             world,
-            field,
+            context,
             log: recorder.process(ClientKind::Harness),
             spans: Vec::new(),
             troubles: Vec::new(),
@@ -95,7 +95,7 @@ impl<'a, W: World> Nemesis<'a, W> {
             .map(|step| (step.begins, Move::Begin(step, 0)))
             .collect();
         while let Some(next) =
-            (0..moves.len()).min_by_key(|index| turn(moves[*index].0, &moves[*index].1))
+            (0..moves.len()).min_by_key(|index| sort_key(moves[*index].0, &moves[*index].1))
         {
             let (at, next) = moves.remove(next);
             if self.attend_until(start + at, stop).await.is_none() {
@@ -108,7 +108,7 @@ impl<'a, W: World> Nemesis<'a, W> {
                     self.troubles.push(format!("{kind} was put off to the end"));
                 }
                 Move::Begin(step, tries) if !self.world.admits(&step.fault).await => {
-                    moves.push((next_beat(now), Move::Begin(step, tries)));
+                    moves.push((next_retry(now), Move::Begin(step, tries)));
                 }
                 Move::Begin(step, tries) => {
                     let lasts = step.ends.saturating_sub(step.begins);
@@ -139,7 +139,7 @@ impl<'a, W: World> Nemesis<'a, W> {
                     self.troubles.push(trouble);
                 }
             }
-            self.meet();
+            self.set_addresses();
             if until <= Instant::now() {
                 return Some(());
             }
@@ -151,9 +151,9 @@ impl<'a, W: World> Nemesis<'a, W> {
         }
     }
 
-    fn meet(&self) {
+    fn set_addresses(&self) {
         let (client, http) = (self.world.client_addresses(), self.world.http_addresses());
-        self.field.meet(client, http);
+        self.context.set_addresses(client, http);
     }
 
     /// Ends all faults and waits until the cluster is ready.
@@ -164,9 +164,9 @@ impl<'a, W: World> Nemesis<'a, W> {
             span.ended_at.get_or_insert(now);
         }
         let ready = self.world.wait_ready().await;
-        // The time limit for the recovery of the clients starts here. It does not include the repair of the cluster.
+        // The timeout for the recovery of the clients starts here. It does not include the repair of the cluster.
         self.log.event(Action::Healed);
-        self.meet();
+        self.set_addresses();
         ready
     }
 
@@ -188,7 +188,7 @@ impl<'a, W: World> Nemesis<'a, W> {
             kind,
             what: note.what,
             begun_at,
-            struck_at: self.log.now(),
+            injected_at: self.log.now(),
             ended_at: None,
             takes_majority: step.fault.takes_majority(self.world.node_count()),
         });
@@ -213,11 +213,11 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
 
     use super::*;
-    use crate::workload::FieldOptions;
+    use crate::workload::ContextOptions;
     use crate::world::FaultNote;
 
     /// A world that refuses to admit a fault `refusals` times, and then fails to begin one `failures` times.
-    struct Reluctant {
+    struct RefusingWorld {
         refusals: AtomicU32,
         failures: AtomicU32,
         attended: AtomicU32,
@@ -231,7 +231,7 @@ mod tests {
         taken.is_ok()
     }
 
-    impl World for Reluctant {
+    impl World for RefusingWorld {
         fn name(&self) -> &'static str {
             "reluctant"
         }
@@ -301,34 +301,34 @@ mod tests {
     }
 
     #[test]
-    fn what_was_put_off_comes_in_the_order_of_the_schedule() {
+    fn postponed_faults_keep_their_scheduled_order() {
         let put_off = |begins, now| {
             (
-                next_beat(Duration::from_millis(now)),
+                next_retry(Duration::from_millis(now)),
                 Move::Begin(step(begins), 0),
             )
         };
         let moves = [put_off(8, 9_010), put_off(3, 9_020), put_off(5, 9_030)];
         let (at, next) = moves
             .iter()
-            .min_by_key(|(at, next)| turn(*at, next))
+            .min_by_key(|(at, next)| sort_key(*at, next))
             .unwrap();
         assert_eq!(
-            turn(*at, next),
+            sort_key(*at, next),
             (Duration::from_millis(9_250), Duration::from_secs(3))
         );
     }
 
     /// Runs a schedule with one fault, from second 1 to second 2.
-    async fn carry_out(refusals: u32, failures: u32) -> (Vec<FaultSpan>, Vec<String>, u32) {
-        let world = Reluctant {
+    async fn run_one_fault(refusals: u32, failures: u32) -> (Vec<FaultSpan>, Vec<String>, u32) {
+        let world = RefusingWorld {
             refusals: refusals.into(),
             failures: failures.into(),
             attended: AtomicU32::new(0),
         };
         let recorder = Recorder::new();
         let stop = CancellationToken::new();
-        let field = WorkloadContext::new(FieldOptions {
+        let context = WorkloadContext::new(ContextOptions {
             recorder: recorder.clone(),
             client_addresses: Vec::new(),
             http_addresses: Vec::new(),
@@ -339,7 +339,7 @@ mod tests {
         let schedule = Schedule {
             steps: vec![step(1)],
         };
-        let mut nemesis = Nemesis::new(&world, &field, &recorder);
+        let mut nemesis = Nemesis::new(&world, &context, &recorder);
         let length = Duration::from_secs(3);
         nemesis.run(&schedule, length, &stop).await;
         let (spans, troubles) = nemesis.into_notes();
@@ -347,19 +347,19 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_fault_that_may_not_begin_is_put_off_and_the_cluster_attended_to() {
-        let (spans, troubles, attended) = carry_out(50, 2).await;
+    async fn refused_fault_is_postponed_while_repairs_continue() {
+        let (spans, troubles, attended) = run_one_fault(50, 2).await;
         assert_eq!((spans.len(), troubles.len()), (1, 0));
         assert!(spans[0].ended_at.is_some());
         assert!(attended > 50, "{attended}");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_fault_that_cannot_begin_is_told() {
-        let (spans, troubles, _) = carry_out(0, TRIES_MAX).await;
+    async fn failed_injection_is_reported() {
+        let (spans, troubles, _) = run_one_fault(0, TRIES_MAX).await;
         assert_eq!(spans, []);
         assert_eq!(troubles, ["kill-leader did not begin: not now"]);
-        let (spans, troubles, _) = carry_out(u32::MAX, 0).await;
+        let (spans, troubles, _) = run_one_fault(u32::MAX, 0).await;
         assert_eq!(spans, []);
         assert_eq!(troubles, ["kill-leader was put off to the end"]);
     }

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_follows_from_its_seed_alone() {
+    fn schedule_depends_only_on_its_seed() {
         assert_eq!(Schedule::draw(&options(7)), Schedule::draw(&options(7)));
         assert_ne!(Schedule::draw(&options(7)), Schedule::draw(&options(8)));
         let mut turned = options(7);
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_has_its_turn_and_every_fault_ends_in_time() {
+    fn every_kind_is_scheduled_and_every_fault_ends_in_time() {
         for seed in 0..200 {
             let options = options(seed);
             let schedule = Schedule::draw(&options);
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn short_runs_have_short_rounds_and_nothing_comes_of_nothing() {
+    fn short_runs_have_short_rounds_and_empty_options_give_no_steps() {
         let kinds = vec![FaultKind::Kill, FaultKind::Pause];
         let short = ScheduleOptions::new(5, 3, kinds, Duration::from_secs(9));
         assert!(Schedule::draw(&short).steps.len() >= 2);

@@ -4,9 +4,9 @@ use flotilla_chaos_cluster::{Disk, find_binary};
 
 use crate::{Figure, FigureOptions};
 
-/// Goal: a short form of a figure without time limits is reached, tells its values, and leaves them behind.
+/// Goal: a short form of a figure without limits on durations is reached, reports its values, and stores them.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_short_figure_is_reached_and_kept() {
+async fn short_measurement_passes_and_is_stored() {
     if let Err(reason) = Disk::can_mount() {
         eprintln!("skipped: {reason}");
         return;

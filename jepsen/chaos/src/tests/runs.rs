@@ -7,23 +7,24 @@ use flotilla_checker::history::{Action, Offset, Outcome, TopicPartition};
 use flotilla_checker::{History, Property, Unmet};
 
 use crate::{
-    CheckResult, FaultKind, FullWorld, RunVerdict, Story, StoryOptions, Workload, tell, write_files,
+    CheckResult, FaultKind, FullWorld, RunOptions, RunResult, RunVerdict, Workload, execute_run,
+    write_files,
 };
 
 const SEED: u64 = 11;
 
-async fn short_story() -> Story {
+async fn short_run() -> RunResult {
     let binary = find_binary().expect("`make build` makes the binary");
     let world = FullWorld::on_directories(&binary, 3, SEED).await.unwrap();
-    let options = StoryOptions {
+    let options = RunOptions {
         seed: SEED,
         length: Duration::from_secs(12),
         faults: vec![FaultKind::KillLeader, FaultKind::Pause],
         workloads: Workload::ALL.to_vec(),
         rate: 2_000,
     };
-    let told = tell(&world, options, |what| eprintln!("{what}")).await;
-    told.unwrap()
+    let result = execute_run(&world, options, |what| eprintln!("{what}")).await;
+    result.unwrap()
 }
 
 /// Takes a record that was acknowledged out of everything that was read, and says where it was.
@@ -32,25 +33,25 @@ fn hide_a_record(history: &mut History) -> (TopicPartition, Offset) {
         let Action::Produce(call) = &operation.action else {
             return None;
         };
-        let (_, answer) = call.outcome.ok()?;
+        let (_, response) = call.outcome.ok()?;
         // Compaction may remove a record with a key.
         let is_in_the_middle =
-            answer.places[0].offset > Offset::new(20) && call.request.records[0].key.is_none();
-        is_in_the_middle.then(|| (call.request.partition.clone(), answer.places[0].offset))
+            response.places[0].offset > Offset::new(20) && call.request.records[0].key.is_none();
+        is_in_the_middle.then(|| (call.request.partition.clone(), response.places[0].offset))
     });
     let (partition, offset) = acknowledged.unwrap();
     for operation in history.operations_mut() {
         match &mut operation.action {
             Action::Fetch(call) => {
-                if let Outcome::Ok { answer, .. } = &mut call.outcome
-                    && let Some(records) = answer.records.get_mut(&partition)
+                if let Outcome::Ok { response, .. } = &mut call.outcome
+                    && let Some(records) = response.records.get_mut(&partition)
                 {
                     records.retain(|record| record.offset != offset);
                 }
             }
             Action::FinalRead(call) if call.request.partition == partition => {
-                if let Outcome::Ok { answer, .. } = &mut call.outcome {
-                    answer.records.retain(|record| record.offset != offset);
+                if let Outcome::Ok { response, .. } = &mut call.outcome {
+                    response.records.retain(|record| record.offset != offset);
                 }
             }
             _ => {}
@@ -68,33 +69,33 @@ async fn power_cuts_and_broken_links_lose_nothing() {
     }
     let binary = find_binary().expect("`make build` makes the binary");
     let world = FullWorld::start(&binary, 3, SEED).await.unwrap();
-    let options = StoryOptions {
+    let options = RunOptions {
         seed: SEED,
         length: Duration::from_secs(20),
         faults: vec![FaultKind::PowerCut, FaultKind::Isolate],
         workloads: Workload::ALL.to_vec(),
         rate: 2_000,
     };
-    let told = tell(&world, options, |what| eprintln!("{what}")).await;
-    let story = told.unwrap();
-    let report = &story.judgement.report;
+    let result = execute_run(&world, options, |what| eprintln!("{what}")).await;
+    let run = result.unwrap();
+    let report = &run.judgement.report;
     assert_ne!(
-        story.judgement.ruling,
+        run.judgement.ruling,
         CheckResult::Fail,
         "{report} {:?}",
-        story.breakdowns
+        run.breakdowns
     );
     assert!(report.coverage.faults.contains_key("power-cut"));
     assert!(report.coverage.faults.contains_key("node-isolated"));
     // Links between nodes are told apart by where nodes dial from; a cut of another one would cut nothing.
-    let mut strangers = story
+    let mut strangers = run
         .world_after
         .lines()
         .filter(|line| line.starts_with("stranger"));
     assert!(
         strangers.all(|line| line.contains("; 0 connections")),
         "{}",
-        story.world_after
+        run.world_after
     );
     assert!(report.coverage.acknowledged_records > 1_000);
 }
@@ -104,27 +105,27 @@ async fn power_cuts_and_broken_links_lose_nothing() {
 async fn a_lost_node_is_replaced_and_nothing_is_lost() {
     let binary = find_binary().expect("`make build` makes the binary");
     let world = FullWorld::on_directories(&binary, 3, SEED).await.unwrap();
-    let options = StoryOptions {
+    let options = RunOptions {
         seed: SEED,
         length: Duration::from_secs(8),
         faults: vec![FaultKind::NodeLost],
         workloads: vec![Workload::Assigned, Workload::Idempotent],
         rate: 1_000,
     };
-    let told = tell(&world, options, |what| eprintln!("{what}")).await;
-    let story = told.unwrap();
-    let report = &story.judgement.report;
+    let result = execute_run(&world, options, |what| eprintln!("{what}")).await;
+    let run = result.unwrap();
+    let report = &run.judgement.report;
     assert_ne!(
-        story.judgement.ruling,
+        run.judgement.ruling,
         CheckResult::Fail,
         "{report} {:?}",
-        story.breakdowns
+        run.breakdowns
     );
     assert!(report.coverage.faults.contains_key("node-lost"));
-    assert!(story.world_after.contains("takes the place of node"));
+    assert!(run.world_after.contains("takes the place of node"));
     assert!(
         report.unmet.iter().all(|gap| {
-            // Whether a call is left without an answer in so short a time is up to chance.
+            // Whether a call is left without a response in so short a time is up to chance.
             matches!(gap, Unmet::UnknownOutcome)
         }),
         "{report}"
@@ -134,31 +135,31 @@ async fn a_lost_node_is_replaced_and_nothing_is_lost() {
 /// Goal: while leaders are killed and nodes stand still, clients lose nothing and get nothing twice, and
 /// the run says so. If one record were missing, it would say that.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_short_story_passes_and_fails_once_a_record_is_hidden() {
-    let story = short_story().await;
-    eprintln!("{}", story.judgement.line(SEED));
-    let report = &story.judgement.report;
-    // Whether a call is left without an answer in so short a time is up to chance.
-    assert_ne!(story.judgement.ruling, CheckResult::Fail, "{report}");
+async fn short_run_passes_and_fails_once_a_record_is_hidden() {
+    let run = short_run().await;
+    eprintln!("{}", run.judgement.line(SEED));
+    let report = &run.judgement.report;
+    // Whether a call is left without a response in so short a time is up to chance.
+    assert_ne!(run.judgement.ruling, CheckResult::Fail, "{report}");
     assert!(report.coverage.faults.contains_key("leader-killed"));
     assert!(report.coverage.faults.contains_key("node-paused"));
     assert!(report.coverage.acknowledged_records > 1_000);
 
     let directory = tempfile::tempdir().unwrap();
-    write_files(&story, directory.path()).unwrap();
+    write_files(&run, directory.path()).unwrap();
     let lines = std::fs::File::open(directory.path().join("history.jsonl")).unwrap();
     let mut history = History::read_json_lines(lines).unwrap();
-    assert_eq!(history, story.history, "what was written is what happened");
+    assert_eq!(history, run.history, "what was written is what happened");
 
     let (partition, offset) = hide_a_record(&mut history);
-    let judgement = RunVerdict::of(&history, &story.contract, &[]);
+    let judgement = RunVerdict::of(&history, &run.contract, &[]);
     assert_eq!(judgement.ruling, CheckResult::Fail);
     assert_eq!(judgement.report.counts[&Property::LostWrite], 1);
-    let told = judgement.report.to_string();
+    let result = judgement.report.to_string();
     assert!(
-        told.contains(&format!("at offset {offset} and never read")),
-        "{told}"
+        result.contains(&format!("at offset {offset} and never read")),
+        "{result}"
     );
-    assert!(told.contains(&partition.to_string()));
+    assert!(result.contains(&partition.to_string()));
     assert!(judgement.line(SEED).starts_with("verdict: FAIL seed=11 "));
 }

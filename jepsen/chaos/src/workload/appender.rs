@@ -18,31 +18,31 @@ pub(crate) struct Appender {
     client: Client,
     log: ProcessLog,
     topic: LoadedTopic,
-    patience: RequestTimeouts,
+    timeouts: RequestTimeouts,
 }
 
 impl Appender {
     pub(crate) fn new(
-        field: &WorkloadContext,
+        context: &WorkloadContext,
         topic: LoadedTopic,
-        patience: RequestTimeouts,
+        timeouts: RequestTimeouts,
     ) -> anyhow::Result<Self> {
         Ok(Self {
-            client: field.client_with(patience)?,
-            log: field.process(ClientKind::Native),
+            client: context.client_with(timeouts)?,
+            log: context.process(ClientKind::Native),
             topic,
-            patience,
+            timeouts,
         })
     }
 
     /// Sends batches at this pace, each to a random partition.
-    pub(super) async fn run(mut self, field: WorkloadContext, mut pace: Pace, batch: u32) {
-        let mut rng: StdRng = field.rng(&self.log);
+    pub(super) async fn run(mut self, context: WorkloadContext, mut pace: Pace, batch: u32) {
+        let mut rng: StdRng = context.rng(&self.log);
         while pace.next().await {
             let partition = rng.random_range(0..self.topic.partitions);
             self.append(PartitionIndex::new(partition), batch).await;
             if rng.random_ratio(1, CRASH_ONE_IN)
-                && let Ok(client) = field.client_with(self.patience)
+                && let Ok(client) = context.client_with(self.timeouts)
             {
                 self.client = client;
             }
@@ -62,8 +62,8 @@ impl Appender {
         let request = Produce::with_keys(name.clone(), values.iter().map(keyed));
         let whole = self.log.begin(request);
         let outcomes = self.client.publish(publications).await;
-        if let Some(answer) = places(&outcomes) {
-            whole.ok(answer);
+        if let Some(response) = places(&outcomes) {
+            whole.ok(response);
             return true;
         }
         let first_error = outcomes.iter().find_map(|outcome| outcome.as_ref().err());

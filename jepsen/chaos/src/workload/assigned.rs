@@ -24,7 +24,7 @@ const PRODUCERS: u32 = 6;
 const CONSUMERS: u32 = 2;
 const BATCH: u32 = 40;
 const POLL_RECORDS: usize = 500;
-const POLL_LIMIT: Duration = Duration::from_millis(300);
+const POLL_TIMEOUT: Duration = Duration::from_millis(300);
 /// On average, one in this many polls is followed by a new assignment or by a crash, respectively.
 const ASSIGN_ONE_IN: u32 = 64;
 const CRASH_ONE_IN: u32 = 300;
@@ -33,27 +33,27 @@ const BACK_MAX: u64 = 2_000;
 
 pub(super) fn start(
     workload: Workload,
-    field: &WorkloadContext,
+    context: &WorkloadContext,
     processes: &mut JoinSet<()>,
 ) -> anyhow::Result<()> {
-    let topic = field.topic(workload.name())?;
+    let topic = context.topic(workload.name())?;
     for number in 0..PRODUCERS {
-        let pace = Pace::of_rate(field.rate(), PRODUCERS, BATCH, field.stop());
-        let patience = match number % 3 {
+        let pace = Pace::of_rate(context.rate(), PRODUCERS, BATCH, context.stop());
+        let timeouts = match number % 3 {
             0 => RequestTimeouts::Little,
             _ => RequestTimeouts::Usual,
         };
-        let appender = Appender::new(field, topic.clone(), patience)?;
-        processes.spawn(appender.run(field.clone(), pace, BATCH));
+        let appender = Appender::new(context, topic.clone(), timeouts)?;
+        processes.spawn(appender.run(context.clone(), pace, BATCH));
     }
     for _ in 0..CONSUMERS {
-        let log = field.process(ClientKind::Native);
+        let log = context.process(ClientKind::Native);
         let reader = Reader {
-            consumer: field.client()?.consumer(ConsumerConfig::default())?,
-            rng: field.rng(&log),
+            consumer: context.client()?.consumer(ConsumerConfig::default())?,
+            rng: context.rng(&log),
             positions: topic.indexes().map(|index| (index, 0)).collect(),
             log,
-            field: field.clone(),
+            context: context.clone(),
             topic: topic.clone(),
         };
         processes.spawn(reader.run());
@@ -62,7 +62,7 @@ pub(super) fn start(
 }
 
 struct Reader {
-    field: WorkloadContext,
+    context: WorkloadContext,
     topic: LoadedTopic,
     log: ProcessLog,
     rng: StdRng,
@@ -73,7 +73,7 @@ struct Reader {
 
 impl Reader {
     async fn run(mut self) {
-        let stop = self.field.stop().clone();
+        let stop = self.context.stop().clone();
         self.assign(0);
         while !stop.is_cancelled() {
             self.poll().await;
@@ -118,7 +118,7 @@ impl Reader {
         let fetching = self.log.begin(Fetch {
             assigned_by: AssignedBy::Assign,
         });
-        match timeout(POLL_LIMIT, self.consumer.poll(POLL_RECORDS)).await {
+        match timeout(POLL_TIMEOUT, self.consumer.poll(POLL_RECORDS)).await {
             Err(_) => fetching.ok(Fetched::default()),
             Ok(Ok(records)) => {
                 let mut fetched = Fetched::default();
@@ -141,7 +141,7 @@ impl Reader {
     /// Drops the client, and continues with a new one.
     fn crash(&mut self) {
         let fresh = self
-            .field
+            .context
             .client()
             .ok()
             .and_then(|client| client.consumer(ConsumerConfig::default()).ok());

@@ -32,8 +32,8 @@ const SMALL: Range<u32> = 1..4;
 const LARGE: u32 = 300;
 const LARGE_ONE_IN: u32 = 50;
 const ROLLBACK_ONE_IN: u32 = 10;
-const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
-const SLOT_LIMIT: Duration = Duration::from_secs(60);
+const RECONNECT_DELAY: Duration = Duration::from_millis(200);
+const SLOT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two failures of the database, and the duration of each.
 const UP_MS: Range<u64> = 5_000..20_000;
 const DOWN_MS: Range<u64> = 0..3_000;
@@ -65,7 +65,7 @@ const SCHEMA: &str = "
 ";
 
 pub(super) async fn start(
-    field: &WorkloadContext,
+    context: &WorkloadContext,
     processes: &mut JoinSet<()>,
 ) -> anyhow::Result<()> {
     let postgres = Postgres::start().await;
@@ -86,45 +86,45 @@ pub(super) async fn start(
     ];
     let properties = properties.map(|(key, value)| (key.to_owned(), value));
     let name = WorkName::parse("capture")?;
-    let client = field.client()?;
+    let client = context.client()?;
     let admin = client.admin();
     admin
         .create_connector(&name, properties.into(), false)
         .await?;
     wait_for_slot(&session).await?;
 
-    field.set_database(source.clone());
-    let log = field.process(ClientKind::Harness);
+    context.set_database(source.clone());
+    let log = context.process(ClientKind::Harness);
     let failures = DatabaseFailures {
-        rng: field.rng(&log),
+        rng: context.rng(&log),
         log,
         postgres,
-        stop: field.stop().clone(),
+        stop: context.stop().clone(),
     };
     // The changes are captured until the end of the final reads.
-    field.spawn_server(failures.run());
+    context.spawn_server(failures.run());
     for _ in 0..PROCESSES {
-        let log = field.process(ClientKind::Harness);
+        let log = context.process(ClientKind::Harness);
         let writer = Writer {
             source: source.clone(),
-            rng: field.rng(&log),
+            rng: context.rng(&log),
             session: None,
         };
-        processes.spawn(writer.run(Pace::of_rate(field.rate(), PROCESSES, 1, field.stop())));
+        processes.spawn(writer.run(Pace::of_rate(context.rate(), PROCESSES, 1, context.stop())));
     }
     Ok(())
 }
 
 /// From this time on, every change is in the stream of the connector.
 async fn wait_for_slot(session: &Session) -> anyhow::Result<()> {
-    let deadline = Instant::now() + SLOT_LIMIT;
+    let deadline = Instant::now() + SLOT_TIMEOUT;
     let ready = "SELECT 1 FROM pg_replication_slots WHERE confirmed_flush_lsn IS NOT NULL";
     while session.value(ready).await?.is_none() {
         ensure!(
             Instant::now() < deadline,
-            "the connector has no replication slot after {SLOT_LIMIT:?}"
+            "the connector has no replication slot after {SLOT_TIMEOUT:?}"
         );
-        sleep(RECONNECT_PAUSE).await;
+        sleep(RECONNECT_DELAY).await;
     }
     Ok(())
 }
@@ -150,7 +150,7 @@ impl DatabaseFailures {
             let name = "database-killed".to_owned();
             self.log.event(Action::Fault { name });
             sleep(Duration::from_millis(self.rng.random_range(DOWN_MS))).await;
-            // The start has a time limit. Its future cannot move to another thread.
+            // The start has a timeout. Its future cannot move to another thread.
             let runtime = Handle::current();
             let restarted = spawn_blocking(move || {
                 runtime.block_on(postgres.restart());
@@ -175,10 +175,10 @@ struct Writer {
 impl Writer {
     async fn run(mut self, mut pace: Pace) {
         while pace.next().await {
-            // It does not matter whether a transaction without an answer was committed: the log in the database says it.
+            // It does not matter whether a transaction without a response was committed: the log in the database says it.
             if self.change().await.is_err() {
                 self.session = None;
-                sleep(RECONNECT_PAUSE).await;
+                sleep(RECONNECT_DELAY).await;
             }
         }
     }

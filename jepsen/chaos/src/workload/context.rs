@@ -19,7 +19,7 @@ use crate::recorder::{ProcessLog, Recorder};
 /// The addresses of the cluster, the log of the run and the target rate.
 #[derive(Clone)]
 pub struct WorkloadContext {
-    options: FieldOptions,
+    options: ContextOptions,
     topics: Arc<Mutex<Vec<LoadedTopic>>>,
     /// The current addresses of the nodes.
     addresses: Arc<Mutex<Addresses>>,
@@ -38,9 +38,9 @@ struct Addresses {
 }
 
 #[derive(Clone, Debug)]
-pub struct FieldOptions {
+pub struct ContextOptions {
     pub recorder: Recorder,
-    /// The initial addresses of the nodes, until [`meet`](WorkloadContext::meet) replaces them.
+    /// The initial addresses of the nodes, until [`set_addresses`](WorkloadContext::set_addresses) replaces them.
     pub client_addresses: Vec<String>,
     pub http_addresses: Vec<String>,
     pub seed: u64,
@@ -73,7 +73,7 @@ pub struct LoadedTopic {
 }
 
 impl WorkloadContext {
-    pub fn new(options: FieldOptions) -> Self {
+    pub fn new(options: ContextOptions) -> Self {
         let addresses = Addresses {
             client: options.client_addresses.clone(),
             http: options.http_addresses.clone(),
@@ -89,14 +89,14 @@ impl WorkloadContext {
     }
 
     /// Sets the addresses for new clients.
-    pub fn meet(&self, client: Vec<String>, http: Vec<String>) {
+    pub fn set_addresses(&self, client: Vec<String>, http: Vec<String>) {
         *self.addresses.lock() = Addresses { client, http };
     }
 
     pub(super) fn with_rate(&self, rate: u32) -> Self {
-        let mut field = self.clone();
-        field.options.rate = rate;
-        field
+        let mut context = self.clone();
+        context.options.rate = rate;
+        context
     }
 
     /// Runs a server that must continue after the end of the workloads. It must not contain a clone of this context.
@@ -138,8 +138,8 @@ impl WorkloadContext {
         self.client_with(RequestTimeouts::Usual)
     }
 
-    pub(super) fn client_with(&self, patience: RequestTimeouts) -> anyhow::Result<Client> {
-        let deadline = match patience {
+    pub(super) fn client_with(&self, timeouts: RequestTimeouts) -> anyhow::Result<Client> {
+        let deadline = match timeouts {
             RequestTimeouts::Usual => USUAL_DEADLINE,
             RequestTimeouts::Little => Duration::from_millis(400),
         };

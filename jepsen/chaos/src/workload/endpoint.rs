@@ -105,7 +105,7 @@ mod tests {
     use crate::payload::encode;
     use crate::recorder::Recorder;
 
-    const LIMIT: Duration = Duration::from_secs(10);
+    const TIMEOUT: Duration = Duration::from_secs(10);
 
     fn delivery(offset: u64) -> Delivery {
         Delivery {
@@ -130,7 +130,7 @@ mod tests {
             .header("X-KB-Partition", "3")
             .header("X-KB-Offset", delivery.offset.to_string())
             .header("X-KB-Attempt", "1");
-        Ok(ask_once(address, None, request, LIMIT).await?.status)
+        Ok(ask_once(address, None, request, TIMEOUT).await?.status)
     }
 
     #[tokio::test]

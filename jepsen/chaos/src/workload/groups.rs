@@ -33,7 +33,7 @@ const PRODUCERS: u32 = 2;
 const MEMBERS: u32 = 3;
 const BATCH: u32 = 30;
 const POLL_RECORDS: usize = 400;
-const POLL_LIMIT: Duration = Duration::from_millis(400);
+const POLL_TIMEOUT: Duration = Duration::from_millis(400);
 const SESSION: Duration = Duration::from_secs(3);
 /// On average, one in this many polls is followed by the member leaving, crashing or pausing, respectively.
 const LEAVE_ONE_IN: u32 = 60;
@@ -42,25 +42,25 @@ const STAND_STILL_ONE_IN: u32 = 90;
 /// On average, offset commits that are too late are sent after one in this many polls.
 const LATE_ONE_IN: u32 = 10;
 
-pub(super) fn start(field: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
-    let topic = field.topic(Workload::Groups.name())?;
+pub(super) fn start(context: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
+    let topic = context.topic(Workload::Groups.name())?;
     for _ in 0..PRODUCERS {
-        let pace = Pace::of_rate(field.rate(), PRODUCERS, BATCH, field.stop());
-        let appender = Appender::new(field, topic.clone(), RequestTimeouts::Usual)?;
-        processes.spawn(appender.run(field.clone(), pace, BATCH));
+        let pace = Pace::of_rate(context.rate(), PRODUCERS, BATCH, context.stop());
+        let appender = Appender::new(context, topic.clone(), RequestTimeouts::Usual)?;
+        processes.spawn(appender.run(context.clone(), pace, BATCH));
     }
     for _ in 0..MEMBERS {
-        processes.spawn(live(field.clone(), topic.clone()));
+        processes.spawn(live(context.clone(), topic.clone()));
     }
     Ok(())
 }
 
 /// Runs one member after the other, each as its own process.
-async fn live(field: WorkloadContext, topic: LoadedTopic) {
-    while !field.stop().is_cancelled() {
-        match Member::join(&field, &topic) {
-            Ok(member) => member.run(&field).await,
-            Err(_) => sleep(POLL_LIMIT).await,
+async fn live(context: WorkloadContext, topic: LoadedTopic) {
+    while !context.stop().is_cancelled() {
+        match Member::join(&context, &topic) {
+            Ok(member) => member.run(&context).await,
+            Err(_) => sleep(POLL_TIMEOUT).await,
         }
     }
 }
@@ -84,9 +84,9 @@ struct Member {
 }
 
 impl Member {
-    fn join(field: &WorkloadContext, topic: &LoadedTopic) -> anyhow::Result<Self> {
-        let (client, group) = (field.client()?, GroupId::parse(GROUP)?);
-        let log = field.process(ClientKind::Native);
+    fn join(context: &WorkloadContext, topic: &LoadedTopic) -> anyhow::Result<Self> {
+        let (client, group) = (context.client()?, GroupId::parse(GROUP)?);
+        let log = context.process(ClientKind::Native);
         let name = format!("member-{}", log.number());
         let joining = log.begin(Subscribe {
             topics: [topic.name.to_string()].into(),
@@ -108,7 +108,7 @@ impl Member {
             group,
             name,
             topic: topic.clone(),
-            rng: field.rng(&log),
+            rng: context.rng(&log),
             log,
             held: BTreeSet::new(),
             positions: BTreeMap::new(),
@@ -118,11 +118,11 @@ impl Member {
         })
     }
 
-    async fn run(mut self, field: &WorkloadContext) {
-        while !field.stop().is_cancelled() {
+    async fn run(mut self, context: &WorkloadContext) {
+        while !context.stop().is_cancelled() {
             self.poll().await;
             self.commit().await;
-            self.commit_late(field).await;
+            self.commit_late(context).await;
             if self.rng.random_ratio(1, LEAVE_ONE_IN) {
                 break;
             }
@@ -142,7 +142,7 @@ impl Member {
         let fetching = self.log.begin(Fetch {
             assigned_by: AssignedBy::Subscribe,
         });
-        let polled = timeout(POLL_LIMIT, self.consumer.poll(POLL_RECORDS)).await;
+        let polled = timeout(POLL_TIMEOUT, self.consumer.poll(POLL_RECORDS)).await;
         let moved = self.notice_assignment().await;
         let records = match polled {
             Err(_) => Vec::new(),
@@ -277,7 +277,7 @@ impl Member {
     }
 
     /// Sends offset commits for partitions that have moved to other members.
-    async fn commit_late(&mut self, field: &WorkloadContext) {
+    async fn commit_late(&mut self, context: &WorkloadContext) {
         if self.late.is_empty() || !self.rng.random_ratio(1, LATE_ONE_IN) {
             return;
         }
@@ -293,7 +293,7 @@ impl Member {
         };
         let due: Vec<_> = self.late.extract_if(.., has_gone_on).collect();
         for late in due {
-            if let Some(address) = field.client_addresses().choose(&mut self.rng) {
+            if let Some(address) = context.client_addresses().choose(&mut self.rng) {
                 late.send(address, &self.log).await;
             }
         }

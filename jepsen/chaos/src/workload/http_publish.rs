@@ -19,28 +19,28 @@ use crate::recorder::{Pending, ProcessLog};
 
 const PROCESSES: u32 = 2;
 const TRIES_MAX: u32 = 5;
-const LIMIT: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 /// On average, one in this many records is sent again although it is stored.
 const AGAIN_ONE_IN: u32 = 10;
 
-pub(super) fn start(field: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
-    let topic = field.topic(Workload::Http.name())?;
+pub(super) fn start(context: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
+    let topic = context.topic(Workload::Http.name())?;
     for _ in 0..PROCESSES {
-        let log = field.process(ClientKind::Http);
+        let log = context.process(ClientKind::Http);
         let publisher = Publisher {
-            field: field.clone(),
+            context: context.clone(),
             topic: topic.clone(),
-            rng: field.rng(&log),
+            rng: context.rng(&log),
             log,
         };
-        let pace = Pace::of_rate(field.rate(), PROCESSES, 1, field.stop());
+        let pace = Pace::of_rate(context.rate(), PROCESSES, 1, context.stop());
         processes.spawn(publisher.run(pace));
     }
     Ok(())
 }
 
 struct Publisher {
-    field: WorkloadContext,
+    context: WorkloadContext,
     topic: LoadedTopic,
     log: ProcessLog,
     rng: StdRng,
@@ -51,7 +51,7 @@ impl Publisher {
         while pace.next().await {
             let value = self.log.next_value();
             let partition = self.rng.random_range(0..self.topic.partitions);
-            let addresses = self.field.http_addresses();
+            let addresses = self.context.http_addresses();
             let first_node = self.rng.random_range(0..addresses.len());
             let send_again = self.rng.random_ratio(1, AGAIN_ONE_IN);
             for (attempt, node) in (0..TRIES_MAX).zip(first_node..) {
@@ -78,7 +78,7 @@ impl Publisher {
             .header("Flotilla-Partition", partition.to_string())
             .header("Content-Type", "application/octet-stream");
         let pending = self.log.begin(request);
-        match ask_once(address, None, http, LIMIT).await {
+        match ask_once(address, None, http, TIMEOUT).await {
             Ok(response) => settle(pending, &response),
             Err(HttpError::NotConnected(error)) => {
                 pending.failed(&error.to_string());
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_not_clear_leaves_the_record_unknown() {
+    fn unclear_response_leaves_the_outcome_unknown() {
         assert!(
             outcome_of(200, r#"{"offset":3,"duplicate":true}"#)
                 .ok()

@@ -25,25 +25,25 @@ const KEYS: u32 = 64;
 /// On average, the producer is replaced after one in this many batches.
 const CRASH_ONE_IN: u32 = 300;
 
-pub(super) fn start(field: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
-    let topic = field.topic(Workload::Idempotent.name())?;
+pub(super) fn start(context: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
+    let topic = context.topic(Workload::Idempotent.name())?;
     for _ in 0..PRODUCERS {
-        let client = field.client()?;
+        let client = context.client()?;
         let writer = Writer {
-            producer: client.producer(impatient())?,
+            producer: client.producer(short_timeouts())?,
             client,
-            log: field.process(ClientKind::Native),
+            log: context.process(ClientKind::Native),
             topic: topic.clone(),
             partitions: BTreeMap::new(),
         };
-        let pace = Pace::of_rate(field.rate(), PRODUCERS, BATCH, field.stop());
-        processes.spawn(writer.run(field.clone(), pace));
+        let pace = Pace::of_rate(context.rate(), PRODUCERS, BATCH, context.stop());
+        processes.spawn(writer.run(context.clone(), pace));
     }
     Ok(())
 }
 
 /// The timeouts are so short that the results show outages.
-pub(super) fn impatient() -> ProducerConfig {
+pub(super) fn short_timeouts() -> ProducerConfig {
     ProducerConfig {
         request_timeout: Duration::from_secs(2),
         delivery_timeout: Duration::from_secs(6),
@@ -108,14 +108,14 @@ struct Writer {
 }
 
 impl Writer {
-    async fn run(mut self, field: WorkloadContext, mut pace: Pace) {
-        let mut rng = field.rng(&self.log);
+    async fn run(mut self, context: WorkloadContext, mut pace: Pace) {
+        let mut rng = context.rng(&self.log);
         while pace.next().await {
             let keys: Vec<_> = (0..BATCH).map(|_| rng.random_range(0..KEYS)).collect();
             self.send(&keys).await;
             if rng.random_ratio(1, CRASH_ONE_IN)
-                && let Ok(client) = field.client()
-                && let Ok(producer) = client.producer(impatient())
+                && let Ok(client) = context.client()
+                && let Ok(producer) = client.producer(short_timeouts())
             {
                 (self.client, self.producer) = (client, producer);
             }

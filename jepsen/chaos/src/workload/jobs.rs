@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 
 use super::Workload;
 use super::context::{LoadedTopic, WorkloadContext};
-use super::idempotent::{impatient, note_batch, send_all};
+use super::idempotent::{note_batch, send_all, short_timeouts};
 use super::pace::Pace;
 use crate::payload::encode;
 use crate::recorder::ProcessLog;
@@ -24,21 +24,21 @@ const JOB: &str = "turns";
 const CONTENDERS: u32 = 3;
 const BATCH: u32 = 5;
 const SESSION: Duration = Duration::from_millis(1_500);
-const PATIENCE: Duration = Duration::from_secs(3);
+const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of batches that a process writes as the owner of the job, and after it has lost or released it.
 const BATCHES_MAX: u32 = 30;
 const ZOMBIE_BATCHES: u32 = 5;
 
-pub(super) fn start(field: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
-    let topic = field.topic(Workload::Jobs.name())?;
+pub(super) fn start(context: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
+    let topic = context.topic(Workload::Jobs.name())?;
     let job = JobName::parse(JOB)?;
     for _ in 0..CONTENDERS {
-        let log = field.process(ClientKind::Native);
+        let log = context.process(ClientKind::Native);
         let contender = JobContender {
-            field: field.clone(),
+            context: context.clone(),
             topic: topic.clone(),
             job: job.clone(),
-            rng: field.rng(&log),
+            rng: context.rng(&log),
             log,
         };
         processes.spawn(contender.run());
@@ -47,7 +47,7 @@ pub(super) fn start(field: &WorkloadContext, processes: &mut JoinSet<()>) -> any
 }
 
 struct JobContender {
-    field: WorkloadContext,
+    context: WorkloadContext,
     topic: LoadedTopic,
     job: JobName,
     log: ProcessLog,
@@ -56,7 +56,7 @@ struct JobContender {
 
 impl JobContender {
     async fn run(mut self) {
-        let mut pace = Pace::of_rate(self.field.rate(), 1, BATCH, self.field.stop());
+        let mut pace = Pace::of_rate(self.context.rate(), 1, BATCH, self.context.stop());
         while pace.next().await {
             let Some(ownership) = self.acquire().await else {
                 continue;
@@ -91,7 +91,7 @@ impl JobContender {
     }
 
     async fn acquire(&mut self) -> Option<JobOwnership> {
-        let client = self.field.client().ok()?;
+        let client = self.context.client().ok()?;
         let config = JobConfig {
             session_timeout: SESSION,
             ..JobConfig::new(self.job.clone())
@@ -99,7 +99,7 @@ impl JobContender {
         let acquiring = self.log.begin(JobAcquire {
             job: JOB.to_owned(),
         });
-        match client.jobs().acquire_within(config, PATIENCE).await {
+        match client.jobs().acquire_within(config, ACQUIRE_TIMEOUT).await {
             Ok(Some(ownership)) => {
                 let token = FencingToken::new(ownership.token().get());
                 acquiring.ok(JobAcquired { token });
@@ -119,9 +119,9 @@ impl JobContender {
     fn producer(&self, ownership: &JobOwnership) -> Option<Producer> {
         let config = ProducerConfig {
             owner: Some(ownership.producer_owner()),
-            ..impatient()
+            ..short_timeouts()
         };
-        self.field.client().ok()?.producer(config).ok()
+        self.context.client().ok()?.producer(config).ok()
     }
 
     async fn write(&mut self, producer: &Producer, guard: &JobGuard) {

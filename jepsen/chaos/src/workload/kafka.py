@@ -1,4 +1,4 @@
-"""librdkafka for the workload in kafka.rs. It answers each line of JSON with another one.
+"""librdkafka for the workload in kafka.rs. It responds to each line of JSON with another one.
 
   produce ADDRESSES TOPIC LIMIT_MS  [[partition, value], ...] -> [offset or error, ...]
   consume ADDRESSES TOPIC PROTOCOL  null -> {"records": [[partition, offset, value], ...], "rebalanced": [partition, ...]}

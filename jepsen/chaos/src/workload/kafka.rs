@@ -26,14 +26,14 @@ use crate::payload::{decode, encode};
 use crate::recorder::ProcessLog;
 
 const PROGRAM: &str = include_str!("kafka.py");
-/// The time limits of the producers, in milliseconds. With the short one, many outcomes are unknown, and new epochs begin.
+/// The timeouts of the producers, in milliseconds. With the short one, many outcomes are unknown, and new epochs begin.
 const PRODUCERS: [&str; 3] = ["1000", "20000", "20000"];
 /// Records for each of the partitions.
 const BATCH: u32 = 16;
 const MEMBERS: [&str; 4] = ["classic", "classic", "consumer", "consumer"];
 /// On average, a member is killed after one in this many polls.
 const CRASH_ONE_IN: u32 = 600;
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// A client process. It is killed when this is dropped.
 struct Program {
@@ -49,28 +49,28 @@ struct Polled {
 }
 
 pub(super) async fn start(
-    field: &WorkloadContext,
+    context: &WorkloadContext,
     processes: &mut JoinSet<()>,
 ) -> anyhow::Result<()> {
-    let topic = field.topic(Workload::Kafka.name())?;
+    let topic = context.topic(Workload::Kafka.name())?;
     for limit_ms in PRODUCERS {
-        let program = Program::start(field, "produce", limit_ms).await;
+        let program = Program::start(context, "produce", limit_ms).await;
         let program = program.context(
             "the workload kafka needs the Python package confluent-kafka: use `make chaos-kafka`",
         )?;
-        processes.spawn(produce(field.clone(), topic.clone(), program));
+        processes.spawn(produce(context.clone(), topic.clone(), program));
     }
     for protocol in MEMBERS {
-        processes.spawn(live(field.clone(), topic.clone(), protocol));
+        processes.spawn(live(context.clone(), topic.clone(), protocol));
     }
     Ok(())
 }
 
 /// The producer is never replaced. If it ends because of a fatal error, the run notices that its work does not continue.
-async fn produce(field: WorkloadContext, topic: LoadedTopic, mut program: Program) {
-    let mut log = field.process(ClientKind::Kafka);
+async fn produce(context: WorkloadContext, topic: LoadedTopic, mut program: Program) {
+    let mut log = context.process(ClientKind::Kafka);
     let (producers, records) = (PRODUCERS.len() as u32, BATCH * topic.partitions);
-    let mut pace = Pace::of_rate(field.rate(), producers, records, field.stop());
+    let mut pace = Pace::of_rate(context.rate(), producers, records, context.stop());
     while pace.next().await {
         let indexes = topic.indexes().flat_map(|index| [index; BATCH as usize]);
         let sent: Vec<_> = indexes.map(|index| (index, log.next_value())).collect();
@@ -83,7 +83,7 @@ async fn produce(field: WorkloadContext, topic: LoadedTopic, mut program: Progra
         let request =
             |part: &[(PartitionIndex, _)]| Produce::new(topic.partition(part[0].0), values(part));
         let invoked_at = log.now();
-        // If the run ends before the answer, these may have happened.
+        // If the run ends before the response, these may have happened.
         let open: Vec<_> = sent
             .chunks(BATCH as usize)
             .map(|part| log.begin(request(part)))
@@ -112,17 +112,17 @@ fn place(outcome: &Value) -> Option<Place> {
 }
 
 /// Runs one member after the other, each as its own process.
-async fn live(field: WorkloadContext, topic: LoadedTopic, protocol: &str) {
-    while !field.stop().is_cancelled() {
-        let Ok(mut program) = Program::start(&field, "consume", protocol).await else {
-            sleep(PAUSE).await;
+async fn live(context: WorkloadContext, topic: LoadedTopic, protocol: &str) {
+    while !context.stop().is_cancelled() {
+        let Ok(mut program) = Program::start(&context, "consume", protocol).await else {
+            sleep(RETRY_DELAY).await;
             continue;
         };
-        let log = field.process(ClientKind::Kafka);
-        let mut rng = field.rng(&log);
+        let log = context.process(ClientKind::Kafka);
+        let mut rng = context.rng(&log);
         let topics = [topic.name.to_string()].into();
         log.begin(Subscribe { topics }).ok(());
-        while !field.stop().is_cancelled() && !rng.random_ratio(1, CRASH_ONE_IN) {
+        while !context.stop().is_cancelled() && !rng.random_ratio(1, CRASH_ONE_IN) {
             if poll(&mut program, &log, &topic).await.is_err() {
                 break;
             }
@@ -154,8 +154,8 @@ async fn poll(program: &mut Program, log: &ProcessLog, topic: &LoadedTopic) -> a
 }
 
 impl Program {
-    async fn start(field: &WorkloadContext, role: &str, option: &str) -> anyhow::Result<Self> {
-        let (_, nodes) = field.client()?.admin().list_kafka_nodes().await?;
+    async fn start(context: &WorkloadContext, role: &str, option: &str) -> anyhow::Result<Self> {
+        let (_, nodes) = context.client()?.admin().list_kafka_nodes().await?;
         let addresses: Vec<_> = nodes.into_iter().filter_map(|node| node.address).collect();
         let mut child = Command::new("python3")
             .args([
@@ -175,7 +175,7 @@ impl Program {
             output: BufReader::new(child.stdout.take().context("it has no output")?).lines(),
             _child: child,
         };
-        program.answer::<()>().await?;
+        program.response::<()>().await?;
         Ok(program)
     }
 
@@ -183,10 +183,10 @@ impl Program {
         self.input
             .write_all(format!("{question}\n").as_bytes())
             .await?;
-        self.answer().await
+        self.response().await
     }
 
-    async fn answer<T: DeserializeOwned>(&mut self) -> anyhow::Result<T> {
+    async fn response<T: DeserializeOwned>(&mut self) -> anyhow::Result<T> {
         let line = self
             .output
             .next_line()

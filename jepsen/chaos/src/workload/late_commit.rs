@@ -10,7 +10,7 @@ use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 
 use crate::recorder::ProcessLog;
 
-const LIMIT: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An offset commit of a member for a partition that it no longer holds.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ impl LateCommit {
     }
 
     async fn call(&self, address: &str) -> Result<(), ClientError> {
-        let channel = endpoint(address, LIMIT)?.timeout(LIMIT).connect_lazy();
+        let channel = endpoint(address, TIMEOUT)?.timeout(TIMEOUT).connect_lazy();
         let request = v1::CommitOffsetsRequest {
             group_id: self.group.to_string(),
             member_id: self.member.to_string(),
@@ -51,8 +51,8 @@ impl LateCommit {
             }],
         };
         let mut groups = ConsumerGroupsClient::new(channel);
-        let answer = groups.commit_offsets(request).await;
-        let mut outcomes = answer.map_err(ApiError::from)?.into_inner().outcomes;
+        let response = groups.commit_offsets(request).await;
+        let mut outcomes = response.map_err(ApiError::from)?.into_inner().outcomes;
         match outcomes.pop().and_then(|outcome| outcome.error) {
             Some(error) => Err(ApiError::from(error).into()),
             None => Ok(()),

@@ -26,7 +26,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-pub use context::{FieldOptions, LoadedTopic, WorkloadContext};
+pub use context::{ContextOptions, LoadedTopic, WorkloadContext};
 use flotilla_client::PartitionIndex;
 pub(crate) use idempotent::send_all;
 pub(crate) use seen::seen_record;
@@ -71,9 +71,9 @@ pub enum Workload {
     Services,
 }
 
-/// The error for a text that is not the name of a workload.
+/// The error for a string that is not the name of a workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UnknownWorkload {
+pub struct UnknownWorkloadError {
     text: String,
 }
 
@@ -156,45 +156,45 @@ impl Workload {
     }
 }
 
-/// Creates the topics and starts the processes. They end soon after the stop token of `field` is cancelled.
+/// Creates the topics and starts the processes. They end soon after the stop token of `context` is cancelled.
 ///
 /// # Errors
 ///
 /// If the topics cannot be created. No fault is active at that time.
 pub(crate) async fn start(
     workloads: &[Workload],
-    field: &WorkloadContext,
+    context: &WorkloadContext,
     processes: &mut JoinSet<()>,
 ) -> anyhow::Result<()> {
     let weights: u32 = workloads.iter().map(|workload| workload.weight()).sum();
     for workload in workloads {
         if workload.partitions() > 0 {
-            field
+            context
                 .create_topic(workload.name(), workload.partitions(), workload.config())
                 .await?;
         }
     }
     for workload in workloads {
-        let share = u64::from(field.rate()) * u64::from(workload.weight());
+        let share = u64::from(context.rate()) * u64::from(workload.weight());
         let rate = u32::try_from(share / u64::from(weights.max(1)))?.max(1);
-        let field = field.with_rate(rate);
+        let context = context.with_rate(rate);
         match workload {
             Workload::Assigned | Workload::Compacted => {
-                assigned::start(*workload, &field, processes)?;
+                assigned::start(*workload, &context, processes)?;
             }
-            Workload::Idempotent => idempotent::start(&field, processes)?,
-            Workload::Groups => groups::start(&field, processes)?,
-            Workload::Jobs => jobs::start(&field, processes)?,
-            Workload::Http => http_publish::start(&field, processes)?,
-            Workload::Tail => tail::start(&field, processes)?,
-            Workload::Topics => topics::start(&field, processes)?,
-            Workload::Scheduled => scheduled::start(&field, processes).await?,
-            Workload::Subscriptions => subscriptions::start(&field, processes).await?,
-            Workload::Capture => capture::start(&field, processes).await?,
-            Workload::Services => services::start(&field, processes).await?,
-            Workload::Kafka => kafka::start(&field, processes).await?,
+            Workload::Idempotent => idempotent::start(&context, processes)?,
+            Workload::Groups => groups::start(&context, processes)?,
+            Workload::Jobs => jobs::start(&context, processes)?,
+            Workload::Http => http_publish::start(&context, processes)?,
+            Workload::Tail => tail::start(&context, processes)?,
+            Workload::Topics => topics::start(&context, processes)?,
+            Workload::Scheduled => scheduled::start(&context, processes).await?,
+            Workload::Subscriptions => subscriptions::start(&context, processes).await?,
+            Workload::Capture => capture::start(&context, processes).await?,
+            Workload::Services => services::start(&context, processes).await?,
+            Workload::Kafka => kafka::start(&context, processes).await?,
             Workload::Steady => {
-                Stream::steady(rate).start(&field, processes).await?;
+                Stream::steady(rate).start(&context, processes).await?;
             }
         }
     }
@@ -204,12 +204,12 @@ pub(crate) async fn start(
 /// Appends one record to a partition. After a failure it sends another record, until one is stored or the deadline has
 /// passed.
 pub(crate) async fn append_one(
-    field: &WorkloadContext,
+    context: &WorkloadContext,
     topic: &LoadedTopic,
     index: PartitionIndex,
     deadline: Instant,
 ) -> anyhow::Result<()> {
-    let mut appender = Appender::new(field, topic.clone(), RequestTimeouts::Usual)?;
+    let mut appender = Appender::new(context, topic.clone(), RequestTimeouts::Usual)?;
     while !appender.append(index, 1).await && Instant::now() < deadline {
         sleep(Duration::from_millis(200)).await;
     }
@@ -217,11 +217,11 @@ pub(crate) async fn append_one(
 }
 
 impl FromStr for Workload {
-    type Err = UnknownWorkload;
+    type Err = UnknownWorkloadError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let found = Self::known().find(|workload| workload.name() == text);
-        found.ok_or_else(|| UnknownWorkload {
+        found.ok_or_else(|| UnknownWorkloadError {
             text: text.to_owned(),
         })
     }
@@ -233,11 +233,11 @@ impl fmt::Display for Workload {
     }
 }
 
-impl fmt::Display for UnknownWorkload {
+impl fmt::Display for UnknownWorkloadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<_> = Workload::known().map(Workload::name).collect();
         write!(f, "{:?} is no workload: {}", self.text, names.join(", "))
     }
 }
 
-impl std::error::Error for UnknownWorkload {}
+impl std::error::Error for UnknownWorkloadError {}

@@ -31,25 +31,25 @@ const DELAYS_MS: Range<u64> = 3_000..10_000;
 const CANCEL_ONE_IN: u32 = 10;
 
 pub(super) async fn start(
-    field: &WorkloadContext,
+    context: &WorkloadContext,
     processes: &mut JoinSet<()>,
 ) -> anyhow::Result<()> {
     // The records in this topic are checked separately, because no client sends them to a partition.
     let topic = TopicName::parse(Workload::Scheduled.name())?;
     let new = NewTopic::new(topic.clone()).partitions(PARTITIONS);
     let new = new.config("scheduled_delay_min_ms", "0");
-    field.client()?.admin().create_topic(new).await?;
+    context.client()?.admin().create_topic(new).await?;
     for _ in 0..PROCESSES {
-        let log = field.process(ClientKind::Native);
+        let log = context.process(ClientKind::Native);
         let scheduler = Scheduler {
-            client: field.client()?,
+            client: context.client()?,
             topic: topic.clone(),
-            rng: field.rng(&log),
+            rng: context.rng(&log),
             log,
             cancellations: Vec::new(),
         };
-        let pace = Pace::of_rate(field.rate(), PROCESSES, 1, field.stop());
-        processes.spawn(scheduler.run(field.clone(), pace));
+        let pace = Pace::of_rate(context.rate(), PROCESSES, 1, context.stop());
+        processes.spawn(scheduler.run(context.clone(), pace));
     }
     Ok(())
 }
@@ -71,11 +71,11 @@ struct CancelLater {
 }
 
 impl Scheduler {
-    async fn run(mut self, field: WorkloadContext, mut pace: Pace) {
+    async fn run(mut self, context: WorkloadContext, mut pace: Pace) {
         while pace.next().await {
             // The addresses of the nodes can change.
             if self.rng.random_ratio(1, 100)
-                && let Ok(client) = field.client()
+                && let Ok(client) = context.client()
             {
                 self.client = client;
             }
@@ -115,7 +115,7 @@ impl Scheduler {
             due_ms: None,
         });
         let scheduled = self.client.publish_after(publication, delay).await;
-        pending.end_with(scheduled.as_ref().map(answer));
+        pending.end_with(scheduled.as_ref().map(response));
         scheduled.ok().map(|scheduled| scheduled.message.id)
     }
 
@@ -139,7 +139,7 @@ impl Scheduler {
             });
             let due = Timestamp::from_millis(due_ms);
             let scheduled = self.client.publish_at(publication.clone(), due).await;
-            pending.end_with(scheduled.as_ref().map(answer));
+            pending.end_with(scheduled.as_ref().map(response));
             match scheduled {
                 Ok(scheduled) => return Some(scheduled.message.id),
                 Err(error) if !error.is_retryable() => return None,
@@ -163,7 +163,7 @@ impl Scheduler {
     }
 }
 
-fn answer(scheduled: &flotilla_client::Scheduled) -> Scheduled {
+fn response(scheduled: &flotilla_client::Scheduled) -> Scheduled {
     let due_ms = scheduled.message.due.as_millis();
     Scheduled {
         due_ms: (!scheduled.duplicate).then_some(due_ms),

@@ -62,28 +62,28 @@ pub(crate) fn service() -> anyhow::Result<ServiceType> {
     Ok(ServiceType::parse(Workload::Services.name())?)
 }
 
-pub(crate) fn is_handled(field: &WorkloadContext, value: RecordValue) -> bool {
-    field.handled.lock().contains(&value)
+pub(crate) fn is_handled(context: &WorkloadContext, value: RecordValue) -> bool {
+    context.handled.lock().contains(&value)
 }
 
-pub(crate) async fn start_instance(field: &WorkloadContext) -> anyhow::Result<Broker> {
+pub(crate) async fn start_instance(context: &WorkloadContext) -> anyhow::Result<Broker> {
     let mut config = Config::default();
     config.cluster = Some(ClientConfig {
         deadline: Duration::from_secs(5),
-        ..ClientConfig::new(field.client_addresses())
+        ..ClientConfig::new(context.client_addresses())
     });
     (config.lease, config.stop_timeout) = (Duration::from_secs(3), Duration::from_secs(1));
     let broker = Broker::new(config)?;
-    broker.register_service(Receiving(Arc::clone(&field.handled)))?;
+    broker.register_service(Receiving(Arc::clone(&context.handled)))?;
     broker.start().await?;
     Ok(broker)
 }
 
 pub(super) async fn start(
-    field: &WorkloadContext,
+    context: &WorkloadContext,
     processes: &mut JoinSet<()>,
 ) -> anyhow::Result<()> {
-    start_instance(field).await?.stop().await?;
+    start_instance(context).await?.stop().await?;
     let topic = LoadedTopic {
         name: inbox_topic(&service()?),
         partitions: INBOX_PARTITIONS,
@@ -91,31 +91,31 @@ pub(super) async fn start(
     };
     // Longer than the maximum clock jump.
     let window = BTreeMap::from([("deduplication_window_ms".to_owned(), "86400000".to_owned())]);
-    field
+    context
         .client()?
         .admin()
         .alter_topic(&topic.name, window, Vec::new())
         .await?;
-    field.add_topic(topic.clone());
+    context.add_topic(topic.clone());
     for _ in 0..INSTANCES {
         processes.spawn(
-            field
+            context
                 .stop()
                 .clone()
-                .run_until_cancelled_owned(come_and_go(field.clone()))
+                .run_until_cancelled_owned(churn_instances(context.clone()))
                 .map(drop),
         );
     }
     for _ in 0..SENDERS {
-        processes.spawn(send(field.clone(), service()?, topic.clone()));
+        processes.spawn(send(context.clone(), service()?, topic.clone()));
     }
     Ok(())
 }
 
-async fn come_and_go(field: WorkloadContext) {
-    let mut rng = field.rng(&field.process(ClientKind::Harness));
+async fn churn_instances(context: WorkloadContext) {
+    let mut rng = context.rng(&context.process(ClientKind::Harness));
     loop {
-        let started = start_instance(&field).await;
+        let started = start_instance(&context).await;
         sleep(Duration::from_millis(if started.is_ok() {
             rng.random_range(2_000..15_000)
         } else {
@@ -131,13 +131,13 @@ async fn come_and_go(field: WorkloadContext) {
     }
 }
 
-async fn send(field: WorkloadContext, service: ServiceType, topic: LoadedTopic) {
-    let mut log = field.process(ClientKind::Native);
+async fn send(context: WorkloadContext, service: ServiceType, topic: LoadedTopic) {
+    let mut log = context.process(ClientKind::Native);
     let (mut rng, mut pace) = (
-        field.rng(&log),
-        Pace::of_rate(field.rate(), SENDERS, 1, field.stop()),
+        context.rng(&log),
+        Pace::of_rate(context.rate(), SENDERS, 1, context.stop()),
     );
-    let Ok(client) = field.client() else { return };
+    let Ok(client) = context.client() else { return };
     while pace.next().await {
         let (value, key) = (log.next_value(), rng.random_range(0..KEYS).to_string());
         let partition =

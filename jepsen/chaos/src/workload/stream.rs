@@ -23,7 +23,7 @@ use crate::recorder::{Pending, ProcessLog};
 const IN_FLIGHT_MAX: usize = 4_000;
 /// Delivery timeout of a record. It is longer than any outage of a run.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(90);
-/// Time limit for the response of a node.
+/// Timeout for the response of a node.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The parameters of a stream.
@@ -60,32 +60,34 @@ impl Stream {
         }
     }
 
-    /// Creates the topic and starts a process for each partition. They end soon after the stop token of `field` is
+    /// Creates the topic and starts a process for each partition. They end soon after the stop token of `context` is
     /// cancelled.
     pub(crate) async fn start(
         self,
-        field: &WorkloadContext,
+        context: &WorkloadContext,
         processes: &mut JoinSet<()>,
     ) -> anyhow::Result<StreamGauge> {
-        field.create_topic(self.topic, self.partitions, &[]).await?;
-        let topic = field.topic(self.topic)?;
+        context
+            .create_topic(self.topic, self.partitions, &[])
+            .await?;
+        let topic = context.topic(self.topic)?;
         let gauge = StreamGauge::new(self.partitions);
         for partition in topic.indexes() {
-            let producer = field.client()?.producer(ProducerConfig {
+            let producer = context.client()?.producer(ProducerConfig {
                 request_timeout: REQUEST_TIMEOUT,
                 delivery_timeout: DELIVERY_TIMEOUT,
                 ..ProducerConfig::default()
             })?;
             let source = Source {
                 producer,
-                log: Arc::new(field.process(ClientKind::Native)),
+                log: Arc::new(context.process(ClientKind::Native)),
                 topic: topic.clone(),
                 partition,
                 batch: self.batch,
                 value_count: 0,
                 gauge: gauge.clone(),
             };
-            processes.spawn(source.run(Pace::every(self.period, field.stop())));
+            processes.spawn(source.run(Pace::every(self.period, context.stop())));
         }
         Ok(gauge)
     }
@@ -214,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_sent_later_counts_as_acknowledged_since() {
+    fn acknowledged_since_ignores_earlier_sends() {
         let gauge = StreamGauge::new(2);
         let (first, second) = (PartitionIndex::new(0), PartitionIndex::new(1));
         gauge.note(first, Nanos::new(7));

@@ -30,29 +30,29 @@ const BATCH: u32 = 5;
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) async fn start(
-    field: &WorkloadContext,
+    context: &WorkloadContext,
     processes: &mut JoinSet<()>,
 ) -> anyhow::Result<()> {
-    let topic = field.topic(Workload::Subscriptions.name())?;
+    let topic = context.topic(Workload::Subscriptions.name())?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let url = format!("http://{}/hook", listener.local_addr()?);
     let handler = DeliveryHandler {
         subscription: SUBSCRIPTION,
-        seed: field.seed(),
-        log: field.process(ClientKind::Http),
+        seed: context.seed(),
+        log: context.process(ClientKind::Http),
     };
     // Messages are delivered until the end of the final reads.
-    field.spawn_server(serve(listener, Arc::new(handler)));
-    create(&field.client()?, topic.name.clone(), &url).await?;
+    context.spawn_server(serve(listener, Arc::new(handler)));
+    create(&context.client()?, topic.name.clone(), &url).await?;
     let observer = OwnerObserver {
-        log: field.process(ClientKind::Harness),
+        log: context.process(ClientKind::Harness),
         known: None,
     };
-    processes.spawn(observer.run(field.clone()));
+    processes.spawn(observer.run(context.clone()));
     for _ in 0..PRODUCERS {
-        let appender = Appender::new(field, topic.clone(), RequestTimeouts::Usual)?;
-        let pace = Pace::of_rate(field.rate(), PRODUCERS, BATCH, field.stop());
-        processes.spawn(appender.run(field.clone(), pace, BATCH));
+        let appender = Appender::new(context, topic.clone(), RequestTimeouts::Usual)?;
+        let pace = Pace::of_rate(context.rate(), PRODUCERS, BATCH, context.stop());
+        processes.spawn(appender.run(context.clone(), pace, BATCH));
     }
     Ok(())
 }
@@ -84,11 +84,11 @@ struct OwnerObserver {
 }
 
 impl OwnerObserver {
-    async fn run(mut self, field: WorkloadContext) {
-        let mut pace = Pace::every(LOOK_INTERVAL, field.stop());
+    async fn run(mut self, context: WorkloadContext) {
+        let mut pace = Pace::every(LOOK_INTERVAL, context.stop());
         while pace.next().await {
             // The addresses of the nodes can change.
-            if let Ok(client) = field.client() {
+            if let Ok(client) = context.client() {
                 self.look(&client).await;
             }
         }

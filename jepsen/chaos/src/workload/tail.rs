@@ -16,16 +16,16 @@ const PRODUCERS: u32 = 2;
 const BATCH: u32 = 10;
 const PERIOD: Duration = Duration::from_millis(100);
 
-pub(super) fn start(field: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
-    let topic = field.topic(Workload::Tail.name())?;
+pub(super) fn start(context: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
+    let topic = context.topic(Workload::Tail.name())?;
     for _ in 0..PRODUCERS {
-        let pace = Pace::of_rate(field.rate(), PRODUCERS, BATCH, field.stop());
-        let appender = Appender::new(field, topic.clone(), RequestTimeouts::Usual)?;
-        processes.spawn(appender.run(field.clone(), pace, BATCH));
+        let pace = Pace::of_rate(context.rate(), PRODUCERS, BATCH, context.stop());
+        let appender = Appender::new(context, topic.clone(), RequestTimeouts::Usual)?;
+        processes.spawn(appender.run(context.clone(), pace, BATCH));
     }
-    for seat in 0..field.client_addresses().len() {
+    for seat in 0..context.client_addresses().len() {
         for index in topic.indexes() {
-            processes.spawn(read_tails(field.clone(), topic.clone(), index, seat));
+            processes.spawn(read_tails(context.clone(), topic.clone(), index, seat));
         }
     }
     Ok(())
@@ -34,22 +34,22 @@ pub(super) fn start(field: &WorkloadContext, processes: &mut JoinSet<()>) -> any
 /// Sends all requests to the node in this seat. A leader that is disconnected from the other nodes must detect that it
 /// may no longer be the leader.
 async fn read_tails(
-    field: WorkloadContext,
+    context: WorkloadContext,
     topic: LoadedTopic,
     index: PartitionIndex,
     seat: usize,
 ) {
-    let log = field.process(ClientKind::Native);
-    let mut pace = Pace::every(PERIOD, field.stop());
+    let log = context.process(ClientKind::Native);
+    let mut pace = Pace::every(PERIOD, context.stop());
     let mut through: Option<(String, Client)> = None;
     while pace.next().await {
-        let addresses = field.client_addresses();
+        let addresses = context.client_addresses();
         let Some(address) = addresses.get(seat) else {
             continue;
         };
         through = through.filter(|(known, _)| known == address);
         if through.is_none() {
-            let client = field.client_of(address).ok();
+            let client = context.client_of(address).ok();
             through = client.map(|client| (address.clone(), client));
         }
         if let Some((_, client)) = &through {
@@ -62,10 +62,10 @@ async fn read_tail(client: &Client, log: &ProcessLog, topic: &LoadedTopic, index
     let partition = topic.partition(index);
     let reading = log.begin(TailRead { partition });
     let admin = client.admin();
-    let answer = admin
+    let response = admin
         .list_offsets(&topic.name, &[index], OffsetSpec::Latest)
         .await;
-    let mut offsets = match answer {
+    let mut offsets = match response {
         Ok(offsets) => offsets.into_iter(),
         Err(error) => return reading.error(&error),
     };

@@ -18,15 +18,15 @@ const PERIOD: Duration = Duration::from_millis(700);
 /// Maximum number of topics of a process at a time.
 const TOPICS_MAX: usize = 3;
 
-pub(super) fn start(field: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
+pub(super) fn start(context: &WorkloadContext, processes: &mut JoinSet<()>) -> anyhow::Result<()> {
     for _ in 0..PROCESSES {
         let worker = TopicWorker {
-            client: field.client()?,
-            log: field.process(ClientKind::Native),
+            client: context.client()?,
+            log: context.process(ClientKind::Native),
             names: Vec::new(),
             made: 0,
         };
-        processes.spawn(worker.run(field.clone()));
+        processes.spawn(worker.run(context.clone()));
     }
     Ok(())
 }
@@ -40,9 +40,9 @@ struct TopicWorker {
 }
 
 impl TopicWorker {
-    async fn run(mut self, field: WorkloadContext) {
-        let mut rng = field.rng(&self.log);
-        let mut pace = Pace::every(PERIOD, field.stop());
+    async fn run(mut self, context: WorkloadContext) {
+        let mut rng = context.rng(&self.log);
+        let mut pace = Pace::every(PERIOD, context.stop());
         while pace.next().await {
             match rng.random_range(0..4) {
                 0 if self.names.len() < TOPICS_MAX => self.create().await,

@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_known_strictly_before_counts() {
+    fn maximum_covers_only_earlier_times() {
         let at = Nanos::new;
         let known = PrefixMax::new(vec![(at(5), 1), (at(2), 7), (at(9), 8)]);
         let found: Vec<_> = [2, 3, 6, 9, 10].map(|t| known.before(at(t))).into();

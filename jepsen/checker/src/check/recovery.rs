@@ -1,4 +1,4 @@
-//! **recovery.** The contract sets a time limit. It starts when all faults have ended and all nodes are running.
+//! **recovery.** The contract sets a timeout. It starts when all faults have ended and all nodes are running.
 //! Within this time, every partition that has received records before accepts a new record and can be read. Deleted
 //! topics are ignored.
 //!
@@ -12,7 +12,7 @@ use crate::view::{PartitionView, View};
 
 pub(super) struct Recovery;
 
-/// Operations on a partition within the time limit for its recovery.
+/// Operations on a partition within the timeout for its recovery.
 pub(super) struct Trial<'a> {
     pub(super) name: &'a TopicPartition,
     pub(super) produce: Tries,
@@ -112,8 +112,8 @@ fn note(
             add(&call.request.partition, true, done_at);
         }
         Action::Fetch(call) => {
-            if let Some((at, answer)) = call.outcome.ok() {
-                for name in answer.records.keys() {
+            if let Some((at, response)) = call.outcome.ok() {
+                for name in response.records.keys() {
                     add(name, true, Some(at));
                 }
             }

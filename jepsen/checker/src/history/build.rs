@@ -1,4 +1,4 @@
-//! Creates operations: `Operation::call(process, invoked_at, request).ok(completed_at, answer)`.
+//! Creates operations: `Operation::call(process, invoked_at, request).ok(completed_at, response)`.
 
 use std::collections::BTreeSet;
 
@@ -60,8 +60,8 @@ impl<Q: Request> Draft<Q> {
         self
     }
 
-    pub fn ok(self, at: Nanos, answer: Q::Answer) -> Operation {
-        self.ended(Outcome::Ok { at, answer })
+    pub fn ok(self, at: Nanos, response: Q::Answer) -> Operation {
+        self.ended(Outcome::Ok { at, response })
     }
 
     pub fn failed(self, at: Nanos, reason: &str) -> Operation {
@@ -150,9 +150,9 @@ impl Fetched {
 }
 
 macro_rules! requests {
-    ($($request:ident => $answer:ty,)*) => {$(
+    ($($request:ident => $response:ty,)*) => {$(
         impl Request for $request {
-            type Answer = $answer;
+            type Answer = $response;
 
             fn into_action(self, outcome: Outcome<Self::Answer>) -> Action {
                 Action::$request(Call {

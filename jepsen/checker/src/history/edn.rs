@@ -47,7 +47,7 @@ struct Step {
 enum End {
     Ok {
         at: Nanos,
-        answer: String,
+        response: String,
         rebalanced: Vec<usize>,
     },
     Failed(Nanos),
@@ -88,9 +88,9 @@ impl<'a> Export<'a> {
                 Action::FinalRead(call) => names.extend([&call.request.partition]),
                 Action::Assign(call) => names.extend(&call.request.partitions),
                 Action::Fetch(call) => {
-                    let answer = call.outcome.ok().map(|(_, answer)| answer);
-                    names.extend(answer.into_iter().flat_map(|found| found.records.keys()));
-                    names.extend(answer.into_iter().flat_map(|found| &found.rebalanced));
+                    let response = call.outcome.ok().map(|(_, response)| response);
+                    names.extend(response.into_iter().flat_map(|found| found.records.keys()));
+                    names.extend(response.into_iter().flat_map(|found| &found.rebalanced));
                 }
                 _ => {}
             }
@@ -126,15 +126,15 @@ impl<'a> Export<'a> {
             format!("[{}]", sends.join(" "))
         };
         let end = match &batch.outcome {
-            Outcome::Ok { at, answer } => End::Ok {
+            Outcome::Ok { at, response } => End::Ok {
                 at: *at,
-                answer: sends(&|at| match answer.places.get(at) {
+                response: sends(&|at| match response.places.get(at) {
                     Some(place) => format!("[{} {}]", place.offset, values[at]),
                     None => format!("[nil {}]", values[at]),
                 }),
                 rebalanced: Vec::new(),
             },
-            other => end_without_answer(other),
+            other => end_without_response(other),
         };
         Step {
             process: Some(batch.first.process),
@@ -154,11 +154,11 @@ impl<'a> Export<'a> {
                         let records = [(&call.request.partition, &log.records)];
                         End::Ok {
                             at,
-                            answer: self.polled(records),
+                            response: self.polled(records),
                             rebalanced: Vec::new(),
                         }
                     }
-                    None => end_without_answer(&call.outcome),
+                    None => end_without_response(&call.outcome),
                 };
                 ("poll", "[[:poll]]".to_owned(), end)
             }
@@ -194,13 +194,13 @@ impl<'a> Export<'a> {
     }
 
     fn poll_end<Q>(&mut self, call: &Call<Q, Fetched>) -> End {
-        let Some((at, answer)) = call.outcome.ok() else {
-            return end_without_answer(&call.outcome);
+        let Some((at, response)) = call.outcome.ok() else {
+            return end_without_response(&call.outcome);
         };
         End::Ok {
             at,
-            answer: self.polled(&answer.records),
-            rebalanced: answer
+            response: self.polled(&response.records),
+            rebalanced: response
                 .rebalanced
                 .iter()
                 .map(|name| self.keys[name])
@@ -277,7 +277,7 @@ fn batches(operations: &[Operation]) -> Vec<Batch<'_>> {
 
 fn borrowed(outcome: &Outcome<Produced>) -> Outcome<&Produced> {
     match outcome {
-        Outcome::Ok { at, answer } => Outcome::Ok { at: *at, answer },
+        Outcome::Ok { at, response } => Outcome::Ok { at: *at, response },
         Outcome::Failed { at, reason } => Outcome::Failed {
             at: *at,
             reason: reason.clone(),
@@ -304,7 +304,7 @@ fn surer<'a>(one: Outcome<&'a Produced>, other: Outcome<&'a Produced>) -> Outcom
     }
 }
 
-const fn end_without_answer<A>(outcome: &Outcome<A>) -> End {
+const fn end_without_response<A>(outcome: &Outcome<A>) -> End {
     match outcome {
         Outcome::Failed { at, .. } => End::Failed(*at),
         Outcome::Ok { at, .. } | Outcome::Unknown { at, .. } => End::Unknown(Some(*at)),
@@ -316,10 +316,10 @@ fn end_of_change(outcome: &Outcome<()>, request: &str) -> End {
     match outcome {
         Outcome::Ok { at, .. } => End::Ok {
             at: *at,
-            answer: request.to_owned(),
+            response: request.to_owned(),
             rebalanced: Vec::new(),
         },
-        other => end_without_answer(other),
+        other => end_without_response(other),
     }
 }
 
@@ -405,8 +405,10 @@ fn nemesis_line(step: &Step) -> String {
 fn completion_line(number: usize, step: &Step) -> String {
     let (kind, value, rebalanced) = match &step.end {
         End::Ok {
-            answer, rebalanced, ..
-        } => ("ok", answer, rebalanced.as_slice()),
+            response,
+            rebalanced,
+            ..
+        } => ("ok", response, rebalanced.as_slice()),
         End::Failed(_) => ("fail", &step.request, [].as_slice()),
         End::Unknown(_) | End::Nemesis => ("info", &step.request, [].as_slice()),
     };

@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 
-use super::{History, Operation, OperationFault};
+use super::{History, Operation, OperationError};
 
 /// Why a history cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -14,17 +14,17 @@ pub enum HistoryReadError {
         /// Line number, starting at 1.
         line: usize,
         #[source]
-        fault: HistoryLineFault,
+        fault: HistoryLineError,
     },
 }
 
 /// The error in a line.
 #[derive(Debug, thiserror::Error)]
-pub enum HistoryLineFault {
+pub enum HistoryLineError {
     #[error(transparent)]
     Form(#[from] serde_json::Error),
     #[error(transparent)]
-    Operation(#[from] OperationFault),
+    Operation(#[from] OperationError),
 }
 
 impl History {
@@ -58,7 +58,7 @@ impl History {
     }
 }
 
-fn parse(text: &[u8]) -> Result<Operation, HistoryLineFault> {
+fn parse(text: &[u8]) -> Result<Operation, HistoryLineError> {
     let operation: Operation = serde_json::from_slice(text)?;
     operation.check()?;
     Ok(operation)

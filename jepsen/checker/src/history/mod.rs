@@ -3,7 +3,7 @@
 //! ```text
 //!   Operation ── process, client, invoked_at
 //!       └── Action ── Call ── request
-//!                       └── Outcome ── ok (when, answer) | failed (when, why) | unknown (when) | open
+//!                       └── Outcome ── ok (when, response) | failed (when, why) | unknown (when) | open
 //! ```
 //!
 //! The types are also the storage format: a history is only stored and checked.
@@ -31,12 +31,12 @@ pub use captures::{CaptureResult, CapturedEvent, FinalCapture, RowChange};
 pub use deliveries::{Delivery, DeliveryOwner, DeliveryResult, FinalDeliveries};
 pub use groups::{CommittedOffsetRead, GroupAssigned, GroupRevoked, OffsetCommit, ProcessedRange};
 pub use jobs::{JobAcquire, JobAcquired, JobGuard, JobRelease};
-pub use json_lines::{HistoryLineFault, HistoryReadError};
+pub use json_lines::{HistoryLineError, HistoryReadError};
 pub use number::{
     FencingToken, Generation, Nanos, NodeNumber, Offset, ProcessNumber, ProducerEpoch, ProducerId,
     RecordHash, Sequence,
 };
-pub use operation::{ClientKind, Operation, OperationFault, OperationIndex};
+pub use operation::{ClientKind, Operation, OperationError, OperationIndex};
 pub use outcome::{Call, Outcome};
 pub use record_value::RecordValue;
 pub use records::{

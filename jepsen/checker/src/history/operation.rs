@@ -36,7 +36,7 @@ pub struct OperationIndex(usize);
 
 /// Reasons why an operation is impossible.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OperationFault {
+pub enum OperationError {
     #[error("it was completed at {completed_at}, before it was invoked at {invoked_at}")]
     CompletedBeforeInvoked {
         invoked_at: Nanos,
@@ -51,7 +51,7 @@ pub enum OperationFault {
 impl Operation {
     /// Checks that this operation is possible. If it is not, the run itself is faulty, regardless of what the broker
     /// did.
-    pub fn check(&self) -> Result<(), OperationFault> {
+    pub fn check(&self) -> Result<(), OperationError> {
         let completed_at = self
             .action
             .outcome()
@@ -59,7 +59,7 @@ impl Operation {
         if let Some(completed_at) = completed_at
             && completed_at < self.invoked_at
         {
-            return Err(OperationFault::CompletedBeforeInvoked {
+            return Err(OperationError::CompletedBeforeInvoked {
                 invoked_at: self.invoked_at,
                 completed_at,
             });
@@ -67,16 +67,16 @@ impl Operation {
         match &self.action {
             Action::Produce(call) => {
                 let records = call.request.records.len();
-                let places = call.outcome.ok().map(|(_, answer)| answer.places.len());
+                let places = call.outcome.ok().map(|(_, response)| response.places.len());
                 match places {
                     Some(places) if places != records => {
-                        Err(OperationFault::PlacesDoNotFit { records, places })
+                        Err(OperationError::PlacesDoNotFit { records, places })
                     }
                     _ => Ok(()),
                 }
             }
             Action::ProcessedRange(range) if range.end < range.start => {
-                Err(OperationFault::RangeReversed)
+                Err(OperationError::RangeReversed)
             }
             _ => Ok(()),
         }

@@ -17,18 +17,13 @@ pub struct Call<Q, A> {
 pub enum Outcome<A> {
     Ok {
         at: Nanos,
-        answer: A,
+        #[serde(rename = "answer")]
+        response: A,
     },
     /// The operation definitely had no effect, and will have none.
-    Failed {
-        at: Nanos,
-        reason: String,
-    },
+    Failed { at: Nanos, reason: String },
     /// The operation may have taken effect, or may still do so, as after a timeout or a lost connection.
-    Unknown {
-        at: Nanos,
-        reason: String,
-    },
+    Unknown { at: Nanos, reason: String },
     /// The call had not completed at the end of the run. This is treated like an unknown outcome.
     Open,
 }
@@ -45,7 +40,7 @@ impl<A> Outcome<A> {
     /// Time at which the call was known to have succeeded, and its response.
     pub const fn ok(&self) -> Option<(Nanos, &A)> {
         match self {
-            Self::Ok { at, answer } => Some((*at, answer)),
+            Self::Ok { at, response } => Some((*at, response)),
             Self::Failed { .. } | Self::Unknown { .. } | Self::Open => None,
         }
     }
@@ -63,7 +58,7 @@ impl<A> Outcome<A> {
         match self {
             Self::Ok { at, .. } => Outcome::Ok {
                 at: *at,
-                answer: (),
+                response: (),
             },
             Self::Failed { at, reason } => Outcome::Failed {
                 at: *at,

@@ -16,7 +16,7 @@ pub struct RecordValue {
     counter: u64,
 }
 
-/// The text is not a value of the run.
+/// The string is not a value of the run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a value: write process-counter")]
 pub struct RecordValueError {

@@ -12,7 +12,7 @@ pub struct TopicPartition {
     index: u32,
 }
 
-/// The text is not the name of a partition.
+/// The string is not the name of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a partition: write topic/index")]
 pub struct TopicPartitionError {

@@ -2,7 +2,7 @@
 
 use super::bad::{Case, assert_all_found};
 use super::good::{self, assert_all_valid};
-use super::scenario::{Story, orders};
+use super::scenario::{Scenario, orders};
 use crate::history::{
     CaptureResult, CapturedEvent, FinalCapture, Offset, RowChange, TopicPartition,
 };
@@ -44,7 +44,7 @@ fn captured(first: u64, last: u64, events: &[u64]) -> CaptureResult {
     }
 }
 
-impl Story {
+impl Scenario {
     fn capture_ends(&mut self, result: CaptureResult) {
         self.ok(0, final_capture(), result);
     }
@@ -56,18 +56,18 @@ fn complete_captures_are_valid() {
 }
 
 const VALID: &[good::Case] = &[
-    ("every change of a row", |story| {
-        story.capture_ends(captured(1, 4, &[1, 2, 3, 4]));
+    ("every change of a row", |scenario| {
+        scenario.capture_ends(captured(1, 4, &[1, 2, 3, 4]));
     }),
-    ("a row that was deleted last", |story| {
-        story.capture_ends(captured(0, 5, &[0, 1, 2, 3, 4, 5]));
+    ("a row that was deleted last", |scenario| {
+        scenario.capture_ends(captured(0, 5, &[0, 1, 2, 3, 4, 5]));
     }),
-    ("a row that has changed before it was copied", |story| {
-        story.capture_ends(captured(0, 3, &[1, 2, 3]));
+    ("a row that has changed before it was copied", |scenario| {
+        scenario.capture_ends(captured(0, 3, &[1, 2, 3]));
     }),
-    ("events that a fault has deleted", |story| {
-        story.deleted_below(2);
-        story.capture_ends(captured(1, 4, &[3, 4]));
+    ("events that a fault has deleted", |scenario| {
+        scenario.deleted_below(2);
+        scenario.capture_ends(captured(1, 4, &[3, 4]));
     }),
 ];
 
@@ -77,60 +77,64 @@ fn broken_captures_are_found() {
 }
 
 pub(crate) const BROKEN_CAPTURES: &[Case] = &[
-    ("a lost change", &["lost-change"], |story| {
-        story.capture_ends(captured(1, 4, &[1, 2, 4]));
+    ("a lost change", &["lost-change"], |scenario| {
+        scenario.capture_ends(captured(1, 4, &[1, 2, 4]));
     }),
-    ("a lost row", &["lost-change"], |story| {
-        story.capture_ends(captured(0, 0, &[]));
+    ("a lost row", &["lost-change"], |scenario| {
+        scenario.capture_ends(captured(0, 0, &[]));
     }),
     (
         "a lost change after all others",
         &["captured-rows", "lost-change"],
-        |story| story.capture_ends(captured(1, 4, &[1, 2, 3])),
+        |scenario| scenario.capture_ends(captured(1, 4, &[1, 2, 3])),
     ),
-    ("a repeated change", &["repeated-change"], |story| {
-        story.capture_ends(captured(1, 4, &[1, 2, 3, 2, 3, 4]));
+    ("a repeated change", &["repeated-change"], |scenario| {
+        scenario.capture_ends(captured(1, 4, &[1, 2, 3, 2, 3, 4]));
     }),
     (
         "a change that was rolled back",
         &["captured-rows", "repeated-change"],
-        |story| story.capture_ends(captured(1, 3, &[1, 2, 3, 4])),
+        |scenario| scenario.capture_ends(captured(1, 3, &[1, 2, 3, 4])),
     ),
-    ("a record that is no event", &["repeated-change"], |story| {
-        let mut result = captured(1, 1, &[1, 1]);
-        result.events[1].change = None;
-        story.capture_ends(result);
+    (
+        "a record that is no event",
+        &["repeated-change"],
+        |scenario| {
+            let mut result = captured(1, 1, &[1, 1]);
+            result.events[1].change = None;
+            scenario.capture_ends(result);
+        },
+    ),
+    ("changes in another order", &["change-order"], |scenario| {
+        scenario.capture_ends(captured(1, 4, &[2, 1, 3, 4]));
     }),
-    ("changes in another order", &["change-order"], |story| {
-        story.capture_ends(captured(1, 4, &[2, 1, 3, 4]));
-    }),
-    ("a row in two partitions", &["change-order"], |story| {
+    ("a row in two partitions", &["change-order"], |scenario| {
         let mut result = captured(1, 4, &[1, 2, 3, 4]);
         result.events[3].partition = TopicPartition::new("orders", 1);
-        story.capture_ends(result);
+        scenario.capture_ends(result);
     }),
     (
         "a row that differs from its event",
         &["captured-rows"],
-        |story| {
+        |scenario| {
             let mut result = captured(1, 3, &[1, 2, 3]);
             result.rows.insert(1, 7);
-            story.capture_ends(result);
+            scenario.capture_ends(result);
         },
     ),
 ];
 
 #[test]
 fn a_topic_that_was_not_read_leaves_the_run_unknown() {
-    let mut story = Story::default();
+    let mut scenario = Scenario::default();
     let request = final_capture();
-    story.next(0, request, |draft, end| draft.failed(end, "timeout"));
-    let report = judge(&story.history, &Contract::default());
+    scenario.next(0, request, |draft, end| draft.failed(end, "timeout"));
+    let report = judge(&scenario.history, &Contract::default());
     assert_eq!(report.verdict, Verdict::Unknown, "{report}");
     assert_eq!(report.unmet, [Unmet::NoFinalCapture("orders".to_owned())]);
 }
 
 /// One operation of each kind.
-pub(crate) fn tell_everything(story: &mut Story) {
-    story.capture_ends(captured(0, 3, &[0, 1, 2, 3]));
+pub(crate) fn tell_everything(scenario: &mut Scenario) {
+    scenario.capture_ends(captured(0, 3, &[0, 1, 2, 3]));
 }

@@ -2,7 +2,7 @@
 
 use super::bad::{Case, assert_all_found};
 use super::good::{self, assert_all_valid};
-use super::scenario::{READER, Story, Value, at, orders, seen, value};
+use super::scenario::{READER, Scenario, Value, at, orders, seen, value};
 use crate::history::{Action, Offset, Produce, RecordKey, StoredLog};
 
 fn put(of: Value, number: u32) -> Produce {
@@ -21,7 +21,7 @@ fn keyed(of: Value, number: u32, is_deletion: bool) -> Produce {
     Produce::with_keys(orders(), [(value(of), Some(key))])
 }
 
-impl Story {
+impl Scenario {
     fn compacted(&mut self, drops_deletions: bool) {
         let partition = orders();
         let event = Action::Compacted {
@@ -59,37 +59,37 @@ fn logs_without_their_old_values_are_valid() {
 const VALID: &[good::Case] = &[
     (
         "replicas that were read before and after a compaction",
-        |story| {
-            story.three_values();
-            story.left(1, &[(0, (1, 0)), (1, (1, 1)), (2, (1, 2))]);
-            story.left(2, &[(1, (1, 1)), (2, (1, 2))]);
+        |scenario| {
+            scenario.three_values();
+            scenario.left(1, &[(0, (1, 0)), (1, (1, 1)), (2, (1, 2))]);
+            scenario.left(2, &[(1, (1, 1)), (2, (1, 2))]);
         },
     ),
-    ("a reader that skips what was replaced", |story| {
-        story.compacted(false);
-        story.ok(1, put((1, 0), 8), at(0));
-        story.ok(1, put((1, 1), 7), at(1));
-        story.ok(1, put((1, 2), 7), at(2));
-        story.fetched(READER, 0, &[(1, 0)]);
-        story.fetched(READER, 2, &[(1, 2)]);
-        story.left(1, &[(0, (1, 0)), (2, (1, 2))]);
+    ("a reader that skips what was replaced", |scenario| {
+        scenario.compacted(false);
+        scenario.ok(1, put((1, 0), 8), at(0));
+        scenario.ok(1, put((1, 1), 7), at(1));
+        scenario.ok(1, put((1, 2), 7), at(2));
+        scenario.fetched(READER, 0, &[(1, 0)]);
+        scenario.fetched(READER, 2, &[(1, 2)]);
+        scenario.left(1, &[(0, (1, 0)), (2, (1, 2))]);
     }),
-    ("a deletion that was removed", |story| {
-        story.compacted(true);
-        story.ok(1, put((1, 0), 7), at(0));
-        story.ok(1, delete((1, 1), 7), at(1));
-        story.ok(1, put((1, 2), 8), at(2));
-        story.fetched(READER, 0, &[(1, 0), (1, 1)]);
-        story.left(1, &[(2, (1, 2))]);
+    ("a deletion that was removed", |scenario| {
+        scenario.compacted(true);
+        scenario.ok(1, put((1, 0), 7), at(0));
+        scenario.ok(1, delete((1, 1), 7), at(1));
+        scenario.ok(1, put((1, 2), 8), at(2));
+        scenario.fetched(READER, 0, &[(1, 0), (1, 1)]);
+        scenario.left(1, &[(2, (1, 2))]);
     }),
-    ("an unknown deletion that nobody saw", |story| {
-        story.compacted(true);
-        story.ok(1, put((1, 0), 7), at(0));
-        story.next(1, delete((1, 1), 7), |draft, end| {
+    ("an unknown deletion that nobody saw", |scenario| {
+        scenario.compacted(true);
+        scenario.ok(1, put((1, 0), 7), at(0));
+        scenario.next(1, delete((1, 1), 7), |draft, end| {
             draft.unknown(end, "timeout")
         });
-        story.ok(1, put((1, 2), 8), at(2));
-        story.left(1, &[(2, (1, 2))]);
+        scenario.ok(1, put((1, 2), 8), at(2));
+        scenario.left(1, &[(2, (1, 2))]);
     }),
 ];
 
@@ -102,55 +102,59 @@ pub(crate) const BROKEN_COMPACTIONS: &[Case] = &[
     (
         "an old value without its successor",
         &["dense", "newest-of-key"],
-        |story| {
-            story.three_values();
-            story.left(1, &[(1, (1, 1)), (2, (1, 2))]);
-            story.left(2, &[(0, (1, 0)), (2, (1, 2))]);
+        |scenario| {
+            scenario.three_values();
+            scenario.left(1, &[(1, (1, 1)), (2, (1, 2))]);
+            scenario.left(2, &[(0, (1, 0)), (2, (1, 2))]);
         },
     ),
-    ("a deletion that was undone", &["newest-of-key"], |story| {
-        story.compacted(true);
-        story.ok(1, put((1, 0), 7), at(0));
-        story.ok(1, delete((1, 1), 7), at(1));
-        story.ok(1, put((1, 2), 8), at(2));
-        story.left(1, &[(0, (1, 0)), (2, (1, 2))]);
-    }),
+    (
+        "a deletion that was undone",
+        &["newest-of-key"],
+        |scenario| {
+            scenario.compacted(true);
+            scenario.ok(1, put((1, 0), 7), at(0));
+            scenario.ok(1, delete((1, 1), 7), at(1));
+            scenario.ok(1, put((1, 2), 8), at(2));
+            scenario.left(1, &[(0, (1, 0)), (2, (1, 2))]);
+        },
+    ),
     (
         "a deletion that was removed too early",
         &["dense", "lost-write"],
-        |story| {
-            story.compacted(false);
-            story.ok(1, put((1, 0), 7), at(0));
-            story.ok(1, delete((1, 1), 7), at(1));
-            story.ok(1, put((1, 2), 8), at(2));
-            story.left(1, &[(2, (1, 2))]);
+        |scenario| {
+            scenario.compacted(false);
+            scenario.ok(1, put((1, 0), 7), at(0));
+            scenario.ok(1, delete((1, 1), 7), at(1));
+            scenario.ok(1, put((1, 2), 8), at(2));
+            scenario.left(1, &[(2, (1, 2))]);
         },
     ),
     (
         "a reader that skips the newest value",
         &["poll-skip"],
-        |story| {
-            story.compacted(false);
-            story.ok(1, put((1, 0), 8), at(0));
-            story.ok(1, put((1, 1), 7), at(1));
-            story.ok(1, put((1, 2), 8), at(2));
-            story.fetched(READER, 0, &[(1, 0)]);
-            story.fetched(READER, 2, &[(1, 2)]);
-            story.left(1, &[(1, (1, 1)), (2, (1, 2))]);
+        |scenario| {
+            scenario.compacted(false);
+            scenario.ok(1, put((1, 0), 8), at(0));
+            scenario.ok(1, put((1, 1), 7), at(1));
+            scenario.ok(1, put((1, 2), 8), at(2));
+            scenario.fetched(READER, 0, &[(1, 0)]);
+            scenario.fetched(READER, 2, &[(1, 2)]);
+            scenario.left(1, &[(1, (1, 1)), (2, (1, 2))]);
         },
     ),
     (
         "a reader that skips a value before it is replaced",
         &["poll-skip"],
-        |story| {
-            story.compacted(false);
-            story.ok(1, put((1, 0), 8), at(0));
-            story.ok(1, put((1, 1), 7), at(1));
-            story.ok(1, put((1, 2), 8), at(2));
-            story.fetched(READER, 0, &[(1, 0)]);
-            story.fetched(READER, 2, &[(1, 2)]);
-            story.ok(1, put((1, 3), 7), at(3));
-            story.stored_log(
+        |scenario| {
+            scenario.compacted(false);
+            scenario.ok(1, put((1, 0), 8), at(0));
+            scenario.ok(1, put((1, 1), 7), at(1));
+            scenario.ok(1, put((1, 2), 8), at(2));
+            scenario.fetched(READER, 0, &[(1, 0)]);
+            scenario.fetched(READER, 2, &[(1, 2)]);
+            scenario.ok(1, put((1, 3), 7), at(3));
+            scenario.stored_log(
                 1,
                 StoredLog {
                     log_start: Offset::new(0),
@@ -163,7 +167,7 @@ pub(crate) const BROKEN_COMPACTIONS: &[Case] = &[
 ];
 
 /// One operation of each kind.
-pub(crate) fn tell_everything(story: &mut Story) {
-    story.compacted(true);
-    story.ok(9, delete((9, 0), 1), at(9));
+pub(crate) fn tell_everything(scenario: &mut Scenario) {
+    scenario.compacted(true);
+    scenario.ok(9, delete((9, 0), 1), at(9));
 }

@@ -2,7 +2,7 @@
 
 use super::bad::{Case, assert_all_found};
 use super::good::{self, assert_all_valid};
-use super::scenario::{Story, Value, orders, value};
+use super::scenario::{Scenario, Value, orders, value};
 use crate::history::{
     Action, Delivery, DeliveryOwner, DeliveryResult, FencingToken, FinalDeliveries, Offset,
     TopicPartition,
@@ -30,7 +30,7 @@ fn final_deliveries() -> FinalDeliveries {
     }
 }
 
-impl Story {
+impl Scenario {
     fn delivered(&mut self, offset: u64, of: Value) {
         self.ok(ENDPOINT, delivery(offset, of), ());
     }
@@ -64,54 +64,57 @@ fn deliveries_that_a_subscription_allows_are_valid() {
 }
 
 const VALID: &[good::Case] = &[
-    ("a refused message that is delivered later", |story| {
-        story.sent_many(2);
-        story.stored(1, 0, &[(1, 0), (1, 1)]);
-        story.refused(0, (1, 0));
-        story.delivered(1, (1, 1));
-        story.delivered(0, (1, 0));
-        story.deliveries_end(0, &[]);
+    ("a refused message that is delivered later", |scenario| {
+        scenario.sent_many(2);
+        scenario.stored(1, 0, &[(1, 0), (1, 1)]);
+        scenario.refused(0, (1, 0));
+        scenario.delivered(1, (1, 1));
+        scenario.delivered(0, (1, 0));
+        scenario.deliveries_end(0, &[]);
     }),
-    ("a message that is a dead letter", |story| {
-        story.sent_many(1);
-        story.stored(1, 0, &[(1, 0)]);
-        story.refused(0, (1, 0));
-        story.deliveries_end(0, &[(1, 0)]);
+    ("a message that is a dead letter", |scenario| {
+        scenario.sent_many(1);
+        scenario.stored(1, 0, &[(1, 0)]);
+        scenario.refused(0, (1, 0));
+        scenario.deliveries_end(0, &[(1, 0)]);
     }),
-    ("deliveries that a new owner repeats", |story| {
-        story.owned_by(5);
-        story.sent_many(2);
-        story.stored(1, 0, &[(1, 0), (1, 1)]);
-        story.delivered(0, (1, 0));
-        story.delivered(1, (1, 1));
-        story.owned_by(8);
-        story.delivered(0, (1, 0));
-        story.delivered(1, (1, 1));
-        story.deliveries_end(0, &[]);
+    ("deliveries that a new owner repeats", |scenario| {
+        scenario.owned_by(5);
+        scenario.sent_many(2);
+        scenario.stored(1, 0, &[(1, 0), (1, 1)]);
+        scenario.delivered(0, (1, 0));
+        scenario.delivered(1, (1, 1));
+        scenario.owned_by(8);
+        scenario.delivered(0, (1, 0));
+        scenario.delivered(1, (1, 1));
+        scenario.deliveries_end(0, &[]);
     }),
-    ("an unknown send that was not stored", |story| {
-        story.send_unknown((1, 0));
-        story.sent((1, 1), 0);
-        story.stored(1, 0, &[(1, 1)]);
-        story.delivered(0, (1, 1));
-        story.deliveries_end(0, &[]);
+    ("an unknown send that was not stored", |scenario| {
+        scenario.send_unknown((1, 0));
+        scenario.sent((1, 1), 0);
+        scenario.stored(1, 0, &[(1, 1)]);
+        scenario.delivered(0, (1, 1));
+        scenario.deliveries_end(0, &[]);
     }),
-    ("a message that was deleted before its delivery", |story| {
-        story.sent_many(2);
-        story.stored(1, 1, &[(1, 1)]);
-        story.delivered(1, (1, 1));
-        story.deliveries_end(0, &[]);
-    }),
-    ("a dead letter that was deleted", |story| {
-        story.sent_many(1);
-        story.stored(1, 0, &[(1, 0)]);
-        story.refused(0, (1, 0));
+    (
+        "a message that was deleted before its delivery",
+        |scenario| {
+            scenario.sent_many(2);
+            scenario.stored(1, 1, &[(1, 1)]);
+            scenario.delivered(1, (1, 1));
+            scenario.deliveries_end(0, &[]);
+        },
+    ),
+    ("a dead letter that was deleted", |scenario| {
+        scenario.sent_many(1);
+        scenario.stored(1, 0, &[(1, 0)]);
+        scenario.refused(0, (1, 0));
         let deleted = Action::RecordsDeleted {
             partition: TopicPartition::new("billing_errors", 0),
             below: Offset::new(1),
         };
-        story.event(0, deleted);
-        story.deliveries_end(0, &[]);
+        scenario.event(0, deleted);
+        scenario.deliveries_end(0, &[]);
     }),
 ];
 
@@ -121,105 +124,109 @@ fn broken_deliveries_are_found() {
 }
 
 pub(crate) const BROKEN_DELIVERIES: &[Case] = &[
-    ("a message that never came", &["lost-delivery"], |story| {
-        story.sent_many(2);
-        story.stored(1, 0, &[(1, 0), (1, 1)]);
-        story.delivered(0, (1, 0));
-        story.deliveries_end(0, &[]);
-    }),
+    (
+        "a message that never came",
+        &["lost-delivery"],
+        |scenario| {
+            scenario.sent_many(2);
+            scenario.stored(1, 0, &[(1, 0), (1, 1)]);
+            scenario.delivered(0, (1, 0));
+            scenario.deliveries_end(0, &[]);
+        },
+    ),
     (
         "a message that was only refused",
         &["lost-delivery"],
-        |story| {
-            story.sent_many(1);
-            story.stored(1, 0, &[(1, 0)]);
-            story.refused(0, (1, 0));
-            story.deliveries_end(0, &[]);
+        |scenario| {
+            scenario.sent_many(1);
+            scenario.stored(1, 0, &[(1, 0)]);
+            scenario.refused(0, (1, 0));
+            scenario.deliveries_end(0, &[]);
         },
     ),
     (
         "more missing messages than open ones",
         &["lost-delivery"],
-        |story| {
-            story.sent_many(2);
-            story.stored(1, 0, &[(1, 0), (1, 1)]);
-            story.deliveries_end(1, &[]);
+        |scenario| {
+            scenario.sent_many(2);
+            scenario.stored(1, 0, &[(1, 0), (1, 1)]);
+            scenario.deliveries_end(1, &[]);
         },
     ),
     (
         "a repeated delivery without a new owner",
         &["repeated-delivery"],
-        |story| {
-            story.owned_by(5);
-            story.sent_many(1);
-            story.stored(1, 0, &[(1, 0)]);
-            story.delivered(0, (1, 0));
-            story.delivered(0, (1, 0));
-            story.deliveries_end(0, &[]);
+        |scenario| {
+            scenario.owned_by(5);
+            scenario.sent_many(1);
+            scenario.stored(1, 0, &[(1, 0)]);
+            scenario.delivered(0, (1, 0));
+            scenario.delivered(0, (1, 0));
+            scenario.deliveries_end(0, &[]);
         },
     ),
     (
         "more repeated deliveries than a new owner explains",
         &["repeated-delivery"],
-        |story| {
-            story.owned_by(5);
-            story.owned_by(6);
-            story.sent_many(1);
-            story.stored(1, 0, &[(1, 0)]);
+        |scenario| {
+            scenario.owned_by(5);
+            scenario.owned_by(6);
+            scenario.sent_many(1);
+            scenario.stored(1, 0, &[(1, 0)]);
             for _ in 0..4 {
-                story.delivered(0, (1, 0));
+                scenario.delivered(0, (1, 0));
             }
-            story.deliveries_end(0, &[]);
+            scenario.deliveries_end(0, &[]);
         },
     ),
     (
         "a delivery that was never sent",
         &["invented-delivery"],
-        |story| {
-            story.sent_many(1);
-            story.stored(1, 0, &[(1, 0)]);
-            story.delivered(0, (1, 0));
-            story.delivered(1, (7, 7));
-            story.deliveries_end(0, &[]);
+        |scenario| {
+            scenario.sent_many(1);
+            scenario.stored(1, 0, &[(1, 0)]);
+            scenario.delivered(0, (1, 0));
+            scenario.delivered(1, (7, 7));
+            scenario.deliveries_end(0, &[]);
         },
     ),
     (
         "a delivery with the offset of another message",
         &["invented-delivery"],
-        |story| {
-            story.sent_many(2);
-            story.stored(1, 0, &[(1, 0), (1, 1)]);
-            story.delivered(0, (1, 1));
-            story.delivered(1, (1, 1));
-            story.deliveries_end(0, &[]);
+        |scenario| {
+            scenario.sent_many(2);
+            scenario.stored(1, 0, &[(1, 0), (1, 1)]);
+            scenario.delivered(0, (1, 1));
+            scenario.delivered(1, (1, 1));
+            scenario.deliveries_end(0, &[]);
         },
     ),
     (
         "a dead letter that was never sent",
         &["invented-delivery"],
-        |story| {
-            story.sent_many(1);
-            story.stored(1, 0, &[(1, 0)]);
-            story.delivered(0, (1, 0));
-            story.deliveries_end(0, &[(7, 7)]);
+        |scenario| {
+            scenario.sent_many(1);
+            scenario.stored(1, 0, &[(1, 0)]);
+            scenario.delivered(0, (1, 0));
+            scenario.deliveries_end(0, &[(7, 7)]);
         },
     ),
 ];
 
 #[test]
 fn open_deliveries_leave_the_run_unknown() {
-    let unmet = |end: fn(&mut Story)| {
-        let mut story = Story::default();
-        story.sent_many(1);
-        story.stored(1, 0, &[(1, 0)]);
-        story.refused(0, (1, 0));
-        end(&mut story);
-        let report = judge(&story.history, &Contract::default());
+    let unmet = |end: fn(&mut Scenario)| {
+        let mut scenario = Scenario::default();
+        scenario.sent_many(1);
+        scenario.stored(1, 0, &[(1, 0)]);
+        scenario.refused(0, (1, 0));
+        end(&mut scenario);
+        let report = judge(&scenario.history, &Contract::default());
         assert_eq!(report.verdict, Verdict::Unknown, "{report}");
         report.unmet
     };
     let subscription = "billing".to_owned();
-    let open = unmet(|story| story.deliveries_end(1, &[]));
+    let open = unmet(|scenario| scenario.deliveries_end(1, &[]));
     assert_eq!(
         open,
         [Unmet::OpenDeliveries {
@@ -227,17 +234,17 @@ fn open_deliveries_leave_the_run_unknown() {
             open: 1
         }]
     );
-    let unread = unmet(|story| {
+    let unread = unmet(|scenario| {
         let request = final_deliveries();
-        story.next(0, request, |draft, end| draft.failed(end, "timeout"));
+        scenario.next(0, request, |draft, end| draft.failed(end, "timeout"));
     });
     assert_eq!(unread, [Unmet::NoFinalDeliveries(subscription)]);
 }
 
 /// One operation of each kind.
-pub(crate) fn tell_everything(story: &mut Story) {
-    story.owned_by(5);
-    story.refused(0, (1, 0));
-    story.delivered(0, (1, 0));
-    story.deliveries_end(3, &[(2, 0)]);
+pub(crate) fn tell_everything(scenario: &mut Scenario) {
+    scenario.owned_by(5);
+    scenario.refused(0, (1, 0));
+    scenario.delivered(0, (1, 0));
+    scenario.deliveries_end(3, &[(2, 0)]);
 }

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::scenario::{
-    READER, Story, at, commit, orders, seen, send, send_guarded, send_with_id, stamp, value,
+    READER, Scenario, at, commit, orders, seen, send, send_guarded, send_with_id, stamp, value,
 };
 use super::simulation::{simulate, steps};
 use super::{captures, compacted, deliveries, schedules};
@@ -20,9 +20,9 @@ fn json(history: &History) -> String {
     String::from_utf8(text).expect("JSON is UTF-8")
 }
 
-fn edn(story: &Story) -> Vec<String> {
+fn edn(scenario: &Scenario) -> Vec<String> {
     let mut text = Vec::new();
-    let written = story.history.write_edn(&mut text);
+    let written = scenario.history.write_edn(&mut text);
     written.expect("writing to memory works");
     let text = String::from_utf8(text).expect("the form is UTF-8");
     text.lines().map(str::to_owned).collect()
@@ -32,7 +32,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 
     #[test]
-    fn a_history_is_read_as_it_was_written(steps in steps()) {
+    fn history_round_trips(steps in steps()) {
         let (history, _) = simulate(&steps);
         let read = History::read_json_lines(json(&history).as_bytes()).unwrap();
         let contract = Contract::standard();
@@ -41,7 +41,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_the_reader_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn reader_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         let _ = History::read_json_lines(bytes.as_slice());
     }
 
@@ -61,48 +61,48 @@ proptest! {
 }
 
 /// One operation of each kind, with all optional fields.
-fn everything() -> Story {
-    let mut story = Story::default();
-    story.created("orders");
-    story.listed(&["orders"]);
-    story.sent_stamped((1, 0), stamp(9, 1, 0), at(0));
-    story.ok(2, send_with_id((2, 0), "a"), at(1).again());
-    story.ok(3, send_guarded((3, 0), 5), at(2));
-    story.send_fails((1, 1));
-    story.send_unknown((1, 2));
-    story.next(1, send((1, 3)), |draft, _| {
+fn everything() -> Scenario {
+    let mut scenario = Scenario::default();
+    scenario.created("orders");
+    scenario.listed(&["orders"]);
+    scenario.sent_stamped((1, 0), stamp(9, 1, 0), at(0));
+    scenario.ok(2, send_with_id((2, 0), "a"), at(1).again());
+    scenario.ok(3, send_guarded((3, 0), 5), at(2));
+    scenario.send_fails((1, 1));
+    scenario.send_unknown((1, 2));
+    scenario.next(1, send((1, 3)), |draft, _| {
         draft.through(ClientKind::Http).open()
     });
-    story.assign(READER, &[orders()]);
+    scenario.assign(READER, &[orders()]);
     let topics = ["orders".to_owned()].into();
-    story.ok(READER, Subscribe { topics }, ());
+    scenario.ok(READER, Subscribe { topics }, ());
     let mut foreign = seen(1, (2, 0));
     foreign.value = None;
-    story.fetched_records(READER, vec![seen(0, (1, 0)), foreign]);
-    story.seek(READER, 0);
-    story.event(READER, Action::Crash);
-    story.tail(3);
-    story.granted(4, 1);
-    story.done(4, 0, 2);
-    story.committed(4, 1, 2);
-    story.read_committed(4, Some(2));
-    story.read_committed(5, None);
-    story.revoked(4, 1);
-    story.acquired(6, 7);
+    scenario.fetched_records(READER, vec![seen(0, (1, 0)), foreign]);
+    scenario.seek(READER, 0);
+    scenario.event(READER, Action::Crash);
+    scenario.tail(3);
+    scenario.granted(4, 1);
+    scenario.done(4, 0, 2);
+    scenario.committed(4, 1, 2);
+    scenario.read_committed(4, Some(2));
+    scenario.read_committed(5, None);
+    scenario.revoked(4, 1);
+    scenario.acquired(6, 7);
     let name = "leader-killed".to_owned();
-    story.event(0, Action::Fault { name });
-    story.event(0, Action::Healed);
-    story.stored(1, 0, &[(1, 0)]);
-    story.deleted("orders");
-    deliveries::tell_everything(&mut story);
-    schedules::tell_everything(&mut story);
-    captures::tell_everything(&mut story);
-    compacted::tell_everything(&mut story);
-    story
+    scenario.event(0, Action::Fault { name });
+    scenario.event(0, Action::Healed);
+    scenario.stored(1, 0, &[(1, 0)]);
+    scenario.deleted("orders");
+    deliveries::tell_everything(&mut scenario);
+    schedules::tell_everything(&mut scenario);
+    captures::tell_everything(&mut scenario);
+    compacted::tell_everything(&mut scenario);
+    scenario
 }
 
 #[test]
-fn every_kind_of_operation_is_read_as_it_was_written() {
+fn every_kind_of_operation_round_trips() {
     let history = everything().history;
     let text = json(&history);
     assert_eq!(text.lines().count(), history.operations().len());
@@ -110,21 +110,21 @@ fn every_kind_of_operation_is_read_as_it_was_written() {
 }
 
 #[test]
-fn a_line_says_what_it_means() {
-    let mut story = Story::default();
-    story.sent((1, 7), 3);
+fn json_line_has_the_expected_format() {
+    let mut scenario = Scenario::default();
+    scenario.sent((1, 7), 3);
     let expected = r#"{"process":1,"client":"native","invoked_at":0,"action":{"produce":{"#
         .to_owned()
         + r#""request":{"partition":"orders/0","records":[{"value":"1-7"}]},"#
         + r#""outcome":{"ok":{"at":5,"answer":{"places":[{"offset":3}]}}}}}}"#;
-    assert_eq!(json(&story.history), expected + "\n");
+    assert_eq!(json(&scenario.history), expected + "\n");
 }
 
 #[test]
-fn a_bad_line_is_named() {
-    let mut story = Story::default();
-    story.sent_many(2);
-    let good = json(&story.history);
+fn invalid_line_is_reported() {
+    let mut scenario = Scenario::default();
+    scenario.sent_many(2);
+    let good = json(&scenario.history);
     let backwards = {
         let call = Operation::call(ProcessNumber::new(1), Nanos::new(9), commit(1, 1));
         json(&[call.ok(Nanos::new(1), ())].into_iter().collect())
@@ -150,13 +150,13 @@ fn a_bad_line_is_named() {
 }
 
 #[test]
-fn a_history_is_told_in_jepsens_words() {
-    let mut story = Story::default();
+fn edn_uses_jepsens_format() {
+    let mut scenario = Scenario::default();
     let batch = Produce::new(orders(), [value((1, 0)), value((1, 1))]);
-    story.ok(1, batch, Produced::from(Offset::new(0), 2));
-    story.assign(READER, &[orders()]);
-    story.fetched(READER, 0, &[(1, 0), (1, 1)]);
-    story.send_fails((1, 2));
+    scenario.ok(1, batch, Produced::from(Offset::new(0), 2));
+    scenario.assign(READER, &[orders()]);
+    scenario.fetched(READER, 0, &[(1, 0), (1, 1)]);
+    scenario.send_fails((1, 2));
     let expected = [
         "{:index 0 :type :invoke :process 0 :f :send :value [[:send 0 0] [:send 0 1]] :time 0}",
         "{:index 1 :type :ok :process 0 :f :send :value [[:send 0 [0 0]] [:send 0 [1 1]]] :time 5}",
@@ -167,17 +167,17 @@ fn a_history_is_told_in_jepsens_words() {
         "{:index 6 :type :invoke :process 0 :f :send :value [[:send 0 2]] :time 30}",
         "{:index 7 :type :fail :process 0 :f :send :value [[:send 0 2]] :time 35}",
     ];
-    assert_eq!(edn(&story), expected);
+    assert_eq!(edn(&scenario), expected);
 }
 
 #[test]
 fn jepsens_processes_end_with_an_unknown_outcome() {
-    let mut story = Story::default();
-    story.send_unknown((1, 0));
-    story.sent((1, 1), 0);
-    story.event(1, Action::Crash);
-    story.sent((1, 2), 1);
-    let lines = edn(&story);
+    let mut scenario = Scenario::default();
+    scenario.send_unknown((1, 0));
+    scenario.sent((1, 1), 0);
+    scenario.event(1, Action::Crash);
+    scenario.sent((1, 2), 1);
+    let lines = edn(&scenario);
     let process = |at: usize| {
         let (_, rest) = lines[at].split_once(":process ").unwrap();
         rest.split_once(' ').unwrap().0.to_owned()
@@ -191,24 +191,24 @@ fn jepsens_processes_end_with_an_unknown_outcome() {
 }
 
 #[test]
-fn jepsen_hears_of_a_record_that_was_tried_twice_as_of_one_send() {
-    let mut story = Story::default();
-    story.send_unknown((1, 0));
-    story.sent((1, 0), 0);
-    let lines = edn(&story);
+fn edn_merges_retries_into_one_send() {
+    let mut scenario = Scenario::default();
+    scenario.send_unknown((1, 0));
+    scenario.sent((1, 0), 0);
+    let lines = edn(&scenario);
     assert_eq!(lines.len(), 2);
     assert!(lines[0].ends_with(":time 0}") && lines[1].ends_with(":time 15}"));
 }
 
 #[test]
-fn jepsen_hears_of_a_send_that_nobody_saw_the_end_of() {
-    let mut story = Story::default();
+fn edn_includes_open_sends() {
+    let mut scenario = Scenario::default();
     let batch = Produce::new(orders(), [value((1, 0))]);
     let invoked = Operation::call(ProcessNumber::new(1), Nanos::new(3), batch);
-    story.history.push(invoked.open());
-    story.set_now(10);
-    story.fetched(READER, 0, &[(1, 0)]);
-    let lines = edn(&story);
+    scenario.history.push(invoked.open());
+    scenario.set_now(10);
+    scenario.fetched(READER, 0, &[(1, 0)]);
+    let lines = edn(&scenario);
     assert_eq!(
         lines[2],
         "{:index 2 :type :info :process 0 :f :send :value [[:send 0 0]] :time 15}"

@@ -20,9 +20,9 @@ fn verdict(history: &History) -> Report {
 fn change_stored(history: &mut History, change: impl Fn(&mut StoredLog)) {
     for operation in history.operations_mut() {
         if let Action::FinalRead(call) = &mut operation.action
-            && let Outcome::Ok { answer, .. } = &mut call.outcome
+            && let Outcome::Ok { response, .. } = &mut call.outcome
         {
-            change(answer);
+            change(response);
         }
     }
 }
@@ -33,15 +33,15 @@ fn known_offsets(history: &History) -> BTreeSet<Offset> {
     for operation in history.operations() {
         match &operation.action {
             Action::Produce(call) => {
-                let answer = call.outcome.ok().map(|(_, answer)| answer);
-                let places = answer.into_iter().flat_map(|answer| &answer.places);
+                let response = call.outcome.ok().map(|(_, response)| response);
+                let places = response.into_iter().flat_map(|response| &response.places);
                 known.extend(places.map(|place| place.offset));
             }
             Action::Fetch(call) => {
-                let answer = call.outcome.ok().map(|(_, answer)| answer);
-                let records = answer
+                let response = call.outcome.ok().map(|(_, response)| response);
+                let records = response
                     .into_iter()
-                    .flat_map(|answer| answer.records.values());
+                    .flat_map(|response| response.records.values());
                 known.extend(records.flatten().map(|seen| seen.offset));
             }
             _ => {}
@@ -74,14 +74,14 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn what_a_log_that_behaves_does_is_valid(steps in steps()) {
+    fn histories_of_a_correct_log_are_valid(steps in steps()) {
         let (history, _) = simulate(&steps);
         let report = verdict(&history);
         prop_assert_eq!(report.verdict, Verdict::Valid, "{}", report);
     }
 
     #[test]
-    fn a_stored_record_that_is_dropped_is_missed(steps in steps(), pick: usize) {
+    fn dropped_record_is_found(steps in steps(), pick: usize) {
         let (mut history, simulation) = simulate(&steps);
         if let Some(dropped) = pick_stored(&simulation, pick) {
             change_stored(&mut history, |log| {
@@ -93,7 +93,7 @@ proptest! {
     }
 
     #[test]
-    fn a_stored_record_that_is_cut_out_is_missed(steps in steps(), pick: usize) {
+    fn record_cut_out_of_the_log_is_found(steps in steps(), pick: usize) {
         let (mut history, simulation) = simulate(&steps);
         if let Some(dropped) = pick_stored(&simulation, pick) {
             let dropped = Offset::new(dropped as u64);
@@ -112,7 +112,7 @@ proptest! {
     }
 
     #[test]
-    fn stored_records_that_change_places_are_noticed(
+    fn swapped_records_are_found(
         steps in steps(),
         pick: usize,
         other_pick: usize,
@@ -137,7 +137,7 @@ proptest! {
     }
 
     #[test]
-    fn a_stored_record_that_is_doubled_is_noticed(steps in steps(), pick: usize) {
+    fn duplicated_record_is_found(steps in steps(), pick: usize) {
         let (mut history, simulation) = simulate(&steps);
         if let Some(doubled) = pick_stored(&simulation, pick) {
             change_stored(&mut history, |log| {
@@ -152,14 +152,14 @@ proptest! {
     }
 
     #[test]
-    fn a_replica_with_something_else_is_noticed(steps in steps(), pick: usize) {
+    fn diverged_replica_is_found(steps in steps(), pick: usize) {
         let (mut history, simulation) = simulate(&steps);
         if let Some(changed) = pick_stored(&simulation, pick) {
             let last = history.operations_mut().last_mut().map(|last| &mut last.action);
             if let Some(Action::FinalRead(call)) = last
-                && let Outcome::Ok { answer, .. } = &mut call.outcome
+                && let Outcome::Ok { response, .. } = &mut call.outcome
             {
-                answer.records[changed - simulation.log_start].hash = Some(
+                response.records[changed - simulation.log_start].hash = Some(
                     RecordHash::new(u64::MAX),
                 );
             }
@@ -176,9 +176,9 @@ proptest! {
         let mut places = Vec::new();
         for operation in history.operations_mut() {
             if let Action::Produce(call) = &mut operation.action
-                && let Outcome::Ok { answer, .. } = &mut call.outcome
+                && let Outcome::Ok { response, .. } = &mut call.outcome
             {
-                places.extend(answer.places.iter_mut().filter(|p| p.offset.get() >= log_start));
+                places.extend(response.places.iter_mut().filter(|p| p.offset.get() >= log_start));
             }
         }
         if !places.is_empty() {
@@ -190,15 +190,15 @@ proptest! {
     }
 
     #[test]
-    fn a_record_that_is_left_out_of_an_answer_is_missed(steps in steps(), pick: usize) {
+    fn record_missing_from_a_response_is_found(steps in steps(), pick: usize) {
         let (mut history, simulation) = simulate(&steps);
         let log_start = simulation.log_start as u64;
         let mut answers = Vec::new();
         for operation in history.operations_mut() {
             if let Action::Fetch(call) = &mut operation.action
-                && let Outcome::Ok { answer, .. } = &mut call.outcome
+                && let Outcome::Ok { response, .. } = &mut call.outcome
             {
-                let long = answer.records.values_mut().filter(|records| records.len() >= 3);
+                let long = response.records.values_mut().filter(|records| records.len() >= 3);
                 answers.extend(long.filter(|records| records[1].offset.get() >= log_start));
             }
         }
@@ -244,7 +244,7 @@ proptest! {
     }
 
     #[test]
-    fn a_send_that_is_called_refused_is_noticed(steps in steps(), pick: usize) {
+    fn stored_record_reported_as_refused_is_found(steps in steps(), pick: usize) {
         let (mut history, simulation) = simulate(&steps);
         let stored: BTreeSet<_> = simulation.log[simulation.log_start..].iter().collect();
         let mut tries = Vec::new();
@@ -272,7 +272,7 @@ proptest! {
     }
 
     #[test]
-    fn the_order_of_a_history_means_nothing(steps in steps(), rotation: usize) {
+    fn verdict_is_independent_of_the_order_of_operations(steps in steps(), rotation: usize) {
         let (mut history, _) = simulate(&steps);
         let operations = history.operations_mut();
         let at = rotation % operations.len();

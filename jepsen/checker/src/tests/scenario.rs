@@ -20,7 +20,7 @@ pub(crate) const READER: u32 = 50;
 pub(crate) const READERS: u32 = 60;
 
 #[derive(Default)]
-pub(crate) struct Story {
+pub(crate) struct Scenario {
     pub(crate) history: History,
     now: u64,
 }
@@ -72,7 +72,7 @@ pub(crate) fn at(offset: u64) -> Produced {
     Produced::from(Offset::new(offset), 1)
 }
 
-impl Story {
+impl Scenario {
     pub(crate) const fn set_now(&mut self, now: u64) {
         self.now = now;
     }
@@ -83,14 +83,14 @@ impl Story {
         process: u32,
         times: Range<u64>,
         request: Q,
-        answer: Q::Answer,
+        response: Q::Answer,
     ) {
         let draft = Operation::call(
             ProcessNumber::new(process),
             Nanos::new(times.start),
             request,
         );
-        self.history.push(draft.ok(Nanos::new(times.end), answer));
+        self.history.push(draft.ok(Nanos::new(times.end), response));
         self.now = self.now.max(times.end + 1);
     }
 
@@ -106,8 +106,8 @@ impl Story {
         self.now += 10;
     }
 
-    pub(crate) fn ok<Q: Request>(&mut self, process: u32, request: Q, answer: Q::Answer) {
-        self.next(process, request, |draft, end| draft.ok(end, answer));
+    pub(crate) fn ok<Q: Request>(&mut self, process: u32, request: Q, response: Q::Answer) {
+        self.next(process, request, |draft, end| draft.ok(end, response));
     }
 
     pub(crate) fn event(&mut self, process: u32, action: Action) {

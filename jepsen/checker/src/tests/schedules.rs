@@ -2,7 +2,7 @@
 
 use super::bad::{Case, assert_all_found};
 use super::good::{self, assert_all_valid};
-use super::scenario::{Story, Value, orders, value};
+use super::scenario::{Scenario, Value, orders, value};
 use crate::history::{
     CancelScheduled, FinalSchedule, Offset, PublishedRecord, Schedule, ScheduleResult, Scheduled,
 };
@@ -28,7 +28,7 @@ fn final_schedule() -> FinalSchedule {
     }
 }
 
-impl Story {
+impl Scenario {
     fn scheduled(&mut self, of: Value) {
         let due_ms = Some(DUE_MS);
         self.ok(of.0, schedule(of), Scheduled { due_ms });
@@ -73,42 +73,42 @@ fn schedules_that_were_kept_are_valid() {
 }
 
 const VALID: &[good::Case] = &[
-    ("messages that were published once", |story| {
-        story.scheduled((1, 0));
-        story.scheduled((1, 1));
-        story.schedule_ends(0, &[((1, 1), 0), ((1, 0), 700)]);
+    ("messages that were published once", |scenario| {
+        scenario.scheduled((1, 0));
+        scenario.scheduled((1, 1));
+        scenario.schedule_ends(0, &[((1, 1), 0), ((1, 0), 700)]);
     }),
-    ("messages whose fate is unknown", |story| {
-        story.schedule_unknown((1, 0));
-        story.schedule_unknown((1, 1));
-        story.schedule_ends(0, &[((1, 1), 5)]);
+    ("messages whose fate is unknown", |scenario| {
+        scenario.schedule_unknown((1, 0));
+        scenario.schedule_unknown((1, 1));
+        scenario.schedule_ends(0, &[((1, 1), 5)]);
     }),
-    ("a retry that came too late", |story| {
-        story.schedule_unknown((1, 0));
-        story.schedule_fails((1, 0));
-        story.schedule_ends(0, &[((1, 0), 5)]);
+    ("a retry that came too late", |scenario| {
+        scenario.schedule_unknown((1, 0));
+        scenario.schedule_fails((1, 0));
+        scenario.schedule_ends(0, &[((1, 0), 5)]);
     }),
-    ("a message that was canceled", |story| {
-        story.scheduled((1, 0));
-        story.canceled((1, 0));
-        story.schedule_ends(0, &[]);
+    ("a message that was canceled", |scenario| {
+        scenario.scheduled((1, 0));
+        scenario.canceled((1, 0));
+        scenario.schedule_ends(0, &[]);
     }),
-    ("a cancellation that was refused", |story| {
-        story.scheduled((1, 0));
+    ("a cancellation that was refused", |scenario| {
+        scenario.scheduled((1, 0));
         let request = CancelScheduled {
             value: value((1, 0)),
         };
-        story.next(1, request, |draft, end| draft.failed(end, "published"));
-        story.schedule_ends(0, &[((1, 0), 0)]);
+        scenario.next(1, request, |draft, end| draft.failed(end, "published"));
+        scenario.schedule_ends(0, &[((1, 0), 0)]);
     }),
-    ("a message that was deleted", |story| {
-        story.scheduled((1, 0));
-        story.deleted_below(1);
-        story.schedule_ends(0, &[]);
+    ("a message that was deleted", |scenario| {
+        scenario.scheduled((1, 0));
+        scenario.deleted_below(1);
+        scenario.schedule_ends(0, &[]);
     }),
-    ("clocks that differ a little", |story| {
-        story.scheduled((1, 0));
-        story.schedule_ends(0, &[((1, 0), -CLOCK_DIFFERENCE_MS)]);
+    ("clocks that differ a little", |scenario| {
+        scenario.scheduled((1, 0));
+        scenario.schedule_ends(0, &[((1, 0), -CLOCK_DIFFERENCE_MS)]);
     }),
 ];
 
@@ -121,64 +121,64 @@ pub(crate) const BROKEN_SCHEDULES: &[Case] = &[
     (
         "a message that was never published",
         &["scheduled-once"],
-        |story| {
-            story.scheduled((1, 0));
-            story.scheduled((1, 1));
-            story.schedule_ends(0, &[((1, 0), 0)]);
+        |scenario| {
+            scenario.scheduled((1, 0));
+            scenario.scheduled((1, 1));
+            scenario.schedule_ends(0, &[((1, 0), 0)]);
         },
     ),
     (
         "a message that was published twice",
         &["scheduled-once"],
-        |story| {
-            story.schedule_unknown((1, 0));
-            story.schedule_ends(0, &[((1, 0), 0), ((1, 0), 3)]);
+        |scenario| {
+            scenario.schedule_unknown((1, 0));
+            scenario.schedule_ends(0, &[((1, 0), 0), ((1, 0), 3)]);
         },
     ),
     (
         "a refused message that was published",
         &["scheduled-once"],
-        |story| {
-            story.schedule_fails((1, 0));
-            story.schedule_ends(0, &[((1, 0), 0)]);
+        |scenario| {
+            scenario.schedule_fails((1, 0));
+            scenario.schedule_ends(0, &[((1, 0), 0)]);
         },
     ),
     (
         "a message that was never scheduled",
         &["scheduled-once"],
-        |story| story.schedule_ends(0, &[((7, 7), 0)]),
+        |scenario| scenario.schedule_ends(0, &[((7, 7), 0)]),
     ),
     (
         "a message that was published too early",
         &["scheduled-early"],
-        |story| {
-            story.scheduled((1, 0));
-            story.schedule_ends(0, &[((1, 0), -CLOCK_DIFFERENCE_MS - 1)]);
+        |scenario| {
+            scenario.scheduled((1, 0));
+            scenario.schedule_ends(0, &[((1, 0), -CLOCK_DIFFERENCE_MS - 1)]);
         },
     ),
     (
         "a canceled message that was published",
         &["canceled-message"],
-        |story| {
-            story.scheduled((1, 0));
-            story.canceled((1, 0));
-            story.schedule_ends(0, &[((1, 0), 0)]);
+        |scenario| {
+            scenario.scheduled((1, 0));
+            scenario.canceled((1, 0));
+            scenario.schedule_ends(0, &[((1, 0), 0)]);
         },
     ),
 ];
 
 #[test]
 fn waiting_messages_leave_the_run_unknown() {
-    let unmet = |end: fn(&mut Story)| {
-        let mut story = Story::default();
-        story.scheduled((1, 0));
-        end(&mut story);
-        let report = judge(&story.history, &Contract::default());
+    let unmet = |end: fn(&mut Scenario)| {
+        let mut scenario = Scenario::default();
+        scenario.scheduled((1, 0));
+        end(&mut scenario);
+        let report = judge(&scenario.history, &Contract::default());
         assert_eq!(report.verdict, Verdict::Unknown, "{report}");
         report.unmet
     };
     let topic = "orders".to_owned();
-    let waiting = unmet(|story| story.schedule_ends(1, &[]));
+    let waiting = unmet(|scenario| scenario.schedule_ends(1, &[]));
     let expected = Unmet::WaitingMessages {
         topic: topic.clone(),
         waiting: 1,
@@ -188,21 +188,21 @@ fn waiting_messages_leave_the_run_unknown() {
 }
 
 #[test]
-fn the_report_says_how_late_messages_were() {
-    let mut story = Story::default();
+fn report_shows_the_lateness_of_messages() {
+    let mut scenario = Scenario::default();
     let values: Vec<_> = (0..200).map(|counter| (1, counter)).collect();
-    values.iter().for_each(|of| story.scheduled(*of));
+    values.iter().for_each(|of| scenario.scheduled(*of));
     let published: Vec<_> = values.iter().copied().zip(1..).collect();
-    story.schedule_ends(0, &published);
-    let report = judge(&story.history, &Contract::default());
+    scenario.schedule_ends(0, &published);
+    let report = judge(&scenario.history, &Contract::default());
     let expected =
         "200 scheduled messages published, 100 ms late (p50), 198 ms (p99), 200 ms (max)";
     assert!(report.to_string().contains(expected), "{report}");
 }
 
 /// One operation of each kind.
-pub(crate) fn tell_everything(story: &mut Story) {
-    story.scheduled((8, 0));
-    story.canceled((8, 0));
-    story.schedule_ends(3, &[((8, 1), 0)]);
+pub(crate) fn tell_everything(scenario: &mut Scenario) {
+    scenario.scheduled((8, 0));
+    scenario.canceled((8, 0));
+    scenario.schedule_ends(3, &[((8, 1), 0)]);
 }

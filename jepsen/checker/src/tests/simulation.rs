@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::scenario::{READER, Story, Value, at, commit, orders, seen, send, stamp};
+use super::scenario::{READER, Scenario, Value, at, commit, orders, seen, send, stamp};
 use crate::History;
 use crate::history::{
     AssignedBy, Fetch, Fetched, Nanos, Offset, Operation, ProcessNumber, Produced, Request, Seek,
@@ -28,7 +28,7 @@ const MEMBER: u32 = 70;
 
 #[derive(Default)]
 pub(crate) struct Simulation {
-    story: Story,
+    scenario: Scenario,
     /// The moment at which the step takes effect.
     now: u64,
     /// Time until which each process is busy.
@@ -55,7 +55,7 @@ pub(crate) fn simulate(steps: &[Step]) -> (History, Simulation) {
         simulation.now += 10;
     }
     simulation.finish();
-    let history = std::mem::take(&mut simulation.story.history);
+    let history = std::mem::take(&mut simulation.scenario.history);
     (history, simulation)
 }
 
@@ -92,11 +92,11 @@ impl Simulation {
         let draft = Operation::call(ProcessNumber::new(process), invoked_at, request);
         let completed_at = Nanos::new(completed_at);
         let operation = match end(self) {
-            Ok(answer) => draft.ok(completed_at, answer),
+            Ok(response) => draft.ok(completed_at, response),
             Err("refused") => draft.failed(completed_at, "refused"),
             Err(reason) => draft.unknown(completed_at, reason),
         };
-        self.story.history.push(operation);
+        self.scenario.history.push(operation);
     }
 
     fn send(&mut self, producer: usize, how: u8) {
@@ -126,7 +126,7 @@ impl Simulation {
         let stored_at = self.unacknowledged[producer];
         let request = send(of).stamped(stamp(producer as u64, 0, sequence));
         self.call(producer as u32, how, request, |simulation| {
-            let answer = match (stored_at, how % 4) {
+            let response = match (stored_at, how % 4) {
                 (Some(offset), _) => at(offset).again(),
                 (None, 0) => return Err("timeout"),
                 (None, _) => simulation.append(of),
@@ -134,9 +134,9 @@ impl Simulation {
             if how % 4 > 1 {
                 simulation.counters[producer] += 1;
                 simulation.unacknowledged[producer] = None;
-                return Ok(answer);
+                return Ok(response);
             }
-            let offset = answer.places[0].offset.get();
+            let offset = response.places[0].offset.get();
             simulation.unacknowledged[producer] = Some(offset);
             Err("timeout")
         });
@@ -187,7 +187,7 @@ impl Simulation {
         let start = self.done.max(self.log_start);
         let end = (start + count).min(self.log.len()).max(start);
         self.done = end;
-        self.at_once(|story, member| story.done(member, start as u64, end as u64));
+        self.at_once(|scenario, member| scenario.done(member, start as u64, end as u64));
     }
 
     fn commit(&mut self, how: u8) {
@@ -208,21 +208,21 @@ impl Simulation {
         self.generation += 1;
         let (generation, committed) = (self.generation, self.committed);
         self.done = committed.unwrap_or(0);
-        self.at_once(|story, member| story.granted(member, generation));
+        self.at_once(|scenario, member| scenario.granted(member, generation));
         self.now += 60;
         let read = committed.map(|offset| offset as u64);
-        self.at_once(|story, member| story.read_committed(member, read));
+        self.at_once(|scenario, member| scenario.read_committed(member, read));
         self.now += 60;
         self.call(old_member, 0, commit(old_generation, 0), |_| Err("refused"));
     }
 
     /// Adds an operation of the current member that does not overlap its other operations.
-    fn at_once(&mut self, tell: impl FnOnce(&mut Story, u32)) {
+    fn at_once(&mut self, tell: impl FnOnce(&mut Scenario, u32)) {
         let member = self.member();
         let free_from = self.busy.get(&member).copied().unwrap_or(0);
         self.now = self.now.max(free_from + 1);
-        self.story.set_now(self.now);
-        tell(&mut self.story, member);
+        self.scenario.set_now(self.now);
+        tell(&mut self.scenario, member);
         self.busy.insert(member, self.now + 6);
     }
 
@@ -231,11 +231,11 @@ impl Simulation {
     }
 
     fn finish(&mut self) {
-        self.story.set_now(self.now + 1_000);
+        self.scenario.set_now(self.now + 1_000);
         let log_start = self.log_start;
         for node in 1..=2 {
             let values = &self.log[log_start..];
-            self.story.stored(node, log_start as u64, values);
+            self.scenario.stored(node, log_start as u64, values);
         }
     }
 }

@@ -40,7 +40,7 @@ pub(crate) enum Fate {
 impl Fate {
     /// The offset in the response, and the time of the response. The offset is that of the record, or of the one that
     /// is stored instead.
-    pub(crate) const fn answered(self) -> Option<(Nanos, Offset)> {
+    pub(crate) const fn responded(self) -> Option<(Nanos, Offset)> {
         match self {
             Self::Acknowledged { at, offset, .. } | Self::Replaced { at, offset } => {
                 Some((at, offset))

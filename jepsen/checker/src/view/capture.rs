@@ -29,7 +29,7 @@ pub(super) fn gather(operations: &[Operation]) -> BTreeMap<&str, CaptureView<'_>
             let Action::FinalCapture(call) = &operation.action else {
                 return None;
             };
-            let result = call.outcome.ok().map(|(_, answer)| answer);
+            let result = call.outcome.ok().map(|(_, response)| response);
             let view = CaptureView {
                 operation: index,
                 result,

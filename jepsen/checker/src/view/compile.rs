@@ -49,10 +49,10 @@ fn note<'a>(found: &mut Partitions<'a>, index: usize, operation: &'a Operation) 
                 .extend(attempts);
         }
         Action::Fetch(call) => {
-            let Some((at, answer)) = call.outcome.ok() else {
+            let Some((at, response)) = call.outcome.ok() else {
                 return;
             };
-            for (name, records) in &answer.records {
+            for (name, records) in &response.records {
                 let view = view_of(found, name);
                 view.was_read = true;
                 let seen = |seen| sighting(index, at, SightingSource::Fetch, seen);
@@ -128,7 +128,7 @@ fn attempts<'a>(
 
 fn fate_of(outcome: &Outcome<Produced>, nth: usize) -> Fate {
     match outcome {
-        Outcome::Ok { at, answer } => match answer.places.get(nth) {
+        Outcome::Ok { at, response } => match response.places.get(nth) {
             Some(Place {
                 offset,
                 is_duplicate,

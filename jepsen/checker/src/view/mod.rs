@@ -29,7 +29,7 @@ pub(crate) use final_log::FinalLog;
 pub(crate) use group_partition::{CommitTry, CommittedRead, GroupPartition};
 pub(crate) use log_entry::{LogEntry, Sighting, SightingSource};
 pub(crate) use partition::PartitionView;
-pub(crate) use poll_step::{Poll, PollStep, StepFault};
+pub(crate) use poll_step::{Poll, PollStep, StepAnomaly};
 pub(crate) use record::{Record, RecordFate};
 pub(crate) use schedule::{Cancellation, ScheduleFate, ScheduleView, ScheduledMessage};
 pub(crate) use subscription::SubscriptionView;

@@ -16,7 +16,7 @@ use crate::history::{
 pub(crate) struct PollStep {
     pub(crate) partition: usize,
     pub(crate) poll: Poll,
-    pub(crate) fault: StepFault,
+    pub(crate) anomaly: StepAnomaly,
     pub(crate) operations: [usize; 2],
     pub(crate) from: Offset,
     pub(crate) to: Offset,
@@ -30,7 +30,7 @@ pub(crate) enum Poll {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StepFault {
+pub(crate) enum StepAnomaly {
     /// There are other records between them.
     Skip,
     /// The second record is the same as the first, or before it.
@@ -71,8 +71,8 @@ impl<'a> Walk<'a> {
             Action::GroupRevoked(event) => forget(positions, &event.partitions),
             Action::Crash => positions.clear(),
             Action::Fetch(call) => {
-                if let Some((at, answer)) = call.outcome.ok() {
-                    self.on_fetched(view, index, operation.process, at, answer);
+                if let Some((at, response)) = call.outcome.ok() {
+                    self.on_fetched(view, index, operation.process, at, response);
                 }
             }
             _ => {}
@@ -85,25 +85,25 @@ impl<'a> Walk<'a> {
         index: usize,
         process: ProcessNumber,
         at: Nanos,
-        answer: &'a Fetched,
+        response: &'a Fetched,
     ) {
         let positions = self.positions.entry(process).or_default();
-        forget(positions, &answer.rebalanced);
-        for (name, records) in &answer.records {
+        forget(positions, &response.rebalanced);
+        for (name, records) in &response.records {
             let (Some(place), Some(last)) = (view.place(name), records.last()) else {
                 continue;
             };
-            if answer.rebalanced.contains(name) {
+            if response.rebalanced.contains(name) {
                 continue;
             }
             let before = positions.insert(name, (index, last.offset));
             let partition = &view.partitions[place];
             let mut note = |poll, from: (usize, Offset), to: &SeenRecord| {
-                if let Some(fault) = fault_of(partition, from.1, to.offset, at) {
+                if let Some(anomaly) = anomaly_of(partition, from.1, to.offset, at) {
                     self.steps.push(PollStep {
                         partition: place,
                         poll,
-                        fault,
+                        anomaly,
                         operations: [from.0, index],
                         from: from.1,
                         to: to.offset,
@@ -128,20 +128,20 @@ fn forget(positions: &mut Positions<'_>, partitions: &BTreeSet<TopicPartition>) 
 
 /// Skipping records is not a fault if retention has deleted them by the end, because they may have been missing
 /// already, or if compaction may have removed them.
-fn fault_of(
+fn anomaly_of(
     partition: &PartitionView<'_>,
     from: Offset,
     to: Offset,
     at: Nanos,
-) -> Option<StepFault> {
+) -> Option<StepAnomaly> {
     let (from_position, to_position) = (partition.position(from), partition.position(to));
     if to_position <= from_position {
-        return Some(StepFault::Back);
+        return Some(StepAnomaly::Back);
     }
     let log_start = partition.log_start();
     let mut skipped = (from_position + 1..to_position)
         .rev()
         .take_while(|position| partition.offsets[*position] >= log_start);
     let is_skip = skipped.any(|position| !partition.is_removable(position, Some(at)));
-    is_skip.then_some(StepFault::Skip)
+    is_skip.then_some(StepAnomaly::Skip)
 }

@@ -93,8 +93,8 @@ fn note<'a>(view: &mut ScheduleView<'a>, index: usize, operation: &'a Operation)
                 published: Vec::new(),
             });
             let fate = match &call.outcome {
-                Outcome::Ok { answer, .. } => {
-                    message.due_ms = message.due_ms.or(answer.due_ms);
+                Outcome::Ok { response, .. } => {
+                    message.due_ms = message.due_ms.or(response.due_ms);
                     ScheduleFate::Acknowledged
                 }
                 Outcome::Failed { .. } => ScheduleFate::Failed,
@@ -105,8 +105,8 @@ fn note<'a>(view: &mut ScheduleView<'a>, index: usize, operation: &'a Operation)
             }
         }
         Action::FinalSchedule(call) => {
-            if let Some((_, answer)) = call.outcome.ok() {
-                let result = (index, &call.request, answer);
+            if let Some((_, response)) = call.outcome.ok() {
+                let result = (index, &call.request, response);
                 view.results.insert(&call.request.topic, result);
             }
         }

@@ -45,8 +45,8 @@ pub(super) fn gather(operations: &[Operation]) -> BTreeMap<&str, SubscriptionVie
             }
             Action::FinalDeliveries(call) => {
                 let view = found.entry(&call.request.subscription).or_default();
-                let answer = call.outcome.ok().map(|(_, answer)| answer);
-                view.result = answer.map(|answer| (index, &call.request, answer));
+                let response = call.outcome.ok().map(|(_, response)| response);
+                view.result = response.map(|response| (index, &call.request, response));
             }
             _ => {}
         }

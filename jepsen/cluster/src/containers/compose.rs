@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process;
 
-use super::docker::{Docker, to_its_end};
+use super::docker::{Docker, run_uninterrupted};
 use super::{ContainersError, PROJECT};
 use crate::program::{DOCKER, DOCKER_COMPOSE, Program, ProgramError};
 
@@ -47,7 +47,7 @@ impl Compose {
     /// Creates and starts all containers. Does not wait until they are ready.
     pub(super) async fn up(&self) -> Result<(), ContainersError> {
         let command = self.command(&["up", "--detach"]).into();
-        self.program.judge(to_its_end(command).await)?;
+        self.program.judge(run_uninterrupted(command).await)?;
         Ok(())
     }
 
@@ -55,7 +55,7 @@ impl Compose {
     /// nothing.
     pub(super) async fn down(&self) -> Result<(), ContainersError> {
         let command = self.down_command().into();
-        self.program.judge(to_its_end(command).await)?;
+        self.program.judge(run_uninterrupted(command).await)?;
         Ok(())
     }
 

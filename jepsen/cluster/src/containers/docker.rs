@@ -11,8 +11,8 @@ use tokio::time::timeout;
 use super::ContainersError;
 use crate::program::DOCKER;
 
-/// Time limit for a call. A container needs less time to stop.
-const CALL_LIMIT: Duration = Duration::from_secs(60);
+/// Timeout for a call. A container needs less time to stop.
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug)]
 pub(super) struct Docker {
@@ -36,7 +36,7 @@ impl Docker {
     pub(super) async fn run(&self, arguments: &[&str]) -> Result<String, ContainersError> {
         let mut command = Command::new(&self.program);
         command.args(arguments);
-        Ok(DOCKER.judge(to_its_end(command).await)?)
+        Ok(DOCKER.judge(run_uninterrupted(command).await)?)
     }
 
     pub(super) async fn has_image(&self, image: &str) -> bool {
@@ -47,7 +47,7 @@ impl Docker {
     pub(super) async fn log(&self, container: &str) -> Result<String, ContainersError> {
         let mut command = Command::new(&self.program);
         command.args(["logs", container]);
-        let output = to_its_end(command).await;
+        let output = run_uninterrupted(command).await;
         let errors = output.as_ref().map(|output| output.stderr.clone());
         let errors = String::from_utf8_lossy(&errors.unwrap_or_default()).into_owned();
         Ok(DOCKER.judge(output)? + &errors)
@@ -65,9 +65,9 @@ impl Docker {
 
 /// Runs a command in its own process group, so that Ctrl-C, which interrupts the group of this program, does not reach
 /// it.
-pub(super) async fn to_its_end(mut command: Command) -> io::Result<Output> {
+pub(super) async fn run_uninterrupted(mut command: Command) -> io::Result<Output> {
     command.stdin(Stdio::null()).kill_on_drop(true);
     command.process_group(0);
-    let ended = timeout(CALL_LIMIT, command.output()).await;
+    let ended = timeout(CALL_TIMEOUT, command.output()).await;
     ended.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }

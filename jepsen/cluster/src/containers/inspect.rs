@@ -44,9 +44,9 @@ pub(super) struct Attachment {
 }
 
 /// Parses the output of `docker inspect`. `None` if it is invalid.
-pub(super) fn read(answer: &str) -> Option<Vec<Inspected>> {
-    let answer: Value = serde_json::from_str(answer).ok()?;
-    answer.as_array()?.iter().map(read_one).collect()
+pub(super) fn read(response: &str) -> Option<Vec<Inspected>> {
+    let response: Value = serde_json::from_str(response).ok()?;
+    response.as_array()?.iter().map(read_one).collect()
 }
 
 fn read_one(container: &Value) -> Option<Inspected> {
@@ -118,7 +118,7 @@ fn attachment(network: &Value, id: &str) -> Attachment {
 mod tests {
     use super::*;
 
-    const ANSWER: &str = r#"[{
+    const RESPONSE: &str = r#"[{
         "Id": "60166cea30c1ff", "RestartCount": 2,
         "State": {"Running": true, "Paused": true, "Restarting": false, "OOMKilled": false, "ExitCode": 0},
         "Config": {"Labels": {"com.docker.compose.service": "node2"}},
@@ -129,8 +129,8 @@ mod tests {
             {"Aliases": ["node2", "60166cea30c1"], "IPAddress": "172.18.0.3"}}}}]"#;
 
     #[test]
-    fn a_container_says_who_it_is_and_where() {
-        let [container]: [Inspected; 1] = read(ANSWER).unwrap().try_into().unwrap();
+    fn inspection_gives_node_id_and_addresses() {
+        let [container]: [Inspected; 1] = read(RESPONSE).unwrap().try_into().unwrap();
         assert_eq!(container.node, NodeId::new(2));
         assert_eq!(container.state, ContainerState::Paused);
         assert_eq!(container.restart_count, 2);
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_node_has_no_number() {
+    fn other_containers_have_no_node_id() {
         for service in ["prometheus", "node", "node0", "node999", "nodex"] {
             assert_eq!(node_of(service), None, "{service}");
         }

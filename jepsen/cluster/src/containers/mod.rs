@@ -104,10 +104,10 @@ pub enum ContainersError {
     Unreadable,
     #[error("there is no node {0}")]
     NoSuchNode(NodeId),
-    #[error("node {node} is not ready after {limit:?}: {said}\n{log}")]
+    #[error("node {node} is not ready after {timeout:?}: {said}\n{log}")]
     NotReady {
         node: NodeId,
-        limit: Duration,
+        timeout: Duration,
         said: String,
         log: String,
     },
@@ -183,7 +183,7 @@ impl Containers {
         self.docker.run(&["start", &node.id]).await.map(drop)
     }
 
-    /// Asks the node to stop, and waits until it has stopped. The compose file contains the time limit.
+    /// Asks the node to stop, and waits until it has stopped. The compose file contains the timeout.
     pub async fn stop(&self, id: NodeId) -> Result<(), ContainersError> {
         self.docker.run(&["stop", &self.node(id)?.id]).await?;
         if self.inspect(id).await?.state == (ContainerState::Down { exit_code: KILLED }) {
@@ -231,14 +231,14 @@ impl Containers {
     }
 
     /// Waits until the node reports that it is ready.
-    pub async fn wait_ready(&self, id: NodeId, limit: Duration) -> Result<(), ContainersError> {
-        let end = Instant::now() + limit;
+    pub async fn wait_ready(&self, id: NodeId, timeout: Duration) -> Result<(), ContainersError> {
+        let end = Instant::now() + timeout;
         let http = self.node(id)?.http;
         while let Err(said) = readiness::check(http, None).await {
             if Instant::now() > end {
                 return Err(ContainersError::NotReady {
                     node: id,
-                    limit,
+                    timeout,
                     said,
                     log: self.log_tail(id, TAIL_LINES).await,
                 });
@@ -375,7 +375,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_run_at_a_time_has_the_containers() {
+    fn container_lock_is_exclusive() {
         let Ok(held) = hold_name() else {
             // Another run holds the lock.
             return;

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_file_keeps_its_front() {
+    fn truncated_file_keeps_its_beginning() {
         let (_directory, file) = file(b"abcdef");
         let damaged = truncate(&file, 4).unwrap();
         assert_eq!(fs::read(&file).unwrap(), b"abcd");
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tail_is_that_of_what_was_written() {
+    fn cut_tail_applies_to_the_written_part() {
         let mut bytes = vec![0; 3 << 20];
         bytes[..6].copy_from_slice(b"abcdef");
         let (_directory, file) = file(&bytes);
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_copy_takes_the_place_of_the_file() {
+    fn older_copy_replaces_the_file() {
         let (directory, file) = file(b"new and long");
         let copy = directory.path().join("copy");
         fs::write(&copy, b"old").unwrap();

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn candidates_are_what_holds_something_that_is_read() {
+    fn candidates_are_files_that_the_node_reads() {
         let (data, copies) = directories();
         let corruptor = FileCorruptor::new(1, copies.path());
         assert_eq!(

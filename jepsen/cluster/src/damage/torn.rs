@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_under_way_is_torn() {
+    fn only_the_write_in_progress_is_torn() {
         let data = TempDir::new().unwrap();
         let file = data.path().join("journal/1.log");
         fs::create_dir(data.path().join("journal")).unwrap();

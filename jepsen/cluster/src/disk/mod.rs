@@ -214,7 +214,7 @@ impl Disk {
             .map_err(in_probe)
     }
 
-    /// Limits the speed of the disk, also after a power failure. `None` removes the limit.
+    /// Limits the speed of the disk, even after a power failure. `None` removes the limit.
     pub fn set_speed(&mut self, speed: Option<Speed>) -> Result<(), DiskError> {
         self.as_image_mut("be slowed down")?.set_speed(speed)
     }
@@ -259,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_right_to_mount_is_a_bit() {
+    fn mount_permission_is_read_from_the_capabilities() {
         assert!(may_mount("Name:\tx\nCapEff:\t000001ffffffffff\n"));
         assert!(!may_mount("CapEff:\t00000000a80425fb\n"));
         assert!(!may_mount(""));

@@ -26,10 +26,10 @@ pub(crate) const PROCESS_ID_FILE: &str = "process";
 const CLOCK_FILE: &str = "clock";
 
 /// Timeout for all threads of a paused process to stop. It is only exceeded if the disk hangs.
-const STANDSTILL_LIMIT: Duration = Duration::from_secs(1);
+const STANDSTILL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout to find a node while it writes. A node under load writes within this time.
-const WRITING_LIMIT: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_millis(5);
+const WRITING_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 pub struct Node {
     id: NodeId,
@@ -79,7 +79,7 @@ impl Node {
     }
 
     /// Gives the node its own clock, which it uses from its next start on.
-    pub(crate) fn take_clock(&mut self) -> Result<(), NodeError> {
+    pub(crate) fn use_own_clock(&mut self) -> Result<(), NodeError> {
         let clock = Clock::new(self.process.directory().join(CLOCK_FILE));
         let node = self.id;
         self.clock = Some(clock.map_err(|source| NodeError::Clock { node, source })?);
@@ -111,9 +111,9 @@ impl Node {
         }
     }
 
-    /// Limits the CPU time of the process to a percentage of one processor until [`feed`](Self::feed). The limit also
-    /// applies after a restart.
-    pub fn starve(&mut self, percent: u32) -> Result<(), NodeError> {
+    /// Limits the CPU time of the process to a percentage of one processor until
+    /// [`lift_cpu_limit`](Self::lift_cpu_limit). The limit also applies after a restart.
+    pub fn limit_cpu(&mut self, percent: u32) -> Result<(), NodeError> {
         let node = self.id;
         let process = self.running_id()?;
         let quota = CpuQuota::new(self.process.directory(), percent)
@@ -123,12 +123,12 @@ impl Node {
     }
 
     /// Removes the limit of the CPU time.
-    pub fn feed(&mut self) {
+    pub fn lift_cpu_limit(&mut self) {
         self.quota = None;
     }
 
     /// Checks whether the CPU time of nodes can be limited here. If not, the error contains the reason.
-    pub fn can_be_starved() -> Result<(), CpuError> {
+    pub fn can_limit_cpu() -> Result<(), CpuError> {
         CpuQuota::can_be_set()
     }
 
@@ -231,18 +231,18 @@ impl Node {
 
     /// Waits until all threads of a paused process have stopped.
     pub(crate) async fn wait_for_standstill(&self) {
-        let deadline = Instant::now() + STANDSTILL_LIMIT;
+        let deadline = Instant::now() + STANDSTILL_TIMEOUT;
         while !self.process.is_stopped() && Instant::now() <= deadline {
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Pauses the process while it waits for a write to its disk.
     pub(crate) async fn pause_while_writing(&mut self) -> Result<(), NodeError> {
-        let deadline = Instant::now() + WRITING_LIMIT;
+        let deadline = Instant::now() + WRITING_TIMEOUT;
         while Instant::now() < deadline {
             self.pause()?;
-            let caught = Instant::now() + STANDSTILL_LIMIT / 10;
+            let caught = Instant::now() + STANDSTILL_TIMEOUT / 10;
             while Instant::now() < caught {
                 if self.process.waits_for_disk() {
                     return Ok(());
@@ -250,10 +250,10 @@ impl Node {
                 if self.process.is_stopped() {
                     break;
                 }
-                sleep(PAUSE).await;
+                sleep(POLL_INTERVAL).await;
             }
             self.resume()?;
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         Err(NodeError::Idle(self.id))
     }

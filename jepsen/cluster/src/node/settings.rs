@@ -66,7 +66,7 @@ impl Settings {
             .into_iter()
             .chain(more.map(|(key, value)| format!("{key} = {value}")))
         {
-            writeln!(written, "{line}").expect("text takes more text");
+            writeln!(written, "{line}").expect("writing to a string cannot fail");
         }
         written
     }
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn others_are_told_to_dial_the_proxy() {
+    fn settings_advertise_the_proxy() {
         let founder = proxy().to_founder(NodeId::new(2).unwrap());
         let written = settings(NodeOrigin::Founders(vec![founder]));
         for line in [
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_joins_is_told_whom_to_ask() {
+    fn joining_node_gets_peer_addresses() {
         let written = settings(NodeOrigin::Join(vec![proxy().peer, proxy().client]));
         let join = "cluster.join = \"127.0.0.1:50,127.0.0.1:51\"";
         assert!(written.lines().any(|line| line == join), "{written}");

@@ -39,7 +39,7 @@ async fn cut_power(disk: &mut Disk) {
 }
 
 #[tokio::test]
-async fn a_power_cut_takes_what_was_not_synced_and_only_that() {
+async fn power_cut_loses_exactly_the_unsynced_data() {
     if !can_mount() {
         return;
     }
@@ -74,7 +74,7 @@ async fn a_renamed_file_keeps_its_old_name_until_its_directory_is_synced() {
 }
 
 #[tokio::test]
-async fn a_disk_that_stops_gives_errors_to_who_uses_it() {
+async fn shut_down_disk_returns_errors() {
     if !can_mount() {
         return;
     }
@@ -91,7 +91,7 @@ async fn a_disk_that_stops_gives_errors_to_who_uses_it() {
 }
 
 #[tokio::test]
-async fn a_full_disk_takes_little_more_also_after_a_power_cut() {
+async fn full_disk_stays_full_after_a_power_cut() {
     if !can_mount() {
         return;
     }
@@ -109,7 +109,7 @@ async fn a_full_disk_takes_little_more_also_after_a_power_cut() {
 }
 
 #[tokio::test]
-async fn a_slow_disk_takes_its_time_also_after_a_power_cut() {
+async fn slow_disk_stays_slow_after_a_power_cut() {
     if !can_mount() {
         return;
     }
@@ -132,7 +132,7 @@ async fn a_slow_disk_takes_its_time_also_after_a_power_cut() {
 }
 
 #[tokio::test]
-async fn with_few_writes_per_second_each_sync_takes_its_time() {
+async fn write_rate_limit_slows_each_sync() {
     if !can_mount() {
         return;
     }
@@ -155,7 +155,7 @@ async fn with_few_writes_per_second_each_sync_takes_its_time() {
 }
 
 #[tokio::test]
-async fn an_instant_has_what_was_synced_then_and_nothing_that_waits() {
+async fn disk_snapshot_contains_only_synced_data() {
     if !can_mount() {
         return;
     }
@@ -192,7 +192,7 @@ async fn a_new_disk_is_empty() {
 }
 
 #[tokio::test]
-async fn a_dropped_disk_is_unmounted_also_in_a_panic_and_while_it_is_used() {
+async fn dropped_disk_is_unmounted_even_in_a_panic_or_in_use() {
     if !can_mount() {
         return;
     }
@@ -210,7 +210,7 @@ async fn a_dropped_disk_is_unmounted_also_in_a_panic_and_while_it_is_used() {
 }
 
 #[tokio::test]
-async fn what_a_killed_run_has_left_is_cleaned_up() {
+async fn leftovers_of_a_killed_run_are_cleaned_up() {
     if !can_mount() {
         return;
     }
@@ -228,7 +228,7 @@ async fn what_a_killed_run_has_left_is_cleaned_up() {
 }
 
 #[tokio::test]
-async fn a_plain_directory_does_not_pretend_to_lose_anything() {
+async fn plain_directory_refuses_disk_faults() {
     let directory = TempDir::new().unwrap();
     let mut disk = Disk::directory(&directory.path().join("disk")).unwrap();
     let refused = [

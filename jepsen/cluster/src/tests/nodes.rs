@@ -17,7 +17,7 @@ use crate::{
     Node, NodeId, ProcessError, Status, clean_up, find_binary,
 };
 
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const GIB: u64 = 1 << 30;
 
 fn binary() -> PathBuf {
@@ -48,9 +48,9 @@ async fn get(http: SocketAddr, path: &str) -> String {
     let mut stream = TcpStream::connect(http).await.unwrap();
     let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer.split(' ').nth(1).unwrap_or_default().to_owned()
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    response.split(' ').nth(1).unwrap_or_default().to_owned()
 }
 
 async fn until_refused(address: SocketAddr) {
@@ -74,11 +74,11 @@ async fn reach_as_peer(network: &Network, from: NodeId, to: NodeId) {
             yield_now().await;
         }
     };
-    timeout(LIMIT, seen).await.unwrap();
+    timeout(TIMEOUT, seen).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_come_back_from_kills_pauses_and_power_cuts() {
+async fn nodes_recover_from_kills_pauses_and_power_cuts() {
     if !can_mount() {
         return;
     }
@@ -87,7 +87,7 @@ async fn nodes_come_back_from_kills_pauses_and_power_cuts() {
     let disks = DiskKind::Image { bytes: 2 * GIB };
     let options = options(binary, &directory, disks);
     let mut cluster = Cluster::start(options).await.unwrap();
-    cluster.wait_all_ready(LIMIT).await.unwrap();
+    cluster.wait_all_ready(TIMEOUT).await.unwrap();
     for http in cluster.http_addresses() {
         assert_eq!(get(http, "/readyz").await, "200");
     }
@@ -98,7 +98,7 @@ async fn nodes_come_back_from_kills_pauses_and_power_cuts() {
     assert_eq!(cluster.node_mut(id(2)).unwrap().status(), Status::Paused);
     cluster.resume(id(2)).unwrap();
     cluster.start_node(id(1)).unwrap();
-    cluster.wait_all_ready(LIMIT).await.unwrap();
+    cluster.wait_all_ready(TIMEOUT).await.unwrap();
 
     let all = cluster.ids();
     cluster.power_cut(&all).await.unwrap();
@@ -106,7 +106,7 @@ async fn nodes_come_back_from_kills_pauses_and_power_cuts() {
         assert!(!cluster.node_mut(id).unwrap().is_alive());
         cluster.start_node(id).unwrap();
     }
-    cluster.wait_all_ready(LIMIT).await.unwrap();
+    cluster.wait_all_ready(TIMEOUT).await.unwrap();
     assert_eq!(cluster.panics(), [""; 0]);
     assert_eq!(cluster.node(id(1)).unwrap().restart_count(), 2);
     let stopped = cluster.stop(id(3)).await.unwrap();
@@ -124,9 +124,9 @@ async fn a_node_joins_through_the_proxy_and_gets_a_new_disk() {
     let directory = TempDir::new().unwrap();
     let options = options(binary, &directory, DiskKind::Directory);
     let mut cluster = Cluster::start(options).await.unwrap();
-    cluster.wait_all_ready(LIMIT).await.unwrap();
+    cluster.wait_all_ready(TIMEOUT).await.unwrap();
     let fourth = cluster.add_node().await.unwrap();
-    cluster.wait_ready(fourth, LIMIT).await.unwrap();
+    cluster.wait_ready(fourth, TIMEOUT).await.unwrap();
     assert_eq!(cluster.client_addresses().len(), 4);
 
     let power = cluster.power_cut(&[fourth]).await.unwrap_err();
@@ -150,7 +150,7 @@ fn years(cluster: &Cluster, node: NodeId) -> (String, String) {
 }
 
 #[tokio::test]
-async fn the_clock_of_a_node_jumps_and_its_processor_is_taken_away() {
+async fn clock_jump_and_cpu_limit_take_effect() {
     if let Err(reason) = Clocks::can_be_set() {
         println!("skipped: {reason}");
         return;
@@ -161,16 +161,16 @@ async fn the_clock_of_a_node_jumps_and_its_processor_is_taken_away() {
     let mut options = options(binary, &directory, DiskKind::Directory);
     (options.nodes, options.clocks) = (1, Clocks::Own);
     let mut cluster = Cluster::start(options).await.unwrap();
-    cluster.wait_all_ready(LIMIT).await.unwrap();
-    if let Err(reason) = Node::can_be_starved() {
+    cluster.wait_all_ready(TIMEOUT).await.unwrap();
+    if let Err(reason) = Node::can_limit_cpu() {
         println!("skipped: {reason}");
     } else {
         let node = cluster.node_mut(id(1)).unwrap();
-        node.starve(50).unwrap();
+        node.limit_cpu(50).unwrap();
         node.kill();
         node.start().unwrap();
-        cluster.wait_ready(id(1), LIMIT).await.unwrap();
-        cluster.node_mut(id(1)).unwrap().feed();
+        cluster.wait_ready(id(1), TIMEOUT).await.unwrap();
+        cluster.node_mut(id(1)).unwrap().lift_cpu_limit();
     }
     let (first, last) = years(&cluster, id(1));
     assert_eq!(first, last);
@@ -187,7 +187,7 @@ async fn clients_and_nodes_can_be_cut_off_one_by_one() {
     let directory = TempDir::new().unwrap();
     let options = options(binary, &directory, DiskKind::Directory);
     let mut cluster = Cluster::start(options).await.unwrap();
-    cluster.wait_all_ready(LIMIT).await.unwrap();
+    cluster.wait_all_ready(TIMEOUT).await.unwrap();
     let network = cluster.network();
     reach_as_peer(network, id(1), id(2)).await;
     let reset = Plan::both(Condition::Reset);
@@ -195,7 +195,7 @@ async fn clients_and_nodes_can_be_cut_off_one_by_one() {
     let [first, second, _] = cluster.http_addresses()[..] else {
         panic!("there are three nodes");
     };
-    timeout(LIMIT, until_refused(first)).await.unwrap();
+    timeout(TIMEOUT, until_refused(first)).await.unwrap();
     assert_eq!(get(second, "/readyz").await, "200");
     for from in cluster.ids() {
         for to in cluster.ids().into_iter().filter(|to| *to != from) {
@@ -212,14 +212,14 @@ async fn damage_is_done_to_the_files_of_a_real_node() {
     let mut options = options(binary, &directory, DiskKind::Directory);
     options.nodes = 1;
     let mut cluster = Cluster::start(options).await.unwrap();
-    cluster.wait_all_ready(LIMIT).await.unwrap();
+    cluster.wait_all_ready(TIMEOUT).await.unwrap();
     cluster.stop(id(1)).await.unwrap();
     let copies = TempDir::new().unwrap();
     let mut corruptor = FileCorruptor::new(1, copies.path());
     let data = cluster.node(id(1)).unwrap().data_directory();
     assert!(corruptor.keep_copies(&data).unwrap() >= 2);
     cluster.start_node(id(1)).unwrap();
-    cluster.wait_all_ready(LIMIT).await.unwrap();
+    cluster.wait_all_ready(TIMEOUT).await.unwrap();
     cluster.kill(id(1)).unwrap();
     for damage in Damage::ALL {
         println!("{}", corruptor.corrupt(&data, damage).unwrap());
@@ -227,13 +227,13 @@ async fn damage_is_done_to_the_files_of_a_real_node() {
 }
 
 #[tokio::test]
-async fn a_node_that_ends_by_itself_is_told_with_its_log() {
+async fn unexpected_exit_is_reported_with_the_log() {
     let binary = binary();
     let directory = TempDir::new().unwrap();
     let mut options = options(binary, &directory, DiskKind::Directory);
     options.settings = vec![("no.such_setting".to_owned(), "1".to_owned())];
     let mut cluster = Cluster::start(options).await.unwrap();
-    let ended = cluster.wait_ready(id(1), LIMIT).await.unwrap_err();
+    let ended = cluster.wait_ready(id(1), TIMEOUT).await.unwrap_err();
     let ClusterError::Process(ProcessError::Ended { status, log, .. }) = ended else {
         panic!("{ended}");
     };
@@ -253,7 +253,7 @@ async fn the_nodes_of_a_killed_run_are_found_and_ended() {
     let mut options = options(binary, &directory, DiskKind::Image { bytes: GIB });
     options.nodes = 2;
     let mut cluster = Cluster::start(options).await.unwrap();
-    cluster.wait_all_ready(LIMIT).await.unwrap();
+    cluster.wait_all_ready(TIMEOUT).await.unwrap();
     cluster.pause(id(2)).unwrap();
     // A killed process does not run destructors.
     std::mem::forget(cluster);

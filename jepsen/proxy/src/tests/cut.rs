@@ -8,7 +8,7 @@ use crate::{Condition, CutOptions, Direction, NewConnections, OnHeal, Plan};
 const CUT: Plan = Plan::both(Condition::Cut);
 
 #[tokio::test]
-async fn a_cut_is_silence_and_then_the_bytes_come_in_order() {
+async fn cut_holds_bytes_and_delivers_them_in_order() {
     let mut link = Link::open().await;
     send(&mut link.dialer, "before,").await;
     receive(&mut link.listener, "before,").await;
@@ -39,7 +39,7 @@ async fn a_cut_is_silence_and_then_the_bytes_come_in_order() {
 }
 
 #[tokio::test]
-async fn over_a_one_way_cut_requests_arrive_and_answers_do_not() {
+async fn one_way_cut_passes_requests_but_no_responses() {
     let mut link = Link::open().await;
     link.line
         .plan(Plan::one_way(Direction::Back, Condition::Cut));
@@ -57,7 +57,7 @@ async fn over_a_one_way_cut_requests_arrive_and_answers_do_not() {
 }
 
 #[tokio::test]
-async fn the_end_of_a_connection_is_not_heard_over_a_cut() {
+async fn cut_hides_the_end_of_a_connection() {
     let mut link = Link::open().await;
     link.line
         .plan(Plan::one_way(Direction::Forth, Condition::Cut));
@@ -96,7 +96,7 @@ async fn a_side_can_be_closed_while_the_other_goes_on() {
 }
 
 #[tokio::test]
-async fn who_dials_over_a_cut_hangs_and_gets_through_afterwards() {
+async fn connection_over_a_cut_waits_until_it_heals() {
     let line = Line::open().await;
     line.plan(Plan::one_way(Direction::Back, Condition::Cut));
     let mut dialer = line.dial().await.unwrap();
@@ -113,7 +113,7 @@ async fn who_dials_over_a_cut_hangs_and_gets_through_afterwards() {
 }
 
 #[tokio::test]
-async fn who_gives_up_dialling_over_a_cut_is_never_heard_of() {
+async fn abandoned_connection_over_a_cut_never_arrives() {
     let line = Line::open().await;
     line.plan(CUT);
     let mut impatient = line.dial().await.unwrap();
@@ -131,7 +131,7 @@ async fn who_gives_up_dialling_over_a_cut_is_never_heard_of() {
 }
 
 #[tokio::test]
-async fn a_cut_can_refuse_who_dials() {
+async fn cut_can_refuse_new_connections() {
     let mut link = Link::open().await;
     link.line.route.set_cut_options(CutOptions {
         new_connections: NewConnections::Refused,

@@ -12,7 +12,7 @@ fn half_open(direction: Direction) -> Plan {
 }
 
 #[tokio::test]
-async fn the_end_that_is_not_told_finds_nothing_but_silence() {
+async fn half_open_end_receives_nothing() {
     let mut link = Link::open().await;
     link.line.plan(half_open(Direction::Back));
     assert_eq!(read_once(&mut link.listener).await, RESET);
@@ -32,7 +32,7 @@ async fn the_end_that_is_not_told_finds_nothing_but_silence() {
 }
 
 #[tokio::test]
-async fn either_end_can_be_the_one_that_is_not_told() {
+async fn either_end_can_be_left_half_open() {
     let mut link = Link::open().await;
     link.line.plan(half_open(Direction::Forth));
     assert_eq!(read_once(&mut link.dialer).await, RESET);
@@ -48,7 +48,7 @@ async fn either_end_can_be_the_one_that_is_not_told() {
 }
 
 #[tokio::test]
-async fn connections_made_meanwhile_pass_and_their_ends_do_not() {
+async fn new_connections_work_but_their_close_is_hidden() {
     let link = Link::open().await;
     link.line.plan(half_open(Direction::Forth));
     let (mut dialer, mut listener) = link.line.connect().await;

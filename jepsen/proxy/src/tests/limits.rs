@@ -42,7 +42,7 @@ async fn a_thousand_connections_pass_at_a_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_writes_into_a_cut_gets_stuck() {
+async fn cut_blocks_the_writer() {
     let Link {
         line,
         mut dialer,
@@ -108,7 +108,7 @@ async fn neither_direction_waits_for_the_other() {
 }
 
 #[tokio::test]
-async fn who_does_not_read_makes_the_writer_wait() {
+async fn stalled_reader_blocks_the_writer() {
     let mut link = Link::open().await;
     let much = vec![0; 100 << 20];
     let writing = timeout(STUCK, link.dialer.write_all(&much));
@@ -143,7 +143,7 @@ async fn a_network_that_was_closed_has_left_nothing_behind() {
 }
 
 #[tokio::test]
-async fn a_port_can_be_asked_for_and_is_nobody_elses() {
+async fn requested_port_is_exclusive() {
     let free = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let upstream = free.local_addr().unwrap();
     drop(free);

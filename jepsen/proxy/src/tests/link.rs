@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{Network, Plan, Route, RouteCounts, RouteOptions};
 
-const LIMIT: Duration = Duration::from_secs(20);
-const PAUSE: Duration = Duration::from_millis(1);
+const TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A listener, and a route to it.
 pub(crate) struct Line {
@@ -90,19 +90,19 @@ impl Link {
 }
 
 pub(crate) async fn until<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
-    let end = Instant::now() + LIMIT;
+    let end = Instant::now() + TIMEOUT;
     loop {
-        if let Some(answer) = ask().await {
-            return answer;
+        if let Some(response) = ask().await {
+            return response;
         }
         assert!(Instant::now() < end, "waited in vain until {what}");
         // Counters and kernel buffers send no notifications, so they are polled.
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 pub(crate) async fn in_time<T>(future: impl Future<Output = T>) -> T {
-    timeout(LIMIT, future).await.expect("it takes too long")
+    timeout(TIMEOUT, future).await.expect("it takes too long")
 }
 
 pub(crate) async fn send(stream: &mut TcpStream, text: &str) {

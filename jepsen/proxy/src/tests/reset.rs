@@ -30,7 +30,7 @@ async fn a_reset_is_an_error_at_once_on_both_sides() {
 }
 
 #[tokio::test]
-async fn a_reset_that_is_over_at_once_still_strikes() {
+async fn momentary_reset_takes_effect() {
     let mut link = Link::open().await;
     link.line.plan(Plan::both(Condition::Reset));
     link.line.plan(Plan::HEALTHY);
@@ -49,7 +49,7 @@ async fn a_process_that_resets_its_end_resets_the_other() {
 }
 
 #[tokio::test]
-async fn a_reset_by_a_process_is_not_heard_over_a_cut() {
+async fn cut_hides_a_reset_by_a_process() {
     let mut link = Link::open().await;
     link.line
         .plan(Plan::one_way(Direction::Back, Condition::Cut));
@@ -66,7 +66,7 @@ async fn a_reset_by_a_process_is_not_heard_over_a_cut() {
 }
 
 #[tokio::test]
-async fn who_dials_where_nobody_listens_is_reset() {
+async fn connection_to_a_closed_upstream_is_reset() {
     let Line {
         network: _network,
         route,
@@ -81,7 +81,7 @@ async fn who_dials_where_nobody_listens_is_reset() {
 }
 
 #[tokio::test]
-async fn a_route_can_lead_elsewhere() {
+async fn upstream_of_a_route_can_change() {
     let first = Link::open().await;
     let second = Line::open().await;
     first

@@ -18,7 +18,7 @@ const CONNECTIONS: u64 = 4;
 const PLANS: usize = 25;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_stream_arrives_whole_whatever_the_schedule() {
+async fn streams_arrive_intact_under_every_schedule() {
     let first: u64 = rand::random();
     for seed in (0..SCHEDULES).map(|number| first.wrapping_add(number)) {
         println!("seed {seed}");

@@ -35,7 +35,7 @@ async fn connect_from(source: IpAddr, line: &Line) -> (TcpStream, TcpStream) {
 }
 
 #[tokio::test]
-async fn who_dials_decides_which_route_is_taken() {
+async fn source_address_selects_the_route() {
     let (line, one, two) = shared().await;
     let _connections = (
         connect_from(ONE, &line).await,
@@ -50,7 +50,7 @@ async fn who_dials_decides_which_route_is_taken() {
 }
 
 #[tokio::test]
-async fn a_cut_silences_only_who_dials_from_there() {
+async fn cut_affects_only_its_source_address() {
     let (line, one, _two) = shared().await;
     let (mut cut_dialer, cut_listener) = connect_from(ONE, &line).await;
     let (mut dialer, mut listener) = connect_from(TWO, &line).await;
@@ -70,7 +70,7 @@ async fn a_cut_silences_only_who_dials_from_there() {
 }
 
 #[tokio::test]
-async fn who_is_refused_alone_is_reset_and_the_others_are_let_in() {
+async fn refused_source_is_reset_and_others_are_accepted() {
     let (line, one, _two) = shared().await;
     one.set_plan(Plan::both(Condition::Reset));
     let mut refused = dial_from(ONE, line.route.address()).await.unwrap();
@@ -84,7 +84,7 @@ async fn who_is_refused_alone_is_reset_and_the_others_are_let_in() {
 }
 
 #[tokio::test]
-async fn when_all_are_refused_nobody_listens() {
+async fn port_closes_when_all_sources_are_refused() {
     let (line, ..) = shared().await;
     line.network.set_cut_options(CutOptions {
         new_connections: NewConnections::Refused,

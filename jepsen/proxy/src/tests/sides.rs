@@ -59,7 +59,7 @@ async fn a_bridge_is_seen_from_both_sides() {
 }
 
 #[tokio::test]
-async fn a_one_way_cut_concerns_both_who_dials_and_who_is_dialled() {
+async fn one_way_cut_affects_incoming_and_outgoing_connections() {
     let network = cluster();
     network.cut_one_way("node 1", "node 2").unwrap();
     let one_way = set(&[
@@ -90,7 +90,7 @@ async fn a_node_can_be_isolated_from_all_or_from_clients() {
 }
 
 #[tokio::test]
-async fn clients_can_be_heard_without_being_answered() {
+async fn responses_to_clients_can_be_dropped() {
     let network = cluster();
     network.silence_to_clients("node 2").unwrap();
     let silent = set(&["client > node 2: healthy forth, cut back"]);
@@ -116,7 +116,7 @@ async fn a_plan_can_be_put_on_one_pair() {
 }
 
 #[tokio::test]
-async fn a_fault_on_nobody_is_an_error() {
+async fn fault_on_an_unknown_endpoint_is_an_error() {
     let network = cluster();
     let nobody = NoSuchEnd("node 4".to_owned());
     assert_eq!(network.isolate("node 4"), Err(nobody.clone()));

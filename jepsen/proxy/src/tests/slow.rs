@@ -21,7 +21,7 @@ fn rate(bytes_per_second: u64) -> Condition {
 }
 
 #[tokio::test]
-async fn a_delay_keeps_bytes_for_as_long_as_it_says() {
+async fn delay_holds_bytes_for_its_duration() {
     let mut link = Link::open().await;
     link.line
         .plan(Plan::one_way(Direction::Forth, delay(100, 120)));
@@ -66,7 +66,7 @@ async fn delayed_bytes_pass_at_once_when_it_heals() {
 }
 
 #[tokio::test]
-async fn the_end_of_a_connection_is_late_too() {
+async fn delay_applies_to_the_end_of_a_connection() {
     let mut link = Link::open().await;
     link.line.plan(Plan::both(delay(100, 100)));
     let start = Instant::now();

@@ -12,7 +12,7 @@ const TURNS: usize = 20_000;
 
 #[test]
 #[ignore = "measures"]
-fn how_fast_it_is() {
+fn throughput_and_latency_are_measured() {
     let own = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()

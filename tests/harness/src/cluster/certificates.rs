@@ -82,7 +82,7 @@ impl Certificates {
             ("ca_file", self.authority()),
         ] {
             let file = file.display().to_string();
-            writeln!(written, "tls.{key} = {file:?}").expect("text takes more text");
+            writeln!(written, "tls.{key} = {file:?}").expect("writing to a string cannot fail");
         }
         written
     }

@@ -9,8 +9,8 @@ use tokio::time::timeout;
 
 use super::launcher::{flotilla_binary, setting_variables};
 
-/// Time limit of a command.
-const COMMAND_LIMIT: Duration = Duration::from_secs(60);
+/// Timeout of a command.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommandOutcome {
@@ -43,7 +43,7 @@ pub async fn flotilla(arguments: &[&str], input: &str) -> CommandOutcome {
         let _ = stdin.write_all(input.as_bytes()).await;
     };
     let running = async { tokio::join!(process.wait_with_output(), feeding).0 };
-    let output = timeout(COMMAND_LIMIT, running)
+    let output = timeout(COMMAND_TIMEOUT, running)
         .await
         .unwrap_or_else(|_| panic!("{arguments:?} hangs"))
         .expect("the command was started here");

@@ -27,8 +27,8 @@ pub use ports::next_port;
 
 use crate::condition::until;
 
-/// Time limit for nodes to become ready, and for partitions to get leaders.
-const READY_LIMIT: Duration = Duration::from_secs(30);
+/// Timeout for nodes to become ready, and for partitions to get leaders.
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub struct Cluster {
     nodes: Vec<Node>,
@@ -125,7 +125,7 @@ impl Cluster {
         let mut node = Node::new(id, directory.path()).encrypted(certificates);
         node.configure(&NodeOrigin::Join(peers), settings);
         node.start();
-        node.wait_ready(READY_LIMIT).await;
+        node.wait_ready(READY_TIMEOUT).await;
         self.nodes.push(node);
         id
     }
@@ -199,7 +199,7 @@ impl Cluster {
     /// Waits until every running node reports that it is ready.
     pub async fn wait_ready(&self) {
         for node in self.nodes.iter().filter(|node| node.is_running()) {
-            node.wait_ready(READY_LIMIT).await;
+            node.wait_ready(READY_TIMEOUT).await;
         }
     }
 
@@ -249,7 +249,7 @@ impl Cluster {
                 .leader
                 .is_some_and(|leader| self.node(leader.node).is_running())
         };
-        until("every partition has a leader", READY_LIMIT, async || {
+        until("every partition has a leader", READY_TIMEOUT, async || {
             let cluster = client.admin().describe_cluster().await.ok()?;
             cluster.partitions.iter().all(is_led).then_some(cluster)
         })

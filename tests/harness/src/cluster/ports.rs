@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_are_given_out_once_and_skip_what_is_taken() {
+    fn ports_are_unique_and_skip_those_in_use() {
         let first = next_port();
         let taken = u32::from(first) + 1 - FIRST;
         let taken = u16::try_from(FIRST + taken % COUNT).unwrap();

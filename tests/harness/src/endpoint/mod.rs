@@ -184,7 +184,7 @@ mod tests {
     use crate::http::{HttpConnection, HttpRequest};
 
     #[tokio::test]
-    async fn requests_are_recorded_and_answered_as_told() {
+    async fn requests_are_recorded_and_get_the_chosen_replies() {
         let endpoint = Endpoint::start(|request| match request.number {
             0 => Reply::With(429, "retry-after", "1".to_owned()),
             1 => Reply::Status(200),

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_names_its_record() {
+    fn value_contains_its_record_id() {
         let id = RecordId::new(3, 70_000);
         for value_bytes in [0, 1, 20, 1_000] {
             let value = id.value(value_bytes);
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_value_names_no_record() {
+    fn damaged_value_has_no_record_id() {
         let value = RecordId::new(3, 7).value(100);
         assert_eq!(RecordId::of_value(&value[..99]), None);
         assert_eq!(RecordId::of_value(&[&value[..], b"a"].concat()), None);

@@ -60,7 +60,7 @@ impl Checker for FreshTail {
 fn known_ends(partition: &PartitionView<'_>) -> Vec<(Nanos, (Offset, usize))> {
     let attempts = partition.attempts.iter();
     let acknowledged = attempts.filter_map(|attempt| {
-        let (at, offset) = attempt.fate.answered()?;
+        let (at, offset) = attempt.fate.responded()?;
         Some((at, (offset.next(), attempt.operation)))
     });
     let fetched = partition
@@ -68,11 +68,11 @@ fn known_ends(partition: &PartitionView<'_>) -> Vec<(Nanos, (Offset, usize))> {
         .iter()
         .filter(|seen| seen.source == SightingSource::Fetch)
         .map(|seen| (seen.completed_at, (seen.offset.next(), seen.operation)));
-    let answered = partition
+    let responded = partition
         .tails
         .iter()
         .map(|(operation, _, completed_at, tail)| (*completed_at, (*tail, *operation)));
-    acknowledged.chain(fetched).chain(answered).collect()
+    acknowledged.chain(fetched).chain(responded).collect()
 }
 
 /// For each time at which a record was sent: the smallest offset of all records that were sent at this time or later.

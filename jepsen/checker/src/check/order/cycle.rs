@@ -37,9 +37,9 @@ impl Checker for Cycle {
         for partition in &view.partitions {
             add_log(partition, &mut graph);
         }
-        for knot in graph.knots() {
+        for component in graph.components() {
             let is_operation = |node: &usize| *node < operation_count;
-            let mut operations: Vec<_> = knot.into_iter().filter(is_operation).collect();
+            let mut operations: Vec<_> = component.into_iter().filter(is_operation).collect();
             operations.sort_by_key(|index| (view.operations[*index].invoked_at, *index));
             let count = operations.len();
             let what = || format!("{count} operations each come before the others");

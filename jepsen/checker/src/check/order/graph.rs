@@ -38,13 +38,13 @@ impl Graph {
     /// Returns the strongly connected components with more than one node.
     ///
     /// This is Tarjan's algorithm, which takes linear time. It uses an explicit stack instead of recursion.
-    pub(super) fn knots(self) -> Vec<Vec<usize>> {
+    pub(super) fn components(self) -> Vec<Vec<usize>> {
         let adjacency = self.adjacency();
         let mut search = Search::new(&adjacency);
         for node in 0..adjacency.starts.len() - 1 {
             search.visit_all_from(node);
         }
-        search.knots
+        search.components
     }
 
     fn adjacency(self) -> Adjacency {
@@ -75,7 +75,7 @@ struct Search<'a> {
     is_open: Vec<bool>,
     open: Vec<usize>,
     found_count: u32,
-    knots: Vec<Vec<usize>>,
+    components: Vec<Vec<usize>>,
 }
 
 impl<'a> Search<'a> {
@@ -88,7 +88,7 @@ impl<'a> Search<'a> {
             is_open: vec![false; node_count],
             open: Vec::new(),
             found_count: 0,
-            knots: Vec::new(),
+            components: Vec::new(),
         }
     }
 
@@ -134,14 +134,14 @@ impl<'a> Search<'a> {
         }
         let is_node = |open: &usize| *open == node;
         let at = self.open.iter().rposition(is_node);
-        let knot = self
+        let component = self
             .open
             .split_off(at.expect("a node is open until it is left"));
-        for closed in &knot {
+        for closed in &component {
             self.is_open[*closed] = false;
         }
-        if knot.len() > 1 {
-            self.knots.push(knot);
+        if component.len() > 1 {
+            self.components.push(component);
         }
     }
 }
@@ -150,28 +150,28 @@ impl<'a> Search<'a> {
 mod tests {
     use super::*;
 
-    fn knots(node_count: usize, edges: &[(usize, usize)]) -> Vec<Vec<usize>> {
+    fn components(node_count: usize, edges: &[(usize, usize)]) -> Vec<Vec<usize>> {
         let mut graph = Graph::new();
         graph.add_nodes(node_count);
         for (from, to) in edges {
             graph.add_edge(*from, *to);
         }
-        let mut knots = graph.knots();
-        for knot in &mut knots {
-            knot.sort_unstable();
+        let mut components = graph.components();
+        for component in &mut components {
+            component.sort_unstable();
         }
-        knots.sort_unstable();
-        knots
+        components.sort_unstable();
+        components
     }
 
     #[test]
-    fn a_graph_without_cycles_has_no_knots() {
-        assert!(knots(4, &[(0, 1), (1, 2), (0, 2), (3, 2)]).is_empty());
+    fn acyclic_graph_has_no_components() {
+        assert!(components(4, &[(0, 1), (1, 2), (0, 2), (3, 2)]).is_empty());
     }
 
     #[test]
-    fn every_knot_is_found_whole_and_alone() {
+    fn components_are_complete_and_separate() {
         let edges = [(0, 1), (1, 2), (2, 0), (2, 3), (3, 4), (4, 3), (4, 5)];
-        assert_eq!(knots(6, &edges), [vec![0, 1, 2], vec![3, 4]]);
+        assert_eq!(components(6, &edges), [vec![0, 1, 2], vec![3, 4]]);
     }
 }

@@ -16,10 +16,10 @@ impl Checker for IntNonmonotonicSend {
             let Action::Produce(call) = &operation.action else {
                 continue;
             };
-            let Some((_, answer)) = call.outcome.ok() else {
+            let Some((_, response)) = call.outcome.ok() else {
                 continue;
             };
-            let places = answer.places.iter().filter(|place| !place.is_duplicate);
+            let places = response.places.iter().filter(|place| !place.is_duplicate);
             let offsets: Vec<_> = places.map(|place| place.offset).collect();
             for pair in offsets.windows(2).filter(|pair| pair[1] <= pair[0]) {
                 let what = || format!("a batch is at offset {} and then {}", pair[0], pair[1]);

@@ -22,7 +22,7 @@ impl Checker for NonmonotonicSend {
                     continue;
                 }
                 let (Some((_, first)), Some((_, second))) =
-                    (before.fate.answered(), after.fate.answered())
+                    (before.fate.responded(), after.fate.responded())
                 else {
                     continue;
                 };

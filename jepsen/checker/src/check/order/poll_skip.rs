@@ -6,14 +6,14 @@
 
 use crate::check::Checker;
 use crate::report::{Findings, Property};
-use crate::view::{Poll, StepFault, View};
+use crate::view::{Poll, StepAnomaly, View};
 
 pub(crate) struct PollSkip;
 
 impl Checker for PollSkip {
     fn check(&self, view: &View<'_>, findings: &mut Findings) {
         for step in &view.poll_steps {
-            if step.poll != Poll::Between || step.fault != StepFault::Skip {
+            if step.poll != Poll::Between || step.anomaly != StepAnomaly::Skip {
                 continue;
             }
             let partition = view.partitions[step.partition].name;

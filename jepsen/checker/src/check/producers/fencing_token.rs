@@ -58,11 +58,11 @@ fn gather<'a>(view: &View<'a>) -> BTreeMap<&'a str, Vec<Acquisition>> {
     let mut found: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (index, operation) in view.operations.iter().enumerate() {
         if let Action::JobAcquire(call) = &operation.action
-            && let Some((completed_at, answer)) = call.outcome.ok()
+            && let Some((completed_at, response)) = call.outcome.ok()
         {
             let of_this = found.entry(call.request.job.as_str()).or_default();
             of_this.push(Acquisition {
-                token: answer.token,
+                token: response.token,
                 process: operation.process,
                 invoked_at: operation.invoked_at,
                 completed_at,

@@ -26,7 +26,7 @@ impl Checker for IdempotentProducer {
         for partition in &view.partitions {
             let mut stamped = stored(partition);
             check_order(partition, &stamped, findings);
-            stamped.extend(answered(partition));
+            stamped.extend(responded(partition));
             check_once(partition, stamped, findings);
         }
     }
@@ -49,11 +49,11 @@ fn stored(partition: &PartitionView<'_>) -> Vec<Stamped> {
     stamped.collect()
 }
 
-fn answered(partition: &PartitionView<'_>) -> impl Iterator<Item = Stamped> {
+fn responded(partition: &PartitionView<'_>) -> impl Iterator<Item = Stamped> {
     partition.attempts.iter().filter_map(|attempt| {
         Some(Stamped {
             stamp: attempt.stamp?,
-            offset: attempt.fate.answered()?.1,
+            offset: attempt.fate.responded()?.1,
             operation: attempt.operation,
         })
     })

@@ -18,11 +18,11 @@ impl Checker for MessageId {
                 let attempt = partition.attempts_of(record).first()?;
                 Some((attempt.message_id?, entry.offset, attempt.operation))
             });
-            let answered = partition.attempts.iter().filter_map(|attempt| {
-                let (_, offset) = attempt.fate.answered()?;
+            let responded = partition.attempts.iter().filter_map(|attempt| {
+                let (_, offset) = attempt.fate.responded()?;
                 Some((attempt.message_id?, offset, attempt.operation))
             });
-            let mut places: Vec<_> = stored.chain(answered).collect();
+            let mut places: Vec<_> = stored.chain(responded).collect();
             places.sort_unstable();
             places.dedup_by_key(|(id, offset, _)| (*id, *offset));
             for same in places.chunk_by(|a, b| a.0 == b.0) {

@@ -34,7 +34,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tail_of_a_short_log_is_all_of_it() {
+    fn tail_of_a_short_log_is_the_whole_log() {
         assert_eq!(tail("a\nb\nc\n", 2), "b\nc");
         assert_eq!(tail("a\n", 2), "a");
     }

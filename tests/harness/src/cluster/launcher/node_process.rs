@@ -172,6 +172,7 @@ impl NodeProcess {
     pub async fn stop(&mut self) -> Result<ExitStatus, ProcessError> {
         let deadline = Instant::now() + STOP_TIMEOUT;
         while self.running()?.is_starting() && Instant::now() < deadline {
+            // Another process cannot notify this one, so it is polled.
             sleep(POLL_INTERVAL).await;
         }
         let signaled = self.running()?.terminate();
@@ -216,6 +217,7 @@ impl NodeProcess {
                     log,
                 });
             }
+            // Another process cannot notify this one, so it is polled.
             sleep(READINESS_INTERVAL).await;
         }
         Ok(())
@@ -246,6 +248,7 @@ impl NodeProcess {
             if Instant::now() > deadline {
                 return Ok(None);
             }
+            // Another process cannot notify this one, so it is polled.
             sleep(POLL_INTERVAL).await;
         }
     }

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_port_is_given_out_once() {
+    fn ports_of_a_node_are_distinct() {
         let address = IpAddr::from([127, 77, 0, 9]);
         let Ports {
             client,

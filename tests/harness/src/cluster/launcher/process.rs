@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_state_of_a_thread_stands_behind_its_name() {
+    fn thread_state_is_parsed_after_the_name() {
         assert_eq!(state_of("7 (a) R (b) T 1 7 7"), Some('T'));
         assert_eq!(state_of("7 (T) D 1 7 7"), Some('D'));
         assert_eq!(state_of(""), None, "it is gone");
