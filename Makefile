@@ -142,11 +142,13 @@ fix: deps ## Format all files, and apply the automatic fixes of clippy
 	@$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 	@cargo fmt --all
 	@cargo fmt --manifest-path tests/sim/Cargo.toml
+	@cargo fmt --manifest-path benches/compare/Cargo.toml
 
 .PHONY: format
 format: ## Check the formatting of all files
 	@cargo fmt --all --check
 	@cargo fmt --manifest-path tests/sim/Cargo.toml --check
+	@cargo fmt --manifest-path benches/compare/Cargo.toml --check
 
 .PHONY: lint
 lint: deps ## Run clippy with warnings as errors
@@ -343,17 +345,19 @@ bench: build ## Measure performance and resource usage (BENCH_ARGS="all --quick"
 	@.ci/timed "build of the benchmarks" $(BUILD_DIST) flotilla-benches
 	@$(DIST)/flotilla-benches $(or $(BENCH_ARGS),all)
 
+# A separate workspace, so that no other build compiles the client libraries of the other brokers.
+BUILD_COMPARE = $(CARGO) build --locked --profile dist --manifest-path benches/compare/Cargo.toml
 .PHONY: compare
 compare: build ## Compare the performance with NATS JetStream and RabbitMQ, in about 25 minutes (COMPARE_ARGS="--quick": 3)
 	@benches/peers
-	@.ci/timed "build of the benchmarks" $(BUILD_DIST) flotilla-benches
-	@$(DIST)/flotilla-benches compare $(COMPARE_ARGS)
+	@.ci/timed "build of the comparison" $(BUILD_COMPARE)
+	@$(DIST)/flotilla-compare compare $(COMPARE_ARGS)
 
 .PHONY: compare-services
 compare-services: build ## Compare request and reply between two services with NATS, in about 4 minutes
 	@.ci/servers nats-server
-	@.ci/timed "build of the benchmarks" $(BUILD_DIST) flotilla-benches
-	@$(DIST)/flotilla-benches service-calls
+	@.ci/timed "build of the comparison" $(BUILD_COMPARE)
+	@$(DIST)/flotilla-compare service-calls
 
 .PHONY: compare-kafka
 compare-kafka: build ## Compare the performance with Apache Kafka, with Kafka's clients on both sides, in about 18 minutes

@@ -4,7 +4,7 @@
 //! reading three times as fast.
 
 use crate::error::RecordError;
-use crate::varint::{self, VarintFault};
+use crate::varint::{self, VarintError};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cursor<'a> {
@@ -50,8 +50,8 @@ impl<'a> Cursor<'a> {
     #[inline(always)]
     pub(crate) fn varint_i64(&mut self) -> Result<i64, RecordError> {
         let (value, rest) = varint::split(self.rest).map_err(|fault| match fault {
-            VarintFault::Truncated => RecordError::Truncated,
-            VarintFault::Overflow => RecordError::VarintOverflow,
+            VarintError::Truncated => RecordError::Truncated,
+            VarintError::Overflow => RecordError::VarintOverflow,
         })?;
         self.rest = rest;
         Ok(value)

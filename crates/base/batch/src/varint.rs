@@ -8,7 +8,7 @@ const BYTES_MAX: usize = 10;
 
 /// Why an integer cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum VarintFault {
+pub(crate) enum VarintError {
     Truncated,
     Overflow,
 }
@@ -43,7 +43,7 @@ pub fn take(bytes: &mut &[u8]) -> Option<i64> {
 
 /// Decodes the integer at the start of `bytes`, and returns it with the remaining bytes.
 #[inline]
-pub(crate) fn split(bytes: &[u8]) -> Result<(i64, &[u8]), VarintFault> {
+pub(crate) fn split(bytes: &[u8]) -> Result<(i64, &[u8]), VarintError> {
     match bytes {
         // Fast path: most numbers in a batch take one or two bytes.
         [first, rest @ ..] if *first < 0x80 => Ok((unzigzag(u64::from(*first)), rest)),
@@ -55,19 +55,19 @@ pub(crate) fn split(bytes: &[u8]) -> Result<(i64, &[u8]), VarintFault> {
     }
 }
 
-fn split_long(bytes: &[u8]) -> Result<(i64, &[u8]), VarintFault> {
+fn split_long(bytes: &[u8]) -> Result<(i64, &[u8]), VarintError> {
     let mut value = 0_u64;
     for (position, &byte) in bytes.iter().enumerate().take(BYTES_MAX) {
         // The tenth byte contains only the 64th bit.
         if position == BYTES_MAX - 1 && byte > 1 {
-            return Err(VarintFault::Overflow);
+            return Err(VarintError::Overflow);
         }
         value |= u64::from(byte & 0x7f) << (7 * position);
         if byte & 0x80 == 0 {
             return Ok((unzigzag(value), &bytes[position + 1..]));
         }
     }
-    Err(VarintFault::Truncated)
+    Err(VarintError::Truncated)
 }
 
 const fn zigzag(value: i64) -> u64 {
@@ -103,16 +103,16 @@ mod tests {
 
     #[test]
     fn an_integer_that_does_not_end_is_truncated() {
-        assert_eq!(split(&[]), Err(VarintFault::Truncated));
-        assert_eq!(split(&[0x80; 9]), Err(VarintFault::Truncated));
+        assert_eq!(split(&[]), Err(VarintError::Truncated));
+        assert_eq!(split(&[0x80; 9]), Err(VarintError::Truncated));
     }
 
     #[test]
     fn an_integer_of_more_than_64_bits_overflows() {
         let mut bytes = [0xff; 10];
-        assert_eq!(split(&bytes), Err(VarintFault::Overflow));
+        assert_eq!(split(&bytes), Err(VarintError::Overflow));
         bytes[9] = 2;
-        assert_eq!(split(&bytes), Err(VarintFault::Overflow));
+        assert_eq!(split(&bytes), Err(VarintError::Overflow));
         bytes[9] = 1;
         assert_eq!(split(&bytes), Ok((i64::MIN, [].as_slice())));
     }

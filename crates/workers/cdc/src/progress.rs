@@ -3,6 +3,7 @@
 //! How far changes are stored is not part of it: the partitions know that, see [`Position`](crate::position::Position).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::identity;
 
 use flotilla_client::Timestamp;
 use flotilla_worker::{Entry, Incarnation};
@@ -371,44 +372,27 @@ impl flotilla_worker::Progress for Progress {
     }
 
     fn encode(entry: Entry<Self>) -> Vec<u8> {
-        let body = match entry {
-            Entry::TakeOver(Incarnation(created)) => EntryBody::TakeOver(created.as_millis()),
-            Entry::Events(events) => EntryBody::Events(events),
-            Entry::Snapshot(Incarnation(created), progress) => {
-                EntryBody::Snapshot(created.as_millis(), progress)
-            }
-        };
-        let mut bytes = vec![FORMAT];
-        minicbor::encode(body, &mut bytes).expect("invariant: writing to a vector cannot fail");
-        bytes
+        entry.encode_with(identity, |Incarnation(created), progress| SnapshotBody {
+            created_ms: created.as_millis(),
+            progress,
+        })
     }
 
     fn decode(bytes: &[u8]) -> Option<Entry<Self>> {
-        let (&FORMAT, body) = bytes.split_first()? else {
-            return None;
-        };
-        let incarnation = |created| Incarnation(Timestamp::from_millis(created));
-        Some(match minicbor::decode(body).ok()? {
-            EntryBody::TakeOver(created) => Entry::TakeOver(incarnation(created)),
-            EntryBody::Events(events) => Entry::Events(events),
-            EntryBody::Snapshot(created, progress) => {
-                Entry::Snapshot(incarnation(created), progress)
-            }
+        Entry::decode_with(bytes, Some, |body: SnapshotBody| {
+            let created = Timestamp::from_millis(body.created_ms);
+            Some((Incarnation(created), body.progress))
         })
     }
 }
 
-const FORMAT: u8 = 1;
-
-/// A record of the progress topic. The numbers of variants and fields are permanent, including those of the types in it.
+/// The numbers of its fields are permanent.
 #[derive(Encode, Decode)]
-enum EntryBody {
+struct SnapshotBody {
     #[n(0)]
-    TakeOver(#[n(0)] i64),
+    created_ms: i64,
     #[n(1)]
-    Events(#[n(0)] Vec<Event>),
-    #[n(2)]
-    Snapshot(#[n(0)] i64, #[n(1)] Progress),
+    progress: Progress,
 }
 
 #[cfg(test)]

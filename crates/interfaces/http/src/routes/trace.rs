@@ -91,7 +91,7 @@ pub(crate) async fn by_id(
         ("offset" = u64, Path, description = "Offset of the message"),
     ),
     responses(
-        (status = 200, description = "The message, also if its topic has deleted it", body = TracesBody),
+        (status = 200, description = "The message, even if its topic has deleted it", body = TracesBody),
         (status = "default", description = "Error. With `OFFSET_OUT_OF_RANGE`, there is no such message yet",
             body = ProblemBody, content_type = "application/problem+json"),
     ),
