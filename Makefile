@@ -150,6 +150,7 @@ format: ## Check the formatting of all files
 	@cargo fmt --manifest-path tests/sim/Cargo.toml --check
 	@cargo fmt --manifest-path benches/compare/Cargo.toml --check
 
+# tests/contracts/rust/check.py repeats the first command, and uses its results.
 .PHONY: lint
 lint: deps ## Run clippy with warnings as errors
 	@$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
@@ -174,12 +175,13 @@ advisories: $(CARGO_DENY) ## Check all dependencies against the current RustSec 
 .PHONY: contracts
 contracts: deps ## Compare the public API of the Rust libraries with that of the last release
 	@.ci/deps python3
-	@$(WITH_LIBRARIES) tests/contracts/rust/check.py
+	@python3 -B -m unittest discover --quiet --start-directory tests/contracts/rust
+	@$(WITH_LIBRARIES) python3 -B tests/contracts/rust/check.py
 
 .PHONY: record-contracts
 record-contracts: dev ## After a release: store its interfaces in tests/contracts (run it on the released commit)
 	@RECORD_CONTRACTS=1 $(INTEGRATION) releases::contracts
-	@$(WITH_LIBRARIES) tests/contracts/rust/check.py --record
+	@$(WITH_LIBRARIES) python3 -B tests/contracts/rust/check.py --record
 
 .PHONY: console
 console: ## Check the sources of the console, and that console/dist is built from them (needs Node.js)

@@ -28,11 +28,12 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("batch", &["types"]),
     ("cdc-config", &["encoding"]),
     ("config", &["batch", "types"]),
+    ("dial", &["encoding"]),
     ("encoding", &[]),
     ("filter", &["batch", "types"]),
     ("identity", &["encoding", "json", "types"]),
     ("json", &[]),
-    ("net", &["encoding", "types"]),
+    ("net", &["dial", "encoding", "types"]),
     ("otlp", &["batch", "net", "protocol", "types"]),
     ("protocol", &["batch", "config", "types"]),
     ("schema", &["json", "types"]),
@@ -45,13 +46,14 @@ const DEPENDENCIES: &Rows<'_> = &[
     // broker
     ("broker", &["batch", "cdc-config", "config", "filter", "identity", "net", "otlp", "protocol", "raft", "schema", "secrets", "state", "types"]),
     // sdk
-    ("client", &["batch", "config", "kbroker-config", "net", "protocol", "types"]),
+    ("client", &["batch", "config", "dial", "kbroker-config", "protocol", "types"]),
     ("kbroker-config", &[]),
     ("receiver", &["identity", "kbroker-config", "types"]),
     ("services", &["client", "encoding", "protocol", "types"]),
     // interfaces
+    ("api-json", &["client", "doctor"]),
     ("doctor", &["client", "types"]),
-    ("http", &["cdc-config", "client", "doctor", "filter", "ingress", "json", "net", "types"]),
+    ("http", &["api-json", "cdc-config", "client", "doctor", "filter", "ingress", "json", "net", "types"]),
     ("ingress", &["client", "identity", "net", "types"]),
     ("kafka", &["batch", "client", "config", "identity", "ingress", "net", "types"]),
     ("text", &["client", "ingress", "net", "types"]),
@@ -60,10 +62,10 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("monitor", &["client"]),
     ("postgres", &["net", "types"]),
     ("push", &["client", "config", "filter", "net", "otlp", "secrets", "types", "worker"]),
-    ("scheduler", &["client", "protocol", "types", "worker"]),
+    ("scheduler", &["batch", "client", "protocol", "types", "worker"]),
     ("worker", &["client", "types"]),
     // tools
-    ("cli", &["batch", "cdc-config", "client", "config", "doctor", "encoding", "identity", "json", "net", "schema", "types"]),
+    ("cli", &["api-json", "batch", "cdc-config", "client", "config", "doctor", "encoding", "identity", "json", "net", "schema", "types"]),
     ("server", &["broker", "cdc", "cli", "client", "encoding", "http", "ingress", "json", "kafka", "monitor", "net", "otlp", "push", "raft", "scheduler", "secrets", "storage", "text", "types"]),
 ];
 
@@ -89,14 +91,15 @@ const OWNERS: &Rows<'_> = &[
     ("prost", &["protocol", "otlp"]),
     ("prost-types", &["protocol"]),
     ("protox", &["protocol"]),
-    ("rcgen", &["identity", "net"]),
+    ("rcgen", &["dial", "identity", "net"]),
     ("reqwest", &["identity", "net"]),
     ("rocksdb", &["storage"]),
-    ("rustls", &["identity", "net"]),
+    ("rustls", &["dial", "identity", "net"]),
     ("semver", &["broker", "services"]),
     (
         "serde",
         &[
+            "api-json",
             "cli",
             "http",
             "identity",
@@ -108,11 +111,12 @@ const OWNERS: &Rows<'_> = &[
         ],
     ),
     ("tokio-postgres", &["postgres"]),
-    ("tokio-rustls", &["identity", "net"]),
+    ("tokio-rustls", &["dial", "identity", "net"]),
     ("tonic-health", &["broker", "services"]),
     ("tonic-prost", &["protocol"]),
     ("tonic-prost-build", &["protocol"]),
     ("tonic-reflection", &["broker"]),
+    ("utoipa", &["api-json", "http"]),
     ("x509-parser", &["net"]),
 ];
 

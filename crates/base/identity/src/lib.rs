@@ -25,6 +25,8 @@ mod refused;
 mod sanitized;
 mod scram;
 mod strict_json;
+#[cfg(test)]
+mod tests;
 mod token_cache;
 mod unverified_token;
 mod verified_token;

@@ -18,6 +18,8 @@ mod keyring;
 mod listener;
 mod outbound;
 mod stream;
+#[cfg(test)]
+mod tests;
 
 pub use authority::{DevAuthority, DevAuthorityError, IssuedFor};
 pub use certificate::{CertificateNames, NodeDomain, RemoteCertificate};

@@ -41,6 +41,8 @@ mod routes;
 mod server;
 mod state;
 mod status;
+#[cfg(test)]
+mod tests;
 
 pub use config::HttpConfig;
 pub use console::{ConsoleConfig, ConsoleOidc};

@@ -119,6 +119,8 @@ mod reader;
 mod response;
 mod server;
 mod session;
+#[cfg(test)]
+mod tests;
 mod work;
 mod writer;
 

@@ -81,6 +81,8 @@ mod producer;
 mod publish;
 mod scheduled;
 mod services;
+#[cfg(test)]
+mod tests;
 mod unreachable;
 
 // Also exported here for compatibility with programs that were written for earlier releases.

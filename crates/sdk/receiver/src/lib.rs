@@ -44,6 +44,8 @@ mod oidc;
 mod receiver;
 mod refusal;
 mod signature;
+#[cfg(test)]
+mod tests;
 
 pub use builder::{ReceiverBuilder, ReceiverError};
 pub use handled::HandledMessages;

@@ -1,0 +1,4 @@
+//! Tests of the public API with real sockets on loopback.
+
+mod connections;
+mod outbound;
