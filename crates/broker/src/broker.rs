@@ -12,21 +12,25 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
-use crate::cluster::NodeReporter;
-use crate::config::BrokerConfig;
-use crate::node::Node;
-use crate::parts::BrokerParts;
-use crate::serving::{self, Health};
-use crate::topics::InternalTopic;
-use crate::{
-    agreed_time, audit, compaction, coordinators, joining, leader_balance, metadata, moves,
-    reconcile, retention, services,
+use crate::api::cluster::{NodeReporter, confirmed_metadata_leader};
+use crate::api::{Api, services};
+use crate::controllers::{
+    audit_writer, clocks, compaction, coordinators, format_level, joining, kafka_address,
+    leader_balance, metadata_members, moves, reconcile, retention,
 };
+use crate::core::audit::AuditLog;
+use crate::core::config::BrokerConfig;
+use crate::core::metadata::{InternalTopic, require_topics};
+use crate::core::node::Node;
+use crate::core::parts::BrokerParts;
+use crate::serving::{self, Health};
 
 /// The broker of one node. Clones are handles to the same broker.
 #[derive(Clone)]
 pub struct Broker {
     node: Arc<Node>,
+    api: Arc<Api>,
+    audit_log: Option<Arc<AuditLog>>,
     health: Health,
 }
 
@@ -45,34 +49,44 @@ impl Broker {
         let clock = parts.clock.clone();
         parts.raft.show_clock(Box::new(move || clock.now()));
         let node = Arc::new(Node::new(config, parts, stop)?);
+        let api = Arc::new(Api::new(node.clone()));
+        let has_audit_log = node.config.has_audit_log;
+        let audit_log = has_audit_log.then(|| Arc::new(AuditLog::new(node.clone())));
         let health = Health::default();
         let tasks = &node.tasks;
         tasks.spawn(reconcile::run(node.clone()));
         tasks.spawn(joining::run(node.clone()));
-        tasks.spawn(agreed_time::run(node.clone()));
-        tasks.spawn(retention::run(node.clone()));
+        tasks.spawn(clocks::run(node.clone()));
+        tasks.spawn(retention::run(node.clone(), api.jobs.clone()));
         tasks.spawn(compaction::run(node.clone()));
         tasks.spawn(leader_balance::run(node.clone()));
         tasks.spawn(moves::run(node.clone()));
-        tasks.spawn(metadata::keep_members(node.clone()));
-        tasks.spawn(metadata::keep_format_level(node.clone()));
-        tasks.spawn(metadata::keep_kafka_address(node.clone()));
-        tasks.spawn(coordinators::run_maintenance(node.clone()));
+        tasks.spawn(metadata_members::run(node.clone()));
+        tasks.spawn(format_level::run(node.clone()));
+        tasks.spawn(kafka_address::run(node.clone()));
+        tasks.spawn(coordinators::run(node.clone(), api.sessions.clone()));
         tasks.spawn(services::run_checks(node.clone()));
-        tasks.spawn(services::store_traffic(node.clone()));
-        tasks.spawn(audit::write(node.clone()));
+        tasks.spawn(services::store_traffic(api.messaging.clone()));
+        if let Some(log) = audit_log.clone() {
+            tasks.spawn(audit_writer::run(node.clone(), log, api.produce.clone()));
+        }
         tasks.spawn(serving::report_health(node.clone(), health.clone()));
-        Ok(Self { node, health })
+        Ok(Self {
+            node,
+            api,
+            audit_log,
+            health,
+        })
     }
 
     /// The services for clients: those of `flotilla.v1`, health and reflection.
     pub fn public_routes(&self) -> Routes {
-        serving::public_routes(&self.node, &self.health)
+        serving::public_routes(&self.api, self.audit_log.as_ref(), &self.health)
     }
 
     /// The services for the other interfaces of this process: the same as for clients, without a connection.
     pub fn local_routes(&self) -> Routes {
-        serving::local_routes(&self.node)
+        serving::local_routes(&self.api, self.audit_log.as_ref())
     }
 
     /// Authenticates a caller by its credentials.
@@ -98,7 +112,7 @@ impl Broker {
     /// The services for other nodes: the same as for clients, for forwarded calls, and the internal calls
     /// between nodes.
     pub fn peer_routes(&self) -> Routes {
-        serving::peer_routes(&self.node)
+        serving::peer_routes(&self.api)
     }
 
     /// Becomes true when the node is registered, has applied the cluster's metadata as of that time, and has
@@ -140,13 +154,12 @@ impl Broker {
 
     /// Sets how this node describes itself to operators. Only the first call has an effect.
     pub fn report_with(&self, reporter: NodeReporter) {
-        let _ = self.node.reporter.set(reporter);
+        self.api.cluster.report_with(reporter);
     }
 
     /// Whether this node leads the metadata group, and a majority confirms it.
     pub fn leads_metadata(&self) -> bool {
-        self.node
-            .confirmed_metadata_leader()
+        confirmed_metadata_leader(&self.node)
             .is_some_and(|leader| leader.node_id == self.node.id.get())
     }
 
@@ -157,13 +170,15 @@ impl Broker {
             ("retention_ms", HISTORY_PERIOD.as_millis().to_string()),
             ("max_record_bytes", RECORD_BYTES_MAX.to_string()),
         ];
-        self.node
-            .require_topics(&[InternalTopic {
+        require_topics(
+            &self.node,
+            &[InternalTopic {
                 name: history_topic(),
                 partitions: 1,
                 config,
-            }])
-            .await
+            }],
+        )
+        .await
     }
 
     /// Becomes `Some` after a failure that requires the node to stop.

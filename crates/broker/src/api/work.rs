@@ -4,113 +4,112 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flotilla_protocol::ApiError;
 use flotilla_protocol::limits::JOB_WAIT_MS_MAX;
-use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{MetadataCommand, MetadataState, WorkCommand, WorkId};
 use flotilla_types::ErrorCode;
 use tokio::time::{Instant, timeout};
 
-use crate::metadata::{Accepted, Proposed};
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::api::jobs::JobService;
+use crate::core::metadata::{Accepted, Proposed};
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// Time limit for a decision of the metadata group.
 pub(crate) const CHANGE_LIMIT: Duration = Duration::from_secs(15);
 
-impl Node {
-    /// Changes a subscription or a connector, and its topics, atomically.
-    pub(crate) async fn change_with_topics(
-        &self,
-        change: &WorkCommand,
-        topics: impl Fn(&MetadataState) -> Result<Vec<MetadataCommand>, ApiError>,
-    ) -> Result<Proposed, ApiError> {
-        self.refuse_when_stopping()?;
-        let deadline = Instant::now() + CHANGE_LIMIT;
-        loop {
-            self.catch_up().await?;
-            let state = self.state();
-            let mut commands = vec![MetadataCommand::Work(change.clone())];
-            commands.extend(topics(&state)?);
-            let command = MetadataCommand::Together {
-                topics_version: state.topics_version(),
-                commands,
-            };
-            match self.propose(&command, deadline).await {
-                // A topic has changed in the meantime, so the commands are computed again.
-                Err(error)
-                    if error.code == ErrorCode::VersionConflict && Instant::now() < deadline => {}
-                proposed => return proposed,
-            }
-        }
-    }
-
-    /// Waits until this node has applied the change. It is not an error if this takes longer than the time limit.
-    pub(crate) async fn see(&self, proposed: &Proposed) {
-        let deadline = Instant::now() + CHANGE_LIMIT;
-        if let Err(error) = self.wait_for_version(proposed.version, deadline).await {
-            tracing::warn!(%error, "the configuration has changed, but this node does not see it yet");
-        }
-    }
-
-    /// Waits until a subscription or a connector changes, but not longer than `max_wait_ms`. Returns immediately if
-    /// `known_version` is not the current version.
-    pub(crate) async fn wait_for_work(&self, known_version: u64, max_wait_ms: u32) {
-        let wait = Duration::from_millis(max_wait_ms.min(JOB_WAIT_MS_MAX).into());
-        let mut state = self.watch_state();
-        let changed = state.wait_for(|state| state.work().version() != known_version);
-        tokio::select! {
-            _ = timeout(wait, changed) => {}
-            () = self.stop.cancelled() => {}
-        }
-    }
-
-    /// The last reports of the nodes that run subscriptions or connectors, by job name.
-    pub(crate) async fn work_states<R>(
-        &self,
-        read: impl Fn(&[u8]) -> Option<R>,
-    ) -> Result<BTreeMap<String, R>, ApiError> {
-        let listed = self.list_coordinated::<v1::Job>(&Origin::default()).await?;
-        let owned = listed.parts.into_iter().filter(|job| job.owner.is_some());
-        let reports = owned.filter_map(|job| Some((job.name, read(job.report.as_deref()?)?)));
-        Ok(reports.collect())
-    }
-
-    /// Stores a request for the node that runs a subscription or a connector. Returns its number.
-    pub(crate) async fn request_work(
-        &self,
-        id: WorkId,
-        request: &str,
-        origin: &Origin,
-    ) -> Result<u64, ApiError> {
-        let command = WorkCommand::Request {
-            id: id.clone(),
-            request: request.into(),
+/// Changes a subscription or a connector, and its topics, atomically.
+pub(crate) async fn change_with_topics(
+    node: &Node,
+    change: &WorkCommand,
+    topics: impl Fn(&MetadataState) -> Result<Vec<MetadataCommand>, ApiError>,
+) -> Result<Proposed, ApiError> {
+    node.refuse_when_stopping()?;
+    let deadline = Instant::now() + CHANGE_LIMIT;
+    loop {
+        node.catch_up().await?;
+        let state = node.state();
+        let mut commands = vec![MetadataCommand::Work(change.clone())];
+        commands.extend(topics(&state)?);
+        let command = MetadataCommand::Together {
+            topics_version: state.topics_version(),
+            commands,
         };
-        let number = self.number_work(command).await?;
-        tracing::info!(kind = %id.kind, name = %id.name, request, number, by = %origin.caller(), "request stored");
-        Ok(number)
-    }
-
-    /// Removes a request that was carried out.
-    pub(crate) async fn finish_request(&self, id: WorkId, number: u64) -> Result<(), ApiError> {
-        let command = WorkCommand::FinishRequest { id, number };
-        self.number_work(command).await.map(drop)
-    }
-
-    /// Proposes a command, and returns the number that it was assigned.
-    async fn number_work(&self, command: WorkCommand) -> Result<u64, ApiError> {
-        self.refuse_when_stopping()?;
-        let deadline = Instant::now() + CHANGE_LIMIT;
-        let proposed = self
-            .propose(&MetadataCommand::Work(command), deadline)
-            .await?;
-        self.see(&proposed).await;
-        match proposed.accepted {
-            Accepted::Work { version } => Ok(version),
-            _ => Err(ApiError::new(
-                ErrorCode::Internal,
-                "the metadata group answered something else",
-            )),
+        match node.propose(&command, deadline).await {
+            // A topic has changed in the meantime, so the commands are computed again.
+            Err(error) if error.code == ErrorCode::VersionConflict && Instant::now() < deadline => {
+            }
+            proposed => return proposed,
         }
+    }
+}
+
+/// Waits until this node has applied the change. It is not an error if this takes longer than the time limit.
+pub(crate) async fn wait_until_applied(node: &Node, proposed: &Proposed) {
+    let deadline = Instant::now() + CHANGE_LIMIT;
+    if let Err(error) = node.wait_for_version(proposed.version, deadline).await {
+        tracing::warn!(%error, "the configuration has changed, but this node does not see it yet");
+    }
+}
+
+/// Waits until a subscription or a connector changes, but not longer than `max_wait_ms`. Returns immediately if
+/// `known_version` is not the current version.
+pub(crate) async fn wait_for_work(node: &Node, known_version: u64, max_wait_ms: u32) {
+    let wait = Duration::from_millis(max_wait_ms.min(JOB_WAIT_MS_MAX).into());
+    let mut state = node.watch_state();
+    let changed = state.wait_for(|state| state.work().version() != known_version);
+    tokio::select! {
+        _ = timeout(wait, changed) => {}
+        () = node.stop.cancelled() => {}
+    }
+}
+
+/// The last reports of the nodes that run subscriptions or connectors, by job name.
+pub(crate) async fn work_states<R>(
+    jobs: &JobService,
+    read: impl Fn(&[u8]) -> Option<R>,
+) -> Result<BTreeMap<String, R>, ApiError> {
+    let listed = jobs.list(&Origin::default()).await?;
+    let owned = listed.parts.into_iter().filter(|job| job.owner.is_some());
+    let reports = owned.filter_map(|job| Some((job.name, read(job.report.as_deref()?)?)));
+    Ok(reports.collect())
+}
+
+/// Stores a request for the node that runs a subscription or a connector. Returns its number.
+pub(crate) async fn request_work(
+    node: &Node,
+    id: WorkId,
+    request: &str,
+    origin: &Origin,
+) -> Result<u64, ApiError> {
+    let command = WorkCommand::Request {
+        id: id.clone(),
+        request: request.into(),
+    };
+    let number = number_work(node, command).await?;
+    tracing::info!(kind = %id.kind, name = %id.name, request, number, by = %origin.caller(), "request stored");
+    Ok(number)
+}
+
+/// Removes a request that was carried out.
+pub(crate) async fn finish_request(node: &Node, id: WorkId, number: u64) -> Result<(), ApiError> {
+    let command = WorkCommand::FinishRequest { id, number };
+    number_work(node, command).await.map(drop)
+}
+
+/// Proposes a command, and returns the number that it was assigned.
+async fn number_work(node: &Node, command: WorkCommand) -> Result<u64, ApiError> {
+    node.refuse_when_stopping()?;
+    let deadline = Instant::now() + CHANGE_LIMIT;
+    let proposed = node
+        .propose(&MetadataCommand::Work(command), deadline)
+        .await?;
+    wait_until_applied(node, &proposed).await;
+    match proposed.accepted {
+        Accepted::Work { version } => Ok(version),
+        _ => Err(ApiError::new(
+            ErrorCode::Internal,
+            "the metadata group answered something else",
+        )),
     }
 }

@@ -11,9 +11,9 @@ use flotilla_types::{ErrorChain, PartitionId, RaftGroupId};
 use metrics::{Counter, Gauge, Unit, counter, describe_counter, describe_gauge, gauge};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use crate::node::Node;
-use crate::parts::RecordRoom;
-use crate::retention::{STEP_LIMIT, led_partitions};
+use crate::controllers::retention::{STEP_LIMIT, led_partitions};
+use crate::core::node::Node;
+use crate::core::parts::RecordRoom;
 
 /// From this format level on all nodes read the commands of the compaction.
 const LEVEL: FormatLevel = FormatLevel::new(1);

@@ -15,11 +15,12 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-use super::sessions::{Known, Session};
-use crate::groups::rebalance;
+use crate::api::groups::rebalance;
+use crate::api::services::leases;
+use crate::api::sessions::{Known, Session, Sessions};
+use crate::core::coordinators::coordinators_here;
+use crate::core::node::Node;
 use crate::limits::JOB_EXPIRY_MS;
-use crate::node::Node;
-use crate::services::leases;
 
 const TICK: Duration = Duration::from_millis(250);
 /// Interval at which unused groups and jobs are deleted.
@@ -41,6 +42,7 @@ struct Basis {
 
 struct Maintenance {
     node: Arc<Node>,
+    sessions: Arc<Sessions>,
     /// Groups are examined again only if their members or the metadata have changed.
     distributed: Mutex<HashMap<(RaftGroupId, GroupId), Basis>>,
     /// The leadership and the metadata version for which offsets of deleted topics were removed.
@@ -48,11 +50,12 @@ struct Maintenance {
 }
 
 /// Runs until the node stops.
-pub(crate) async fn run(node: Arc<Node>) {
+pub(crate) async fn run(node: Arc<Node>, sessions: Arc<Sessions>) {
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let maintenance = Maintenance {
         node: node.clone(),
+        sessions,
         distributed: Mutex::default(),
         swept: Mutex::default(),
     };
@@ -75,10 +78,10 @@ pub(crate) async fn run(node: Arc<Node>) {
 
 impl Maintenance {
     async fn keep(&self, looks_for_idle: bool) {
-        let mut led = self.node.coordinators_here();
+        let mut led = coordinators_here(&self.node);
         led.retain(Coordinator::is_leader);
         let is_led = |id| led.iter().any(|coordinator| coordinator.raft_group() == id);
-        self.node.sessions.keep_led(is_led);
+        self.sessions.keep_led(is_led);
         self.distributed
             .lock()
             .retain(|(coordinator, _), _| is_led(*coordinator));
@@ -107,7 +110,7 @@ impl Maintenance {
     async fn end_silent(&self, coordinator: &Coordinator, epoch: LeaderEpoch) {
         let known = coordinator.look(sessions);
         let led = (coordinator.raft_group(), epoch);
-        let silent = self.node.sessions.silent(led, known, Instant::now());
+        let silent = self.sessions.silent(led, known, Instant::now());
         let expiries = silent
             .into_iter()
             .map(|silent| expiry(silent, self.node.now()));

@@ -11,7 +11,7 @@ use flotilla_types::{FoundingId, NodeId};
 use rand::random;
 use tokio::time::{Instant, sleep};
 
-use crate::node::Node;
+use crate::core::node::Node;
 
 /// Interval at which the format levels of the nodes are checked.
 const PAUSE: Duration = Duration::from_millis(50);

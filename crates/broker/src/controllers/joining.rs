@@ -16,7 +16,7 @@ use flotilla_state::metadata::{FormatLevel, MetadataCommand, NodeDuty};
 use flotilla_types::ErrorCode;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::node::Node;
+use crate::core::node::Node;
 
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 /// Time limit for a node to forward the registration.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use flotilla_state::metadata::{FormatLevel, MetadataCommand, MetadataState};
 use tokio::time::{Instant, sleep};
 
-use crate::node::Node;
+use crate::core::node::Node;
 
 /// From this format level on, all nodes read the command.
 const LEVEL: FormatLevel = FormatLevel::new(1);

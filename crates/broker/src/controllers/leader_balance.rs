@@ -12,8 +12,8 @@ use flotilla_state::metadata::{LeaderTransfer, NodeDuty};
 use flotilla_types::{NodeId, RaftGroupId};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use crate::led::Led;
-use crate::node::Node;
+use crate::controllers::led::Led;
+use crate::core::node::Node;
 
 /// Time limit for one transfer. Writes to the partition wait meanwhile.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(2);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use flotilla_raft::{Coordinator, MoveStep, Partition, ReplicaProgress};
 use flotilla_types::{NodeId, RaftGroupId};
 
-use crate::node::Node;
+use crate::core::node::Node;
 
 /// A replica on this node that leads its raft group.
 pub(crate) enum Led {

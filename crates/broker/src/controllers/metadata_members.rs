@@ -9,7 +9,7 @@ use flotilla_state::metadata::{MetadataState, NodeDuty};
 use flotilla_types::NodeId;
 use tokio::time::{sleep, timeout};
 
-use crate::node::Node;
+use crate::core::node::Node;
 
 /// Pause between two steps.
 const PAUSE: Duration = Duration::from_millis(250);

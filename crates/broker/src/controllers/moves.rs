@@ -19,8 +19,8 @@ use flotilla_types::{NodeId, RaftGroupId};
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::led::Led;
-use crate::node::Node;
+use crate::controllers::led::Led;
+use crate::core::node::Node;
 
 /// Pause between two steps of a move.
 const STEP_PAUSE: Duration = Duration::from_millis(100);

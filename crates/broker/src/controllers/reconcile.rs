@@ -2,7 +2,7 @@
 //!
 //! This loop opens the replicas that are placed on this node, deletes those that were deleted or moved away,
 //! and updates the addresses of the other nodes. It makes no decisions and proposes no commands. Partitions are
-//! opened only after this start of the node is registered, see [`joining`](crate::joining).
+//! opened only after this start of the node is registered, see [`joining`](crate::controllers::joining).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use flotilla_state::metadata::{self, MetadataState, NodeDuty};
 use flotilla_types::{ErrorChain, NodeId, RaftGroupId};
 use futures::StreamExt;
 
-use crate::node::Node;
+use crate::core::node::Node;
 
 /// Number of partitions that are opened concurrently. Each may have to read its state from disk.
 const OPENING_MAX: usize = 16;

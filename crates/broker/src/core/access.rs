@@ -1,14 +1,16 @@
-//! Authorization of calls.
+//! Authorization. Each call declares its rule in [`Call::access`](crate::core::call::Call::access).
+//!
+//! Rules are replicated with the metadata. They are checked on the node that receives a call, and again on the
+//! node that processes it. If `auth.enabled` is off, everything is allowed.
 
 use flotilla_protocol::ApiError;
+use flotilla_protocol::services::{service_of_dead_letters, service_of_group, service_of_inbox};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_types::{ErrorCode, Principal, PrincipalKind, ServiceType};
-use tonic::Request;
+use flotilla_types::{ErrorCode, Principal, PrincipalKind};
 
-use crate::audit;
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::services::owner_of;
+use crate::core::audit;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 impl Node {
     /// Fails if no rule allows the operation, or if the caller's credentials are no longer valid.
@@ -30,7 +32,7 @@ impl Node {
 
     /// A rule for all topics must not allow anyone to add entries to the audit log, or to remove them.
     /// Returns the reason if the caller may not do this to the audit log, whatever the rules for topics say.
-    pub(super) fn audit_log_refusal(
+    pub(crate) fn audit_log_refusal(
         &self,
         caller: &Principal,
         action: AccessAction,
@@ -65,18 +67,6 @@ impl Node {
         }
     }
 
-    /// Returns the caller of a request, or fails if the operation is not allowed.
-    pub(crate) fn admit<T>(
-        &self,
-        request: &Request<T>,
-        action: AccessAction,
-        resource: Resource<'_>,
-    ) -> Result<Origin, ApiError> {
-        let origin = Origin::of(request, self.peers.cluster())?;
-        self.allow(&origin, action, resource)?;
-        Ok(origin)
-    }
-
     /// Whether the caller may perform an operation. Everything is allowed if authentication is off.
     pub(crate) fn may(
         &self,
@@ -93,17 +83,8 @@ impl Node {
             || self.owned_service(caller, action, resource).is_some()
     }
 
-    /// Fails unless the caller may act as an instance of the service.
-    pub(crate) fn allow_own(&self, origin: &Origin, service: &ServiceType) -> Result<(), ApiError> {
-        self.allow(
-            origin,
-            AccessAction::Own,
-            Resource::Service(service.as_str()),
-        )
-    }
-
     /// The caller's own service, if its instances need this access for their inbox.
-    pub(super) fn owned_service<'a>(
+    pub(crate) fn owned_service<'a>(
         &self,
         caller: &Principal,
         action: AccessAction,
@@ -125,7 +106,7 @@ impl Node {
     }
 
     /// Whether the caller has full access, independent of the rules.
-    pub(super) fn may_everything(&self, caller: &Principal) -> bool {
+    pub(crate) fn may_everything(&self, caller: &Principal) -> bool {
         let Some(authenticator) = &self.authenticator else {
             return true;
         };
@@ -134,7 +115,7 @@ impl Node {
             || administrators.any(|one| one.kind() == caller.kind() && one.name() == caller.name())
     }
 
-    pub(super) fn why_not(
+    pub(crate) fn why_not(
         &self,
         caller: &Principal,
         action: AccessAction,
@@ -162,5 +143,18 @@ impl Node {
             .as_deref()?;
         let is_asked = caller.kind() == PrincipalKind::Token && action == AccessAction::Publish;
         (is_asked && !caller.has_scope(scope)).then_some(scope)
+    }
+}
+
+/// The service whose instances need this access to receive their messages.
+fn owner_of(action: AccessAction, resource: Resource<'_>) -> Option<&str> {
+    use AccessAction::{Consume, Describe, Publish};
+    match (action, resource) {
+        (Consume | Describe, Resource::Group(group)) => service_of_group(group),
+        (Consume | Describe, Resource::Topic(topic)) => {
+            service_of_inbox(topic).or_else(|| service_of_dead_letters(topic))
+        }
+        (Publish, Resource::Topic(topic)) => service_of_dead_letters(topic),
+        _ => None,
     }
 }

@@ -5,25 +5,15 @@
 //! accordingly, and does not lead partitions that other nodes can lead. Without a majority, no records are
 //! deleted by age.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
-use flotilla_state::metadata::{FormatLevel, NodeDuty};
 use flotilla_types::Timestamp;
 use parking_lot::Mutex;
-use tokio::time::{Instant, MissedTickBehavior, interval};
-
-use crate::node::Node;
+use tokio::time::Instant;
 
 /// Maximum difference between clocks that count as equal, in milliseconds.
 const TOLERANCE_MS: i64 = 10_000;
-/// From this format level on, all nodes report their clocks.
-const LEVEL: FormatLevel = FormatLevel::new(1);
-/// Interval at which clocks are compared.
-const INTERVAL: Duration = Duration::from_millis(250);
-/// Time without a majority after which a warning is logged, and interval at which it is repeated.
-const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
 /// How long the agreed time must have run evenly before clocks of partitions are set back to it. After a power failure
 /// the clocks of all nodes can be in the past until they are synchronized.
 const STEADY_MIN: Duration = Duration::from_secs(600);
@@ -95,7 +85,7 @@ impl AgreedTime {
     }
 
     /// Takes note of the agreed time.
-    fn observe(&self, now: Timestamp) {
+    pub(crate) fn observe(&self, now: Timestamp) {
         let mut course = self.course.lock();
         let at = Instant::now();
         if let Some(before) = course
@@ -108,7 +98,7 @@ impl AgreedTime {
         course.steady_since = self.is_agreed().then_some(since);
     }
 
-    fn set(&self, correction_ms: Option<i64>) {
+    pub(crate) fn set(&self, correction_ms: Option<i64>) {
         if let Some(correction_ms) = correction_ms {
             self.correction_ms.store(correction_ms, Ordering::Relaxed);
         }
@@ -130,53 +120,9 @@ impl Reading {
     }
 }
 
-/// Runs until the node stops.
-pub(crate) async fn run(node: Arc<Node>) {
-    let mut ticks = interval(INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut complained_at = Instant::now();
-    let mut was_off = false;
-    loop {
-        tokio::select! {
-            () = node.stop.cancelled() => return,
-            _ = ticks.tick() => {}
-        }
-        let state = node.state();
-        let members = state.nodes().filter(|one| one.duty != NodeDuty::Removed);
-        let ahead = node.raft.clocks_ahead();
-        let others: Vec<i64> = ahead.values().copied().collect();
-        let correction_ms = match state.format_level() < LEVEL {
-            // Nodes of the previous release do not report their clocks.
-            true => Some(0),
-            false => agree(members.count(), &others),
-        };
-        node.agreed_time.set(correction_ms);
-        node.agreed_time.observe(node.now());
-        let is_off = correction_ms.is_some_and(|correction_ms| correction_ms != 0);
-        node.raft.set_clock_off(is_off);
-        if is_off && (!was_off || complained_at.elapsed() >= COMPLAINT_INTERVAL) {
-            complained_at = Instant::now();
-            tracing::error!(
-                ahead_ms = correction_ms.map(|correction_ms| -correction_ms),
-                "this node's clock differs from the other nodes; the node uses their time, and leads no partitions \
-                 that other nodes can lead: correct the clock"
-            );
-        }
-        was_off = is_off;
-        if correction_ms.is_none() && complained_at.elapsed() >= COMPLAINT_INTERVAL {
-            complained_at = Instant::now();
-            tracing::error!(
-                peers_ahead_ms = ?ahead,
-                "no majority of the nodes agrees on the time, so no records are deleted by age: correct the clocks, \
-                 or start the missing nodes"
-            );
-        }
-    }
-}
-
 /// The correction for this node's clock, in milliseconds, so that it agrees with a majority of `node_count`
 /// nodes, if there is one. `others` contains the differences of the other clocks to this one.
-fn agree(node_count: usize, others: &[i64]) -> Option<i64> {
+pub(crate) fn agree(node_count: usize, others: &[i64]) -> Option<i64> {
     let agreeing_with = |time: i64| {
         let own = [0].into_iter();
         let clocks = own.chain(others.iter().copied());

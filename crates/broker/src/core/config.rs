@@ -7,7 +7,7 @@ use flotilla_otlp::Tracer;
 use flotilla_secrets::SecretKeys;
 use flotilla_types::{ClusterId, NodeAddresses};
 
-use crate::access::AuthConfig;
+use crate::core::auth::AuthConfig;
 use crate::limits::{GROUP_EXPIRY_MS, NODE_PRODUCE_BYTES_IN_FLIGHT_MAX};
 
 /// Configuration of one node's broker.

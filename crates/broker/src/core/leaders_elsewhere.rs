@@ -4,20 +4,21 @@
 //! has a replica of every partition, no requests are needed.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::metadata_client::MetadataClient;
-use flotilla_raft::Leadership;
+use flotilla_raft::{Leadership, RaftNode};
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::{LeaderEpoch, NodeId, PartitionIndex, RaftGroupId, TopicId};
-use futures::future::BoxFuture;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::core::origin::Origin;
+use crate::core::peers::Peers;
 
 const BELIEVED_FOR: Duration = Duration::from_millis(500);
 const ASK_LIMIT: Duration = Duration::from_secs(1);
@@ -28,25 +29,30 @@ pub(crate) struct LeadersElsewhere {
     said: tokio::sync::Mutex<Option<(Instant, BTreeMap<RaftGroupId, Leadership>)>>,
 }
 
-impl Node {
+impl LeadersElsewhere {
     /// Returns the leaders of the raft groups of other nodes, as far as these are reachable.
-    pub(crate) fn leaders_elsewhere(&self) -> BoxFuture<'_, BTreeMap<RaftGroupId, Leadership>> {
+    pub(crate) fn get<'a>(
+        &'a self,
+        raft: &'a RaftNode,
+        peers: &'a Peers,
+        state: &'a watch::Receiver<Arc<MetadataState>>,
+    ) -> BoxFuture<'a, BTreeMap<RaftGroupId, Leadership>> {
         Box::pin(async move {
-            let mut said = self.leaders_elsewhere.said.lock().await;
+            let mut said = self.said.lock().await;
             if let Some((at, leaders)) = &*said
                 && at.elapsed() < BELIEVED_FOR
             {
                 return leaders.clone();
             }
             // Nodes that do not answer are skipped, because a node that has just failed would delay all callers.
-            let mut peers = self.raft.responsive_peers();
-            if peers.is_empty() {
+            let mut nodes = raft.responsive_peers();
+            if nodes.is_empty() {
                 // Directly after the start, no node has had time to answer.
-                peers = self.raft.unheard_peers();
+                nodes = raft.unheard_peers();
             }
-            let asking = peers
+            let asking = nodes
                 .into_iter()
-                .map(|peer| timeout(ASK_LIMIT, self.ask_for_leaders(peer)));
+                .map(|peer| timeout(ASK_LIMIT, ask_for_leaders(peers, peer, state)));
             let answers = join_all(asking).await.into_iter().flatten();
             let mut leaders = BTreeMap::new();
             for (group, leadership) in answers.flatten() {
@@ -59,22 +65,25 @@ impl Node {
             leaders
         })
     }
+}
 
-    async fn ask_for_leaders(&self, peer: NodeId) -> Vec<(RaftGroupId, Leadership)> {
-        let Ok(channel) = self.peers.channel(peer).await else {
-            return Vec::new();
-        };
-        let request = v1::GetMetadataRequest::default();
-        let request = Origin::ask_only(request, self.peers.cluster(), ASK_LIMIT);
-        let mut client =
-            MetadataClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-        match client.get_metadata(request).await {
-            Ok(response) => read_leaders(&self.state(), response.into_inner()),
-            Err(status) => {
-                let error = self.peers.failed_to_read(peer, &status);
-                tracing::debug!(%peer, %error, "cannot ask for leaders");
-                Vec::new()
-            }
+async fn ask_for_leaders(
+    peers: &Peers,
+    peer: NodeId,
+    state: &watch::Receiver<Arc<MetadataState>>,
+) -> Vec<(RaftGroupId, Leadership)> {
+    let Ok(channel) = peers.channel(peer).await else {
+        return Vec::new();
+    };
+    let request = v1::GetMetadataRequest::default();
+    let request = Origin::ask_only(request, peers.cluster(), ASK_LIMIT);
+    let mut client = MetadataClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
+    match client.get_metadata(request).await {
+        Ok(response) => read_leaders(&Arc::clone(&state.borrow()), response.into_inner()),
+        Err(status) => {
+            let error = peers.failed_to_read(peer, &status);
+            tracing::debug!(%peer, %error, "cannot ask for leaders");
+            Vec::new()
         }
     }
 }

@@ -1,36 +1,29 @@
-//! State that all services and background loops of a node share.
+//! State that all services and background loops of a node share. The state of a single service is not here.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use flotilla_identity::IssuersError;
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::{ApiError, LeaderHint};
 use flotilla_raft::{Leadership, Opaque, Partition, RaftNode};
 use flotilla_state::limits::REPLICATION_FACTOR_DEFAULT;
 use flotilla_state::metadata::MetadataState;
-use flotilla_types::{ErrorCode, NodeId, Offset, Timestamp, TopicId};
-use parking_lot::Mutex;
-use tokio::sync::{Semaphore, watch};
+use flotilla_types::{ErrorCode, NodeId, Offset, RaftGroupId, Timestamp, TopicId};
+use futures::future::BoxFuture;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::access::Authenticator;
-use crate::agreed_time::AgreedTime;
-use crate::audit::AuditLog;
-use crate::cluster::NodeReporter;
-use crate::config::BrokerConfig;
-use crate::coordinators::Sessions;
-use crate::errors;
-use crate::jobs::Questions;
-use crate::metadata::{LeadersElsewhere, ProducerIds};
-use crate::meters::Meters;
-use crate::parts::{BrokerParts, RecordRoom};
-use crate::peers::Peers;
-use crate::reconciled::Reconciled;
-use crate::records::SchemasInForce;
-use crate::scheduled::ScheduleLoad;
-use crate::services::{Replies, SharedList, Traffic};
+use crate::core::agreed_time::AgreedTime;
+use crate::core::auth::Authenticator;
+use crate::core::config::BrokerConfig;
+use crate::core::errors;
+use crate::core::leaders_elsewhere::LeadersElsewhere;
+use crate::core::meters::Meters;
+use crate::core::parts::{BrokerParts, RecordRoom};
+use crate::core::peers::Peers;
+use crate::core::reconciled::Reconciled;
 
 /// The broker of one node. All services and loops hold it in an `Arc`.
 pub(crate) struct Node(Opaque<NodeParts>);
@@ -52,26 +45,13 @@ pub(crate) struct NodeParts {
     pub(crate) registered: watch::Sender<bool>,
     /// Whether the node is registered and has applied the metadata as of that time.
     pub(crate) joined: watch::Sender<bool>,
-    /// Limits the total size of produce requests. One permit is one byte.
-    pub(crate) produce_room: Arc<Semaphore>,
-    pub(crate) producer_ids: ProducerIds,
-    pub(crate) leaders_elsewhere: LeadersElsewhere,
-    pub(crate) schemas: SchemasInForce,
-    pub(crate) sessions: Sessions,
-    pub(crate) questions: Questions,
-    pub(crate) schedule: ScheduleLoad,
+    leaders_elsewhere: LeadersElsewhere,
     /// Authenticates callers. `None` if authentication is off.
     pub(crate) authenticator: Option<Authenticator>,
     pub(crate) agreed_time: AgreedTime,
-    pub(crate) audit: Option<AuditLog>,
-    pub(crate) service_list: SharedList,
-    pub(crate) service_replies: Replies,
-    pub(crate) service_traffic: Traffic,
-    pub(crate) reporter: OnceLock<NodeReporter>,
     parts: BrokerParts,
     state: watch::Receiver<Arc<MetadataState>>,
     failure: watch::Sender<Option<String>>,
-    round_robin: Mutex<u32>,
 }
 
 impl Deref for Node {
@@ -96,8 +76,7 @@ impl Node {
                 Authenticator::start(auth, state, clock, &stop)
             })
             .transpose()?;
-        let room = config.produce_bytes_in_flight_max;
-        let room = room.clamp(GRPC_MESSAGE_BYTES_MAX, Semaphore::MAX_PERMITS);
+
         Ok(Self(Opaque::new(NodeParts {
             id: parts.raft.id(),
             raft: parts.raft.clone(),
@@ -109,23 +88,11 @@ impl Node {
             reconciled: watch::channel(Reconciled::default()).0,
             registered: watch::channel(false).0,
             joined: watch::channel(false).0,
-            produce_room: Arc::new(Semaphore::new(room)),
-            producer_ids: ProducerIds::default(),
             leaders_elsewhere: LeadersElsewhere::default(),
-            sessions: Sessions::default(),
-            questions: Questions::default(),
-            schedule: ScheduleLoad::default(),
-            schemas: SchemasInForce::default(),
             state: parts.metadata.watch(),
             failure: watch::channel(None).0,
-            round_robin: Mutex::new(0),
             authenticator,
             agreed_time: AgreedTime::default(),
-            audit: config.has_audit_log.then(AuditLog::new),
-            reporter: OnceLock::new(),
-            service_list: SharedList::default(),
-            service_replies: Replies::default(),
-            service_traffic: Traffic::default(),
             config,
             parts,
         })))
@@ -192,11 +159,10 @@ impl Node {
         node_count.clamp(1, REPLICATION_FACTOR_DEFAULT as usize) as u32
     }
 
-    /// A counter to distribute records without a key.
-    pub(crate) fn next_turn(&self) -> u32 {
-        let mut turn = self.round_robin.lock();
-        *turn = turn.wrapping_add(1);
-        *turn
+    /// Returns the leaders of the raft groups of other nodes, as far as these are reachable.
+    pub(crate) fn leaders_elsewhere(&self) -> BoxFuture<'_, BTreeMap<RaftGroupId, Leadership>> {
+        self.leaders_elsewhere
+            .get(&self.raft, &self.peers, &self.state)
     }
 
     /// The client address of a leader.

@@ -10,10 +10,10 @@ use flotilla_types::{ClusterId, ErrorCode, Principal};
 use tonic::Request;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 
-use crate::access::{ValidUntil, forwarded_caller};
+use crate::core::auth::ValidUntil;
+use crate::core::auth::forwarded_caller::{self, HOPS};
+use crate::core::status_layer::Callers;
 
-/// The number of times that the call was forwarded.
-pub(crate) const HOPS: &str = "flotilla-hops";
 /// Answer from this node's own state, without asking other nodes.
 const LOCAL_ONLY: &str = "flotilla-local-only";
 /// Cluster id of the forwarding node.
@@ -29,6 +29,7 @@ pub(crate) struct Origin {
     local_only: bool,
     caller: Principal,
     valid_until: ValidUntil,
+    counts_errors: bool,
 }
 
 impl Default for Origin {
@@ -39,12 +40,13 @@ impl Default for Origin {
             local_only: false,
             caller: Principal::node(),
             valid_until: ValidUntil::FOREVER,
+            counts_errors: false,
         }
     }
 }
 
 impl Origin {
-    pub(crate) fn of<T>(request: &Request<T>, cluster: ClusterId) -> Result<Self, ApiError> {
+    pub(crate) fn of<T>(request: &Request<T>) -> Self {
         // The authentication layer has attached the caller. Without it, authentication is off, and everything
         // is allowed.
         let caller = request
@@ -57,16 +59,26 @@ impl Origin {
             .get::<ValidUntil>()
             .copied()
             .unwrap_or(ValidUntil::FOREVER);
-        Self::read(request.metadata(), cluster, (caller, valid_until))
+        let headers = request.metadata();
+        let hops = match headers.get(HOPS) {
+            None => 0,
+            // If the count is invalid, the request is not forwarded again, to prevent loops.
+            Some(_) => text(headers, HOPS)
+                .and_then(|text| text.parse().ok())
+                .unwrap_or(HOPS_MAX),
+        };
+        Self {
+            hops,
+            local_only: headers.contains_key(LOCAL_ONLY),
+            caller,
+            valid_until,
+            counts_errors: Callers::count_errors_of(request.extensions()),
+        }
     }
 
-    fn read(
-        headers: &MetadataMap,
-        cluster: ClusterId,
-        (caller, valid_until): (Principal, ValidUntil),
-    ) -> Result<Self, ApiError> {
-        let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-        if let Some(theirs) = text(CLUSTER)
+    /// Fails if a node of another cluster has sent the request.
+    pub(crate) fn check_cluster(headers: &MetadataMap, cluster: ClusterId) -> Result<(), ApiError> {
+        if let Some(theirs) = text(headers, CLUSTER)
             && theirs != cluster.to_string()
         {
             return Err(ApiError::new(
@@ -76,19 +88,12 @@ impl Origin {
                 ),
             ));
         }
-        let hops = match headers.get(HOPS) {
-            None => 0,
-            // If the count is invalid, the request is not forwarded again, to prevent loops.
-            Some(_) => text(HOPS)
-                .and_then(|text| text.parse().ok())
-                .unwrap_or(HOPS_MAX),
-        };
-        Ok(Self {
-            hops,
-            local_only: headers.contains_key(LOCAL_ONLY),
-            caller,
-            valid_until,
-        })
+        Ok(())
+    }
+
+    /// Whether this node counts the errors that it returns to the caller.
+    pub(crate) fn counts_errors(&self) -> bool {
+        self.counts_errors
     }
 
     /// The principal on whose behalf the request is made.
@@ -142,6 +147,10 @@ impl Origin {
     }
 }
 
+fn text<'a>(headers: &'a MetadataMap, name: &str) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -149,27 +158,32 @@ mod tests {
     const CLUSTER_ID: ClusterId = ClusterId::new([7; 16]);
     const LIMIT: Duration = Duration::from_secs(1);
 
+    fn accepted(request: &Request<()>) -> Origin {
+        Origin::check_cluster(request.metadata(), CLUSTER_ID).unwrap();
+        Origin::of(request)
+    }
+
     #[test]
     fn a_client_may_be_passed_on_twice_and_no_further() {
-        let client = Origin::of(&Request::new(()), CLUSTER_ID).unwrap();
+        let client = accepted(&Request::new(()));
         assert!(!client.is_node() && client.may_pass_on());
-        let first = Origin::of(&client.pass_on((), CLUSTER_ID, LIMIT), CLUSTER_ID).unwrap();
+        let first = accepted(&client.pass_on((), CLUSTER_ID, LIMIT));
         assert!(first.is_node() && first.may_pass_on());
-        let second = Origin::of(&first.pass_on((), CLUSTER_ID, LIMIT), CLUSTER_ID).unwrap();
+        let second = accepted(&first.pass_on((), CLUSTER_ID, LIMIT));
         assert!(second.is_node() && !second.may_pass_on());
     }
 
     #[test]
     fn a_call_of_another_cluster_is_refused() {
         let request = Origin::default().pass_on((), ClusterId::new([8; 16]), LIMIT);
-        let error = Origin::of(&request, CLUSTER_ID).unwrap_err();
+        let error = Origin::check_cluster(request.metadata(), CLUSTER_ID).unwrap_err();
         assert_eq!(error.code, ErrorCode::ClusterMismatch);
     }
 
     #[test]
     fn what_is_asked_of_one_node_stays_there() {
         let asked = Origin::ask_only((), CLUSTER_ID, LIMIT);
-        let origin = Origin::of(&asked, CLUSTER_ID).unwrap();
+        let origin = accepted(&asked);
         assert!(origin.local_only() && !origin.may_pass_on());
     }
 
@@ -179,7 +193,7 @@ mod tests {
             let mut request = Request::new(());
             let value = AsciiMetadataValue::from_static(nonsense);
             request.metadata_mut().insert(HOPS, value);
-            assert!(!Origin::of(&request, CLUSTER_ID).unwrap().may_pass_on());
+            assert!(!accepted(&request).may_pass_on());
         }
     }
 }

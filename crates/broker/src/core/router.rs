@@ -15,9 +15,9 @@ use flotilla_types::{
 use futures::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
-use crate::errors;
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// An existing partition.
 #[derive(Clone, Debug)]

@@ -18,8 +18,8 @@ use tonic::service::Routes;
 use tonic::{Code, Status};
 use tower::Layer;
 
-use crate::meters::{count_call, count_error};
-use crate::unreadable::explain_refusal;
+use crate::core::meters::{count_call, count_error};
+use crate::core::unreadable::explain_refusal;
 
 /// The callers of the services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_identity::{ApiKey, Finding, Outcome, ScramKey};
-use flotilla_protocol::v1::access_server::Access;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{
     AccessAction, AccessKey, AccessRule, Explanation, KeyHash, KeyId, Resource, ScramDigests,
@@ -13,12 +12,12 @@ use flotilla_state::access::{
 use flotilla_state::metadata::{FormatLevel, MetadataCommand};
 use flotilla_types::{CallerCredentials, ErrorCode, KeyName, Principal};
 use tokio::time::Instant;
-use tonic::{Request, Response, Status};
 
-use crate::audit;
-use crate::metadata::Accepted;
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::core::audit::Change;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::metadata::Accepted;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// Time limit for a decision of the metadata group.
 const CHANGE_LIMIT: Duration = Duration::from_secs(15);
@@ -51,10 +50,7 @@ impl AccessService {
             None => caller.clone(),
             Some(text) => read_principal(text)?.with_facts(request.scopes, request.claims),
         };
-        if request.principal.is_some() {
-            let node = &self.node;
-            node.allow(origin, AccessAction::Describe, Resource::Access)?;
-        }
+
         let action = AccessAction::parse(&request.action);
         let action = action.ok_or_else(|| {
             invalid(
@@ -167,6 +163,12 @@ impl AccessService {
     }
 }
 
+impl ApiService for AccessService {
+    fn node(&self) -> &Node {
+        &self.node
+    }
+}
+
 fn finding_message(finding: Finding) -> v1::TokenFinding {
     v1::TokenFinding {
         check: finding.check.to_string(),
@@ -182,103 +184,199 @@ struct Tested {
     reason: String,
 }
 
-#[tonic::async_trait]
-impl Access for AccessService {
-    async fn list_rules(
-        &self,
-        request: Request<v1::ListRulesRequest>,
-    ) -> Result<Response<v1::ListRulesResponse>, Status> {
-        let node = &self.node;
-        node.admit(&request, AccessAction::Describe, Resource::Access)?;
-        let state = node.state();
-        let rules = state.access_rules().iter().map(ToString::to_string);
-        Ok(Response::new(v1::ListRulesResponse {
-            rules: rules.collect(),
-        }))
+impl Call for v1::ListRulesRequest {
+    type Service = AccessService;
+    type Response = v1::ListRulesResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Access)
     }
 
-    async fn change_rules(
-        &self,
-        request: Request<v1::ChangeRulesRequest>,
-    ) -> Result<Response<v1::ChangeRulesResponse>, Status> {
-        audit::note(&request);
-        let node = &self.node;
-        let origin = node.admit(&request, AccessAction::Alter, Resource::Access)?;
-        let request = request.into_inner();
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::ListRulesRequest {
+    async fn handle(self, service: &AccessService, _: Origin) -> Result<Self::Response, ApiError> {
+        let state = service.node.state();
+        let rules = state.access_rules().iter().map(ToString::to_string);
+        Ok(v1::ListRulesResponse {
+            rules: rules.collect(),
+        })
+    }
+}
+
+impl Call for v1::ChangeRulesRequest {
+    type Service = AccessService;
+    type Response = v1::ChangeRulesResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Access)
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("ChangeRules", Resource::Access)
+                .with_list("grant", &self.grant)
+                .with_list("revoke", &self.revoke),
+        )
+    }
+}
+
+impl LocalCall for v1::ChangeRulesRequest {
+    async fn handle(
+        self,
+        service: &AccessService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
         let command = MetadataCommand::ChangeAccess {
-            grant: read_rules(&request.grant)?,
-            revoke: read_rules(&request.revoke)?,
+            grant: read_rules(&self.grant)?,
+            revoke: read_rules(&self.revoke)?,
         };
-        let Accepted::Access { granted, revoked } = self.change(&command).await? else {
-            return Err(unexpected().into());
+        let Accepted::Access { granted, revoked } = service.change(&command).await? else {
+            return Err(unexpected());
         };
         let by = origin.caller();
-        tracing::info!(%by, granted = ?request.grant, revoked = ?request.revoke, "access rules changed");
-        Ok(Response::new(v1::ChangeRulesResponse { granted, revoked }))
+        tracing::info!(%by, granted = ?self.grant, revoked = ?self.revoke, "access rules changed");
+        Ok(v1::ChangeRulesResponse { granted, revoked })
+    }
+}
+
+impl Call for v1::TestAccessRequest {
+    type Service = AccessService;
+    type Response = v1::TestAccessResponse;
+    type Route = Local;
+
+    /// Every caller may test its own access.
+    fn access(&self) -> Access<'_> {
+        match self.principal {
+            Some(_) => Access::Needs(AccessAction::Describe, Resource::Access),
+            None => Access::Anyone,
+        }
     }
 
-    async fn test_access(
-        &self,
-        request: Request<v1::TestAccessRequest>,
-    ) -> Result<Response<v1::TestAccessResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        let tested = self.test(request.into_inner(), &origin)?;
-        Ok(Response::new(v1::TestAccessResponse {
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+
+    fn validate(&self, _: &Node) -> Result<(), ApiError> {
+        self.principal.as_deref().map(read_principal).transpose()?;
+        Ok(())
+    }
+}
+
+impl LocalCall for v1::TestAccessRequest {
+    async fn handle(
+        self,
+        service: &AccessService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let tested = service.test(self, &origin)?;
+        Ok(v1::TestAccessResponse {
             allowed: tested.allowed,
             rule: tested.rule,
             reason: tested.reason,
             principal: tested.principal.to_string(),
-        }))
+        })
+    }
+}
+
+impl Call for v1::ExplainTokenRequest {
+    type Service = AccessService;
+    type Response = v1::ExplainTokenResponse;
+    type Route = Local;
+
+    const CHECKS_CLUSTER: bool = false;
+
+    /// The authentication layer also lets this call pass without credentials.
+    fn access(&self) -> Access<'_> {
+        Access::Anyone
     }
 
-    async fn explain_token(
-        &self,
-        request: Request<v1::ExplainTokenRequest>,
-    ) -> Result<Response<v1::ExplainTokenResponse>, Status> {
-        let explained = self.explain(&request.into_inner().token).await?;
-        Ok(Response::new(explained))
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::ExplainTokenRequest {
+    async fn handle(self, service: &AccessService, _: Origin) -> Result<Self::Response, ApiError> {
+        service.explain(&self.token).await
+    }
+}
+
+impl Call for v1::CreateKeyRequest {
+    type Service = AccessService;
+    type Response = v1::CreateKeyResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Access)
     }
 
-    async fn create_key(
-        &self,
-        request: Request<v1::CreateKeyRequest>,
-    ) -> Result<Response<v1::CreateKeyResponse>, Status> {
-        audit::note(&request);
-        let node = &self.node;
-        node.admit(&request, AccessAction::Alter, Resource::Access)?;
-        let key = self.create_key(&request.into_inner().name).await?;
-        Ok(Response::new(v1::CreateKeyResponse {
+    fn audit(&self) -> Audit {
+        Audit::Entry(Change::new("CreateKey", Resource::Access).with("name", &self.name))
+    }
+}
+
+impl LocalCall for v1::CreateKeyRequest {
+    async fn handle(self, service: &AccessService, _: Origin) -> Result<Self::Response, ApiError> {
+        let key = service.create_key(&self.name).await?;
+        Ok(v1::CreateKeyResponse {
             key: key.reveal().to_owned(),
-        }))
+        })
+    }
+}
+
+impl Call for v1::ListKeysRequest {
+    type Service = AccessService;
+    type Response = v1::ListKeysResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Access)
     }
 
-    async fn list_keys(
-        &self,
-        request: Request<v1::ListKeysRequest>,
-    ) -> Result<Response<v1::ListKeysResponse>, Status> {
-        let node = &self.node;
-        node.admit(&request, AccessAction::Describe, Resource::Access)?;
-        let state = node.state();
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::ListKeysRequest {
+    async fn handle(self, service: &AccessService, _: Origin) -> Result<Self::Response, ApiError> {
+        let state = service.node.state();
         let keys = state.access_keys().iter().map(|key| v1::AccessKey {
             name: key.name.to_string(),
             id: key.id.to_string(),
             created_at_ms: key.created_at.as_millis(),
         });
-        Ok(Response::new(v1::ListKeysResponse {
+        Ok(v1::ListKeysResponse {
             keys: keys.collect(),
-        }))
+        })
+    }
+}
+
+impl Call for v1::DeleteKeyRequest {
+    type Service = AccessService;
+    type Response = v1::DeleteKeyResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Access)
     }
 
-    async fn delete_key(
-        &self,
-        request: Request<v1::DeleteKeyRequest>,
-    ) -> Result<Response<v1::DeleteKeyResponse>, Status> {
-        audit::note(&request);
-        let node = &self.node;
-        node.admit(&request, AccessAction::Alter, Resource::Access)?;
-        let name = KeyName::parse(&request.into_inner().name).map_err(ApiError::from)?;
-        self.change(&MetadataCommand::RemoveKey { name }).await?;
-        Ok(Response::new(v1::DeleteKeyResponse {}))
+    fn audit(&self) -> Audit {
+        Audit::Entry(Change::new("DeleteKey", Resource::Access).with("name", &self.name))
+    }
+}
+
+impl LocalCall for v1::DeleteKeyRequest {
+    async fn handle(self, service: &AccessService, _: Origin) -> Result<Self::Response, ApiError> {
+        let name = KeyName::parse(&self.name)?;
+        service.change(&MetadataCommand::RemoveKey { name }).await?;
+        Ok(v1::DeleteKeyResponse {})
     }
 }
 

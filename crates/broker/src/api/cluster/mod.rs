@@ -8,3 +8,5 @@ mod status;
 
 pub use nodes::NodeReporter;
 pub(crate) use service::ClusterService;
+
+pub(crate) use status::confirmed_metadata_leader;

@@ -8,8 +8,8 @@ use flotilla_protocol::v1::cluster_admin_client::ClusterAdminClient;
 use flotilla_types::NodeId;
 use futures::future::join_all;
 
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// Less than the time in which a client tries another node.
 const ASK_LIMIT: Duration = Duration::from_secs(1);
@@ -19,6 +19,7 @@ pub type NodeReporter = Box<dyn Fn(bool) -> v1::NodeReport + Send + Sync>;
 
 pub(super) async fn describe(
     node: &Node,
+    reporter: Option<&NodeReporter>,
     request: v1::DescribeNodesRequest,
     origin: &Origin,
 ) -> Vec<v1::NodeReport> {
@@ -28,10 +29,7 @@ pub(super) async fn describe(
         node.raft.connected_peers().into_iter().collect()
     };
     let others = join_all(peers.into_iter().map(|peer| ask(node, peer, request))).await;
-    let own = node
-        .reporter
-        .get()
-        .map(|report| report(request.with_metrics));
+    let own = reporter.map(|report| report(request.with_metrics));
     let own = own.map(|own| v1::NodeReport {
         node_id: node.id.get(),
         clock_ms: node.own_time().as_millis(),

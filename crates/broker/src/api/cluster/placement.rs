@@ -10,90 +10,88 @@ use flotilla_types::ErrorCode;
 use tokio::time::Instant;
 
 use super::messages::{read_goal, write_plan};
-use crate::errors;
-use crate::node::Node;
+use crate::core::errors;
+use crate::core::node::Node;
 
 /// Time limit for a decision of the metadata group.
 const CHANGE_LIMIT: Duration = Duration::from_secs(15);
 /// Maximum number of times that a plan is recomputed because the placement has changed.
 const ATTEMPTS_MAX: usize = 5;
 
-impl Node {
-    pub(super) async fn change_placement(
-        &self,
-        request: v1::ChangePlacementRequest,
-    ) -> Result<v1::ChangePlacementResponse, ApiError> {
-        let goal = read_goal(request.goal)?;
-        let deadline = Instant::now() + CHANGE_LIMIT;
-        let mut attempts_left = ATTEMPTS_MAX;
-        loop {
-            attempts_left -= 1;
-            self.refuse_when_stopping()?;
-            self.catch_up().await?;
-            let state = self.state();
-            refuse_other_version(request.if_placement_version, &state)?;
-            let plan = self.plan_placement(state.clone(), goal).await?;
-            if request.dry_run || plan.is_empty() {
-                return Ok(write_plan(&state, &plan, plan.placement_version));
+pub(super) async fn change_placement(
+    node: &Node,
+    request: v1::ChangePlacementRequest,
+) -> Result<v1::ChangePlacementResponse, ApiError> {
+    let goal = read_goal(request.goal)?;
+    let deadline = Instant::now() + CHANGE_LIMIT;
+    let mut attempts_left = ATTEMPTS_MAX;
+    loop {
+        attempts_left -= 1;
+        node.refuse_when_stopping()?;
+        node.catch_up().await?;
+        let state = node.state();
+        refuse_other_version(request.if_placement_version, &state)?;
+        let plan = plan_placement(node, state.clone(), goal).await?;
+        if request.dry_run || plan.is_empty() {
+            return Ok(write_plan(&state, &plan, plan.placement_version));
+        }
+        match propose_placement(node, goal, &plan, deadline).await {
+            Err(error) if error.code == ErrorCode::VersionConflict => {
+                if request.if_placement_version.is_some() || attempts_left == 0 {
+                    return Err(error);
+                }
             }
-            match self.propose_placement(goal, &plan, deadline).await {
-                Err(error) if error.code == ErrorCode::VersionConflict => {
-                    if request.if_placement_version.is_some() || attempts_left == 0 {
-                        return Err(error);
-                    }
-                }
-                result => {
-                    let after = plan.placement_version.saturating_add(1);
-                    return result.map(|()| write_plan(&state, &plan, after));
-                }
+            result => {
+                let after = plan.placement_version.saturating_add(1);
+                return result.map(|()| write_plan(&state, &plan, after));
             }
         }
     }
+}
 
-    /// Computes and checks the plan on a blocking thread, because this can take long in a large cluster.
-    async fn plan_placement(
-        &self,
-        state: Arc<MetadataState>,
-        goal: Goal,
-    ) -> Result<Plan, ApiError> {
-        let mut live = self.raft.connected_peers();
-        live.push(self.id);
-        let live = live.into_iter().collect();
-        let planned = tokio::task::spawn_blocking(move || {
-            let plan = state
-                .plan(goal, &live)
-                .map_err(|error| ApiError::new(error.code(), error.to_string()))?;
-            let rehearsed = MetadataState::clone(&state).apply(&plan.command());
-            match rehearsed.outcome {
-                MetadataOutcome::Rejected(rejection) => {
-                    Err(errors::from_metadata_rejection(&rejection))
-                }
-                _ => Ok(plan),
+/// Computes and checks the plan on a blocking thread, because this can take long in a large cluster.
+async fn plan_placement(
+    node: &Node,
+    state: Arc<MetadataState>,
+    goal: Goal,
+) -> Result<Plan, ApiError> {
+    let mut live = node.raft.connected_peers();
+    live.push(node.id);
+    let live = live.into_iter().collect();
+    let planned = tokio::task::spawn_blocking(move || {
+        let plan = state
+            .plan(goal, &live)
+            .map_err(|error| ApiError::new(error.code(), error.to_string()))?;
+        let rehearsed = MetadataState::clone(&state).apply(&plan.command());
+        match rehearsed.outcome {
+            MetadataOutcome::Rejected(rejection) => {
+                Err(errors::from_metadata_rejection(&rejection))
             }
-        });
-        planned.await.unwrap_or_else(|error| {
-            tracing::error!(%error, "computing a placement plan failed");
-            let message = "the placement plan could not be computed";
-            Err(ApiError::new(ErrorCode::Internal, message))
-        })
-    }
-
-    /// Proposes the plan and waits until this node has applied it.
-    async fn propose_placement(
-        &self,
-        goal: Goal,
-        plan: &Plan,
-        deadline: Instant,
-    ) -> Result<(), ApiError> {
-        let proposed = self.propose(&plan.command(), deadline).await?;
-        let moves = plan.moves.len();
-        tracing::info!(?goal, moves, "placement changed");
-        // The change was made. It is not an error if this node applies it slightly later.
-        if let Err(error) = self.wait_for_version(proposed.version, deadline).await {
-            tracing::warn!(%error, "the placement was changed, but this node has not applied the change yet");
+            _ => Ok(plan),
         }
-        Ok(())
+    });
+    planned.await.unwrap_or_else(|error| {
+        tracing::error!(%error, "computing a placement plan failed");
+        let message = "the placement plan could not be computed";
+        Err(ApiError::new(ErrorCode::Internal, message))
+    })
+}
+
+/// Proposes the plan and waits until this node has applied it.
+async fn propose_placement(
+    node: &Node,
+    goal: Goal,
+    plan: &Plan,
+    deadline: Instant,
+) -> Result<(), ApiError> {
+    let proposed = node.propose(&plan.command(), deadline).await?;
+    let moves = plan.moves.len();
+    tracing::info!(?goal, moves, "placement changed");
+    // The change was made. It is not an error if this node applies it slightly later.
+    if let Err(error) = node.wait_for_version(proposed.version, deadline).await {
+        tracing::warn!(%error, "the placement was changed, but this node has not applied the change yet");
     }
+    Ok(())
 }
 
 fn refuse_other_version(expected: Option<u64>, state: &MetadataState) -> Result<(), ApiError> {

@@ -1,23 +1,25 @@
 //! The `ClusterAdmin` service.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use flotilla_protocol::v1::cluster_admin_client::ClusterAdminClient;
-use flotilla_protocol::v1::cluster_admin_server::ClusterAdmin;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::{Leadership, Partition};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, NodeId, PartitionIndex, TopicName};
 use tokio::time::{Instant, sleep, timeout};
-use tonic::{Request, Response, Status};
 
 use super::messages::{write_moves_under_way, write_node_statuses};
-use crate::audit;
-use crate::metadata::node_messages;
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::router::{Forwarding, LeaderLocation, Located};
+use super::nodes::NodeReporter;
+use super::placement::change_placement;
+use super::status::{all_statuses, confirmed_metadata_leader, own_statuses};
+use crate::api::metadata::node_messages;
+use crate::core::audit::Change;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+use crate::core::router::{Forwarding, LeaderLocation, Located};
 
 /// Time limit for a leadership transfer, including the search for the leader.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(10);
@@ -27,11 +29,15 @@ const CATCH_UP_LIMIT: Duration = Duration::from_millis(500);
 
 pub(crate) struct ClusterService {
     node: Arc<Node>,
+    reporter: OnceLock<NodeReporter>,
 }
 
 impl ClusterService {
     pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node }
+        Self {
+            node,
+            reporter: OnceLock::new(),
+        }
     }
 
     async fn transfer(
@@ -86,69 +92,135 @@ impl ClusterService {
             response.map_err(|status| self.node.peers.failed_to_read(leader, &status))?;
         response.into_inner().leader.ok_or_else(no_answer)
     }
+
+    /// Sets how this node describes itself. Only the first call has an effect.
+    pub(crate) fn report_with(&self, reporter: NodeReporter) {
+        let _ = self.reporter.set(reporter);
+    }
 }
 
-#[tonic::async_trait]
-impl ClusterAdmin for ClusterService {
-    async fn describe_cluster(
-        &self,
-        request: Request<v1::DescribeClusterRequest>,
-    ) -> Result<Response<v1::DescribeClusterResponse>, Status> {
-        let node = &self.node;
-        let origin = node.admit(&request, AccessAction::Describe, Resource::Cluster)?;
-        self.node.refuse_when_stopping()?;
+impl ApiService for ClusterService {
+    fn node(&self) -> &Node {
+        &self.node
+    }
+}
+
+impl Call for v1::DescribeClusterRequest {
+    type Service = ClusterService;
+    type Response = v1::DescribeClusterResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Cluster)
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::DescribeClusterRequest {
+    async fn handle(
+        self,
+        service: &ClusterService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
+        node.refuse_when_stopping()?;
         // An operator may stop a node because it is reported as drained. A node that has just started and does
         // not know the latest metadata must not report that.
         let is_current = origin.local_only()
             || matches!(timeout(CATCH_UP_LIMIT, node.catch_up()).await, Ok(Ok(())));
         let (state, partitions) = if origin.local_only() {
-            (self.node.state(), self.node.own_statuses().await)
+            (node.state(), own_statuses(node).await)
         } else {
-            self.node.all_statuses().await
+            all_statuses(node).await
         };
-        let metadata_leader = self.node.confirmed_metadata_leader();
-        Ok(Response::new(v1::DescribeClusterResponse {
-            cluster_id: self.node.peers.cluster().to_string(),
-            node_id: self.node.id.get(),
-            nodes: node_messages(&self.node),
+        let metadata_leader = confirmed_metadata_leader(node);
+        Ok(v1::DescribeClusterResponse {
+            cluster_id: node.peers.cluster().to_string(),
+            node_id: node.id.get(),
+            nodes: node_messages(node),
             metadata_leader: metadata_leader.filter(|_| is_current),
             partitions,
             node_statuses: write_node_statuses(&state, &node.metadata.voters()),
             moves: write_moves_under_way(&state),
-        }))
+        })
+    }
+}
+
+impl Call for v1::DescribeNodesRequest {
+    type Service = ClusterService;
+    type Response = v1::DescribeNodesResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Cluster)
     }
 
-    async fn describe_nodes(
-        &self,
-        request: Request<v1::DescribeNodesRequest>,
-    ) -> Result<Response<v1::DescribeNodesResponse>, Status> {
-        let origin = self
-            .node
-            .admit(&request, AccessAction::Describe, Resource::Cluster)?;
-        let nodes = super::nodes::describe(&self.node, request.into_inner(), &origin).await;
-        Ok(Response::new(v1::DescribeNodesResponse { nodes }))
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::DescribeNodesRequest {
+    async fn handle(
+        self,
+        service: &ClusterService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let nodes =
+            super::nodes::describe(&service.node, service.reporter.get(), self, &origin).await;
+        Ok(v1::DescribeNodesResponse { nodes })
+    }
+}
+
+impl Call for v1::TransferLeaderRequest {
+    type Service = ClusterService;
+    type Response = v1::TransferLeaderResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Cluster)
     }
 
-    async fn transfer_leader(
-        &self,
-        request: Request<v1::TransferLeaderRequest>,
-    ) -> Result<Response<v1::TransferLeaderResponse>, Status> {
-        audit::note(&request);
-        let node = &self.node;
-        let origin = node.admit(&request, AccessAction::Alter, Resource::Cluster)?;
-        let leader = Some(self.transfer(request.into_inner(), &origin).await?);
-        Ok(Response::new(v1::TransferLeaderResponse { leader }))
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("TransferLeader", Resource::Topic(&self.topic))
+                .with("partition", self.partition)
+                .with("node", self.to_node_id),
+        )
+    }
+}
+
+impl LocalCall for v1::TransferLeaderRequest {
+    async fn handle(
+        self,
+        service: &ClusterService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let leader = Some(service.transfer(self, &origin).await?);
+        Ok(v1::TransferLeaderResponse { leader })
+    }
+}
+
+impl Call for v1::ChangePlacementRequest {
+    type Service = ClusterService;
+    type Response = v1::ChangePlacementResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Cluster)
     }
 
-    async fn change_placement(
-        &self,
-        request: Request<v1::ChangePlacementRequest>,
-    ) -> Result<Response<v1::ChangePlacementResponse>, Status> {
-        audit::note(&request);
-        let node = &self.node;
-        node.admit(&request, AccessAction::Alter, Resource::Cluster)?;
-        let changed = node.change_placement(request.into_inner()).await?;
-        Ok(Response::new(changed))
+    fn audit(&self) -> Audit {
+        placement_change(self).into()
+    }
+}
+
+impl LocalCall for v1::ChangePlacementRequest {
+    async fn handle(self, service: &ClusterService, _: Origin) -> Result<Self::Response, ApiError> {
+        change_placement(&service.node, self).await
     }
 }
 
@@ -204,4 +276,18 @@ fn no_answer() -> ApiError {
         ErrorCode::ResultUnknown,
         "a leadership transfer is in progress: check the leader again later",
     )
+}
+
+fn placement_change(request: &v1::ChangePlacementRequest) -> Option<Change> {
+    use v1::change_placement_request::Goal;
+    let change = Change::new("ChangePlacement", Resource::Cluster);
+    Some(match request.goal.as_ref().filter(|_| !request.dry_run)? {
+        Goal::AddNode(add) => change.with("add_node", add.node_id),
+        Goal::DrainNode(drain) if drain.cancel => change.with("cancel_drain", drain.node_id),
+        Goal::DrainNode(drain) => change.with("drain", drain.node_id),
+        Goal::ReplaceNode(replace) => change
+            .with("replace", replace.node_id)
+            .with_some("with", replace.with_node_id),
+        Goal::Rebalance(_) => change.with("rebalance", true),
+    })
 }

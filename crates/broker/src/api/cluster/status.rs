@@ -14,119 +14,117 @@ use futures::StreamExt;
 use futures::future::join_all;
 
 use super::service::leader_message;
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// Time limit for another node to report its state.
 const ASK_LIMIT: Duration = Duration::from_secs(2);
 /// Maximum number of partitions that are examined concurrently.
 const CONCURRENT_MAX: usize = 64;
 
-impl Node {
-    /// Returns the state of every partition, sorted by topic name and index, and the metadata that determines
-    /// the placement. Other nodes may have older or newer metadata, so they are asked only for the state of
-    /// their replicas. Values that only an unreachable node knows are absent.
-    pub(crate) async fn all_statuses(&self) -> (Arc<MetadataState>, Vec<v1::PartitionStatus>) {
-        let peers = self.raft.connected_peers();
-        let answers = join_all(peers.into_iter().map(|peer| self.ask_for_statuses(peer))).await;
-        let own = self.own_statuses().await;
-        let state = self.state();
-        let mut statuses = placed_statuses(&state);
-        let told = answers.into_iter().flatten().chain(own);
-        for status in told {
-            if let Some(known) = statuses.get_mut(&(status.topic.clone(), status.index)) {
-                take_in(known, status);
-            }
+/// Returns the state of every partition, sorted by topic name and index, and the metadata that determines
+/// the placement. Other nodes may have older or newer metadata, so they are asked only for the state of
+/// their replicas. Values that only an unreachable node knows are absent.
+pub(crate) async fn all_statuses(node: &Node) -> (Arc<MetadataState>, Vec<v1::PartitionStatus>) {
+    let peers = node.raft.connected_peers();
+    let answers = join_all(peers.into_iter().map(|peer| ask_for_statuses(node, peer))).await;
+    let own = own_statuses(node).await;
+    let state = node.state();
+    let mut statuses = placed_statuses(&state);
+    let told = answers.into_iter().flatten().chain(own);
+    for status in told {
+        if let Some(known) = statuses.get_mut(&(status.topic.clone(), status.index)) {
+            take_in(known, status);
         }
-        (state, statuses.into_values().collect())
     }
+    (state, statuses.into_values().collect())
+}
 
-    /// The partitions of which this node has a replica, according to its metadata.
-    pub(crate) async fn own_statuses(&self) -> Vec<v1::PartitionStatus> {
-        let state = self.state();
-        let here = state.partitions_on(self.id).filter_map(|(id, placed)| {
-            let partition = self.raft.partition(placed.raft_group)?;
-            let status = placed_status(&state, id, placed)?;
-            Some(self.described(partition, id.topic, status))
-        });
-        let described = futures::stream::iter(here.collect::<Vec<_>>());
-        described.buffered(CONCURRENT_MAX).collect().await
+/// The partitions of which this node has a replica, according to its metadata.
+pub(crate) async fn own_statuses(node: &Node) -> Vec<v1::PartitionStatus> {
+    let state = node.state();
+    let here = state.partitions_on(node.id).filter_map(|(id, placed)| {
+        let partition = node.raft.partition(placed.raft_group)?;
+        let status = placed_status(&state, id, placed)?;
+        Some(replica_status(node, partition, id.topic, status))
+    });
+    let described = futures::stream::iter(here.collect::<Vec<_>>());
+    described.buffered(CONCURRENT_MAX).collect().await
+}
+
+/// The leader of the metadata group, if it has been confirmed.
+pub(crate) fn confirmed_metadata_leader(node: &Node) -> Option<v1::PartitionLeader> {
+    let leadership = node.raft.confirmed_leadership(RaftGroupId::METADATA);
+    leadership.and_then(leader_message)
+}
+
+async fn replica_status(
+    node: &Node,
+    partition: Partition,
+    topic: TopicId,
+    mut status: v1::PartitionStatus,
+) -> v1::PartitionStatus {
+    let leadership = node.raft.confirmed_leadership(partition.raft_group());
+    status.leader = leadership.and_then(leader_message);
+    if !partition.is_leader() {
+        return status;
     }
-
-    /// The leader of the metadata group, if it has been confirmed.
-    pub(crate) fn confirmed_metadata_leader(&self) -> Option<v1::PartitionLeader> {
-        let leadership = self.raft.confirmed_leadership(RaftGroupId::METADATA);
-        leadership.and_then(leader_message)
-    }
-
-    async fn described(
-        &self,
-        partition: Partition,
-        topic: TopicId,
-        mut status: v1::PartitionStatus,
-    ) -> v1::PartitionStatus {
-        let leadership = self.raft.confirmed_leadership(partition.raft_group());
-        status.leader = leadership.and_then(leader_message);
-        if !partition.is_leader() {
-            return status;
-        }
-        let log_start = self.log_start(&partition, topic).await;
-        status.log_start = log_start.ok().map(Offset::get);
-        status.high_watermark = Some(partition.high_watermark().get());
-        status.stored_bytes = Some(partition.stored_bytes());
-        status.compaction = self.compaction_status(&partition, topic);
-        let progress = partition.progress();
-        for replica in &mut status.replicas {
-            let known = progress
-                .iter()
-                .find(|known| known.node.get() == replica.node_id);
-            (replica.lag_entries, replica.is_voter) = if replica.node_id == self.id.get() {
-                (Some(0), Some(true))
-            } else {
-                (
-                    known.and_then(|known| known.entries_behind),
-                    Some(known.is_some_and(|known| known.is_voter)),
-                )
-            };
-        }
-        status
-    }
-
-    fn compaction_status(
-        &self,
-        partition: &Partition,
-        topic: TopicId,
-    ) -> Option<v1::CompactionStatus> {
-        let state = self.state();
-        let config = &state.topic(topic)?.config;
-        let size = partition.cleanable();
-        let last = partition.compacted();
-        config
-            .cleanup_policy
-            .compacts()
-            .then(|| v1::CompactionStatus {
-                bytes: size.bytes,
-                new_bytes: size.new_bytes,
-                ended_at_ms: last.map(|last| last.finished_at.as_millis()),
-                removed_bytes: last.map_or(0, |last| last.removed_bytes()),
-            })
-    }
-
-    async fn ask_for_statuses(&self, peer: NodeId) -> Vec<v1::PartitionStatus> {
-        let Ok(channel) = self.peers.channel(peer).await else {
-            return Vec::new();
+    let log_start = node.log_start(&partition, topic).await;
+    status.log_start = log_start.ok().map(Offset::get);
+    status.high_watermark = Some(partition.high_watermark().get());
+    status.stored_bytes = Some(partition.stored_bytes());
+    status.compaction = compaction_status(node, &partition, topic);
+    let progress = partition.progress();
+    for replica in &mut status.replicas {
+        let known = progress
+            .iter()
+            .find(|known| known.node.get() == replica.node_id);
+        (replica.lag_entries, replica.is_voter) = if replica.node_id == node.id.get() {
+            (Some(0), Some(true))
+        } else {
+            (
+                known.and_then(|known| known.entries_behind),
+                Some(known.is_some_and(|known| known.is_voter)),
+            )
         };
-        let request = v1::DescribeClusterRequest {};
-        let request = Origin::ask_only(request, self.peers.cluster(), ASK_LIMIT);
-        let mut client =
-            ClusterAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-        match client.describe_cluster(request).await {
-            Ok(response) => response.into_inner().partitions,
-            Err(status) => {
-                let error = self.peers.failed_to_read(peer, &status);
-                tracing::debug!(%peer, %error, "cannot get the partition states of a node");
-                Vec::new()
-            }
+    }
+    status
+}
+
+fn compaction_status(
+    node: &Node,
+    partition: &Partition,
+    topic: TopicId,
+) -> Option<v1::CompactionStatus> {
+    let state = node.state();
+    let config = &state.topic(topic)?.config;
+    let size = partition.cleanable();
+    let last = partition.compacted();
+    config
+        .cleanup_policy
+        .compacts()
+        .then(|| v1::CompactionStatus {
+            bytes: size.bytes,
+            new_bytes: size.new_bytes,
+            ended_at_ms: last.map(|last| last.finished_at.as_millis()),
+            removed_bytes: last.map_or(0, |last| last.removed_bytes()),
+        })
+}
+
+async fn ask_for_statuses(node: &Node, peer: NodeId) -> Vec<v1::PartitionStatus> {
+    let Ok(channel) = node.peers.channel(peer).await else {
+        return Vec::new();
+    };
+    let request = v1::DescribeClusterRequest {};
+    let request = Origin::ask_only(request, node.peers.cluster(), ASK_LIMIT);
+    let mut client =
+        ClusterAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
+    match client.describe_cluster(request).await {
+        Ok(response) => response.into_inner().partitions,
+        Err(status) => {
+            let error = node.peers.failed_to_read(peer, &status);
+            tracing::debug!(%peer, %error, "cannot get the partition states of a node");
+            Vec::new()
         }
     }
 }

@@ -8,7 +8,7 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{Work, WorkId};
 use flotilla_types::{ErrorCode, WorkName};
 
-use crate::errors;
+use crate::core::errors;
 
 /// Key in the metadata that is not a property: whether the connector is paused.
 const PAUSED: &str = "flotilla.paused";

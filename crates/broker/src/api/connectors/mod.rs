@@ -17,6 +17,7 @@ pub(crate) mod topics;
 use flotilla_state::metadata::{WorkId, WorkKind};
 use flotilla_types::WorkName;
 
+pub(crate) use change::drop_slot;
 pub(crate) use messages::{Config, check};
 pub(crate) use secrets::seal;
 pub(crate) use service::ConnectorService;

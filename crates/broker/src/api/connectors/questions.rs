@@ -1,20 +1,18 @@
 //! Asks the node that captures the changes of a connector.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use flotilla_protocol::{ApiError, ConnectorQuestion, connector_progress_topic, v1};
 use flotilla_types::{ErrorCode, WorkName};
 
-use crate::coordinators::route;
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::api::jobs::JobService;
+use crate::core::call::route;
+use crate::core::origin::Origin;
 
 /// Long enough for another node to take over the job, and for a database that does not answer.
 const ANSWER_LIMIT_MS: u32 = 25_000;
 
 async fn ask(
-    node: &Arc<Node>,
+    jobs: &JobService,
     connector: &WorkName,
     question: ConnectorQuestion,
 ) -> Result<Bytes, ApiError> {
@@ -23,14 +21,14 @@ async fn ask(
         question: question.to_bytes(),
         max_wait_ms: ANSWER_LIMIT_MS,
     };
-    Ok(route(node, request, &Origin::default()).await?.answer)
+    Ok(route(jobs, request, Origin::default()).await?.answer)
 }
 
 pub(super) async fn diagnose(
-    node: &Arc<Node>,
+    jobs: &JobService,
     connector: &WorkName,
 ) -> Result<v1::DiagnoseConnectorResponse, ApiError> {
-    let answer = ask(node, connector, ConnectorQuestion::Diagnose).await?;
+    let answer = ask(jobs, connector, ConnectorQuestion::Diagnose).await?;
     v1::DiagnoseConnectorResponse::from_bytes(&answer).ok_or_else(|| {
         let message = "the node that captures has answered something else";
         ApiError::new(ErrorCode::Internal, message)
@@ -38,8 +36,8 @@ pub(super) async fn diagnose(
 }
 
 /// Drops the slot and the publication. Returns what happened.
-pub(super) async fn drop_slot(node: &Arc<Node>, connector: &WorkName) -> Result<String, ApiError> {
-    let answer = ask(node, connector, ConnectorQuestion::Drop).await?;
+pub(super) async fn drop_slot(jobs: &JobService, connector: &WorkName) -> Result<String, ApiError> {
+    let answer = ask(jobs, connector, ConnectorQuestion::Drop).await?;
     let answer = String::from_utf8_lossy(&answer).into_owned();
     if answer.starts_with("dropped") {
         return Ok(answer);

@@ -2,26 +2,28 @@
 
 use std::sync::Arc;
 
-use flotilla_protocol::v1::connectors_server::Connectors;
 use flotilla_protocol::{ApiError, connector_progress_topic, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::WorkKind;
 use flotilla_types::{ErrorCode, PrincipalKind, Timestamp, WorkName};
-use tonic::{Request, Response, Status};
 
-use super::change::unknown;
+use super::change::{alter_connector, create_connector, delete_connector, unknown};
 use super::{messages, questions, topics, work_id};
-use crate::audit;
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::api::jobs::JobService;
+use crate::api::work::{finish_request, request_work, wait_for_work, work_states};
+use crate::core::audit::Change;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 pub(crate) struct ConnectorService {
-    node: Arc<Node>,
+    pub(super) node: Arc<Node>,
+    pub(super) jobs: Arc<JobService>,
 }
 
 impl ConnectorService {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node }
+    pub(crate) fn new(node: Arc<Node>, jobs: Arc<JobService>) -> Self {
+        Self { node, jobs }
     }
 
     /// Returns a connector from the metadata, without its state.
@@ -63,137 +65,269 @@ impl ConnectorService {
     }
 }
 
-#[tonic::async_trait]
-impl Connectors for ConnectorService {
-    async fn create_connector(
-        &self,
-        request: Request<v1::CreateConnectorRequest>,
-    ) -> Result<Response<v1::CreateConnectorResponse>, Status> {
-        audit::note(&request);
-        let job = Resource::Job(&request.get_ref().name);
-        let origin = self.node.admit(&request, AccessAction::Create, job)?;
-        let request = request.into_inner();
-        let name = messages::read_name(&request.name)?;
-        let connector = if request.dry_run {
-            self.rehearse(&name, request, &origin)?
+impl ApiService for ConnectorService {
+    fn node(&self) -> &Node {
+        &self.node
+    }
+}
+
+impl Call for v1::CreateConnectorRequest {
+    type Service = ConnectorService;
+    type Response = v1::CreateConnectorResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Create, Resource::Job(&self.name))
+    }
+
+    /// Settings can contain secrets, so only their names are recorded.
+    fn audit(&self) -> Audit {
+        let change = (!self.dry_run).then(|| {
+            Change::new("CreateConnector", Resource::Job(&self.name))
+                .with_list("set", self.properties.keys())
+        });
+        change.into()
+    }
+}
+
+impl LocalCall for v1::CreateConnectorRequest {
+    async fn handle(
+        self,
+        service: &ConnectorService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let name = messages::read_name(&self.name)?;
+        let connector = if self.dry_run {
+            service.rehearse(&name, self, &origin)?
         } else {
-            self.node
-                .create_connector(&name, request.properties, &origin)
-                .await?;
-            self.find(&name)?
+            create_connector(&service.node, &name, self.properties, &origin).await?;
+            service.find(&name)?
         };
-        Ok(Response::new(v1::CreateConnectorResponse {
+        Ok(v1::CreateConnectorResponse {
             connector: Some(connector),
-        }))
+        })
+    }
+}
+
+impl Call for v1::AlterConnectorRequest {
+    type Service = ConnectorService;
+    type Response = v1::AlterConnectorResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Job(&self.name))
     }
 
-    async fn alter_connector(
-        &self,
-        request: Request<v1::AlterConnectorRequest>,
-    ) -> Result<Response<v1::AlterConnectorResponse>, Status> {
-        audit::note(&request);
-        let job = Resource::Job(&request.get_ref().name);
-        self.node.admit(&request, AccessAction::Alter, job)?;
-        let name = messages::read_name(&request.get_ref().name)?;
-        self.node
-            .alter_connector(request.into_inner(), &name)
-            .await?;
-        let connector = Some(self.find(&name)?);
-        Ok(Response::new(v1::AlterConnectorResponse { connector }))
+    /// Settings can contain secrets, so only their names are recorded.
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("AlterConnector", Resource::Job(&self.name))
+                .with_list("set", self.set.keys())
+                .with_list("reset", &self.reset)
+                .with_some("replace", self.replace.then_some(true))
+                .with_some("paused", self.paused),
+        )
+    }
+}
+
+impl LocalCall for v1::AlterConnectorRequest {
+    async fn handle(
+        self,
+        service: &ConnectorService,
+        _: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let name = messages::read_name(&self.name)?;
+        alter_connector(&service.node, self, &name).await?;
+        let connector = Some(service.find(&name)?);
+        Ok(v1::AlterConnectorResponse { connector })
+    }
+}
+
+impl Call for v1::DeleteConnectorRequest {
+    type Service = ConnectorService;
+    type Response = v1::DeleteConnectorResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Delete, Resource::Job(&self.name))
     }
 
-    async fn delete_connector(
-        &self,
-        request: Request<v1::DeleteConnectorRequest>,
-    ) -> Result<Response<v1::DeleteConnectorResponse>, Status> {
-        audit::note(&request);
-        let job = Resource::Job(&request.get_ref().name);
-        let origin = self.node.admit(&request, AccessAction::Delete, job)?;
-        let name = messages::read_name(&request.get_ref().name)?;
-        let detail = self
-            .node
-            .delete_connector(&name, request.get_ref().force)
-            .await?;
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("DeleteConnector", Resource::Job(&self.name)).with("force", self.force),
+        )
+    }
+}
+
+impl LocalCall for v1::DeleteConnectorRequest {
+    async fn handle(
+        self,
+        service: &ConnectorService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let name = messages::read_name(&self.name)?;
+        let detail = delete_connector(service, &name, self.force).await?;
         tracing::info!(connector = %name, by = %origin.caller(), detail, "connector deleted");
-        Ok(Response::new(v1::DeleteConnectorResponse { detail }))
+        Ok(v1::DeleteConnectorResponse { detail })
+    }
+}
+
+impl Call for v1::ListConnectorsRequest {
+    type Service = ConnectorService;
+    type Response = v1::ListConnectorsResponse;
+    type Route = Local;
+
+    /// The response has only the connectors that the caller may describe.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
     }
 
-    async fn list_connectors(
-        &self,
-        request: Request<v1::ListConnectorsRequest>,
-    ) -> Result<Response<v1::ListConnectorsResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        self.node.refuse_when_stopping()?;
-        self.node.catch_up().await?;
-        let mut connectors = self.list(&origin, &request.get_ref().names, false);
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::ListConnectorsRequest {
+    async fn handle(
+        self,
+        service: &ConnectorService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.node.refuse_when_stopping()?;
+        service.node.catch_up().await?;
+        let mut connectors = service.list(&origin, &self.names, false);
         if !connectors.is_empty() {
-            let mut states = self
-                .node
-                .work_states(v1::ConnectorState::from_bytes)
-                .await?;
+            let mut states = work_states(&service.jobs, v1::ConnectorState::from_bytes).await?;
             for connector in &mut connectors {
                 let name = messages::read_name(&connector.name)?;
                 connector.state = states.remove(connector_progress_topic(&name).as_str());
             }
         }
-        Ok(Response::new(v1::ListConnectorsResponse { connectors }))
+        Ok(v1::ListConnectorsResponse { connectors })
+    }
+}
+
+impl Call for v1::RequestConnectorRequest {
+    type Service = ConnectorService;
+    type Response = v1::RequestConnectorResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Job(&self.name))
     }
 
-    async fn request_connector(
-        &self,
-        request: Request<v1::RequestConnectorRequest>,
-    ) -> Result<Response<v1::RequestConnectorResponse>, Status> {
-        audit::note(&request);
-        let job = Resource::Job(&request.get_ref().name);
-        let origin = self.node.admit(&request, AccessAction::Alter, job)?;
-        let request = request.into_inner();
-        let name = messages::read_name(&request.name)?;
-        let text = messages::write_request(&request.request.unwrap_or_default())?;
+    fn audit(&self) -> Audit {
+        request_change(self).into()
+    }
+}
+
+impl LocalCall for v1::RequestConnectorRequest {
+    async fn handle(
+        self,
+        service: &ConnectorService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let name = messages::read_name(&self.name)?;
+        let text = messages::write_request(&self.request.unwrap_or_default())?;
         let id = work_id(name);
-        let number = self.node.request_work(id, &text, &origin).await?;
-        Ok(Response::new(v1::RequestConnectorResponse { number }))
+        let number = request_work(&service.node, id, &text, &origin).await?;
+        Ok(v1::RequestConnectorResponse { number })
+    }
+}
+
+impl Call for v1::FinishConnectorRequestRequest {
+    type Service = ConnectorService;
+    type Response = v1::FinishConnectorRequestResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Job(&self.name))
     }
 
-    async fn finish_connector_request(
-        &self,
-        request: Request<v1::FinishConnectorRequestRequest>,
-    ) -> Result<Response<v1::FinishConnectorRequestResponse>, Status> {
-        let job = Resource::Job(&request.get_ref().name);
-        self.node.admit(&request, AccessAction::Alter, job)?;
-        let request = request.into_inner();
-        let id = work_id(messages::read_name(&request.name)?);
-        self.node.finish_request(id, request.number).await?;
-        Ok(Response::new(v1::FinishConnectorRequestResponse {}))
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::FinishConnectorRequestRequest {
+    async fn handle(
+        self,
+        service: &ConnectorService,
+        _: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let id = work_id(messages::read_name(&self.name)?);
+        finish_request(&service.node, id, self.number).await?;
+        Ok(v1::FinishConnectorRequestResponse {})
+    }
+}
+
+impl Call for v1::WatchConnectorsRequest {
+    type Service = ConnectorService;
+    type Response = v1::WatchConnectorsResponse;
+    type Route = Local;
+
+    /// The response has only the connectors that the caller may describe. Only nodes get their secrets.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
     }
 
-    async fn watch_connectors(
-        &self,
-        request: Request<v1::WatchConnectorsRequest>,
-    ) -> Result<Response<v1::WatchConnectorsResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        self.node.refuse_when_stopping()?;
-        let request = request.into_inner();
-        if request.sealed_secrets && origin.caller().kind() != PrincipalKind::Node {
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::WatchConnectorsRequest {
+    async fn handle(
+        self,
+        service: &ConnectorService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.node.refuse_when_stopping()?;
+        if self.sealed_secrets && origin.caller().kind() != PrincipalKind::Node {
             let message = "only nodes get the secrets of connectors";
-            return Err(ApiError::new(ErrorCode::PermissionDenied, message).into());
+            return Err(ApiError::new(ErrorCode::PermissionDenied, message));
         }
-        let node = &self.node;
-        node.wait_for_work(request.known_version, request.max_wait_ms)
-            .await;
-        Ok(Response::new(v1::WatchConnectorsResponse {
-            version: self.node.state().work().version(),
-            connectors: self.list(&origin, &[], request.sealed_secrets),
-        }))
+        wait_for_work(&service.node, self.known_version, self.max_wait_ms).await;
+        Ok(v1::WatchConnectorsResponse {
+            version: service.node.state().work().version(),
+            connectors: service.list(&origin, &[], self.sealed_secrets),
+        })
+    }
+}
+
+impl Call for v1::DiagnoseConnectorRequest {
+    type Service = ConnectorService;
+    type Response = v1::DiagnoseConnectorResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Job(&self.name))
     }
 
-    async fn diagnose_connector(
-        &self,
-        request: Request<v1::DiagnoseConnectorRequest>,
-    ) -> Result<Response<v1::DiagnoseConnectorResponse>, Status> {
-        let job = Resource::Job(&request.get_ref().name);
-        self.node.admit(&request, AccessAction::Alter, job)?;
-        let name = messages::read_name(&request.get_ref().name)?;
-        self.find(&name)?;
-        Ok(Response::new(questions::diagnose(&self.node, &name).await?))
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
     }
+}
+
+impl LocalCall for v1::DiagnoseConnectorRequest {
+    async fn handle(
+        self,
+        service: &ConnectorService,
+        _: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let name = messages::read_name(&self.name)?;
+        service.find(&name)?;
+        questions::diagnose(&service.jobs, &name).await
+    }
+}
+
+fn request_change(request: &v1::RequestConnectorRequest) -> Option<Change> {
+    use v1::connector_request::Kind;
+    let change = Change::new("RequestConnector", Resource::Job(&request.name));
+    Some(match request.request.as_ref()?.kind.as_ref()? {
+        Kind::CopyAgain(copy) => change
+            .with("request", "copy-again")
+            .with_list("tables", &copy.tables),
+        Kind::Restart(_) => change.with("request", "restart"),
+    })
 }

@@ -6,7 +6,7 @@ use flotilla_types::limits::RECORD_BYTES_MAX;
 use flotilla_types::{ErrorCode, WorkName};
 
 use super::work_id;
-use crate::errors;
+use crate::core::errors;
 
 pub(crate) fn to_create(
     state: &MetadataState,

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::limits::OFFSET_COMMITS_PER_REQUEST_MAX;
+use flotilla_protocol::services::{service_of_group, service_of_inbox};
 use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::{ApiError, OffsetRange, OffsetSpec, v1};
 use flotilla_raft::Coordinator;
-use flotilla_state::access::AccessAction;
+use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, OffsetCommit};
 use flotilla_types::limits::OFFSET_METADATA_BYTES_MAX;
 use flotilla_types::{
@@ -19,11 +20,14 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::membership::propose;
-use crate::coordinators::CoordinatorCall;
-use crate::errors;
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::router::Located;
+use super::service::GroupService;
+use crate::api::records::offset_at_leader;
+use crate::core::audit::Change;
+use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+use crate::core::router::Located;
 
 /// Time limit for the partition leaders to report their high watermarks. A partition without a leader must not
 /// delay the commits for other partitions.
@@ -31,11 +35,39 @@ const CHECK_LIMIT: Duration = Duration::from_millis(500);
 /// Number of partitions that are checked concurrently.
 const CHECKS_MAX: usize = 64;
 
+impl Call for v1::CommitOffsetsRequest {
+    type Service = GroupService;
+    type Response = v1::CommitOffsetsResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Consume, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        let change = (self.member_id.is_empty() && !is_of_instance(&self.group_id)).then(|| {
+            let offsets = self
+                .offsets
+                .iter()
+                .map(|one| (format!("{}/{}", one.topic, one.partition), one.offset));
+            Change::new("CommitOffsets", Resource::Group(&self.group_id))
+                .with_all(offsets)
+                .routine()
+        });
+        change.into()
+    }
+
+    fn amend_audit(change: Change, response: &Self::Response) -> Option<Change> {
+        let mut outcomes = response.outcomes.iter();
+        outcomes
+            .any(|outcome| outcome.error.is_none())
+            .then_some(change)
+    }
+}
+
 impl CoordinatorCall for v1::CommitOffsetsRequest {
-    type Answer = v1::CommitOffsetsResponse;
     type Subject = GroupId;
     // In one generation, only one member commits offsets of a partition, and it knows the order of its commits.
-    const ACTION: AccessAction = AccessAction::Consume;
     const MAY_REPEAT: bool = true;
 
     fn subject(&self) -> &str {
@@ -44,10 +76,11 @@ impl CoordinatorCall for v1::CommitOffsetsRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        service: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
         let member = if self.member_id.is_empty() {
             None
         } else {
@@ -112,7 +145,7 @@ impl CoordinatorCall for v1::CommitOffsetsRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.commit_offsets(request).await
     }
 }
@@ -165,7 +198,7 @@ async fn require_below_end(
         return Ok(());
     }
     let this_node = Origin::default();
-    let ask = |spec| node.offset_at_leader(located, spec, &this_node, deadline);
+    let ask = |spec| offset_at_leader(node, located, spec, &this_node, deadline);
     let range_above = async {
         let high_watermark = ask(OffsetSpec::Latest).await?;
         if offset <= high_watermark {
@@ -186,4 +219,9 @@ async fn require_below_end(
         located.name, located.index, range.high_watermark
     );
     Err(ApiError::new(ErrorCode::OffsetOutOfRange, message).with_offsets(range))
+}
+
+/// An instance of a service keeps its position in a group without members.
+fn is_of_instance(group: &str) -> bool {
+    service_of_group(group).is_some() && service_of_inbox(group).is_none()
 }

@@ -1,12 +1,11 @@
 //! Describes, lists and deletes consumer groups.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
-use flotilla_state::access::AccessAction;
+use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::{CoordinatorCommand, Group};
 use flotilla_types::GroupId;
 use tonic::transport::Channel;
@@ -15,14 +14,29 @@ use tonic::{Request, Response, Status};
 use super::kafka::summary;
 use super::membership::propose;
 use super::messages::{knows_committed_topics, member_messages, offset_messages};
-use crate::coordinators::{Coordinated, CoordinatorCall, Listed, Listing};
-use crate::errors;
-use crate::node::Node;
+use super::service::GroupService;
+use crate::core::audit::Change;
+use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
+use crate::core::coordinators::{Coordinated, Listed, Listing};
+use crate::core::errors;
+use crate::core::node::Node;
+
+impl Call for v1::GetCommittedOffsetsRequest {
+    type Service = GroupService;
+    type Response = v1::GetCommittedOffsetsResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
 
 impl CoordinatorCall for v1::GetCommittedOffsetsRequest {
-    type Answer = v1::GetCommittedOffsetsResponse;
     type Subject = GroupId;
-    const ACTION: AccessAction = AccessAction::Describe;
     const MAY_REPEAT: bool = true;
     const ONLY_READS: bool = true;
 
@@ -32,10 +46,11 @@ impl CoordinatorCall for v1::GetCommittedOffsetsRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        service: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
         let metadata = node.state();
         let offsets = look(coordinator, &group, |group| {
             knows_committed_topics(&metadata, group).then(|| offset_messages(&metadata, group))
@@ -52,15 +67,27 @@ impl CoordinatorCall for v1::GetCommittedOffsetsRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.get_committed_offsets(request).await
     }
 }
 
+impl Call for v1::DescribeGroupRequest {
+    type Service = GroupService;
+    type Response = v1::DescribeGroupResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
 impl CoordinatorCall for v1::DescribeGroupRequest {
-    type Answer = v1::DescribeGroupResponse;
     type Subject = GroupId;
-    const ACTION: AccessAction = AccessAction::Describe;
     const MAY_REPEAT: bool = true;
     const ONLY_READS: bool = true;
 
@@ -70,10 +97,11 @@ impl CoordinatorCall for v1::DescribeGroupRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        service: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
         let metadata = node.state();
         look(coordinator, &group, |group| v1::DescribeGroupResponse {
             group_id: self.group_id.clone(),
@@ -87,15 +115,27 @@ impl CoordinatorCall for v1::DescribeGroupRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.describe_group(request).await
     }
 }
 
+impl Call for v1::DeleteGroupRequest {
+    type Service = GroupService;
+    type Response = v1::DeleteGroupResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Delete, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::Entry(Change::new("DeleteGroup", Resource::Group(&self.group_id)))
+    }
+}
+
 impl CoordinatorCall for v1::DeleteGroupRequest {
-    type Answer = v1::DeleteGroupResponse;
     type Subject = GroupId;
-    const ACTION: AccessAction = AccessAction::Delete;
     const MAY_REPEAT: bool = false;
 
     fn subject(&self) -> &str {
@@ -104,10 +144,10 @@ impl CoordinatorCall for v1::DeleteGroupRequest {
 
     async fn carry_out(
         self,
-        _node: &Arc<Node>,
+        _: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
         let command = CoordinatorCommand::DeleteGroup {
             group: group.clone(),
         };
@@ -119,7 +159,7 @@ impl CoordinatorCall for v1::DeleteGroupRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.delete_group(request).await
     }
 }
@@ -137,8 +177,9 @@ pub(super) fn look<T>(
 
 impl Listing for v1::GroupSummary {
     type Request = v1::ListGroupsRequest;
+    type Source = ();
 
-    fn led(_node: &Node, coordinator: &Coordinator) -> Option<Vec<Self>> {
+    fn led(_: &Node, _: &(), coordinator: &Coordinator) -> Option<Vec<Self>> {
         Some(coordinator.look(|state| {
             let groups = state.groups().map(|(id, group)| summary(id, group));
             groups.collect()

@@ -1,6 +1,5 @@
 //! Joining, heartbeats and leaving, processed by the leader of the coordinator.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::limits::{SUBSCRIPTION_PATTERN_BYTES_MAX, SUBSCRIPTION_TOPICS_MAX};
@@ -20,39 +19,50 @@ use tonic::{Request, Response, Status};
 
 use super::messages::{assignment_message, knows_topics_of, read_held};
 use super::rebalance::{matcher, rebalance};
-use crate::coordinators::{
-    ANSWER_TIME, CoordinatorCall, Session, not_leader, read_client_name, read_session_timeout,
-    without,
+use super::service::GroupService;
+use crate::api::sessions::{Session, read_client_name, read_session_timeout};
+use crate::core::call::{
+    ANSWER_TIME, Access, Audit, Call, CoordinatorCall, ToCoordinator, not_leader, without,
 };
-use crate::errors;
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::core::errors;
+use crate::core::node::Node;
+
+impl Call for v1::JoinGroupRequest {
+    type Service = GroupService;
+    type Response = v1::JoinGroupResponse;
+    type Route = ToCoordinator;
+
+    /// Access to topics that match a pattern is checked when they are fetched.
+    fn access(&self) -> Access<'_> {
+        let topics = self.subscription.iter().flat_map(|named| &named.topics);
+        let mut resources = vec![Resource::Group(&self.group_id)];
+        resources.extend(topics.map(|topic| Resource::Topic(topic)));
+        let rules = resources
+            .into_iter()
+            .map(|resource| (AccessAction::Consume, resource));
+        Access::NeedsAll(rules.collect())
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
 
 impl CoordinatorCall for v1::JoinGroupRequest {
-    type Answer = v1::JoinGroupResponse;
     type Subject = GroupId;
-    const ACTION: AccessAction = AccessAction::Consume;
     const MAY_REPEAT: bool = true;
 
     fn subject(&self) -> &str {
         &self.group_id
     }
 
-    /// Access to topics that match a pattern is checked when they are fetched.
-    fn allow_more(&self, node: &Node, origin: &Origin) -> Result<(), ApiError> {
-        let subscription = self.subscription.as_ref();
-        let topics = subscription.map_or(&[][..], |subscription| &subscription.topics);
-        topics
-            .iter()
-            .try_for_each(|topic| node.allow(origin, AccessAction::Consume, Resource::Topic(topic)))
-    }
-
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        service: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
         let member = MemberId::parse(&self.member_id)?;
         let session_timeout_ms = read_session_timeout(self.session_timeout_ms)?;
         let subscription = read_subscription(self.subscription.unwrap_or_default())?;
@@ -67,7 +77,7 @@ impl CoordinatorCall for v1::JoinGroupRequest {
         };
         propose(coordinator, &command).await.map(drop)?;
         let (session, _) = require_member(coordinator, &group, &member)?;
-        node.note_session(coordinator, session);
+        service.sessions.note_heartbeat(coordinator, session);
         tracing::info!(%group, %member, "member joined a consumer group");
         let newcomer = start.map(|start| (&member, start));
         rebalance(node, coordinator, &group, newcomer).await;
@@ -80,15 +90,27 @@ impl CoordinatorCall for v1::JoinGroupRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.join_group(request).await
     }
 }
 
+impl Call for v1::HeartbeatRequest {
+    type Service = GroupService;
+    type Response = v1::HeartbeatResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Consume, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
 impl CoordinatorCall for v1::HeartbeatRequest {
-    type Answer = v1::HeartbeatResponse;
     type Subject = GroupId;
-    const ACTION: AccessAction = AccessAction::Consume;
     const MAY_REPEAT: bool = true;
     const ONLY_READS: bool = true;
 
@@ -106,13 +128,14 @@ impl CoordinatorCall for v1::HeartbeatRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        service: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
         let member = MemberId::parse(&self.member_id)?;
         let (session, session_timeout) = require_member(coordinator, &group, &member)?;
-        node.note_session(coordinator, session);
+        service.sessions.note_heartbeat(coordinator, session);
         if !self.released.is_empty() {
             let command = CoordinatorCommand::Release {
                 group: group.clone(),
@@ -142,15 +165,27 @@ impl CoordinatorCall for v1::HeartbeatRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.heartbeat(request).await
     }
 }
 
+impl Call for v1::LeaveGroupRequest {
+    type Service = GroupService;
+    type Response = v1::LeaveGroupResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Consume, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
 impl CoordinatorCall for v1::LeaveGroupRequest {
-    type Answer = v1::LeaveGroupResponse;
     type Subject = GroupId;
-    const ACTION: AccessAction = AccessAction::Consume;
     const MAY_REPEAT: bool = true;
 
     fn subject(&self) -> &str {
@@ -159,10 +194,11 @@ impl CoordinatorCall for v1::LeaveGroupRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        service: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
         let member = MemberId::parse(&self.member_id)?;
         leave(node, coordinator, &group, &member).await?;
         Ok(v1::LeaveGroupResponse {})
@@ -171,7 +207,7 @@ impl CoordinatorCall for v1::LeaveGroupRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.leave_group(request).await
     }
 }
@@ -203,7 +239,7 @@ pub(super) async fn wait_for_change(
 ) -> Result<(), ApiError> {
     tokio::select! {
         _ = timeout_at(deadline, changes.changed()) => Ok(()),
-        () = node.stop.cancelled() => Err(crate::node::shutting_down()),
+        () = node.stop.cancelled() => Err(crate::core::node::shutting_down()),
         _ = coordinator.wait_leadership(|now| now.leader != Some(node.id)) => {
             Err(not_leader(node, coordinator.leadership()))
         }

@@ -1,7 +1,7 @@
 //! Consumer groups: members that share partitions, and their committed offsets.
 //!
 //! Memberships, assignments and offsets are replicated by the group's coordinator. Heartbeats are kept in
-//! memory. [`crate::coordinators`] contains the parts that groups and jobs have in common.
+//! memory. [`crate::core::coordinators`] contains the parts that groups and jobs have in common.
 
 mod commit;
 mod describe;
@@ -12,6 +12,5 @@ mod rebalance;
 mod service;
 mod settle;
 
-pub(crate) use kafka::KafkaGroupService;
 pub(crate) use rebalance::rebalance;
 pub(crate) use service::GroupService;

@@ -13,7 +13,7 @@ use flotilla_types::{GroupId, MemberId, PartitionId, PartitionIndex};
 use regex::{Regex, RegexBuilder};
 
 use super::settle::{Newcomer, settle};
-use crate::node::Node;
+use crate::core::node::Node;
 
 /// Memory that a compiled pattern may take. Bytes.
 const PATTERN_SIZE_MAX: usize = 1 << 20;

@@ -14,8 +14,9 @@ use futures::StreamExt;
 use tokio::time::Instant;
 
 use super::rebalance::{matching, partitions_of};
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::api::records::offset_at_leader;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// The first format level that supports [`CoordinatorCommand::Settle`].
 const LEVEL: FormatLevel = FormatLevel::new(1);
@@ -145,7 +146,7 @@ async fn look_up(
             let name = &metadata.topic(partition.topic)?.name;
             let located = node.locate(name, partition.index).await.ok()?;
             let this_node = Origin::default();
-            let offset = node.offset_at_leader(&located, start, &this_node, deadline);
+            let offset = offset_at_leader(node, &located, start, &this_node, deadline);
             Some((partition, offset.await.ok()?))
         })
         .buffer_unordered(LOOK_UPS_MAX)

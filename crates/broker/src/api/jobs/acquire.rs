@@ -1,13 +1,12 @@
 //! Acquires jobs for callers, and waits for jobs that are owned by others.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::limits::JOB_WAIT_MS_MAX;
 use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
-use flotilla_state::access::AccessAction;
+use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::{JobCommand, JobOutcome};
 use flotilla_types::{ErrorCode, FencingToken, JobName, MemberId};
 use tokio::sync::watch;
@@ -16,17 +15,31 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::ownership::{propose, session_of};
+use super::service::JobService;
 use super::token::number_of;
-use crate::coordinators::{
-    ANSWER_TIME, CoordinatorCall, not_leader, read_client_name, read_session_timeout, without,
+use crate::api::sessions::{Sessions, read_client_name, read_session_timeout};
+use crate::core::call::{
+    ANSWER_TIME, Access, Audit, Call, CoordinatorCall, ToCoordinator, not_leader, without,
 };
-use crate::errors;
-use crate::node::{Node, shutting_down};
+use crate::core::errors;
+use crate::core::node::{Node, shutting_down};
+
+impl Call for v1::AcquireJobRequest {
+    type Service = JobService;
+    type Response = v1::AcquireJobResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Own, Resource::Job(&self.job))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
 
 impl CoordinatorCall for v1::AcquireJobRequest {
-    type Answer = v1::AcquireJobResponse;
     type Subject = JobName;
-    const ACTION: AccessAction = AccessAction::Own;
     const MAY_REPEAT: bool = true;
 
     fn subject(&self) -> &str {
@@ -43,10 +56,11 @@ impl CoordinatorCall for v1::AcquireJobRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        service: &JobService,
         coordinator: &Coordinator,
         job: JobName,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
         if self.max_wait_ms > JOB_WAIT_MS_MAX {
             return Err(errors::invalid(format!(
                 "max_wait_ms is {}, but must be at most {JOB_WAIT_MS_MAX}",
@@ -65,6 +79,7 @@ impl CoordinatorCall for v1::AcquireJobRequest {
         let until = Instant::now() + Duration::from_millis(self.max_wait_ms.into());
         let asked = Asked {
             node,
+            sessions: &service.sessions,
             coordinator,
             job,
             owner,
@@ -80,7 +95,7 @@ impl CoordinatorCall for v1::AcquireJobRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: JobsClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.acquire_job(request).await
     }
 }
@@ -88,6 +103,7 @@ impl CoordinatorCall for v1::AcquireJobRequest {
 /// A request for a job whose coordinator this node leads.
 struct Asked<'a> {
     node: &'a Node,
+    sessions: &'a Sessions,
     coordinator: &'a Coordinator,
     job: JobName,
     owner: MemberId,
@@ -140,14 +156,15 @@ impl Asked<'_> {
             outcome => unreachable!("invariant: who asks for a job gets it or not: {outcome:?}"),
         };
         let Asked {
-            node,
+            sessions,
             coordinator,
             job,
             owner,
+            ..
         } = self;
         // If the ownership has already ended, the next renewal reports it.
         if let Some(session) = session_of(coordinator, job, owner, count) {
-            node.note_session(coordinator, session);
+            sessions.note_heartbeat(coordinator, session);
         }
         tracing::info!(%job, %owner, token_count = count, "job acquired");
         Ok(count)

@@ -9,15 +9,17 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::token::number_of;
-use crate::coordinators::{Coordinated, Listed, Listing};
-use crate::node::Node;
+use crate::api::sessions::Sessions;
+use crate::core::coordinators::{Coordinated, Listed, Listing};
+use crate::core::node::Node;
 
 impl Listing for v1::Job {
     type Request = v1::ListJobsRequest;
+    type Source = Sessions;
 
-    fn led(node: &Node, coordinator: &Coordinator) -> Option<Vec<Self>> {
+    fn led(node: &Node, sessions: &Sessions, coordinator: &Coordinator) -> Option<Vec<Self>> {
         let number = number_of(node, coordinator).ok()?;
-        let reports = node.reports(coordinator);
+        let reports = sessions.reports(coordinator);
         Some(coordinator.look(|state| {
             let jobs = state.jobs().jobs().map(|(name, job)| {
                 let token = FencingToken::of_coordinator(number, job.token_count);

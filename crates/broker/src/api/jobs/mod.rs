@@ -1,7 +1,7 @@
 //! Jobs: exclusive ownership of a named job by one process at a time, with a fencing token.
 //!
 //! Owners and tokens are replicated by the job's coordinator. Renewals are kept in memory.
-//! [`crate::coordinators`] contains the parts that jobs and consumer groups have in common.
+//! [`crate::core::coordinators`] contains the parts that jobs and consumer groups have in common.
 //!
 //! An owner measures the session timeout from the time when it sent the last successful request. The leader
 //! that answered it, and every later leader, measures from a later time. Therefore, no other process gets the
@@ -15,5 +15,4 @@ mod questions;
 mod service;
 mod token;
 
-pub(crate) use questions::Questions;
 pub(crate) use service::JobService;

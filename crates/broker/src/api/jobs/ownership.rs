@@ -1,26 +1,38 @@
 //! Renews and releases job ownerships.
 
-use std::sync::Arc;
-
 use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
-use flotilla_state::access::AccessAction;
+use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, JobCommand, JobOutcome};
 use flotilla_types::{FencingToken, JobName, MemberId};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
+use super::service::JobService;
 use super::token::number_of;
-use crate::coordinators::{CoordinatorCall, Session};
-use crate::errors;
+use crate::api::sessions::Session;
+use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
+use crate::core::errors;
+use crate::core::node::Node;
 use crate::limits::JOB_REPORT_BYTES_MAX;
-use crate::node::Node;
+
+impl Call for v1::RenewJobRequest {
+    type Service = JobService;
+    type Response = v1::RenewJobResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Own, Resource::Job(&self.job))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
 
 impl CoordinatorCall for v1::RenewJobRequest {
-    type Answer = v1::RenewJobResponse;
     type Subject = JobName;
-    const ACTION: AccessAction = AccessAction::Own;
     const MAY_REPEAT: bool = true;
     const ONLY_READS: bool = true;
 
@@ -30,10 +42,11 @@ impl CoordinatorCall for v1::RenewJobRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        service: &JobService,
         coordinator: &Coordinator,
         job: JobName,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
         let owner = MemberId::parse(&self.owner_id)?;
         let token = FencingToken::new(self.token);
         let session = if is_ours(node, coordinator, token)? {
@@ -42,14 +55,14 @@ impl CoordinatorCall for v1::RenewJobRequest {
             None
         };
         let session = session.ok_or_else(|| errors::stale_token(&job, token))?;
-        node.note_session(coordinator, session);
+        service.sessions.note_heartbeat(coordinator, session);
         // The ownership must not end because of a report that is too large.
         match self.report {
             Some(report) if report.len() > JOB_REPORT_BYTES_MAX => {
                 let bytes = report.len();
                 tracing::warn!(%job, bytes, max = JOB_REPORT_BYTES_MAX, "the report of a job is too large and is ignored");
             }
-            Some(report) => node.note_report(coordinator, job, report),
+            Some(report) => service.sessions.note_report(coordinator, job, report),
             None => {}
         }
         Ok(v1::RenewJobResponse {})
@@ -58,15 +71,27 @@ impl CoordinatorCall for v1::RenewJobRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: JobsClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.renew_job(request).await
     }
 }
 
+impl Call for v1::ReleaseJobRequest {
+    type Service = JobService;
+    type Response = v1::ReleaseJobResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Own, Resource::Job(&self.job))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
 impl CoordinatorCall for v1::ReleaseJobRequest {
-    type Answer = v1::ReleaseJobResponse;
     type Subject = JobName;
-    const ACTION: AccessAction = AccessAction::Own;
     const MAY_REPEAT: bool = true;
 
     fn subject(&self) -> &str {
@@ -75,10 +100,11 @@ impl CoordinatorCall for v1::ReleaseJobRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        service: &JobService,
         coordinator: &Coordinator,
         job: JobName,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
         let owner = MemberId::parse(&self.owner_id)?;
         let token = FencingToken::new(self.token);
         if !is_ours(node, coordinator, token)? {
@@ -100,7 +126,7 @@ impl CoordinatorCall for v1::ReleaseJobRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: JobsClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.release_job(request).await
     }
 }

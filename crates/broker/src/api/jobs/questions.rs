@@ -12,7 +12,7 @@ use flotilla_protocol::limits::JOB_WAIT_MS_MAX;
 use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
-use flotilla_state::access::AccessAction;
+use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, FencingToken, JobName, MemberId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
@@ -21,10 +21,13 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::ownership::{is_ours, session_of};
-use crate::coordinators::{ANSWER_TIME, CoordinatorCall, not_leader, without};
-use crate::errors;
+use super::service::JobService;
+use crate::core::call::{
+    ANSWER_TIME, Access, Audit, Call, CoordinatorCall, ToCoordinator, not_leader, without,
+};
+use crate::core::errors;
+use crate::core::node::{Node, shutting_down};
 use crate::limits::{JOB_QUESTION_BYTES_MAX, JOB_QUESTIONS_MAX, JOB_RESPONSE_BYTES_MAX};
-use crate::node::{Node, shutting_down};
 
 /// The open questions to the owners of jobs whose coordinators this node leads.
 #[derive(Default)]
@@ -143,10 +146,22 @@ fn check_bytes(what: &str, bytes: &Bytes, bytes_max: usize) -> Result<(), ApiErr
     )))
 }
 
+impl Call for v1::AskOwnerRequest {
+    type Service = JobService;
+    type Response = v1::AskOwnerResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Own, Resource::Job(&self.job))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
 impl CoordinatorCall for v1::AskOwnerRequest {
-    type Answer = v1::AskOwnerResponse;
     type Subject = JobName;
-    const ACTION: AccessAction = AccessAction::Own;
     const MAY_REPEAT: bool = true;
     const ONLY_READS: bool = true;
 
@@ -164,13 +179,14 @@ impl CoordinatorCall for v1::AskOwnerRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        service: &JobService,
         coordinator: &Coordinator,
         job: JobName,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
         check_wait(self.max_wait_ms)?;
         check_bytes("the question", &self.question, JOB_QUESTION_BYTES_MAX)?;
-        let (_asking, answered) = node.questions.ask(&job, self.question)?;
+        let (_asking, answered) = service.questions.ask(&job, self.question)?;
         let answered = while_leading((node, coordinator), self.max_wait_ms, answered).await?;
         let Some(Ok(answer)) = answered else {
             let message =
@@ -183,15 +199,27 @@ impl CoordinatorCall for v1::AskOwnerRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: JobsClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.ask_owner(request).await
     }
 }
 
+impl Call for v1::TakeQuestionsRequest {
+    type Service = JobService;
+    type Response = v1::TakeQuestionsResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Own, Resource::Job(&self.job))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
 impl CoordinatorCall for v1::TakeQuestionsRequest {
-    type Answer = v1::TakeQuestionsResponse;
     type Subject = JobName;
-    const ACTION: AccessAction = AccessAction::Own;
     const MAY_REPEAT: bool = true;
     const ONLY_READS: bool = true;
 
@@ -209,10 +237,11 @@ impl CoordinatorCall for v1::TakeQuestionsRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        service: &JobService,
         coordinator: &Coordinator,
         job: JobName,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
         check_wait(self.max_wait_ms)?;
         let owner = MemberId::parse(&self.owner_id)?;
         let token = FencingToken::new(self.token);
@@ -221,7 +250,7 @@ impl CoordinatorCall for v1::TakeQuestionsRequest {
         if !is_owner {
             return Err(errors::stale_token(&job, token));
         }
-        let taken = node.questions.take(&job);
+        let taken = service.questions.take(&job);
         let taken = while_leading((node, coordinator), self.max_wait_ms, taken).await?;
         Ok(v1::TakeQuestionsResponse {
             questions: taken.unwrap_or_default(),
@@ -231,15 +260,27 @@ impl CoordinatorCall for v1::TakeQuestionsRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: JobsClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.take_questions(request).await
     }
 }
 
+impl Call for v1::AnswerQuestionRequest {
+    type Service = JobService;
+    type Response = v1::AnswerQuestionResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Own, Resource::Job(&self.job))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
 impl CoordinatorCall for v1::AnswerQuestionRequest {
-    type Answer = v1::AnswerQuestionResponse;
     type Subject = JobName;
-    const ACTION: AccessAction = AccessAction::Own;
     const MAY_REPEAT: bool = true;
     const ONLY_READS: bool = true;
 
@@ -249,19 +290,19 @@ impl CoordinatorCall for v1::AnswerQuestionRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        service: &JobService,
         _: &Coordinator,
         job: JobName,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
         check_bytes("the answer", &self.answer, JOB_RESPONSE_BYTES_MAX)?;
-        node.questions.answer(&job, self.number, self.answer);
+        service.questions.answer(&job, self.number, self.answer);
         Ok(v1::AnswerQuestionResponse {})
     }
 
     async fn pass_on(
         request: Request<Self>,
         mut client: JobsClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.answer_question(request).await
     }
 }

@@ -2,78 +2,69 @@
 
 use std::sync::Arc;
 
-use flotilla_protocol::v1;
-use flotilla_protocol::v1::jobs_server::Jobs;
+use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::Resource;
-use tonic::{Request, Response, Status};
+use tonic::Response;
 
 use super::list::list_response;
-use crate::coordinators::serve;
-use crate::node::Node;
-use crate::origin::Origin;
+use super::questions::Questions;
+use crate::api::sessions::Sessions;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::coordinators::{Listed, list_coordinated};
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 pub(crate) struct JobService {
-    node: Arc<Node>,
+    pub(super) node: Arc<Node>,
+    pub(super) sessions: Arc<Sessions>,
+    pub(super) questions: Questions,
 }
 
 impl JobService {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node }
+    pub(crate) fn new(node: Arc<Node>, sessions: Arc<Sessions>) -> Self {
+        Self {
+            node,
+            sessions,
+            questions: Questions::default(),
+        }
+    }
+
+    /// All jobs with their reports, regardless of the access of the caller.
+    pub(crate) async fn list(&self, origin: &Origin) -> Result<Listed<v1::Job>, ApiError> {
+        list_coordinated(&self.node, &*self.sessions, origin).await
     }
 }
 
-#[tonic::async_trait]
-impl Jobs for JobService {
-    async fn acquire_job(
-        &self,
-        request: Request<v1::AcquireJobRequest>,
-    ) -> Result<Response<v1::AcquireJobResponse>, Status> {
-        serve(&self.node, request).await
+impl ApiService for JobService {
+    fn node(&self) -> &Node {
+        &self.node
+    }
+}
+
+impl Call for v1::ListJobsRequest {
+    type Service = JobService;
+    type Response = Response<v1::ListJobsResponse>;
+    type Route = Local;
+
+    /// The response has only the jobs that the caller may describe.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
     }
 
-    async fn renew_job(
-        &self,
-        request: Request<v1::RenewJobRequest>,
-    ) -> Result<Response<v1::RenewJobResponse>, Status> {
-        serve(&self.node, request).await
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
     }
+}
 
-    async fn release_job(
-        &self,
-        request: Request<v1::ReleaseJobRequest>,
-    ) -> Result<Response<v1::ReleaseJobResponse>, Status> {
-        serve(&self.node, request).await
-    }
-
-    async fn ask_owner(
-        &self,
-        request: Request<v1::AskOwnerRequest>,
-    ) -> Result<Response<v1::AskOwnerResponse>, Status> {
-        serve(&self.node, request).await
-    }
-
-    async fn take_questions(
-        &self,
-        request: Request<v1::TakeQuestionsRequest>,
-    ) -> Result<Response<v1::TakeQuestionsResponse>, Status> {
-        serve(&self.node, request).await
-    }
-
-    async fn answer_question(
-        &self,
-        request: Request<v1::AnswerQuestionRequest>,
-    ) -> Result<Response<v1::AnswerQuestionResponse>, Status> {
-        serve(&self.node, request).await
-    }
-
-    async fn list_jobs(
-        &self,
-        request: Request<v1::ListJobsRequest>,
-    ) -> Result<Response<v1::ListJobsResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        self.node.refuse_when_stopping()?;
-        let mut listed = self.node.list_coordinated(&origin).await?;
-        let sees = |job: &v1::Job| self.node.sees(&origin, Resource::Job(&job.name));
+impl LocalCall for v1::ListJobsRequest {
+    async fn handle(
+        self,
+        service: &JobService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.node.refuse_when_stopping()?;
+        let mut listed = service.list(&origin).await?;
+        let sees = |job: &v1::Job| service.node.sees(&origin, Resource::Job(&job.name));
         listed.parts.retain(sees);
         Ok(list_response(listed))
     }

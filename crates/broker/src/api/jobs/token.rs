@@ -3,8 +3,8 @@
 use flotilla_protocol::ApiError;
 use flotilla_raft::Coordinator;
 
-use crate::errors;
-use crate::node::Node;
+use crate::core::errors;
+use crate::core::node::Node;
 
 /// The coordinator's number. It is part of the token, so that coordinators never issue the same token.
 pub(super) fn number_of(node: &Node, coordinator: &Coordinator) -> Result<u8, ApiError> {

@@ -10,7 +10,7 @@ use flotilla_types::WorkName;
 use super::plan::{ChangeKind, Field, Plan, Rules, field};
 use super::wanted::{Wanted, WantedConnector};
 use super::work::{WorkStep, about};
-use crate::connectors::{Config, seal, topics, work_id};
+use crate::api::connectors::{Config, seal, topics, work_id};
 
 impl Plan {
     /// Creates and changes connectors.

@@ -15,7 +15,7 @@ use super::messages::write_manifest;
 use super::plan::Rules;
 use super::plan_test::{KEEP, PRUNE, cluster, spec};
 use super::subscriptions_test::{apply, topic_names};
-use crate::connectors::{Config, work_id};
+use crate::api::connectors::{Config, work_id};
 
 const DATABASE: [(&str, &str); 4] = [
     ("database.hostname", "db"),

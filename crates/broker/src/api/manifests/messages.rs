@@ -9,8 +9,8 @@ use flotilla_types::TopicName;
 
 use super::plan::{Change, ChangeKind, Field, Plan};
 use super::work::WorkChange;
-use crate::connectors::Config;
-use crate::subscriptions::{hide, read_work};
+use crate::api::connectors::Config;
+use crate::api::subscriptions::{hide, read_work};
 
 /// Identifies a state of the topics, subscriptions and connectors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

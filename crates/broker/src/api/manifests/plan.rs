@@ -17,9 +17,9 @@ use super::messages::Versions;
 use super::subscriptions::{TopicEnds, kept_dead_letter_topics};
 use super::wanted::{Wanted, WantedTopic, invalid};
 use super::work::WorkChange;
-use crate::errors;
-use crate::schemas::judge;
-use crate::subscriptions::refuse_compacted_dead_letters;
+use crate::api::schemas::judge;
+use crate::api::subscriptions::refuse_compacted_dead_letters;
+use crate::core::errors;
 
 /// The commands and the changes that they make.
 #[derive(Debug, PartialEq, Eq)]

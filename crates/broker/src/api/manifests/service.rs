@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
-use flotilla_protocol::v1::manifests_server::Manifests;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataState, WorkKind};
@@ -12,17 +11,19 @@ use flotilla_types::{ClusterId, ErrorCode, TopicName};
 use futures::StreamExt;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use tonic::{Request, Response, Status};
 
 use super::messages::{Versions, all_work, write_manifest, write_plan};
 use super::plan::{ChangeKind, Plan, Rules};
 use super::subscriptions::TopicEnds;
 use super::wanted::{Wanted, invalid};
-use crate::audit;
+use crate::api::connectors::drop_slot;
+use crate::api::jobs::JobService;
+use crate::api::subscriptions::{start_offsets, work_id};
+use crate::core::audit::Change;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 use crate::limits::METADATA_COMMAND_BYTES_MAX;
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::subscriptions::work_id;
 
 /// Time limit for a decision of the metadata group.
 const CHANGE_LIMIT: Duration = Duration::from_secs(15);
@@ -38,14 +39,16 @@ const CONCURRENT_MAX: usize = 16;
 
 pub(crate) struct ManifestService {
     node: Arc<Node>,
+    jobs: Arc<JobService>,
     /// Permit to compute a plan: one at a time.
     planning: Semaphore,
 }
 
 impl ManifestService {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
+    pub(crate) fn new(node: Arc<Node>, jobs: Arc<JobService>) -> Self {
         Self {
             node,
+            jobs,
             planning: Semaphore::new(1),
         }
     }
@@ -126,9 +129,7 @@ impl ManifestService {
             let topic = state.topic_named(&subscription.topic);
             if let Some(topic) = topic.filter(|topic| is_new && !ends.contains_key(&topic.name)) {
                 let partitions = topic.partition_count();
-                let offsets = self
-                    .node
-                    .start_offsets(&topic.name, partitions, None, origin);
+                let offsets = start_offsets(&self.node, &topic.name, partitions, None, origin);
                 ends.insert(topic.name.clone(), offsets.await?);
             }
         }
@@ -167,7 +168,7 @@ impl ManifestService {
     async fn drop_slots(&self, plan: &Plan) -> Result<(), ApiError> {
         let names: Vec<_> = plan.deleted_connectors().cloned().collect();
         let dropping = names.into_iter().map(|name| async move {
-            let detail = self.node.drop_slot(&name).await?;
+            let detail = drop_slot(&self.jobs, &name).await?;
             tracing::info!(connector = %name, detail, "connector stopped");
             Ok::<_, ApiError>(())
         });
@@ -229,38 +230,75 @@ impl ManifestService {
     }
 }
 
-#[tonic::async_trait]
-impl Manifests for ManifestService {
-    async fn export_manifest(
-        &self,
-        request: Request<v1::ExportManifestRequest>,
-    ) -> Result<Response<v1::ExportManifestResponse>, Status> {
-        let node = &self.node;
-        node.admit(&request, AccessAction::Describe, Resource::Cluster)?;
-        let state = self.caught_up().await?;
-        refuse_large_export(&state)?;
-        Ok(Response::new(v1::ExportManifestResponse {
-            manifest: Some(write_manifest(&state)?),
-            etag: Versions::of(&state).to_etag(),
-            cluster_id: self.node.peers.cluster().to_string(),
-        }))
+impl ApiService for ManifestService {
+    fn node(&self) -> &Node {
+        &self.node
+    }
+}
+
+impl Call for v1::ExportManifestRequest {
+    type Service = ManifestService;
+    type Response = v1::ExportManifestResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Cluster)
     }
 
-    async fn apply_manifest(
-        &self,
-        request: Request<v1::ApplyManifestRequest>,
-    ) -> Result<Response<v1::ApplyManifestResponse>, Status> {
-        let noted = audit::note(&request);
-        // A manifest can contain any topic.
-        let action = if request.get_ref().dry_run {
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::ExportManifestRequest {
+    async fn handle(
+        self,
+        service: &ManifestService,
+        _: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let state = service.caught_up().await?;
+        refuse_large_export(&state)?;
+        Ok(v1::ExportManifestResponse {
+            manifest: Some(write_manifest(&state)?),
+            etag: Versions::of(&state).to_etag(),
+            cluster_id: service.node.peers.cluster().to_string(),
+        })
+    }
+}
+
+impl Call for v1::ApplyManifestRequest {
+    type Service = ManifestService;
+    type Response = v1::ApplyManifestResponse;
+    type Route = Local;
+
+    /// A manifest can contain any topic. Each subscription and connector that changes is checked in addition, see
+    /// [`ManifestService::allow_work`].
+    fn access(&self) -> Access<'_> {
+        let action = if self.dry_run {
             AccessAction::Describe
         } else {
             AccessAction::Alter
         };
-        let origin = self.node.admit(&request, action, Resource::Cluster)?;
-        let applied = self.apply(request.into_inner(), &origin).await?;
-        noted.amend(|change| audit::applied_changes(change, &applied));
-        Ok(Response::new(applied))
+        Access::Needs(action, Resource::Cluster)
+    }
+
+    fn audit(&self) -> Audit {
+        let change = (!self.dry_run).then(|| Change::new("ApplyManifest", Resource::Cluster));
+        change.into()
+    }
+
+    fn amend_audit(change: Change, response: &Self::Response) -> Option<Change> {
+        applied_changes(change, response)
+    }
+}
+
+impl LocalCall for v1::ApplyManifestRequest {
+    async fn handle(
+        self,
+        service: &ManifestService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.apply(self, &origin).await
     }
 }
 
@@ -323,6 +361,22 @@ fn refuse_large_export(state: &MetadataState) -> Result<(), ApiError> {
         "the topics, schemas, subscriptions and connectors of this cluster exceed the size of one message: list the \
          topics, and describe them and their schemas individually",
     ))
+}
+
+/// The changes of a manifest are known only from its response. `None` if there were none.
+fn applied_changes(change: Change, applied: &v1::ApplyManifestResponse) -> Option<Change> {
+    let topics = applied.changes.iter();
+    let topics = topics.map(|one| ("topic", &one.topic, one.kind()));
+    let subscriptions = applied.subscription_changes.iter();
+    let subscriptions = subscriptions.map(|one| ("subscription", &one.subscription, one.kind()));
+    let connectors = applied.connector_changes.iter();
+    let connectors = connectors.map(|one| ("connector", &one.connector, one.kind()));
+    let all = topics.chain(subscriptions).chain(connectors);
+    let change = change.with_all(all.map(|(what, name, kind)| {
+        let kind = kind.as_str_name().trim_start_matches("KIND_");
+        (format!("{what} {name}"), kind.to_lowercase())
+    }));
+    (change.has_details()).then_some(change)
 }
 
 #[cfg(test)]

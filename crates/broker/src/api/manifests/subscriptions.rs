@@ -10,8 +10,8 @@ use flotilla_types::{TopicName, WorkName};
 use super::plan::{ChangeKind, Plan, Rules, field};
 use super::wanted::{Wanted, WantedSubscription, invalid};
 use super::work::{WorkStep, about};
-use crate::errors;
-use crate::subscriptions::{Source, hide, read_work, seal, topics, work_id, write_work};
+use crate::api::subscriptions::{Source, hide, read_work, seal, topics, work_id, write_work};
+use crate::core::errors;
 
 /// The end offset of each partition of a topic, for subscriptions that start there.
 pub(super) type TopicEnds = BTreeMap<TopicName, BTreeMap<u32, u64>>;

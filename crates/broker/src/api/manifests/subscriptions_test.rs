@@ -12,7 +12,7 @@ use super::plan::{Plan, Rules};
 use super::plan_test::{KEEP, PRUNE, cluster, spec};
 use super::subscriptions::TopicEnds;
 use super::wanted::Wanted;
-use crate::subscriptions::{read_work, work_id};
+use crate::api::subscriptions::{read_work, work_id};
 
 const HOOK: (&str, &str) = ("endpoint", "http://127.0.0.1:9900/hook");
 

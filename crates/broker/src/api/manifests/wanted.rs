@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_cdc_config::Properties;
-use flotilla_config::SubscriptionConfig;
-use flotilla_config::TopicConfig;
+use flotilla_config::{SubscriptionConfig, TopicConfig};
 use flotilla_protocol::topics::parse_config;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{WorkId, WorkKind};
@@ -13,7 +12,8 @@ use flotilla_types::limits::MANIFEST_TOPICS_MAX;
 use flotilla_types::{ErrorCode, TopicName, WorkName};
 
 use super::work::about;
-use crate::{connectors, errors};
+use crate::api::connectors;
+use crate::core::errors;
 
 /// The topics, subscriptions and connectors that the manifest specifies.
 #[derive(Debug, Default)]
@@ -125,7 +125,7 @@ impl WantedSubscription {
     fn read(spec: v1::SubscriptionSpec) -> Result<Self, ApiError> {
         Ok(Self {
             topic: TopicName::parse(&spec.topic)?,
-            config: crate::subscriptions::parse_config(&spec.config)?,
+            config: crate::api::subscriptions::parse_config(&spec.config)?,
             named_keys: spec.config.into_keys().collect(),
         })
     }

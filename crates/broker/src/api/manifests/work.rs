@@ -8,7 +8,8 @@ use flotilla_types::WorkName;
 
 use super::plan::{ChangeKind, Field, Plan, rehearse};
 use super::wanted::Wanted;
-use crate::{connectors, errors, subscriptions};
+use crate::api::{connectors, subscriptions};
+use crate::core::errors;
 
 /// The changes to one subscription or connector.
 #[derive(Clone, Debug, PartialEq, Eq)]

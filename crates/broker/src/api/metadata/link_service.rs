@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::ApiError;
-use flotilla_protocol::internal::v1::metadata_link_server::MetadataLink;
 use flotilla_protocol::internal::v1::propose_response::Outcome;
 use flotilla_protocol::internal::v1::{
     AccessChanged, CoordinatorsCreated, DoneTogether, FormatLevelRaised, GetVersionRequest,
@@ -14,11 +13,11 @@ use flotilla_protocol::internal::v1::{
 use flotilla_state::metadata::MetadataCommand;
 use flotilla_types::ErrorCode;
 use tokio::time::Instant;
-use tonic::{Request, Response, Status};
 
-use super::Accepted;
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::metadata::Accepted;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// The calling node has its own, shorter limit. This one ends requests whose caller has gone.
 const PROPOSE_LIMIT: Duration = Duration::from_secs(30);
@@ -55,26 +54,44 @@ impl MetadataLinkService {
     }
 }
 
-#[tonic::async_trait]
-impl MetadataLink for MetadataLinkService {
-    async fn propose(
-        &self,
-        request: Request<ProposeRequest>,
-    ) -> Result<Response<ProposeResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        let request = request.into_inner();
-        self.check_cluster(&request.cluster_id)?;
-        self.refuse_when_stopping()?;
-        let command = MetadataCommand::decode(&request.command).map_err(|error| {
+impl ApiService for MetadataLinkService {
+    fn node(&self) -> &Node {
+        &self.node
+    }
+}
+
+impl Call for ProposeRequest {
+    type Service = MetadataLinkService;
+    type Response = ProposeResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::PeerPort
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for ProposeRequest {
+    async fn handle(
+        self,
+        service: &MetadataLinkService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.check_cluster(&self.cluster_id)?;
+        service.refuse_when_stopping()?;
+        let command = MetadataCommand::decode(&self.command).map_err(|error| {
             let message = format!("{error}: check that the nodes run compatible releases");
             ApiError::new(ErrorCode::InvalidArgument, message)
         })?;
         let deadline = Instant::now() + PROPOSE_LIMIT;
         // A node that is joining does not know the leader.
         let proposed = if origin.is_node() {
-            self.node.propose_here(&command, deadline).await?
+            service.node.propose_here(&command, deadline).await?
         } else {
-            self.node.propose(&command, deadline).await?
+            service.node.propose(&command, deadline).await?
         };
         let outcome = match proposed.accepted {
             Accepted::NodeRegistered => Outcome::NodeRegistered(NodeRegistered {}),
@@ -97,25 +114,41 @@ impl MetadataLink for MetadataLinkService {
             Accepted::Work { version } => Outcome::WorkChanged(WorkChanged { version }),
             Accepted::FormatLevelRaised => Outcome::FormatLevelRaised(FormatLevelRaised {}),
         };
-        Ok(Response::new(ProposeResponse {
+        Ok(ProposeResponse {
             version: proposed.version,
             outcome: Some(outcome),
-        }))
+        })
+    }
+}
+
+impl Call for GetVersionRequest {
+    type Service = MetadataLinkService;
+    type Response = GetVersionResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::PeerPort
     }
 
-    async fn get_version(
-        &self,
-        request: Request<GetVersionRequest>,
-    ) -> Result<Response<GetVersionResponse>, Status> {
-        Origin::of(&request, self.node.peers.cluster())?;
-        self.refuse_when_stopping()?;
-        let leadership = self.node.metadata.leadership();
-        if leadership.leader != Some(self.node.id) {
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for GetVersionRequest {
+    async fn handle(
+        self,
+        service: &MetadataLinkService,
+        _: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.refuse_when_stopping()?;
+        let leadership = service.node.metadata.leadership();
+        if leadership.leader != Some(service.node.id) {
             let message = "this node does not lead the metadata group: ask the leader";
-            return Err(ApiError::new(ErrorCode::NotLeader, message).into());
+            return Err(ApiError::new(ErrorCode::NotLeader, message));
         }
         let deadline = Instant::now() + VERSION_LIMIT;
-        let version = self.node.settled_version(deadline).await?;
-        Ok(Response::new(GetVersionResponse { version }))
+        let version = service.node.settled_version(deadline).await?;
+        Ok(GetVersionResponse { version })
     }
 }

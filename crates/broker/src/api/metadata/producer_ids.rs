@@ -10,9 +10,8 @@ use flotilla_state::metadata::MetadataCommand;
 use flotilla_types::ProducerId;
 use tokio::time::Instant;
 
-use super::Accepted;
-use super::propose::unexpected_answer;
-use crate::node::Node;
+use crate::core::metadata::{Accepted, unexpected_answer};
+use crate::core::node::Node;
 
 const BLOCK_COUNT: u32 = 100;
 const RESERVE_LIMIT: Duration = Duration::from_secs(10);
@@ -24,16 +23,16 @@ pub(crate) struct ProducerIds {
     block: tokio::sync::Mutex<Option<Range<u64>>>,
 }
 
-impl Node {
+impl ProducerIds {
     /// Returns an id that was never used before.
-    pub(crate) async fn next_producer_id(&self) -> Result<ProducerId, ApiError> {
-        let mut block = self.producer_ids.block.lock().await;
+    pub(crate) async fn next(&self, node: &Node) -> Result<ProducerId, ApiError> {
+        let mut block = self.block.lock().await;
         if let Some(id) = block.as_mut().and_then(Iterator::next) {
             return Ok(ProducerId::new(id));
         }
         let command = MetadataCommand::AllocateProducerIds { count: BLOCK_COUNT };
         let deadline = Instant::now() + RESERVE_LIMIT;
-        let Accepted::ProducerIds(ids) = self.propose(&command, deadline).await?.accepted else {
+        let Accepted::ProducerIds(ids) = node.propose(&command, deadline).await?.accepted else {
             return Err(unexpected_answer());
         };
         let ids = block.insert(ids.start.get()..ids.end.get());

@@ -4,20 +4,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flotilla_protocol::limits::TOPICS_PER_REQUEST_MAX;
-use flotilla_protocol::v1::metadata_server::Metadata;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Leadership;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataState, NodeDuty, Partition, Topic};
 use flotilla_types::{ErrorCode, LeaderEpoch, RaftGroupId, TopicName};
-use tonic::{Request, Response, Status};
 
-use crate::errors;
-use crate::node::Node;
-use crate::origin::Origin;
+use super::producer_ids::ProducerIds;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 pub(crate) struct MetadataService {
     node: Arc<Node>,
+    producer_ids: ProducerIds,
 }
 
 /// The known leaders: from this node's replicas and, for other partitions, from other nodes.
@@ -27,7 +28,10 @@ pub(crate) struct Leaders {
 
 impl MetadataService {
     pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node }
+        Self {
+            node,
+            producer_ids: ProducerIds::default(),
+        }
     }
 
     async fn topics(
@@ -35,19 +39,19 @@ impl MetadataService {
         names: &[String],
         origin: &Origin,
     ) -> Result<Vec<v1::TopicMetadata>, ApiError> {
-        let found = self.node.find_topics(names, origin).await?;
+        let found = find_topics(&self.node, names, origin).await?;
         let known: Vec<_> = found
             .iter()
             .filter_map(|(_, found)| found.as_ref().ok())
             .collect();
-        let leaders = self.node.leaders(&known, origin).await;
+        let leaders = find_leaders(&self.node, &known, origin).await;
         let topics = found.into_iter().map(|(name, found)| match found {
             Ok(topic) => v1::TopicMetadata {
                 id: topic.id.get(),
                 name,
                 error: None,
                 has_schema: !topic.schemas.is_empty(),
-                partitions: self.node.partition_messages(&topic, &leaders),
+                partitions: partition_messages(&self.node, &topic, &leaders),
             },
             Err(error) => v1::TopicMetadata {
                 name,
@@ -59,38 +63,76 @@ impl MetadataService {
     }
 }
 
-#[tonic::async_trait]
-impl Metadata for MetadataService {
-    async fn get_metadata(
-        &self,
-        request: Request<v1::GetMetadataRequest>,
-    ) -> Result<Response<v1::GetMetadataResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        self.node.refuse_when_stopping()?;
-        let request = request.into_inner();
-        let topics = match request.nodes_only {
-            true if request.topics.is_empty() => Vec::new(),
-            true => return Err(nodes_only_with_topics().into()),
-            false => self.topics(&request.topics, &origin).await?,
-        };
-        Ok(Response::new(v1::GetMetadataResponse {
-            cluster_id: self.node.peers.cluster().to_string(),
-            nodes: node_messages(&self.node),
-            topics,
-        }))
+impl ApiService for MetadataService {
+    fn node(&self) -> &Node {
+        &self.node
+    }
+}
+
+impl Call for v1::GetMetadataRequest {
+    type Service = MetadataService;
+    type Response = v1::GetMetadataResponse;
+    type Route = Local;
+
+    /// `Describe` on each topic. Every caller gets the nodes.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
     }
 
-    async fn allocate_producer_id(
-        &self,
-        _request: Request<v1::AllocateProducerIdRequest>,
-    ) -> Result<Response<v1::AllocateProducerIdResponse>, Status> {
-        self.node.refuse_when_stopping()?;
-        let id = self.node.next_producer_id().await?;
-        Ok(Response::new(v1::AllocateProducerIdResponse {
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::GetMetadataRequest {
+    async fn handle(
+        self,
+        service: &MetadataService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.node.refuse_when_stopping()?;
+        let topics = match self.nodes_only {
+            true if self.topics.is_empty() => Vec::new(),
+            true => return Err(nodes_only_with_topics()),
+            false => service.topics(&self.topics, &origin).await?,
+        };
+        Ok(v1::GetMetadataResponse {
+            cluster_id: service.node.peers.cluster().to_string(),
+            nodes: node_messages(&service.node),
+            topics,
+        })
+    }
+}
+
+impl Call for v1::AllocateProducerIdRequest {
+    type Service = MetadataService;
+    type Response = v1::AllocateProducerIdResponse;
+    type Route = Local;
+
+    const CHECKS_CLUSTER: bool = false;
+
+    fn access(&self) -> Access<'_> {
+        Access::Anyone
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::AllocateProducerIdRequest {
+    async fn handle(
+        self,
+        service: &MetadataService,
+        _: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.node.refuse_when_stopping()?;
+        let id = service.producer_ids.next(&service.node).await?;
+        Ok(v1::AllocateProducerIdResponse {
             producer_id: id.get(),
             // A new id has no earlier instance to fence.
             producer_epoch: 0,
-        }))
+        })
     }
 }
 
@@ -99,110 +141,108 @@ fn nodes_only_with_topics() -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-impl Node {
-    /// Returns the topics with these names, or an error for each, in the same order. Without names, returns all
-    /// topics that the caller may describe, sorted by name.
-    pub(crate) async fn find_topics(
-        &self,
-        names: &[String],
-        origin: &Origin,
-    ) -> Result<Vec<(String, Result<Topic, ApiError>)>, ApiError> {
-        if names.len() > TOPICS_PER_REQUEST_MAX {
-            let message = format!(
-                "the request names {} topics: request at most {TOPICS_PER_REQUEST_MAX} at a time",
-                names.len()
-            );
-            return Err(ApiError::new(ErrorCode::InvalidArgument, message));
-        }
-        if names.is_empty() {
-            let state = self.state();
-            let sees = |topic: &&Topic| self.sees(origin, Resource::Topic(topic.name.as_str()));
-            let topics = state.public_topics().filter(sees).cloned();
-            return Ok(topics
-                .map(|topic| (topic.name.as_str().to_owned(), Ok(topic)))
-                .collect());
-        }
-        let find_all = |state: &MetadataState| {
-            let find = |text: &String| (text.clone(), self.find_topic(state, text, origin));
-            names.iter().map(find).collect::<Vec<_>>()
-        };
-        let found = find_all(&self.state());
-        if !found.iter().any(|(_, found)| is_unknown(found)) {
-            return Ok(found);
-        }
-        // They may have been created a moment ago through another node.
-        match self.catch_up().await {
-            Ok(()) => Ok(find_all(&self.state())),
-            Err(error) => Ok(found
-                .into_iter()
-                .map(|(name, found)| {
-                    if is_unknown(&found) {
-                        (name, Err(error.clone()))
-                    } else {
-                        (name, found)
-                    }
-                })
-                .collect()),
-        }
+/// Returns the topics with these names, or an error for each, in the same order. Without names, returns all
+/// topics that the caller may describe, sorted by name.
+pub(crate) async fn find_topics(
+    node: &Node,
+    names: &[String],
+    origin: &Origin,
+) -> Result<Vec<(String, Result<Topic, ApiError>)>, ApiError> {
+    if names.len() > TOPICS_PER_REQUEST_MAX {
+        let message = format!(
+            "the request names {} topics: request at most {TOPICS_PER_REQUEST_MAX} at a time",
+            names.len()
+        );
+        return Err(ApiError::new(ErrorCode::InvalidArgument, message));
     }
-
-    fn find_topic(
-        &self,
-        state: &MetadataState,
-        text: &str,
-        origin: &Origin,
-    ) -> Result<Topic, ApiError> {
-        let name = TopicName::parse(text)?;
-        self.allow(origin, AccessAction::Describe, Resource::Topic(text))?;
-        let topic = state.topic_named(&name).cloned();
-        topic.ok_or_else(|| errors::unknown_topic(&name))
+    if names.is_empty() {
+        let state = node.state();
+        let sees = |topic: &&Topic| node.sees(origin, Resource::Topic(topic.name.as_str()));
+        let topics = state.public_topics().filter(sees).cloned();
+        return Ok(topics
+            .map(|topic| (topic.name.as_str().to_owned(), Ok(topic)))
+            .collect());
     }
-
-    /// Returns the known leaders of the partitions of these topics.
-    pub(crate) async fn leaders(&self, topics: &[&Topic], origin: &Origin) -> Leaders {
-        let mut groups = topics.iter().flat_map(|topic| topic.raft_groups());
-        let all_here = groups.all(|group| self.leadership_here(group).is_some());
-        let elsewhere = if all_here || origin.local_only() {
-            BTreeMap::new()
-        } else {
-            self.leaders_elsewhere().await
-        };
-        Leaders { elsewhere }
+    let find_all = |state: &MetadataState| {
+        let find = |text: &String| (text.clone(), find_topic(node, state, text, origin));
+        names.iter().map(find).collect::<Vec<_>>()
+    };
+    let found = find_all(&node.state());
+    if !found.iter().any(|(_, found)| is_unknown(found)) {
+        return Ok(found);
     }
-
-    /// Who leads the group, if that is known.
-    pub(crate) fn leader(
-        &self,
-        group: RaftGroupId,
-        leaders: &Leaders,
-    ) -> Option<v1::PartitionLeader> {
-        let elsewhere = || leaders.elsewhere.get(&group).copied();
-        let leadership = self.leadership_here(group).or_else(elsewhere)?;
-        Some(v1::PartitionLeader {
-            node_id: leadership.leader?.get(),
-            leader_epoch: leadership.epoch.get(),
-        })
-    }
-
-    /// The leader that this node's replica knows. A new replica that has not received a leader yet is ignored.
-    fn leadership_here(&self, group: RaftGroupId) -> Option<Leadership> {
-        let leadership = self.raft.partition(group)?.leadership();
-        (leadership.epoch > LeaderEpoch::new(0)).then_some(leadership)
-    }
-
-    pub(crate) fn partition_messages(
-        &self,
-        topic: &Topic,
-        leaders: &Leaders,
-    ) -> Vec<v1::PartitionMetadata> {
-        let partitions = topic.partitions.iter().zip(0..);
-        partitions
-            .map(|(partition, index)| {
-                let leader = self.leader(partition.raft_group, leaders);
-                partition_message(index, partition, leader)
+    // They may have been created a moment ago through another node.
+    match node.catch_up().await {
+        Ok(()) => Ok(find_all(&node.state())),
+        Err(error) => Ok(found
+            .into_iter()
+            .map(|(name, found)| {
+                if is_unknown(&found) {
+                    (name, Err(error.clone()))
+                } else {
+                    (name, found)
+                }
             })
-            .collect()
+            .collect()),
     }
+}
+
+fn find_topic(
+    node: &Node,
+    state: &MetadataState,
+    text: &str,
+    origin: &Origin,
+) -> Result<Topic, ApiError> {
+    let name = TopicName::parse(text)?;
+    node.allow(origin, AccessAction::Describe, Resource::Topic(text))?;
+    let topic = state.topic_named(&name).cloned();
+    topic.ok_or_else(|| errors::unknown_topic(&name))
+}
+
+/// Returns the known leaders of the partitions of these topics.
+pub(crate) async fn find_leaders(node: &Node, topics: &[&Topic], origin: &Origin) -> Leaders {
+    let mut groups = topics.iter().flat_map(|topic| topic.raft_groups());
+    let all_here = groups.all(|group| leadership_here(node, group).is_some());
+    let elsewhere = if all_here || origin.local_only() {
+        BTreeMap::new()
+    } else {
+        node.leaders_elsewhere().await
+    };
+    Leaders { elsewhere }
+}
+
+/// Who leads the group, if that is known.
+pub(crate) fn known_leader(
+    node: &Node,
+    group: RaftGroupId,
+    leaders: &Leaders,
+) -> Option<v1::PartitionLeader> {
+    let elsewhere = || leaders.elsewhere.get(&group).copied();
+    let leadership = leadership_here(node, group).or_else(elsewhere)?;
+    Some(v1::PartitionLeader {
+        node_id: leadership.leader?.get(),
+        leader_epoch: leadership.epoch.get(),
+    })
+}
+
+/// The leader that this node's replica knows. A new replica that has not received a leader yet is ignored.
+fn leadership_here(node: &Node, group: RaftGroupId) -> Option<Leadership> {
+    let leadership = node.raft.partition(group)?.leadership();
+    (leadership.epoch > LeaderEpoch::new(0)).then_some(leadership)
+}
+
+pub(crate) fn partition_messages(
+    node: &Node,
+    topic: &Topic,
+    leaders: &Leaders,
+) -> Vec<v1::PartitionMetadata> {
+    let partitions = topic.partitions.iter().zip(0..);
+    partitions
+        .map(|(partition, index)| {
+            let leader = known_leader(node, partition.raft_group, leaders);
+            partition_message(index, partition, leader)
+        })
+        .collect()
 }
 
 fn is_unknown(found: &Result<Topic, ApiError>) -> bool {

@@ -1,34 +1,28 @@
 //! Fences earlier owners of a job at a partition, before the producer of the current owner appends there.
 
-use flotilla_protocol::v1::FenceProducerResponse;
+use flotilla_protocol::ApiError;
 use flotilla_protocol::v1::produce_client::ProduceClient;
-use flotilla_protocol::{ApiError, v1};
+use flotilla_protocol::v1::{self, FenceProducerResponse};
 use flotilla_raft::{AppendError, Partition};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, FencingToken, JobName, PartitionIndex};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use crate::leader_call::LeaderCall;
-use crate::node::Node;
-use crate::origin::Origin;
+use super::produce::ProduceService;
+use crate::core::call::{Access, Audit, Call, LeaderCall, ToPartitionLeader};
+use crate::core::node::Node;
 
 /// A fencing request whose fields were parsed.
 #[derive(Clone)]
-struct Fence {
+pub(super) struct Fence {
     request: v1::FenceProducerRequest,
     job: JobName,
 }
 
-impl Node {
-    pub(crate) async fn fence_producer(
-        &self,
-        request: v1::FenceProducerRequest,
-        origin: &Origin,
-    ) -> Result<FenceProducerResponse, ApiError> {
+impl Fence {
+    pub(super) fn read(request: v1::FenceProducerRequest) -> Result<Self, ApiError> {
         let job = JobName::parse(&request.job)?;
-        // Fencing excludes all owners with a smaller token, so the caller must have the right to own the job.
-        self.allow(origin, AccessAction::Own, Resource::Job(job.as_str()))?;
         if !FencingToken::new(request.token).is_possible() {
             let message = format!(
                 "{} is not a fencing token: use the one that AcquireJob has returned",
@@ -36,14 +30,25 @@ impl Node {
             );
             return Err(ApiError::new(ErrorCode::InvalidArgument, message));
         }
-        self.call_leader(Fence { request, job }, origin).await
+        Ok(Self { request, job })
+    }
+}
+
+impl Call for Fence {
+    type Service = ProduceService;
+    type Response = FenceProducerResponse;
+    type Route = ToPartitionLeader;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Publish, Resource::Topic(&self.request.topic))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
     }
 }
 
 impl LeaderCall for Fence {
-    type Answer = FenceProducerResponse;
-    const ACTION: AccessAction = AccessAction::Publish;
-
     fn topic(&self) -> &str {
         &self.request.topic
     }
@@ -60,7 +65,7 @@ impl LeaderCall for Fence {
         self,
         node: &Node,
         partition: &Partition,
-    ) -> Result<Self::Answer, AppendError> {
+    ) -> Result<Self::Response, AppendError> {
         let token = FencingToken::new(self.request.token);
         let instance = self.request.instance;
         let fenced = partition.fence(self.job, token, instance, node.now());
@@ -76,7 +81,7 @@ impl LeaderCall for Fence {
     async fn pass_on(
         request: Request<Self>,
         channel: Channel,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         let request = request.map(|fence| v1::FenceProducerRequest {
             no_forward: false,
             ..fence.request

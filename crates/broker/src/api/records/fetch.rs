@@ -10,23 +10,24 @@ use std::time::Duration;
 
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::fetch_client::FetchClient;
-use flotilla_protocol::v1::fetch_server::Fetch;
 use flotilla_protocol::{ApiError, OffsetRange, OffsetSpec, v1};
 use flotilla_raft::Partition;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, NodeId, Offset, TopicName};
 use futures::{Stream, StreamExt, TryStreamExt};
 use tokio::time::{Instant, sleep, timeout_at};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Status, Streaming};
 
 use super::fetch_request::FetchOptions;
-use super::plain_answers::PlainAnswers;
+use super::list_offsets::{list_offsets, offset_at_leader};
+use super::plain_responses::PlainAnswers;
 use super::reader::{Reader, Span};
-use crate::errors;
-use crate::node::{Node, shutting_down};
-use crate::origin::Origin;
-use crate::peers::FetchChannel;
-use crate::router::{Forwarding, LeaderLocation, Located};
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::errors;
+use crate::core::node::{Node, shutting_down};
+use crate::core::origin::Origin;
+use crate::core::peers::FetchChannel;
+use crate::core::router::{Forwarding, LeaderLocation, Located};
 
 /// Maximum time that a fetch waits for a leader, or for this node to open the partition.
 const LEADER_LIMIT: Duration = Duration::from_secs(5);
@@ -36,7 +37,8 @@ pub(crate) struct FetchService {
     node: Arc<Node>,
 }
 
-type Messages = Pin<Box<dyn Stream<Item = Result<v1::FetchResponse, Status>> + Send>>;
+pub(crate) type FetchResponses =
+    Pin<Box<dyn Stream<Item = Result<v1::FetchResponse, Status>> + Send>>;
 
 impl FetchService {
     pub(crate) fn new(node: Arc<Node>) -> Self {
@@ -48,7 +50,7 @@ impl FetchService {
         request: v1::FetchRequest,
         options: &FetchOptions,
         origin: &Origin,
-    ) -> Result<Messages, ApiError> {
+    ) -> Result<FetchResponses, ApiError> {
         self.node.meters.fetch_requests.increment(1);
         self.node.refuse_when_stopping()?;
         let topic = Resource::Topic(options.name.as_str());
@@ -75,7 +77,7 @@ impl FetchService {
         &self,
         request: v1::FetchRequest,
         origin: &Origin,
-    ) -> Result<Messages, ApiError> {
+    ) -> Result<FetchResponses, ApiError> {
         let options = FetchOptions::read(&request)?;
         let answers = self.open(request, &options, origin).await?;
         Ok(if options.plain_records {
@@ -90,7 +92,7 @@ impl FetchService {
     pub(super) async fn answer_at_leader(
         self,
         request: v1::FetchRequest,
-    ) -> Result<Messages, ApiError> {
+    ) -> Result<FetchResponses, ApiError> {
         let options = FetchOptions::read(&request)?;
         let (node, located) = (self.node.clone(), self.locate(&options).await?);
         let leader = leader_of(&node, &located).await?;
@@ -100,7 +102,7 @@ impl FetchService {
                 return self.answer(request, &origin).await;
             }
             let answers = self.pass_to(leader, request, &options, &origin).await?;
-            Ok::<Messages, _>(PlainAnswers::new(answers, &options).into_stream().boxed())
+            Ok::<FetchResponses, _>(PlainAnswers::new(answers, &options).into_stream().boxed())
         };
         let is_replaced = async move {
             while leader_of(&node, &located).await.ok() == Some(leader) {
@@ -119,7 +121,7 @@ impl FetchService {
         answers: impl Stream<Item = Result<v1::FetchResponse, Status>> + Send + 'static,
         origin: &Origin,
         topic: &TopicName,
-    ) -> Messages {
+    ) -> FetchResponses {
         let (node, origin, topic) = (self.node.clone(), origin.clone(), topic.clone());
         let mut is_refused = false;
         let answers = answers.map(move |answer| {
@@ -157,7 +159,7 @@ impl FetchService {
         located: &Located,
         options: &FetchOptions,
         origin: &Origin,
-    ) -> Result<Messages, ApiError> {
+    ) -> Result<FetchResponses, ApiError> {
         let forwarding = Forwarding::of(origin, options.no_forward);
         let peer = self.node.route_to_replica(located, forwarding).await?;
         self.pass_to(peer, request, options, origin).await
@@ -169,7 +171,7 @@ impl FetchService {
         mut request: v1::FetchRequest,
         options: &FetchOptions,
         origin: &Origin,
-    ) -> Result<Messages, ApiError> {
+    ) -> Result<FetchResponses, ApiError> {
         let channel = self.node.peers.channel_for_fetch(peer).await?;
         request.max_bytes = options.bytes_max as u32;
         request.plain_records = false;
@@ -224,35 +226,69 @@ impl FetchService {
 
     async fn leader_offset(&self, located: &Located, spec: OffsetSpec) -> Result<Offset, ApiError> {
         let deadline = Instant::now() + LEADER_LIMIT;
-        self.node
-            .offset_at_leader(located, spec, &Origin::default(), deadline)
-            .await
+        offset_at_leader(&self.node, located, spec, &Origin::default(), deadline).await
     }
 }
 
-#[tonic::async_trait]
-impl Fetch for FetchService {
-    type FetchStream = Messages;
+impl ApiService for FetchService {
+    fn node(&self) -> &Node {
+        &self.node
+    }
+}
 
-    async fn fetch(
-        &self,
-        request: Request<v1::FetchRequest>,
-    ) -> Result<Response<Self::FetchStream>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        let messages = self.answer(request.into_inner(), &origin).await?;
-        Ok(Response::new(messages))
+impl Call for v1::FetchRequest {
+    type Service = FetchService;
+    type Response = FetchResponses;
+    type Route = Local;
+
+    /// `Consume` on the topic, at the start and again for each response of the stream.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
     }
 
-    async fn list_offsets(
-        &self,
-        request: Request<v1::ListOffsetsRequest>,
-    ) -> Result<Response<v1::ListOffsetsResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        let offsets = self
-            .node
-            .list_offsets(request.into_inner(), &origin)
-            .await?;
-        Ok(Response::new(v1::ListOffsetsResponse { offsets }))
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::FetchRequest {
+    async fn handle(
+        self,
+        service: &FetchService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.answer(self, &origin).await
+    }
+}
+
+impl Call for v1::ListOffsetsRequest {
+    type Service = FetchService;
+    type Response = v1::ListOffsetsResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Topic(&self.topic))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+
+    fn validate(&self, node: &Node) -> Result<(), ApiError> {
+        node.refuse_when_stopping()?;
+        TopicName::parse(&self.topic)?;
+        Ok(())
+    }
+}
+
+impl LocalCall for v1::ListOffsetsRequest {
+    async fn handle(
+        self,
+        service: &FetchService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let offsets = list_offsets(&service.node, self, &origin).await?;
+        Ok(v1::ListOffsetsResponse { offsets })
     }
 }
 

@@ -5,7 +5,6 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::fetch_server::{Fetch, FetchServer};
 use flotilla_protocol::{FETCH_PATH, fetch_response, read_fetch_request};
 use tonic::body::Body;
@@ -14,32 +13,52 @@ use tonic::metadata::MetadataMap;
 use tonic::server::NamedService;
 use tonic::{Request, Status};
 
-use super::fetch::FetchService;
+use super::fetch::FetchResponses;
+use crate::limits::GRPC_RECEIVED_BYTES_DEFAULT;
 
 const ENCODING: &str = "grpc-encoding";
 
-#[derive(Clone)]
-pub(crate) struct FetchRoute {
-    service: Arc<FetchService>,
-    generated: FetchServer<FetchService>,
+/// Has the constructors of the generated server, which it wraps.
+pub(crate) struct FetchRoute<T> {
+    service: Arc<T>,
+    generated: FetchServer<T>,
+    request_bytes_max: usize,
 }
 
-impl FetchRoute {
-    pub(crate) fn new(service: FetchService) -> Self {
+impl<T> FetchRoute<T> {
+    pub(crate) fn new(service: T) -> Self {
         let service = Arc::new(service);
-        let generated = FetchServer::from_arc(Arc::clone(&service));
         Self {
+            generated: FetchServer::from_arc(Arc::clone(&service)),
             service,
-            generated: generated.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX),
+            request_bytes_max: GRPC_RECEIVED_BYTES_DEFAULT,
+        }
+    }
+
+    pub(crate) fn max_decoding_message_size(self, bytes: usize) -> Self {
+        Self {
+            service: self.service,
+            generated: self.generated.max_decoding_message_size(bytes),
+            request_bytes_max: bytes,
         }
     }
 }
 
-impl NamedService for FetchRoute {
-    const NAME: &'static str = FetchServer::<FetchService>::NAME;
+impl<T> Clone for FetchRoute<T> {
+    fn clone(&self) -> Self {
+        Self {
+            service: Arc::clone(&self.service),
+            generated: self.generated.clone(),
+            request_bytes_max: self.request_bytes_max,
+        }
+    }
 }
 
-impl Service<http::Request<Body>> for FetchRoute {
+impl<T> NamedService for FetchRoute<T> {
+    const NAME: &'static str = FetchServer::<T>::NAME;
+}
+
+impl<T: Fetch<FetchStream = FetchResponses>> Service<http::Request<Body>> for FetchRoute<T> {
     type Response = http::Response<Body>;
     type Error = Infallible;
     type Future = BoxFuture<Self::Response, Infallible>;
@@ -53,20 +72,21 @@ impl Service<http::Request<Body>> for FetchRoute {
         if request.uri().path() != FETCH_PATH || request.headers().contains_key(ENCODING) {
             return self.generated.call(request);
         }
-        let service = Arc::clone(&self.service);
+        let (service, bytes_max) = (Arc::clone(&self.service), self.request_bytes_max);
         Box::pin(async move {
-            let answered = fetch(&service, request).await;
+            let answered = fetch(&*service, request, bytes_max).await;
             Ok(answered.unwrap_or_else(Status::into_http))
         })
     }
 }
 
 async fn fetch(
-    service: &FetchService,
+    service: &impl Fetch<FetchStream = FetchResponses>,
     request: http::Request<Body>,
+    bytes_max: usize,
 ) -> Result<http::Response<Body>, Status> {
     let (head, body) = request.into_parts();
-    let message = read_fetch_request(body, GRPC_MESSAGE_BYTES_MAX).await?;
+    let message = read_fetch_request(body, bytes_max).await?;
     let metadata = MetadataMap::from_headers(head.headers);
     let request = Request::from_parts(metadata, head.extensions, message);
     Ok(fetch_response(service.fetch(request).await?))

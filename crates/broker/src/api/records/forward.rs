@@ -15,10 +15,10 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use super::answer::Outcome;
+use super::response::Outcome;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 use crate::limits::PRODUCE_STREAM_IN_FLIGHT_MAX;
-use crate::node::Node;
-use crate::origin::Origin;
 
 pub(crate) struct Forward {
     peer: NodeId,

@@ -7,7 +7,7 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_types::Offset;
 
 use super::payload;
-use super::plain_answers::take_batch;
+use super::plain_responses::take_batch;
 use crate::limits::GRPC_RECEIVED_BYTES_DEFAULT;
 
 /// Size from which on a response is full, in bytes. Batches become larger when they are divided.

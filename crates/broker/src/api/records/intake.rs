@@ -12,14 +12,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Status, Streaming};
 
-use super::answer::Answer;
 use super::arrival::{Arrival, Parsed, Room};
 use super::payload;
 use super::pipeline::{Pipeline, PipelineKey};
+use super::produce::ProduceService;
+use super::response::Answer;
+use crate::core::node::shutting_down;
+use crate::core::origin::Origin;
+use crate::core::unreadable;
 use crate::limits::PRODUCE_STREAM_IN_FLIGHT_MAX;
-use crate::node::{Node, shutting_down};
-use crate::origin::Origin;
-use crate::unreadable;
 
 /// Number of idle pipelines that one stream keeps.
 const IDLE_PIPELINES_MAX: usize = 512;
@@ -43,7 +44,7 @@ pub(crate) enum Patience {
 
 /// The receiving side of one stream.
 pub(crate) struct Intake {
-    node: Arc<Node>,
+    service: ProduceService,
     origin: Origin,
     patience: Patience,
     answers: Answers,
@@ -65,13 +66,13 @@ impl PipelineHandle {
 
 impl Intake {
     pub(crate) fn new(
-        node: Arc<Node>,
+        service: ProduceService,
         origin: Origin,
         patience: Patience,
         answers: Answers,
     ) -> Self {
         Self {
-            node,
+            service,
             origin,
             patience,
             answers,
@@ -83,7 +84,7 @@ impl Intake {
     /// Accepts requests until the client ends the stream, disconnects or sends an invalid message, or the node
     /// stops. The pipelines complete the accepted requests.
     pub(crate) async fn run(mut self, mut requests: Streaming<v1::ProduceRequest>) {
-        let stop = self.node.stop.clone();
+        let stop = self.service.node.stop.clone();
         let slots = self.slots.clone();
         loop {
             let next = next_with_slot(&slots, &mut requests);
@@ -139,7 +140,7 @@ impl Intake {
 
     /// Accepts one request. The response is sent here or by its pipeline.
     pub(crate) async fn take(&mut self, request: v1::ProduceRequest) {
-        self.node.meters.produce_requests.increment(1);
+        self.service.node.meters.produce_requests.increment(1);
         let correlation_id = request.correlation_id;
         let slot = self.slots.clone().acquire_owned().await;
         let mut slot = Some(slot.expect("invariant: the semaphore is never closed"));
@@ -164,7 +165,10 @@ impl Intake {
         let correlation_id = request.correlation_id;
         let parsed = Parsed::read(request).map_err(|error| (None, error))?;
         let topic = Resource::Topic(parsed.name.as_str());
-        let allowed = self.node.allow(&self.origin, AccessAction::Publish, topic);
+        let allowed = self
+            .service
+            .node
+            .allow(&self.origin, AccessAction::Publish, topic);
         allowed.map_err(|error| (None, error))?;
         let index = self
             .partition_of(&parsed)
@@ -200,15 +204,15 @@ impl Intake {
         if let Some(index) = parsed.partition {
             return Ok(index);
         }
-        let partition_count = self.node.partition_count(&parsed.name).await?;
-        payload::choose_partition(&parsed.payload, partition_count, self.node.next_turn())
+        let partition_count = self.service.node.partition_count(&parsed.name).await?;
+        payload::choose_partition(&parsed.payload, partition_count, self.service.next_turn())
     }
 
     async fn take_room(&self, bytes: usize, deadline: Instant) -> Result<Room, ApiError> {
-        self.node.refuse_when_stopping()?;
+        self.service.node.refuse_when_stopping()?;
         // A message is smaller than the limit, so there will be space for it eventually.
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        let room = self.node.produce_room.clone();
+        let room = self.service.room.clone();
         let permit = match self.patience {
             Patience::None => room.try_acquire_many_owned(bytes).ok(),
             Patience::UntilDeadline => {
@@ -223,7 +227,7 @@ impl Intake {
         })?;
         Ok(Room::new(
             permit,
-            self.node.meters.produce_bytes_in_flight.clone(),
+            self.service.node.meters.produce_bytes_in_flight.clone(),
         ))
     }
 
@@ -236,12 +240,12 @@ impl Intake {
             // The stream has the same number of slots, so a pipeline is never full.
             let (arrivals, receiver) = mpsc::channel(PRODUCE_STREAM_IN_FLIGHT_MAX);
             let pipeline = Pipeline::new(
-                self.node.clone(),
+                &self.service,
                 self.origin.clone(),
                 key,
                 self.answers.clone(),
             );
-            self.node.tasks.spawn(pipeline.run(receiver));
+            self.service.node.tasks.spawn(pipeline.run(receiver));
             PipelineHandle {
                 arrivals,
                 busy: Arc::default(),

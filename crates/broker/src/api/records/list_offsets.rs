@@ -5,18 +5,17 @@ use std::time::Duration;
 use flotilla_protocol::v1::fetch_client::FetchClient;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_raft::Partition;
-use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 use flotilla_types::{ErrorCode, NodeId, Offset, PartitionIndex, TopicId, TopicName};
 use futures::StreamExt;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Request;
 
-use crate::errors;
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::router::{Forwarding, LeaderLocation, Located};
-use crate::surplus::{self, Limit};
+use super::surplus_limit::{self, Limit};
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+use crate::core::router::{Forwarding, LeaderLocation, Located};
 
 /// Time limit for all partitions, including the search for their leaders.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -37,196 +36,190 @@ struct Wanted {
     without_waiting: bool,
 }
 
-impl Node {
-    pub(crate) async fn list_offsets(
-        &self,
-        request: v1::ListOffsetsRequest,
-        origin: &Origin,
-    ) -> Result<Vec<v1::PartitionOffset>, ApiError> {
-        self.refuse_when_stopping()?;
-        let name = TopicName::parse(&request.topic)?;
-        let topic = Resource::Topic(name.as_str());
-        self.allow(origin, AccessAction::Describe, topic)?;
-        let spec = OffsetSpec::parse(request.spec)?;
-        if matches!(spec, OffsetSpec::Offset(_)) {
-            return Err(invalid(
-                "the spec must be earliest, latest or a timestamp, not an offset",
-            ));
-        }
-        let wanted = Wanted {
-            spec,
-            after_deletion: request.after_deletion,
-            without_waiting: request.without_waiting,
-        };
-        if wanted.after_deletion && spec != OffsetSpec::Earliest {
-            return Err(invalid("`after_deletion` requires the spec earliest"));
-        }
-        if request.partitions.len() > TOPIC_PARTITIONS_MAX as usize {
-            return Err(invalid(
-                "the request names more partitions than a topic can have",
-            ));
-        }
-        let partition_count = self.partition_count(&name).await?;
-        let partitions = if request.partitions.is_empty() {
-            (0..partition_count).collect()
-        } else {
-            request.partitions
-        };
-        let (limit, partition_limit) = match request.available_only {
-            true => (AVAILABLE_LIMIT, AVAILABLE_PARTITION_LIMIT),
-            false => (LIMIT, LIMIT),
-        };
-        let deadline = Instant::now() + limit;
-        let name = &name;
-        let offsets = futures::stream::iter(partitions.into_iter().enumerate())
-            .map(async |(place, index)| {
-                let deadline = deadline.min(Instant::now() + partition_limit);
-                let offset = self.partition_offset(name, index, (wanted, deadline), origin);
-                (place, offset.await)
-            })
-            .buffer_unordered(CONCURRENT_MAX);
-        let mut offsets: Vec<_> = offsets.collect().await;
-        offsets.sort_unstable_by_key(|(place, _)| *place);
-        Ok(offsets.into_iter().map(|(_, offset)| offset).collect())
+pub(crate) async fn list_offsets(
+    node: &Node,
+    request: v1::ListOffsetsRequest,
+    origin: &Origin,
+) -> Result<Vec<v1::PartitionOffset>, ApiError> {
+    let name = TopicName::parse(&request.topic)?;
+    let spec = OffsetSpec::parse(request.spec)?;
+    if matches!(spec, OffsetSpec::Offset(_)) {
+        return Err(invalid(
+            "the spec must be earliest, latest or a timestamp, not an offset",
+        ));
     }
-
-    async fn partition_offset(
-        &self,
-        name: &TopicName,
-        partition: u32,
-        (wanted, deadline): (Wanted, Instant),
-        origin: &Origin,
-    ) -> v1::PartitionOffset {
-        let offset = async {
-            let located = self.locate(name, PartitionIndex::new(partition)).await?;
-            self.ask_leader(&located, wanted, origin, deadline).await
-        };
-        let (offset, error) = match offset.await {
-            Ok(offset) => (offset.map(Offset::get), None),
-            Err(error) => (None, Some(error.into())),
-        };
-        v1::PartitionOffset {
-            partition,
-            offset,
-            error,
-        }
+    let wanted = Wanted {
+        spec,
+        after_deletion: request.after_deletion,
+        without_waiting: request.without_waiting,
+    };
+    if wanted.after_deletion && spec != OffsetSpec::Earliest {
+        return Err(invalid("`after_deletion` requires the spec earliest"));
     }
-
-    /// Asks the leader of a partition for an offset.
-    pub(crate) async fn offset_at_leader(
-        &self,
-        located: &Located,
-        spec: OffsetSpec,
-        origin: &Origin,
-        deadline: Instant,
-    ) -> Result<Offset, ApiError> {
-        let wanted = Wanted {
-            spec,
-            after_deletion: false,
-            without_waiting: false,
-        };
-        let offset = self.ask_leader(located, wanted, origin, deadline).await?;
-        offset.ok_or_else(|| errors::no_leader(&located.name, located.index))
+    if request.partitions.len() > TOPIC_PARTITIONS_MAX as usize {
+        return Err(invalid(
+            "the request names more partitions than a topic can have",
+        ));
     }
+    let partition_count = node.partition_count(&name).await?;
+    let partitions = if request.partitions.is_empty() {
+        (0..partition_count).collect()
+    } else {
+        request.partitions
+    };
+    let (limit, partition_limit) = match request.available_only {
+        true => (AVAILABLE_LIMIT, AVAILABLE_PARTITION_LIMIT),
+        false => (LIMIT, LIMIT),
+    };
+    let deadline = Instant::now() + limit;
+    let name = &name;
+    let offsets = futures::stream::iter(partitions.into_iter().enumerate())
+        .map(async |(place, index)| {
+            let deadline = deadline.min(Instant::now() + partition_limit);
+            let offset = partition_offset(node, name, index, (wanted, deadline), origin);
+            (place, offset.await)
+        })
+        .buffer_unordered(CONCURRENT_MAX);
+    let mut offsets: Vec<_> = offsets.collect().await;
+    offsets.sort_unstable_by_key(|(place, _)| *place);
+    Ok(offsets.into_iter().map(|(_, offset)| offset).collect())
+}
 
-    async fn ask_leader(
-        &self,
-        located: &Located,
-        wanted: Wanted,
-        origin: &Origin,
-        deadline: Instant,
-    ) -> Result<Option<Offset>, ApiError> {
-        let forwarding = Forwarding::of(origin, false);
-        loop {
-            let offset = match self.route_to_leader(located, forwarding, deadline).await {
-                Ok(LeaderLocation::Here(partition)) => {
-                    self.offset_here(&partition, located.topic, wanted, deadline)
-                        .await
-                }
-                Ok(LeaderLocation::At(leader)) => {
-                    let limit = deadline.saturating_duration_since(Instant::now());
-                    let request = ask_for(located, wanted);
-                    let request = origin.pass_on(request, self.peers.cluster(), limit);
-                    self.offset_at(leader, request).await
-                }
-                Err(error) => Err(error),
-            };
-            let Err(error) = offset else {
-                return offset;
-            };
-            let may_pass = matches!(
-                error.code,
-                ErrorCode::NotLeader | ErrorCode::LeaderNotAvailable | ErrorCode::ShuttingDown
-            );
-            if origin.is_node() || !may_pass || Instant::now() + PAUSE >= deadline {
-                return Err(error);
+async fn partition_offset(
+    node: &Node,
+    name: &TopicName,
+    partition: u32,
+    (wanted, deadline): (Wanted, Instant),
+    origin: &Origin,
+) -> v1::PartitionOffset {
+    let offset = async {
+        let located = node.locate(name, PartitionIndex::new(partition)).await?;
+        ask_leader(node, &located, wanted, origin, deadline).await
+    };
+    let (offset, error) = match offset.await {
+        Ok(offset) => (offset.map(Offset::get), None),
+        Err(error) => (None, Some(error.into())),
+    };
+    v1::PartitionOffset {
+        partition,
+        offset,
+        error,
+    }
+}
+
+/// Asks the leader of a partition for an offset.
+pub(crate) async fn offset_at_leader(
+    node: &Node,
+    located: &Located,
+    spec: OffsetSpec,
+    origin: &Origin,
+    deadline: Instant,
+) -> Result<Offset, ApiError> {
+    let wanted = Wanted {
+        spec,
+        after_deletion: false,
+        without_waiting: false,
+    };
+    let offset = ask_leader(node, located, wanted, origin, deadline).await?;
+    offset.ok_or_else(|| errors::no_leader(&located.name, located.index))
+}
+
+async fn ask_leader(
+    node: &Node,
+    located: &Located,
+    wanted: Wanted,
+    origin: &Origin,
+    deadline: Instant,
+) -> Result<Option<Offset>, ApiError> {
+    let forwarding = Forwarding::of(origin, false);
+    loop {
+        let offset = match node.route_to_leader(located, forwarding, deadline).await {
+            Ok(LeaderLocation::Here(partition)) => {
+                offset_here(node, &partition, located.topic, wanted, deadline).await
             }
-            self.refuse_when_stopping()?;
-            sleep(PAUSE).await;
+            Ok(LeaderLocation::At(leader)) => {
+                let limit = deadline.saturating_duration_since(Instant::now());
+                let request = ask_for(located, wanted);
+                let request = origin.pass_on(request, node.peers.cluster(), limit);
+                offset_at(node, leader, request).await
+            }
+            Err(error) => Err(error),
+        };
+        let Err(error) = offset else {
+            return offset;
+        };
+        let may_pass = matches!(
+            error.code,
+            ErrorCode::NotLeader | ErrorCode::LeaderNotAvailable | ErrorCode::ShuttingDown
+        );
+        if origin.is_node() || !may_pass || Instant::now() + PAUSE >= deadline {
+            return Err(error);
+        }
+        node.refuse_when_stopping()?;
+        sleep(PAUSE).await;
+    }
+}
+
+/// A newly elected leader waits until it has applied everything that earlier leaders acknowledged. For the
+/// end of the log, it also confirms that it is still the leader.
+async fn offset_here(
+    node: &Node,
+    partition: &Partition,
+    topic: TopicId,
+    wanted: Wanted,
+    deadline: Instant,
+) -> Result<Option<Offset>, ApiError> {
+    let sure = async {
+        match wanted.spec {
+            OffsetSpec::Latest => partition.confirm_leading().await,
+            _ => partition.wait_settled().await,
+        }
+    };
+    match timeout_at(deadline, sure).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => return Err(errors::from_append(&error)),
+        Err(_) => {
+            let message =
+                "the leader could not determine the end of the log in time: retry the request";
+            return Err(ApiError::new(ErrorCode::LeaderNotAvailable, message));
         }
     }
-
-    /// A newly elected leader waits until it has applied everything that earlier leaders acknowledged. For the
-    /// end of the log, it also confirms that it is still the leader.
-    async fn offset_here(
-        &self,
-        partition: &Partition,
-        topic: TopicId,
-        wanted: Wanted,
-        deadline: Instant,
-    ) -> Result<Option<Offset>, ApiError> {
-        let sure = async {
-            match wanted.spec {
-                OffsetSpec::Latest => partition.confirm_leading().await,
-                _ => partition.wait_settled().await,
-            }
-        };
-        match timeout_at(deadline, sure).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => return Err(errors::from_append(&error)),
-            Err(_) => {
-                let message =
-                    "the leader could not determine the end of the log in time: retry the request";
-                return Err(ApiError::new(ErrorCode::LeaderNotAvailable, message));
-            }
-        }
-        if wanted.after_deletion {
-            let config = self.state().topic(topic).map(|topic| topic.config);
-            let config = config.map(|config| match wanted.without_waiting {
-                true => surplus::with_limit(config, Limit::Soon),
-                false => config,
-            });
-            return Ok(config.and_then(|config| partition.surplus_end(&config)));
-        }
-        let offset = match wanted.spec {
-            OffsetSpec::Earliest => self.log_start(partition, topic).await?,
-            OffsetSpec::Latest => partition.high_watermark(),
-            OffsetSpec::Timestamp(timestamp) => {
-                let log_start = self.log_start(partition, topic).await?;
-                let offset = partition.offset_at(timestamp).await;
-                offset.map_err(errors::from_read)?.max(log_start)
-            }
-            OffsetSpec::Offset(offset) => offset,
-        };
-        Ok(Some(offset))
+    if wanted.after_deletion {
+        let config = node.state().topic(topic).map(|topic| topic.config);
+        let config = config.map(|config| match wanted.without_waiting {
+            true => surplus_limit::with_limit(config, Limit::Soon),
+            false => config,
+        });
+        return Ok(config.and_then(|config| partition.surplus_end(&config)));
     }
-
-    async fn offset_at(
-        &self,
-        leader: NodeId,
-        request: Request<v1::ListOffsetsRequest>,
-    ) -> Result<Option<Offset>, ApiError> {
-        let channel = self.peers.channel(leader).await?;
-        self.meters.forwarded.increment(1);
-        let response = FetchClient::new(channel)
-            .list_offsets(request)
-            .await
-            .map_err(|status| self.peers.failed_to_read(leader, &status))?;
-        let answer = response.into_inner().offsets.pop().unwrap_or_default();
-        match answer.error {
-            Some(error) => Err(error.into()),
-            None => Ok(answer.offset.map(Offset::new)),
+    let offset = match wanted.spec {
+        OffsetSpec::Earliest => node.log_start(partition, topic).await?,
+        OffsetSpec::Latest => partition.high_watermark(),
+        OffsetSpec::Timestamp(timestamp) => {
+            let log_start = node.log_start(partition, topic).await?;
+            let offset = partition.offset_at(timestamp).await;
+            offset.map_err(errors::from_read)?.max(log_start)
         }
+        OffsetSpec::Offset(offset) => offset,
+    };
+    Ok(Some(offset))
+}
+
+async fn offset_at(
+    node: &Node,
+    leader: NodeId,
+    request: Request<v1::ListOffsetsRequest>,
+) -> Result<Option<Offset>, ApiError> {
+    let channel = node.peers.channel(leader).await?;
+    node.meters.forwarded.increment(1);
+    let response = FetchClient::new(channel)
+        .list_offsets(request)
+        .await
+        .map_err(|status| node.peers.failed_to_read(leader, &status))?;
+    let answer = response.into_inner().offsets.pop().unwrap_or_default();
+    match answer.error {
+        Some(error) => Err(error.into()),
+        None => Ok(answer.offset.map(Offset::new)),
     }
 }
 

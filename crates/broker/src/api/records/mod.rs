@@ -9,7 +9,6 @@
 //! A pipeline preserves the order of the requests of one stream for one partition. There is no order between
 //! different streams.
 
-mod answer;
 mod arrival;
 mod fence;
 mod fetch;
@@ -22,16 +21,17 @@ mod list_offsets;
 mod own_records;
 mod payload;
 mod pipeline;
-mod plain_answers;
+mod plain_responses;
 mod produce;
 mod reader;
+mod response;
 mod submission;
+pub(crate) mod surplus_limit;
 mod validation;
 
-pub(crate) use fetch::FetchService;
+pub(crate) use fetch::{FetchResponses, FetchService};
 pub(crate) use fetch_route::FetchRoute;
-pub(crate) use own_records::ReadUntil;
+pub(crate) use list_offsets::{list_offsets, offset_at_leader};
+pub(crate) use own_records::{ReadUntil, read_own};
 pub(crate) use payload::record_bytes;
-pub(crate) use produce::{ProduceService, produce_one};
-pub(crate) use submission::refuse_record;
-pub(crate) use validation::SchemasInForce;
+pub(crate) use produce::{ProduceResponses, ProduceService};

@@ -13,10 +13,10 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
 
-use super::{FetchService, produce_one};
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::router::{Forwarding, LeaderLocation};
+use super::{FetchService, ProduceService};
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+use crate::core::router::{Forwarding, LeaderLocation};
 
 /// How long a reader continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,13 +27,14 @@ pub(crate) enum ReadUntil {
     NewLeader,
 }
 
-impl Node {
+impl ProduceService {
     /// Also returns the client address of the leader, which can be empty.
     pub(crate) fn append_own<'a>(
-        self: &'a Arc<Self>,
+        &'a self,
         (topic, partition): (&'a TopicName, PartitionIndex),
         records: Vec<v1::Record>,
     ) -> BoxFuture<'a, Result<(v1::ProduceResponse, String), ApiError>> {
+        let node = &self.node;
         let request = v1::ProduceRequest {
             topic: topic.to_string(),
             partition: Some(partition.get()),
@@ -42,25 +43,24 @@ impl Node {
         };
         Box::pin(async move {
             let limit = Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT.into());
-            let located = self.locate(topic, partition).await?;
-            let (stored, leader) = match self
+            let located = node.locate(topic, partition).await?;
+            let (stored, leader) = match node
                 .route_to_leader(&located, Forwarding::Allowed, Instant::now() + limit)
                 .await?
             {
-                LeaderLocation::Here(_) => (
-                    produce_one(self, request, Origin::default()).await?,
-                    self.id,
-                ),
+                LeaderLocation::Here(_) => {
+                    (self.produce_one(request, Origin::default()).await?, node.id)
+                }
                 // A pipeline would first open a stream, which takes another round trip.
                 LeaderLocation::At(leader) => {
-                    let request = Origin::default().pass_on(request, self.peers.cluster(), limit);
-                    self.meters.forwarded.increment(1);
-                    let stored = ProduceClient::new(self.peers.channel(leader).await?)
+                    let request = Origin::default().pass_on(request, node.peers.cluster(), limit);
+                    node.meters.forwarded.increment(1);
+                    let stored = ProduceClient::new(node.peers.channel(leader).await?)
                         .produce(request)
                         .await;
                     (
                         stored
-                            .map_err(|status| self.peers.failed(leader, &status))?
+                            .map_err(|status| node.peers.failed(leader, &status))?
                             .into_inner(),
                         leader,
                     )
@@ -68,43 +68,43 @@ impl Node {
             };
             Ok((
                 stored,
-                self.state()
+                node.state()
                     .node(leader)
                     .map(|node| node.addresses.client.clone())
                     .unwrap_or_default(),
             ))
         })
     }
+}
 
-    pub(crate) fn read_own(
-        self: &Arc<Self>,
-        (topic, partition): (&TopicName, PartitionIndex),
-        start: OffsetSpec,
-        until: ReadUntil,
-    ) -> BoxStream<'static, Result<v1::FetchedRecord, ApiError>> {
-        let request = v1::FetchRequest {
-            topic: topic.to_string(),
-            partition: partition.get(),
-            start: Some(start.into()),
-            follow: until == ReadUntil::NewLeader,
-            max_records: (until == ReadUntil::FirstRecord).then_some(1),
-            plain_records: true,
-            accepts_gaps: true,
-            ..v1::FetchRequest::default()
+pub(crate) fn read_own(
+    node: &Arc<Node>,
+    (topic, partition): (&TopicName, PartitionIndex),
+    start: OffsetSpec,
+    until: ReadUntil,
+) -> BoxStream<'static, Result<v1::FetchedRecord, ApiError>> {
+    let request = v1::FetchRequest {
+        topic: topic.to_string(),
+        partition: partition.get(),
+        start: Some(start.into()),
+        follow: until == ReadUntil::NewLeader,
+        max_records: (until == ReadUntil::FirstRecord).then_some(1),
+        plain_records: true,
+        accepts_gaps: true,
+        ..v1::FetchRequest::default()
+    };
+    let service = FetchService::new(Arc::clone(node));
+    let answers = stream::once(async move {
+        let answers = match until {
+            ReadUntil::NewLeader => service.answer_at_leader(request).await?,
+            ReadUntil::FirstRecord | ReadUntil::HighWatermark => {
+                service.answer(request, &Origin::default()).await?
+            }
         };
-        let service = FetchService::new(Arc::clone(self));
-        let answers = stream::once(async move {
-            let answers = match until {
-                ReadUntil::NewLeader => service.answer_at_leader(request).await?,
-                ReadUntil::FirstRecord | ReadUntil::HighWatermark => {
-                    service.answer(request, &Origin::default()).await?
-                }
-            };
-            Ok::<_, ApiError>(answers.map_err(ApiError::from))
-        });
-        let records = answers
-            .try_flatten()
-            .map_ok(|answer| stream::iter(answer.records).map(Ok));
-        records.try_flatten().boxed()
-    }
+        Ok::<_, ApiError>(answers.map_err(ApiError::from))
+    });
+    let records = answers
+        .try_flatten()
+        .map_ok(|answer| stream::iter(answer.records).map(Ok));
+    records.try_flatten().boxed()
 }

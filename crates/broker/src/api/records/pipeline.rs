@@ -19,16 +19,18 @@ use futures::{FutureExt, StreamExt};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::answer::{Answer, Outcome};
 use super::arrival::Arrival;
 use super::forward::Forward;
 use super::intake::Answers;
+use super::produce::ProduceService;
+use super::response::{Answer, Outcome};
 use super::submission::{Fault, Submission};
-use crate::errors;
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::parts::RecordRoom;
-use crate::router::{Forwarding, LeaderLocation, Located};
+use super::validation::SchemasInForce;
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+use crate::core::parts::RecordRoom;
+use crate::core::router::{Forwarding, LeaderLocation, Located};
 
 /// Pause before another attempt, so that a leader can be elected.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -41,6 +43,7 @@ pub(crate) struct PipelineKey {
 
 pub(crate) struct Pipeline {
     node: Arc<Node>,
+    schemas: Arc<SchemasInForce>,
     origin: Origin,
     key: PipelineKey,
     answers: Answers,
@@ -67,9 +70,15 @@ struct Target {
 type InFlight = BoxFuture<'static, Outcome>;
 
 impl Pipeline {
-    pub(crate) fn new(node: Arc<Node>, origin: Origin, key: PipelineKey, answers: Answers) -> Self {
+    pub(crate) fn new(
+        service: &ProduceService,
+        origin: Origin,
+        key: PipelineKey,
+        answers: Answers,
+    ) -> Self {
         Self {
-            node,
+            node: Arc::clone(&service.node),
+            schemas: Arc::clone(&service.schemas),
             origin,
             key,
             answers,
@@ -268,7 +277,7 @@ impl Pipeline {
             return Err(Outcome::Failed(errors::disk_full(self.node.id)));
         }
         let now = self.node.now();
-        let reading = Submission::read(&self.node, &arrival.payload, located, now);
+        let reading = Submission::read(&self.node, &self.schemas, &arrival.payload, located, now);
         let submission = match timeout_at(arrival.deadline, reading).await {
             Ok(submission) => submission.map_err(Outcome::Failed)?,
             Err(_) => return Err(Outcome::Failed(not_checked_in_time())),
@@ -421,7 +430,7 @@ fn timed_out() -> ApiError {
 mod tests {
     use flotilla_types::Offset;
 
-    use super::super::answer::Stored;
+    use super::super::response::Stored;
     use super::*;
 
     fn stored() -> Outcome {

@@ -3,74 +3,180 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use flotilla_protocol::v1;
-use flotilla_protocol::v1::produce_server::Produce;
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
+use flotilla_protocol::v1::produce_request::Payload;
+use flotilla_protocol::{ApiError, v1};
+use flotilla_state::access::{AccessAction, Resource};
+use flotilla_types::JobName;
 use futures::{Stream, StreamExt};
-use tokio::sync::mpsc;
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Status, Streaming};
 
+use super::fence::Fence;
 use super::intake::{Intake, Patience};
+use super::submission::Submission;
+use super::validation::SchemasInForce;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall, route};
+use crate::core::meters::count_error;
+use crate::core::node::{Node, shutting_down};
+use crate::core::origin::Origin;
+use crate::core::router::Located;
 use crate::limits::PRODUCE_STREAM_IN_FLIGHT_MAX;
-use crate::meters::count_error;
-use crate::node::{Node, shutting_down};
-use crate::origin::Origin;
-use crate::status_layer::Callers;
 
+pub(crate) type ProduceResponses =
+    Pin<Box<dyn Stream<Item = Result<v1::ProduceResponse, Status>> + Send>>;
+
+/// Clones share their state.
+#[derive(Clone)]
 pub(crate) struct ProduceService {
-    node: Arc<Node>,
+    pub(super) node: Arc<Node>,
+    /// Limits the total size of produce requests. One permit is one byte.
+    pub(super) room: Arc<Semaphore>,
+    pub(super) schemas: Arc<SchemasInForce>,
+    round_robin: Arc<Mutex<u32>>,
 }
 
 impl ProduceService {
     pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node }
+        let room = node.config.produce_bytes_in_flight_max;
+        let room = room.clamp(GRPC_MESSAGE_BYTES_MAX, Semaphore::MAX_PERMITS);
+        Self {
+            node,
+            room: Arc::new(Semaphore::new(room)),
+            schemas: Arc::default(),
+            round_robin: Arc::default(),
+        }
+    }
+
+    /// Processes a single request.
+    pub(crate) async fn produce_one(
+        &self,
+        request: v1::ProduceRequest,
+        origin: Origin,
+    ) -> Result<v1::ProduceResponse, ApiError> {
+        let (sender, mut answers) = mpsc::channel(1);
+        let mut intake = Intake::new(self.clone(), origin, Patience::None, sender);
+        intake.take(request).await;
+        drop(intake);
+        // There is no response only if the pipeline was dropped, which happens when the runtime ends.
+        let answer = answers.recv().await.ok_or_else(shutting_down)??;
+        answer.into_response()
+    }
+
+    /// Fails if a record could not be appended to the partition now.
+    pub(crate) async fn refuse_record(
+        &self,
+        located: &Located,
+        record: v1::Record,
+    ) -> Result<(), ApiError> {
+        let payload = Payload::Records(v1::PlainRecords {
+            records: vec![record],
+        });
+        let read = Submission::read(
+            &self.node,
+            &self.schemas,
+            &payload,
+            located,
+            self.node.now(),
+        )
+        .await;
+        read.map(drop)
+    }
+
+    /// A counter to distribute records without a key.
+    pub(super) fn next_turn(&self) -> u32 {
+        let mut turn = self.round_robin.lock();
+        *turn = turn.wrapping_add(1);
+        *turn
     }
 }
 
-/// Processes a single request.
-pub(crate) async fn produce_one(
-    node: &Arc<Node>,
-    request: v1::ProduceRequest,
-    origin: Origin,
-) -> Result<v1::ProduceResponse, Status> {
-    let (sender, mut answers) = mpsc::channel(1);
-    let mut intake = Intake::new(Arc::clone(node), origin, Patience::None, sender);
-    intake.take(request).await;
-    drop(intake);
-    // There is no response only if the pipeline was dropped, which happens when the runtime ends.
-    let answer = answers.recv().await.ok_or_else(shutting_down)??;
-    Ok(answer.into_response()?)
+impl ApiService for ProduceService {
+    fn node(&self) -> &Node {
+        &self.node
+    }
 }
 
-#[tonic::async_trait]
-impl Produce for ProduceService {
-    async fn produce(
-        &self,
-        request: Request<v1::ProduceRequest>,
-    ) -> Result<Response<v1::ProduceResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        let response = produce_one(&self.node, request.into_inner(), origin).await?;
-        Ok(Response::new(response))
+impl Call for v1::ProduceRequest {
+    type Service = ProduceService;
+    type Response = v1::ProduceResponse;
+    type Route = Local;
+
+    /// `Publish` on the topic. [`Intake`] checks it, as for each request of a stream.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
     }
 
-    async fn fence_producer(
-        &self,
-        request: Request<v1::FenceProducerRequest>,
-    ) -> Result<Response<v1::FenceProducerResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        let fenced = self.node.fence_producer(request.into_inner(), &origin);
-        Ok(Response::new(fenced.await?))
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::ProduceRequest {
+    async fn handle(
+        self,
+        service: &ProduceService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.produce_one(self, origin).await
+    }
+}
+
+impl Call for v1::FenceProducerRequest {
+    type Service = ProduceService;
+    type Response = v1::FenceProducerResponse;
+    type Route = Local;
+
+    /// Fencing excludes all owners with a smaller token, so the caller must have the right to own the job. The handler
+    /// continues with the call [`Fence`], which needs `Publish` on the topic.
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Own, Resource::Job(&self.job))
     }
 
-    type ProduceStreamStream =
-        Pin<Box<dyn Stream<Item = Result<v1::ProduceResponse, Status>> + Send>>;
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
 
-    async fn produce_stream(
-        &self,
-        request: Request<Streaming<v1::ProduceRequest>>,
-    ) -> Result<Response<Self::ProduceStreamStream>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        self.node.refuse_when_stopping()?;
+    fn validate(&self, _: &Node) -> Result<(), ApiError> {
+        JobName::parse(&self.job)?;
+        Ok(())
+    }
+}
+
+impl LocalCall for v1::FenceProducerRequest {
+    async fn handle(
+        self,
+        service: &ProduceService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        route(service, Fence::read(self)?, origin).await
+    }
+}
+
+impl Call for Streaming<v1::ProduceRequest> {
+    type Service = ProduceService;
+    type Response = ProduceResponses;
+    type Route = Local;
+
+    /// `Publish` on the topic of each request. [`Intake`] checks it.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for Streaming<v1::ProduceRequest> {
+    async fn handle(
+        self,
+        service: &ProduceService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.node.refuse_when_stopping()?;
         let (sender, answers) = mpsc::channel(PRODUCE_STREAM_IN_FLIGHT_MAX);
         // Requests from other nodes must not wait for memory here. Both nodes hold memory for a forwarded
         // request, so they could wait for each other.
@@ -79,9 +185,9 @@ impl Produce for ProduceService {
         } else {
             Patience::UntilDeadline
         };
-        let is_counted = Callers::count_errors_of(request.extensions());
-        let intake = Intake::new(self.node.clone(), origin, patience, sender);
-        self.node.tasks.spawn(intake.run(request.into_inner()));
+        let is_counted = origin.counts_errors();
+        let intake = Intake::new(service.clone(), origin, patience, sender);
+        service.node.tasks.spawn(intake.run(self));
         let messages = ReceiverStream::new(answers).map(move |answer| {
             let answer = answer?;
             if let Err(error) = &answer.result
@@ -91,6 +197,6 @@ impl Produce for ProduceService {
             }
             Ok(answer.into_message())
         });
-        Ok(Response::new(Box::pin(messages)))
+        Ok(Box::pin(messages))
     }
 }

@@ -21,10 +21,10 @@ use tonic::Status;
 
 use super::fetch_request::FetchOptions;
 use super::gaps;
-use crate::errors;
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::router::Located;
 use crate::limits::GRPC_RECEIVED_BYTES_DEFAULT;
-use crate::node::Node;
-use crate::router::Located;
 
 /// Maximum time for this replica to catch up with the leader.
 const LAG_LIMIT: Duration = Duration::from_secs(10);

@@ -13,12 +13,12 @@ use flotilla_raft::{AppendError, Appended, Partition, Submitted, Ticket};
 use flotilla_state::partition::IdentifiedRecord;
 use flotilla_types::{MessageId, Offset, SourcePosition, Term, Timestamp};
 
-use super::answer::{RecordPlace, Stored};
 use super::payload;
-use super::validation::Unvalidated;
-use crate::errors;
-use crate::node::Node;
-use crate::router::Located;
+use super::response::{RecordPlace, Stored};
+use super::validation::{SchemasInForce, Unvalidated};
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::router::Located;
 
 /// The validated content of a request.
 pub(crate) enum Submission {
@@ -67,6 +67,7 @@ impl Submission {
     /// `now` is the timestamp of records that have none.
     pub(crate) async fn read(
         node: &Node,
+        schemas: &SchemasInForce,
         payload: &Payload,
         located: &Located,
         now: Timestamp,
@@ -74,10 +75,10 @@ impl Submission {
         if let Payload::Positioned(_) = payload {
             node.refuse_early("source positions").await?;
         }
-        let schema = node.schema_in_force(located).await?;
+        let schema = schemas.of_topic(node, located).await?;
         let submission = Self::unpack(payload, &located.config, now).await?;
         if let Some(schema) = schema {
-            node.validate(&schema, submission.unvalidated()).await?;
+            schemas.validate(&schema, submission.unvalidated()).await?;
         }
         Ok(submission)
     }
@@ -139,19 +140,6 @@ impl Submission {
             term: partition.leadership().epoch.to_term(),
         })
     }
-}
-
-/// Fails if a record could not be appended to the partition now.
-pub(crate) async fn refuse_record(
-    node: &Node,
-    located: &Located,
-    record: v1::Record,
-) -> Result<(), ApiError> {
-    let payload = Payload::Records(v1::PlainRecords {
-        records: vec![record],
-    });
-    let read = Submission::read(node, &payload, located, node.now()).await;
-    read.map(drop)
 }
 
 impl IdentifiedRecords {

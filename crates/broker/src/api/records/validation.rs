@@ -16,9 +16,9 @@ use flotilla_types::{ErrorCode, TopicId, TopicName};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::errors;
-use crate::node::Node;
-use crate::router::Located;
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::router::Located;
 
 /// Maximum cost of a validation that runs directly on the async runtime: the size of the records in bytes times
 /// the weight of the schema, which is the worst case.
@@ -50,14 +50,15 @@ impl Default for SchemasInForce {
     }
 }
 
-impl Node {
+impl SchemasInForce {
     /// Returns the schema for new records of the topic, if there is one. Fails if the topic is public and has
     /// no schema.
-    pub(crate) async fn schema_in_force(
+    pub(crate) async fn of_topic(
         &self,
+        node: &Node,
         located: &Located,
     ) -> Result<Option<Arc<Schema>>, ApiError> {
-        let state = self.state();
+        let state = node.state();
         let topic = state
             .topic(located.topic)
             .ok_or_else(|| errors::unknown_topic(&located.name))?;
@@ -68,7 +69,7 @@ impl Node {
             };
         }
         let version = topic.schema_version();
-        let known = self.schemas.compiled.lock().get(&topic.id).cloned();
+        let known = self.compiled.lock().get(&topic.id).cloned();
         if let Some(known) = known.filter(|known| known.version == version) {
             return Ok(Some(known.schema));
         }
@@ -77,7 +78,7 @@ impl Node {
             version,
             schema: schema.clone(),
         };
-        let mut known = self.schemas.compiled.lock();
+        let mut known = self.compiled.lock();
         known.retain(|id, _| state.topic(*id).is_some());
         known.insert(topic.id, compiled);
         Ok(Some(schema))
@@ -94,7 +95,7 @@ impl Node {
         }
         // Records are decompressed only after the permit is acquired, to limit the memory. The semaphore is
         // never closed.
-        let _turn = self.schemas.turns.acquire().await;
+        let _turn = self.turns.acquire().await;
         let schema = schema.clone();
         let validate = move || validate_all(&schema, &unvalidated.into_values()?);
         let validated = tokio::task::spawn_blocking(validate);

@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use flotilla_protocol::internal::v1::ScheduleAnswer;
 use flotilla_protocol::limits::SCHEDULED_PER_PARTITION_MAX;
-use flotilla_protocol::{ApiError, schedule_job, v1};
+use flotilla_protocol::{ApiError, schedule_job};
 use flotilla_types::{ErrorCode, PartitionIndex};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::api::jobs::JobService;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 use crate::limits::SCHEDULED_PARTITIONS;
-use crate::node::Node;
-use crate::origin::Origin;
 
 /// Interval at which the messages are counted while messages are scheduled.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -27,13 +28,18 @@ struct Counted {
     started_at: Option<Instant>,
 }
 
-impl Node {
-    pub(super) fn refuse_full_schedule(self: &Arc<Self>) -> Result<(), ApiError> {
+impl ScheduleLoad {
+    pub(super) fn refuse_when_full(
+        self: &Arc<Self>,
+        node: &Node,
+        jobs: &Arc<JobService>,
+    ) -> Result<(), ApiError> {
         let most = {
-            let mut counted = self.schedule.0.lock();
+            let mut counted = self.0.lock();
             if counted.started_at.is_none_or(|at| at.elapsed() >= INTERVAL) {
                 counted.started_at = Some(Instant::now());
-                self.tasks.spawn(Arc::clone(self).count_waiting());
+                node.tasks
+                    .spawn(Arc::clone(self).count_waiting(Arc::clone(jobs)));
             }
             counted.most
         };
@@ -48,26 +54,26 @@ impl Node {
     }
 
     /// If a coordinator has no leader, the previous count remains.
-    async fn count_waiting(self: Arc<Self>) {
-        match self.most_waiting().await {
-            Ok(most) => self.schedule.0.lock().most = most,
+    async fn count_waiting(self: Arc<Self>, jobs: Arc<JobService>) {
+        match most_waiting(&jobs).await {
+            Ok(most) => self.0.lock().most = most,
             Err(error) => tracing::debug!(%error, "cannot count the scheduled messages"),
         }
     }
+}
 
-    /// A job without a report has not started yet, and counts as empty.
-    async fn most_waiting(&self) -> Result<u64, ApiError> {
-        let listed = self.list_coordinated::<v1::Job>(&Origin::default()).await?;
-        let jobs = (0..SCHEDULED_PARTITIONS).map(PartitionIndex::new);
-        let jobs: Vec<_> = jobs
-            .map(|partition| schedule_job(partition).to_string())
-            .collect();
-        let reports = listed
-            .parts
-            .into_iter()
-            .filter(|job| jobs.contains(&job.name));
-        let reports = reports.filter_map(|job| ScheduleAnswer::from_bytes(job.report?));
-        let counts = reports.map(|report| report.waiting.values().sum());
-        Ok(counts.max().unwrap_or(0))
-    }
+/// A job without a report has not started yet, and counts as empty.
+async fn most_waiting(jobs: &JobService) -> Result<u64, ApiError> {
+    let listed = jobs.list(&Origin::default()).await?;
+    let jobs = (0..SCHEDULED_PARTITIONS).map(PartitionIndex::new);
+    let jobs: Vec<_> = jobs
+        .map(|partition| schedule_job(partition).to_string())
+        .collect();
+    let reports = listed
+        .parts
+        .into_iter()
+        .filter(|job| jobs.contains(&job.name));
+    let reports = reports.filter_map(|job| ScheduleAnswer::from_bytes(job.report?));
+    let counts = reports.map(|report| report.waiting.values().sum());
+    Ok(counts.max().unwrap_or(0))
 }

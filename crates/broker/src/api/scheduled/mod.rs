@@ -7,11 +7,10 @@
 //!
 //! The owners publish the messages. They are not in this crate, because they use the public API.
 
-mod answers;
 mod load;
 mod place;
+mod questions;
 mod service;
 mod topics;
 
-pub(crate) use load::ScheduleLoad;
 pub(crate) use service::ScheduledService;

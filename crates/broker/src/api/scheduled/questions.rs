@@ -1,21 +1,19 @@
 //! Asks the owners of the jobs that publish scheduled messages.
 
-use std::sync::Arc;
-
 use flotilla_protocol::internal::v1::schedule_question::Question;
 use flotilla_protocol::internal::v1::{ScheduleAnswer, ScheduleQuestion};
 use flotilla_protocol::{ApiError, schedule_job, v1};
 use flotilla_types::{ErrorCode, PartitionIndex};
 
-use crate::coordinators::route;
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::api::jobs::JobService;
+use crate::core::call::route;
+use crate::core::origin::Origin;
 
 /// Long enough for another node to take over the job.
 pub(super) const ANSWER_LIMIT_MS: u32 = 15_000;
 
 pub(super) async fn ask(
-    node: &Arc<Node>,
+    jobs: &JobService,
     partition: PartitionIndex,
     question: Question,
     limit_ms: u32,
@@ -28,7 +26,7 @@ pub(super) async fn ask(
         question: question.to_bytes(),
         max_wait_ms: limit_ms,
     };
-    let response = route(node, request, &Origin::default()).await?;
+    let response = route(jobs, request, Origin::default()).await?;
     ScheduleAnswer::from_bytes(response.answer).ok_or_else(|| {
         let message = "the job for scheduled messages has answered something else";
         ApiError::new(ErrorCode::Internal, message)

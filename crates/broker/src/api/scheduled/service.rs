@@ -9,23 +9,25 @@ use flotilla_protocol::internal::v1::schedule_question::Question;
 use flotilla_protocol::internal::v1::{ListWaiting, ScheduleAnswer, WaitingMessage};
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::v1::schedule_message_request::Due;
-use flotilla_protocol::v1::scheduled_messages_server::ScheduledMessages;
 use flotilla_protocol::{ApiError, MESSAGE_ID_HEADER, OffsetSpec, scheduled_topic, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, MessageId, Offset, PartitionIndex, Timestamp, TopicName};
 use futures::future::try_join_all;
 use tokio::time::Instant;
-use tonic::{Request, Response, Status};
 
-use super::answers::{ANSWER_LIMIT_MS, ask};
+use super::load::ScheduleLoad;
 use super::place::{Place, unknown};
-use crate::audit;
-use crate::errors;
+use super::questions::{ANSWER_LIMIT_MS, ask};
+use super::topics::require_schedule;
+use crate::api::jobs::JobService;
+use crate::api::records::{ProduceService, offset_at_leader, record_bytes};
+use crate::core::audit::Change;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+use crate::core::router::Located;
 use crate::limits::{SCHEDULED_LIST_MAX, SCHEDULED_MESSAGE_BYTES_MAX, SCHEDULED_PARTITIONS};
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::records::{produce_one, record_bytes, refuse_record};
-use crate::router::Located;
 
 const LIST_DEFAULT: u32 = 100;
 /// Time limit to find out when a message is due that was scheduled twice.
@@ -35,26 +37,27 @@ const LIST_LIMIT: Duration = Duration::from_secs(10);
 
 pub(crate) struct ScheduledService {
     node: Arc<Node>,
+    jobs: Arc<JobService>,
+    produce: ProduceService,
+    load: Arc<ScheduleLoad>,
 }
 
 impl ScheduledService {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node }
+    pub(crate) fn new(node: Arc<Node>, jobs: Arc<JobService>, produce: ProduceService) -> Self {
+        Self {
+            node,
+            jobs,
+            produce,
+            load: Arc::default(),
+        }
     }
 
     async fn schedule(
         &self,
         request: v1::ScheduleMessageRequest,
-        origin: &Origin,
-    ) -> Result<v1::ScheduleMessageResponse, Status> {
+    ) -> Result<v1::ScheduleMessageResponse, ApiError> {
         let node = &self.node;
-        node.refuse_when_stopping()?;
-        let topic = TopicName::parse(&request.topic).map_err(ApiError::from)?;
-        node.allow(
-            origin,
-            AccessAction::Publish,
-            Resource::Topic(topic.as_str()),
-        )?;
+        let topic = TopicName::parse(&request.topic)?;
         let record = request.record;
         let mut record = record.ok_or_else(|| errors::invalid("the request has no record"))?;
         let partition = PartitionIndex::new(request.partition.unwrap_or(0));
@@ -62,16 +65,16 @@ impl ScheduledService {
         let now = node.now();
         if node.agreed_time.has_just_jumped(now) {
             let message = "the clock of this node has just jumped: try again in a moment";
-            return Err(ApiError::new(ErrorCode::Overloaded, message).into());
+            return Err(ApiError::new(ErrorCode::Overloaded, message));
         }
         let due = read_due(request.due, now, &located)?;
         refuse_large(&record)?;
         let message_id = record.message_id.take();
         add_message_id(&mut record, message_id.as_deref());
         let message_id = message_id.map(|id| own_id(&id, &located)).transpose()?;
-        refuse_record(node, &located, record.clone()).await?;
-        node.require_schedule().await?;
-        node.refuse_full_schedule()?;
+        self.produce.refuse_record(&located, record.clone()).await?;
+        require_schedule(node).await?;
+        self.load.refuse_when_full(node, &self.jobs)?;
         record.timestamp_ms = None;
         let waiting = WaitingMessage {
             topic: topic.to_string(),
@@ -92,7 +95,7 @@ impl ScheduledService {
             })),
             ..v1::ProduceRequest::default()
         };
-        let stored = produce_one(node, produce, Origin::default()).await?;
+        let stored = self.produce.produce_one(produce, Origin::default()).await?;
         let first = stored.records.first();
         let place = Place {
             partition: PartitionIndex::new(stored.partition),
@@ -103,7 +106,7 @@ impl ScheduledService {
         if duplicate {
             let found = Question::Find(place.offset.get());
             // The message is stored, even if its time cannot be found out.
-            let first = ask(node, place.partition, found, FIND_LIMIT_MS).await;
+            let first = ask(&self.jobs, place.partition, found, FIND_LIMIT_MS).await;
             let first = first
                 .ok()
                 .and_then(|answer| answer.messages.into_iter().next());
@@ -172,16 +175,20 @@ impl ScheduledService {
     ) -> Result<ScheduleAnswer, ApiError> {
         let located = self.node.locate(&scheduled_topic(), partition).await?;
         let deadline = Instant::now() + LIST_LIMIT;
-        let end = self
-            .node
-            .offset_at_leader(&located, OffsetSpec::Latest, &Origin::default(), deadline)
-            .await?;
+        let end = offset_at_leader(
+            &self.node,
+            &located,
+            OffsetSpec::Latest,
+            &Origin::default(),
+            deadline,
+        )
+        .await?;
         let list = ListWaiting {
             topic,
             limit,
             end: end.get(),
         };
-        ask(&self.node, partition, Question::List(list), ANSWER_LIMIT_MS).await
+        ask(&self.jobs, partition, Question::List(list), ANSWER_LIMIT_MS).await
     }
 
     async fn cancel(&self, id: &str, origin: &Origin) -> Result<(), ApiError> {
@@ -193,7 +200,7 @@ impl ScheduledService {
             return Err(unknown(id));
         }
         let found = ask(
-            &self.node,
+            &self.jobs,
             place.partition,
             Question::Find(offset),
             ANSWER_LIMIT_MS,
@@ -207,7 +214,7 @@ impl ScheduledService {
         let topic = Resource::Topic(&message.topic);
         self.node.allow(origin, AccessAction::Publish, topic)?;
         let canceled = ask(
-            &self.node,
+            &self.jobs,
             place.partition,
             Question::Cancel(offset),
             ANSWER_LIMIT_MS,
@@ -218,6 +225,12 @@ impl ScheduledService {
         }
         tracing::info!(id, topic = message.topic, by = %origin.caller(), "scheduled message canceled");
         Ok(())
+    }
+}
+
+impl ApiService for ScheduledService {
+    fn node(&self) -> &Node {
+        &self.node
     }
 }
 
@@ -285,35 +298,86 @@ fn own_id(id: &str, located: &Located) -> Result<String, ApiError> {
     Ok(format!("{}/{hash:032x}", located.topic))
 }
 
-#[tonic::async_trait]
-impl ScheduledMessages for ScheduledService {
-    async fn schedule_message(
-        &self,
-        request: Request<v1::ScheduleMessageRequest>,
-    ) -> Result<Response<v1::ScheduleMessageResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        let scheduled = self.schedule(request.into_inner(), &origin).await?;
-        Ok(Response::new(scheduled))
+impl Call for v1::ScheduleMessageRequest {
+    type Service = ScheduledService;
+    type Response = v1::ScheduleMessageResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Publish, Resource::Topic(&self.topic))
     }
 
-    async fn list_scheduled_messages(
-        &self,
-        request: Request<v1::ListScheduledMessagesRequest>,
-    ) -> Result<Response<v1::ListScheduledMessagesResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        Ok(Response::new(
-            self.list(request.into_inner(), &origin).await?,
-        ))
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
     }
 
-    async fn cancel_scheduled_message(
-        &self,
-        request: Request<v1::CancelScheduledMessageRequest>,
-    ) -> Result<Response<v1::CancelScheduledMessageResponse>, Status> {
-        audit::note(&request);
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        self.cancel(&request.get_ref().scheduled_id, &origin)
-            .await?;
-        Ok(Response::new(v1::CancelScheduledMessageResponse {}))
+    fn validate(&self, node: &Node) -> Result<(), ApiError> {
+        node.refuse_when_stopping()?;
+        TopicName::parse(&self.topic)?;
+        Ok(())
+    }
+}
+
+impl LocalCall for v1::ScheduleMessageRequest {
+    async fn handle(
+        self,
+        service: &ScheduledService,
+        _: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.schedule(self).await
+    }
+}
+
+impl Call for v1::ListScheduledMessagesRequest {
+    type Service = ScheduledService;
+    type Response = v1::ListScheduledMessagesResponse;
+    type Route = Local;
+
+    /// The response has only the messages for topics that the caller may describe.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::ListScheduledMessagesRequest {
+    async fn handle(
+        self,
+        service: &ScheduledService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.list(self, &origin).await
+    }
+}
+
+impl Call for v1::CancelScheduledMessageRequest {
+    type Service = ScheduledService;
+    type Response = v1::CancelScheduledMessageResponse;
+    type Route = Local;
+
+    /// `Describe` and `Publish` on the topic of the message.
+    fn access(&self) -> Access<'_> {
+        Access::AfterLookup
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("CancelScheduledMessage", Resource::Cluster)
+                .with("scheduled_id", &self.scheduled_id),
+        )
+    }
+}
+
+impl LocalCall for v1::CancelScheduledMessageRequest {
+    async fn handle(
+        self,
+        service: &ScheduledService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.cancel(&self.scheduled_id, &origin).await?;
+        Ok(v1::CancelScheduledMessageResponse {})
     }
 }

@@ -6,7 +6,7 @@ use flotilla_schema::{Schema, SchemaError, check_compatible};
 use flotilla_state::metadata::{FormatLevel, SchemaVersion};
 use flotilla_types::{ErrorCode, SchemaCompatibility};
 
-use crate::errors;
+use crate::core::errors;
 
 /// The result for a valid schema.
 #[derive(Clone, Debug, PartialEq, Eq)]

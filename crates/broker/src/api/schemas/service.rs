@@ -3,20 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::v1::schema_admin_server::SchemaAdmin;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{FormatLevel, MetadataCommand, MetadataRejection, Topic};
 use flotilla_types::{ErrorCode, TopicName};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use tonic::{Request, Response, Status};
 
 use super::{Judgement, judge};
-use crate::audit;
-use crate::errors;
-use crate::metadata::Proposed;
-use crate::node::Node;
+use crate::core::audit::Change;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::errors;
+use crate::core::metadata::Proposed;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// Time limit for a decision of the metadata group.
 const CHANGE_LIMIT: Duration = Duration::from_secs(15);
@@ -120,26 +120,50 @@ impl SchemaService {
     }
 }
 
-#[tonic::async_trait]
-impl SchemaAdmin for SchemaService {
-    async fn register_schema(
-        &self,
-        request: Request<v1::RegisterSchemaRequest>,
-    ) -> Result<Response<v1::RegisterSchemaResponse>, Status> {
-        audit::note(&request);
-        let topic = Resource::Topic(&request.get_ref().topic);
-        self.node.admit(&request, AccessAction::Alter, topic)?;
-        Ok(Response::new(self.register(request.into_inner()).await?))
+impl ApiService for SchemaService {
+    fn node(&self) -> &Node {
+        &self.node
+    }
+}
+
+impl Call for v1::RegisterSchemaRequest {
+    type Service = SchemaService;
+    type Response = v1::RegisterSchemaResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Topic(&self.topic))
     }
 
-    async fn list_schemas(
-        &self,
-        request: Request<v1::ListSchemasRequest>,
-    ) -> Result<Response<v1::ListSchemasResponse>, Status> {
-        let topic = Resource::Topic(&request.get_ref().topic);
-        self.node.admit(&request, AccessAction::Describe, topic)?;
-        let name = TopicName::parse(&request.into_inner().topic).map_err(ApiError::from)?;
-        let topic = self.topic(&name).await?;
+    fn audit(&self) -> Audit {
+        Audit::Entry(Change::new("RegisterSchema", Resource::Topic(&self.topic)))
+    }
+}
+
+impl LocalCall for v1::RegisterSchemaRequest {
+    async fn handle(self, service: &SchemaService, _: Origin) -> Result<Self::Response, ApiError> {
+        service.register(self).await
+    }
+}
+
+impl Call for v1::ListSchemasRequest {
+    type Service = SchemaService;
+    type Response = v1::ListSchemasResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Topic(&self.topic))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::ListSchemasRequest {
+    async fn handle(self, service: &SchemaService, _: Origin) -> Result<Self::Response, ApiError> {
+        let name = TopicName::parse(&self.topic)?;
+        let topic = service.topic(&name).await?;
         let versions = (1..)
             .zip(&topic.schemas)
             .map(|(version, schema)| v1::SchemaVersion {
@@ -147,30 +171,40 @@ impl SchemaAdmin for SchemaService {
                 schema: schema.text.to_string(),
                 created_at_ms: schema.created_at.as_millis(),
             });
-        Ok(Response::new(v1::ListSchemasResponse {
+        Ok(v1::ListSchemasResponse {
             versions: versions.collect(),
-        }))
+        })
+    }
+}
+
+impl Call for v1::CheckSchemaRequest {
+    type Service = SchemaService;
+    type Response = v1::CheckSchemaResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Topic(&self.topic))
     }
 
-    async fn check_schema(
-        &self,
-        request: Request<v1::CheckSchemaRequest>,
-    ) -> Result<Response<v1::CheckSchemaResponse>, Status> {
-        let topic = Resource::Topic(&request.get_ref().topic);
-        self.node.admit(&request, AccessAction::Describe, topic)?;
-        let request = request.into_inner();
-        let name = TopicName::parse(&request.topic).map_err(ApiError::from)?;
-        let topic = self.topic(&name).await?;
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::CheckSchemaRequest {
+    async fn handle(self, service: &SchemaService, _: Origin) -> Result<Self::Response, ApiError> {
+        let name = TopicName::parse(&self.topic)?;
+        let topic = service.topic(&name).await?;
         let Judgement {
             version,
             is_new,
             warnings,
-        } = self.judge(topic, request.schema.into()).await?;
-        Ok(Response::new(v1::CheckSchemaResponse {
+        } = service.judge(topic, self.schema.into()).await?;
+        Ok(v1::CheckSchemaResponse {
             version,
             is_new,
             warnings,
-        }))
+        })
     }
 }
 

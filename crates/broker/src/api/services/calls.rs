@@ -16,47 +16,58 @@ use futures::TryStreamExt;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::descriptions::cut;
-use super::messages::{Route, header};
+use super::message_service::MessageService;
+use super::messages::{Route, header, read_addresses};
 use super::traffic::Counts;
 use super::{inbox, replies};
-use crate::errors;
+use crate::api::records::{ReadUntil, read_own};
+use crate::core::errors;
+use crate::core::node::{Node, shutting_down};
+use crate::core::origin::Origin;
 use crate::limits::{SERVICE_ERROR_BYTES_MAX, SERVICE_MESSAGE_NAME_BYTES_MAX};
-use crate::node::{Node, shutting_down};
-use crate::origin::Origin;
-use crate::records::ReadUntil;
 
 /// Time limit to find out why there was no reply.
 const EXPLAIN_LIMIT: Duration = Duration::from_millis(100);
 /// In a correlation id, the node at which the caller waits follows this character.
 const WAITING_AT: char = '@';
 
-pub(super) async fn call(
-    node: &Arc<Node>,
-    request: v1::CallServiceRequest,
-    origin: &Origin,
-) -> Result<v1::CallServiceResponse, ApiError> {
-    let timeout_ms = match request.timeout_ms {
-        0 => SERVICE_CALL_MS_DEFAULT,
-        ms if ms <= SERVICE_CALL_MS_MAX => ms,
-        ms => {
-            return Err(errors::invalid(format!(
-                "a call can wait for at most {SERVICE_CALL_MS_MAX} ms, not {ms}"
-            )));
-        }
-    };
-    let message = request.message.unwrap_or_default();
+pub(super) fn validate(request: &v1::CallServiceRequest) -> Result<(), ApiError> {
+    read_timeout_ms(request)?;
+    let empty = v1::ServiceMessage::default();
+    let message = request.message.as_ref().unwrap_or(&empty);
     if message.instance == ALL_INSTANCES {
         return Err(errors::invalid(
             "a request has one reply, so it cannot go to all instances: send a message instead",
         ));
     }
+    read_addresses(message).map(drop)
+}
+
+fn read_timeout_ms(request: &v1::CallServiceRequest) -> Result<u32, ApiError> {
+    match request.timeout_ms {
+        0 => Ok(SERVICE_CALL_MS_DEFAULT),
+        ms if ms <= SERVICE_CALL_MS_MAX => Ok(ms),
+        ms => Err(errors::invalid(format!(
+            "a call can wait for at most {SERVICE_CALL_MS_MAX} ms, not {ms}"
+        ))),
+    }
+}
+
+pub(super) async fn call(
+    messaging: &MessageService,
+    request: v1::CallServiceRequest,
+    origin: &Origin,
+) -> Result<v1::CallServiceResponse, ApiError> {
+    let node = &messaging.node;
+    let timeout_ms = read_timeout_ms(&request)?;
+    let message = request.message.unwrap_or_default();
     let began = Instant::now();
     let deadline_ms = node.now().as_millis().saturating_add(timeout_ms.into());
-    let route = Route::open(node, &message, origin).await?;
+    let route = Route::open(messaging, &message, origin).await?;
     let instance = message.instance.clone();
     let exchange = timeout_at(
         began + Duration::from_millis(timeout_ms.into()),
-        exchange(node, &route, message, deadline_ms),
+        exchange(messaging, &route, message, deadline_ms),
     );
     let replied = match node.stop.run_until_cancelled(exchange).await {
         Some(Ok(replied)) => Ok(replied?),
@@ -72,22 +83,23 @@ pub(super) async fn call(
     let has_failed = !replied
         .as_ref()
         .is_ok_and(|answer| answer.reply.iter().all(|reply| reply.error.is_none()));
-    node.service_traffic.add(
+    messaging.traffic.add(
         route.edge(v1::TrafficKind::Call),
         Counts::of_call(began.elapsed(), has_failed),
     );
     match replied {
         Ok(reply) => Ok(reply),
-        Err(()) => Err(no_reply(node, &route.to, &instance).await),
+        Err(()) => Err(no_reply(messaging, &route.to, &instance).await),
     }
 }
 
 async fn exchange(
-    node: &Arc<Node>,
+    messaging: &MessageService,
     route: &Route,
     message: v1::ServiceMessage,
     deadline_ms: i64,
 ) -> Result<v1::CallServiceResponse, ApiError> {
+    let node = &messaging.node;
     let slot = Some(request_slot(&message.id));
     let (partition, mut record) = route.record(message, slot)?;
     let correlation_id = record
@@ -105,9 +117,12 @@ async fn exchange(
         ]
         .map(header),
     );
-    let waiter = replies::expect(node, key.clone()).await?;
+    let waiter = replies::expect(messaging, key.clone()).await?;
     let topic = inbox_topic(&route.to);
-    let (stored, leader_address) = node.append_own((&topic, partition), vec![record]).await?;
+    let (stored, leader_address) = messaging
+        .produce
+        .append_own((&topic, partition), vec![record])
+        .await?;
     let answer = |reply| v1::CallServiceResponse {
         reply: Some(reply),
         leader_address,
@@ -130,7 +145,8 @@ async fn sent_at(
     service: &ServiceType,
     (partition, offset): (PartitionIndex, Offset),
 ) -> Result<Timestamp, ApiError> {
-    let mut records = node.read_own(
+    let mut records = read_own(
+        node,
         (&inbox_topic(service), partition),
         OffsetSpec::Offset(offset),
         ReadUntil::FirstRecord,
@@ -141,8 +157,8 @@ async fn sent_at(
     ))
 }
 
-async fn no_reply(node: &Arc<Node>, service: &ServiceType, instance: &str) -> ApiError {
-    let known = timeout(EXPLAIN_LIMIT, inbox::describe(node, service)).await;
+async fn no_reply(messaging: &MessageService, service: &ServiceType, instance: &str) -> ApiError {
+    let known = timeout(EXPLAIN_LIMIT, inbox::describe(&messaging.registry, service)).await;
     let why = match known.ok().and_then(Result::ok).map(|known| known.instances) {
         Some(instances) if instances.is_empty() => "no instance is running".to_owned(),
         Some(instances)
@@ -160,12 +176,11 @@ async fn no_reply(node: &Arc<Node>, service: &ServiceType, instance: &str) -> Ap
 
 /// Returns the client address of the node at which the caller has waited, which can be empty.
 pub(super) async fn reply(
-    node: &Arc<Node>,
+    messaging: &MessageService,
     request: v1::ReplyToCallRequest,
-    origin: &Origin,
 ) -> Result<String, ApiError> {
     let service = ServiceType::parse(&request.r#type)?;
-    node.allow_own(origin, &service)?;
+
     MessageId::check(&request.correlation_id)
         .map_err(|_| errors::invalid("correlation_id must be that of the request"))?;
     let mut reply = request.reply.unwrap_or_default();
@@ -178,8 +193,8 @@ pub(super) async fn reply(
     let (id, waiting_at) = correlation
         .split_once(WAITING_AT)
         .unwrap_or((correlation, ""));
-    replies::store(node, reply_key(&service, id), &reply).await?;
-    let state = node.state();
+    replies::store(messaging, reply_key(&service, id), &reply).await?;
+    let state = messaging.node.state();
     let waiting_at = waiting_at
         .parse()
         .ok()

@@ -12,7 +12,7 @@ use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
-use crate::errors;
+use crate::core::errors;
 
 const TIME_LIMIT: Duration = Duration::from_secs(2);
 

@@ -16,7 +16,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use super::check::Check;
 use super::descriptions::read_error;
 use super::instances::propose;
-use crate::node::Node;
+use crate::core::coordinators::coordinators_here;
+use crate::core::node::Node;
 
 const TICK: Duration = Duration::from_secs(1);
 /// An instance is checked three times per lease, but at least this often.
@@ -67,8 +68,7 @@ pub(crate) async fn run(node: Arc<Node>) {
         };
         let mut known = std::mem::take(&mut turns);
         let mut due = Vec::new();
-        for coordinator in node
-            .coordinators_here()
+        for coordinator in coordinators_here(&node)
             .into_iter()
             .filter(Coordinator::is_leader)
         {

@@ -7,7 +7,7 @@ use flotilla_types::InstanceId;
 use semver::{Version, VersionReq};
 
 use super::check::Check;
-use crate::errors;
+use crate::core::errors;
 use crate::limits::INSTANCE_ERROR_BYTES_MAX;
 
 /// The versions that a caller wants.

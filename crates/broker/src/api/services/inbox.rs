@@ -1,14 +1,12 @@
 //! The topics of a service: its inbox and its dead letters. They are created when the first message is sent or expected.
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::limits::INBOX_PARTITIONS;
 use flotilla_protocol::services::{
     INSTANCES_PARTITION, dead_letter_topic, inbox_group, inbox_topic, instance_group,
-    service_of_dead_letters, service_of_group, service_of_inbox,
 };
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
-use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataCommand, Topic};
 use flotilla_types::limits::RECORD_BYTES_MAX;
 use flotilla_types::{
@@ -16,38 +14,32 @@ use flotilla_types::{
 };
 use tokio::time::Instant;
 
-use crate::coordinators::route;
-use crate::errors;
+use super::message_service::MessageService;
+use super::service::RegistryService;
+use crate::api::groups::GroupService;
+use crate::api::records::offset_at_leader;
+use crate::api::subscriptions::DEAD_LETTER_RETENTION_MS;
+use crate::core::call::route;
+use crate::core::errors;
+use crate::core::metadata::{InternalTopic, require_topics};
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 use crate::limits::INBOX_DEDUPLICATION_MS;
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::subscriptions::DEAD_LETTER_RETENTION_MS;
-use crate::topics::InternalTopic;
-use flotilla_protocol::limits::INBOX_PARTITIONS;
 
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// The service whose instances need this access to receive their messages.
-pub(crate) fn owner_of(action: AccessAction, resource: Resource<'_>) -> Option<&str> {
-    use AccessAction::{Consume, Describe, Publish};
-    match (action, resource) {
-        (Consume | Describe, Resource::Group(group)) => service_of_group(group),
-        (Consume | Describe, Resource::Topic(topic)) => {
-            service_of_inbox(topic).or_else(|| service_of_dead_letters(topic))
-        }
-        (Publish, Resource::Topic(topic)) => service_of_dead_letters(topic),
-        _ => None,
-    }
-}
-
 /// Returns the number of partitions of the inbox. Only a type that the registry knows gets one.
-pub(super) async fn require(node: &Arc<Node>, service: &ServiceType) -> Result<u32, ApiError> {
+pub(super) async fn require(
+    messaging: &MessageService,
+    service: &ServiceType,
+) -> Result<u32, ApiError> {
+    let node = &messaging.node;
     let (inbox, dead_letters) = (inbox_topic(service), dead_letter_topic(service));
     let partitions = |topic| node.state().topic_named(topic).map(Topic::partition_count);
     if let (Some(count), Some(_)) = (partitions(&inbox), partitions(&dead_letters)) {
         return Ok(count);
     }
-    describe(node, service).await?;
+    describe(&messaging.registry, service).await?;
     let topics = [
         InternalTopic {
             name: inbox.clone(),
@@ -66,41 +58,40 @@ pub(super) async fn require(node: &Arc<Node>, service: &ServiceType) -> Result<u
             ],
         },
     ];
-    node.require_topics(&topics).await?;
+    require_topics(node, &topics).await?;
     partitions(&inbox).ok_or_else(|| errors::unknown_topic(&inbox))
 }
 
 /// The service as its coordinator knows it.
 pub(super) async fn describe(
-    node: &Arc<Node>,
+    registry: &RegistryService,
     service: &ServiceType,
 ) -> Result<v1::Service, ApiError> {
     let request = v1::GetServiceRequest {
         r#type: service.to_string(),
         version_range: String::new(),
     };
-    Ok(route(node, request, &Origin::default())
+    Ok(route(registry, request, Origin::default())
         .await?
         .service
         .unwrap_or_default())
 }
 
 pub(super) async fn open(
-    node: &Arc<Node>,
+    messaging: &MessageService,
     request: v1::OpenInboxRequest,
-    origin: &Origin,
 ) -> Result<v1::OpenInboxResponse, ApiError> {
+    let node = &messaging.node;
     let (service, instance) = (
         ServiceType::parse(&request.r#type)?,
         InstanceId::parse(&request.instance)?,
     );
-    node.allow_own(origin, &service)?;
-    require(node, &service).await?;
+    require(messaging, &service).await?;
     let (topic, group) = (inbox_topic(&service), inbox_group(&service));
     let instance_group = instance_group(&service, &instance);
     let (own, shared) = tokio::try_join!(
-        committed(node, &instance_group, &topic),
-        committed(node, &group, &topic)
+        committed(&messaging.groups, &instance_group, &topic),
+        committed(&messaging.groups, &group, &topic)
     )?;
     let topic_id = node.locate(&topic, INSTANCES_PARTITION).await?.topic.get();
     let log_start = offset(node, (&topic, INSTANCES_PARTITION), OffsetSpec::Earliest).await?;
@@ -117,7 +108,7 @@ pub(super) async fn open(
 
 /// The offset of a group in the partition that all instances read.
 async fn committed(
-    node: &Arc<Node>,
+    groups: &GroupService,
     group: &GroupId,
     topic: &TopicName,
 ) -> Result<Option<u64>, ApiError> {
@@ -125,7 +116,7 @@ async fn committed(
         group_id: group.to_string(),
         topics: vec![topic.to_string()],
     };
-    match route(node, request, &Origin::default()).await {
+    match route(groups, request, Origin::default()).await {
         Ok(answer) => {
             let mut offsets = answer.offsets.into_iter();
             Ok(offsets
@@ -143,8 +134,14 @@ async fn offset(
     spec: OffsetSpec,
 ) -> Result<Offset, ApiError> {
     let located = node.locate(topic, partition).await?;
-    node.offset_at_leader(&located, spec, &Origin::default(), Instant::now() + LIMIT)
-        .await
+    offset_at_leader(
+        node,
+        &located,
+        spec,
+        &Origin::default(),
+        Instant::now() + LIMIT,
+    )
+    .await
 }
 
 /// Those topics of the service that exist, with their numbers of partitions.

@@ -1,11 +1,9 @@
 //! The calls about one service, which the leader of its coordinator answers.
 
-use std::sync::Arc;
-
 use flotilla_protocol::v1::services_client::ServicesClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
-use flotilla_state::access::AccessAction;
+use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::services::{
     Instance, Service, ServiceCommand, ServiceRejection, Services,
 };
@@ -17,9 +15,12 @@ use tonic::{Request, Response, Status};
 
 use super::descriptions::{VersionRange, read_description, read_error, read_key, service_message};
 use super::inbox;
-use crate::coordinators::{CoordinatorCall, Session, read_session_timeout};
-use crate::errors;
-use crate::node::Node;
+use super::service::RegistryService;
+use crate::api::sessions::{Session, read_session_timeout};
+use crate::core::audit::Change;
+use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
+use crate::core::errors;
+use crate::core::node::Node;
 
 /// The sessions of all instances, with their leases in milliseconds.
 pub(crate) fn leases(services: &Services) -> impl Iterator<Item = (Session, u32)> {
@@ -32,10 +33,25 @@ pub(crate) fn leases(services: &Services) -> impl Iterator<Item = (Session, u32)
     })
 }
 
+impl Call for v1::RegisterInstanceRequest {
+    type Service = RegistryService;
+    type Response = v1::RegisterInstanceResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(
+            AccessAction::Own,
+            Resource::Service(type_of(self.lease.as_ref())),
+        )
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
 impl CoordinatorCall for v1::RegisterInstanceRequest {
-    type Answer = v1::RegisterInstanceResponse;
     type Subject = ServiceType;
-    const ACTION: AccessAction = AccessAction::Own;
     const MAY_REPEAT: bool = true;
 
     fn subject(&self) -> &str {
@@ -44,10 +60,11 @@ impl CoordinatorCall for v1::RegisterInstanceRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        registry: &RegistryService,
         coordinator: &Coordinator,
         service: ServiceType,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &registry.node;
         let lease_ms = read_session_timeout(self.lease_ms).map_err(|_| {
             errors::invalid(format!(
                 "a lease lasts {SESSION_TIMEOUT_MS_MIN} to {SESSION_TIMEOUT_MS_MAX} ms, not {}",
@@ -70,15 +87,30 @@ impl CoordinatorCall for v1::RegisterInstanceRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: ServicesClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.register_instance(request).await
     }
 }
 
+impl Call for v1::RenewInstanceRequest {
+    type Service = RegistryService;
+    type Response = v1::RenewInstanceResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(
+            AccessAction::Own,
+            Resource::Service(type_of(self.lease.as_ref())),
+        )
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
 impl CoordinatorCall for v1::RenewInstanceRequest {
-    type Answer = v1::RenewInstanceResponse;
     type Subject = ServiceType;
-    const ACTION: AccessAction = AccessAction::Own;
     const MAY_REPEAT: bool = true;
     const ONLY_READS: bool = true;
 
@@ -88,10 +120,11 @@ impl CoordinatorCall for v1::RenewInstanceRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        registry: &RegistryService,
         coordinator: &Coordinator,
         service: ServiceType,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &registry.node;
         let (key, error) = (read_key(self.lease)?, read_error(self.error));
         let known = coordinator.look(|state| {
             let instance = state.services().instance(service.as_str(), &key)?;
@@ -106,7 +139,7 @@ impl CoordinatorCall for v1::RenewInstanceRequest {
                 id: key.id,
             }));
         };
-        node.note_session(coordinator, session);
+        registry.sessions.note_heartbeat(coordinator, session);
         if !has_same_health {
             tracing::info!(%service, instance = key.id, error, "the health of an instance of a service has changed");
             propose(
@@ -123,15 +156,30 @@ impl CoordinatorCall for v1::RenewInstanceRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: ServicesClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.renew_instance(request).await
     }
 }
 
+impl Call for v1::DeregisterInstanceRequest {
+    type Service = RegistryService;
+    type Response = v1::DeregisterInstanceResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(
+            AccessAction::Own,
+            Resource::Service(type_of(self.lease.as_ref())),
+        )
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
 impl CoordinatorCall for v1::DeregisterInstanceRequest {
-    type Answer = v1::DeregisterInstanceResponse;
     type Subject = ServiceType;
-    const ACTION: AccessAction = AccessAction::Own;
     const MAY_REPEAT: bool = true;
 
     fn subject(&self) -> &str {
@@ -140,10 +188,11 @@ impl CoordinatorCall for v1::DeregisterInstanceRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        registry: &RegistryService,
         coordinator: &Coordinator,
         service: ServiceType,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &registry.node;
         let key = read_key(self.lease)?;
         propose(
             node,
@@ -158,15 +207,27 @@ impl CoordinatorCall for v1::DeregisterInstanceRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: ServicesClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.deregister_instance(request).await
     }
 }
 
+impl Call for v1::GetServiceRequest {
+    type Service = RegistryService;
+    type Response = v1::GetServiceResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Service(&self.r#type))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
 impl CoordinatorCall for v1::GetServiceRequest {
-    type Answer = v1::GetServiceResponse;
     type Subject = ServiceType;
-    const ACTION: AccessAction = AccessAction::Describe;
     const MAY_REPEAT: bool = true;
     const ONLY_READS: bool = true;
 
@@ -176,10 +237,10 @@ impl CoordinatorCall for v1::GetServiceRequest {
 
     async fn carry_out(
         self,
-        _: &Arc<Node>,
+        _: &RegistryService,
         coordinator: &Coordinator,
         service: ServiceType,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
         let range = VersionRange::parse(&self.version_range)?;
         let name = service.as_str();
         let found =
@@ -193,15 +254,30 @@ impl CoordinatorCall for v1::GetServiceRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: ServicesClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.get_service(request).await
     }
 }
 
+impl Call for v1::DeleteServiceRequest {
+    type Service = RegistryService;
+    type Response = v1::DeleteServiceResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Delete, Resource::Service(&self.r#type))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("DeleteService", Resource::Service(&self.r#type))
+                .with("delete_messages", self.delete_messages),
+        )
+    }
+}
+
 impl CoordinatorCall for v1::DeleteServiceRequest {
-    type Answer = v1::DeleteServiceResponse;
     type Subject = ServiceType;
-    const ACTION: AccessAction = AccessAction::Delete;
     const MAY_REPEAT: bool = false;
 
     fn subject(&self) -> &str {
@@ -210,10 +286,11 @@ impl CoordinatorCall for v1::DeleteServiceRequest {
 
     async fn carry_out(
         self,
-        node: &Arc<Node>,
+        registry: &RegistryService,
         coordinator: &Coordinator,
         service: ServiceType,
-    ) -> Result<Self::Answer, ApiError> {
+    ) -> Result<Self::Response, ApiError> {
+        let node = &registry.node;
         // The inbox is deleted first, so that the call can be repeated if this fails.
         let has_instances = |known: &Service| !known.instances.is_empty();
         if coordinator.look(|state| {
@@ -236,7 +313,7 @@ impl CoordinatorCall for v1::DeleteServiceRequest {
     async fn pass_on(
         request: Request<Self>,
         mut client: ServicesClient<Channel>,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         client.delete_service(request).await
     }
 }

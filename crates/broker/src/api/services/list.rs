@@ -18,9 +18,10 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::descriptions::{VersionRange, service_message};
-use crate::coordinators::{Coordinated, Listed, Listing};
-use crate::node::Node;
-use crate::origin::Origin;
+use super::service::RegistryService;
+use crate::core::coordinators::{Coordinated, Listed, Listing, list_coordinated};
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// Minimum time between two lists.
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -34,8 +35,9 @@ pub(crate) struct SharedList(Mutex<Option<(Instant, Collected)>>);
 
 impl Listing for v1::Service {
     type Request = v1::ListServicesRequest;
+    type Source = ();
 
-    fn led(_: &Node, coordinator: &Coordinator) -> Option<Vec<Self>> {
+    fn led(_: &Node, _: &(), coordinator: &Coordinator) -> Option<Vec<Self>> {
         Some(coordinator.look(|state| {
             let services = state.services().services();
             services
@@ -58,12 +60,13 @@ impl Listing for v1::Service {
 }
 
 pub(super) async fn list(
-    node: &Node,
+    registry: &RegistryService,
     request: v1::ListServicesRequest,
     origin: &Origin,
 ) -> Result<Response<v1::ListServicesResponse>, ApiError> {
+    let node = &registry.node;
     if origin.local_only() {
-        let listed = node.list_coordinated(origin).await?;
+        let listed = list_coordinated(node, &(), origin).await?;
         let etag = String::new();
         return Ok(listed.into_response(|services| v1::ListServicesResponse { services, etag }));
     }
@@ -75,7 +78,7 @@ pub(super) async fn list(
     let deadline = Instant::now() + wait;
     loop {
         node.refuse_when_stopping()?;
-        let all = node.service_list.next(node).await?;
+        let all = registry.list.next(node).await?;
         let is_wanted = |service: &&v1::Service| {
             (request.r#type.is_empty() || service.r#type == request.r#type)
                 && node.sees(origin, Resource::Service(&service.r#type))
@@ -114,9 +117,7 @@ async fn collect(node: &Node) -> Collected {
     if node.state().coordinators().is_empty() {
         node.catch_up().await?;
     }
-    let listed = node
-        .list_coordinated::<v1::Service>(&Origin::default())
-        .await?;
+    let listed = list_coordinated::<v1::Service>(node, &(), &Origin::default()).await?;
     let mut services = listed.parts;
     // While a leader changes, two nodes can answer for its coordinator.
     services.sort_by(|a, b| a.r#type.cmp(&b.r#type).then(b.revision.cmp(&a.revision)));

@@ -2,89 +2,216 @@
 
 use std::sync::Arc;
 
-use flotilla_protocol::v1::service_messages_server::ServiceMessages;
 use flotilla_protocol::{ApiError, v1};
-use tonic::{Request, Response, Status};
+use flotilla_state::access::{AccessAction, Resource};
+use flotilla_types::{InstanceId, ServiceType};
 
-use super::{calls, inbox, messages, traffic};
-use crate::node::Node;
-use crate::origin::Origin;
+use super::replies::Replies;
+use super::service::RegistryService;
+use super::traffic::{self, Traffic};
+use super::{calls, inbox, messages};
+use crate::api::groups::GroupService;
+use crate::api::records::ProduceService;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 pub(crate) struct MessageService {
-    node: Arc<Node>,
+    pub(super) node: Arc<Node>,
+    pub(super) registry: Arc<RegistryService>,
+    pub(super) groups: Arc<GroupService>,
+    pub(super) produce: ProduceService,
+    pub(super) replies: Arc<Replies>,
+    pub(super) traffic: Traffic,
 }
 
 impl MessageService {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node }
-    }
-
-    async fn accept<T>(&self, request: Request<T>) -> Result<(T, Origin), ApiError> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        let message = request.into_inner();
-        self.node.refuse_when_stopping()?;
-        self.node.refuse_early("messages between services").await?;
-        Ok((message, origin))
+    pub(crate) fn new(
+        node: Arc<Node>,
+        registry: Arc<RegistryService>,
+        groups: Arc<GroupService>,
+        produce: ProduceService,
+    ) -> Self {
+        Self {
+            node,
+            registry,
+            groups,
+            produce,
+            replies: Arc::default(),
+            traffic: Traffic::default(),
+        }
     }
 }
 
-#[tonic::async_trait]
-impl ServiceMessages for MessageService {
-    async fn send_service_messages(
-        &self,
-        request: Request<v1::SendServiceMessagesRequest>,
-    ) -> Result<Response<v1::SendServiceMessagesResponse>, Status> {
-        let (request, origin) = self.accept(request).await?;
-        Ok(Response::new(
-            messages::send(&self.node, request.messages, &origin).await?,
-        ))
+impl ApiService for MessageService {
+    fn node(&self) -> &Node {
+        &self.node
     }
 
-    async fn call_service(
-        &self,
-        request: Request<v1::CallServiceRequest>,
-    ) -> Result<Response<v1::CallServiceResponse>, Status> {
-        let (request, origin) = self.accept(request).await?;
-        Ok(Response::new(
-            calls::call(&self.node, request, &origin).await?,
-        ))
+    async fn check_available(&self) -> Result<(), ApiError> {
+        self.node.refuse_when_stopping()?;
+        self.node.refuse_early("messages between services").await
+    }
+}
+
+impl Call for v1::SendServiceMessagesRequest {
+    type Service = MessageService;
+    type Response = v1::SendServiceMessagesResponse;
+    type Route = Local;
+
+    /// `Publish` on the addressee, and `Own` on the sender if there is one.
+    fn access(&self) -> Access<'_> {
+        messages::access(self.messages.first())
     }
 
-    async fn open_inbox(
-        &self,
-        request: Request<v1::OpenInboxRequest>,
-    ) -> Result<Response<v1::OpenInboxResponse>, Status> {
-        let (request, origin) = self.accept(request).await?;
-        Ok(Response::new(
-            inbox::open(&self.node, request, &origin).await?,
-        ))
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
     }
 
-    async fn reply_to_call(
-        &self,
-        request: Request<v1::ReplyToCallRequest>,
-    ) -> Result<Response<v1::ReplyToCallResponse>, Status> {
-        let (request, origin) = self.accept(request).await?;
-        let leader_address = calls::reply(&self.node, request, &origin).await?;
-        Ok(Response::new(v1::ReplyToCallResponse { leader_address }))
+    fn validate(&self, _: &Node) -> Result<(), ApiError> {
+        messages::read_addresses(messages::first(&self.messages)?)?;
+        Ok(())
+    }
+}
+
+impl LocalCall for v1::SendServiceMessagesRequest {
+    async fn handle(
+        self,
+        service: &MessageService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        messages::send(service, self.messages, &origin).await
+    }
+}
+
+impl Call for v1::CallServiceRequest {
+    type Service = MessageService;
+    type Response = v1::CallServiceResponse;
+    type Route = Local;
+
+    /// `Publish` on the addressee, and `Own` on the sender if there is one.
+    fn access(&self) -> Access<'_> {
+        messages::access(self.message.as_ref())
     }
 
-    async fn report_service_traffic(
-        &self,
-        request: Request<v1::ReportServiceTrafficRequest>,
-    ) -> Result<Response<v1::ReportServiceTrafficResponse>, Status> {
-        let (request, origin) = self.accept(request).await?;
-        traffic::report(&self.node, &request, &origin)?;
-        Ok(Response::new(v1::ReportServiceTrafficResponse {}))
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
     }
 
-    async fn get_service_graph(
-        &self,
-        request: Request<v1::GetServiceGraphRequest>,
-    ) -> Result<Response<v1::GetServiceGraphResponse>, Status> {
-        let (request, origin) = self.accept(request).await?;
-        Ok(Response::new(
-            traffic::graph(&self.node, request.period_ms, &origin).await?,
-        ))
+    fn validate(&self, _: &Node) -> Result<(), ApiError> {
+        calls::validate(self)
+    }
+}
+
+impl LocalCall for v1::CallServiceRequest {
+    async fn handle(
+        self,
+        service: &MessageService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        calls::call(service, self, &origin).await
+    }
+}
+
+impl Call for v1::OpenInboxRequest {
+    type Service = MessageService;
+    type Response = v1::OpenInboxResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Own, Resource::Service(&self.r#type))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+
+    fn validate(&self, _: &Node) -> Result<(), ApiError> {
+        ServiceType::parse(&self.r#type)?;
+        InstanceId::parse(&self.instance)?;
+        Ok(())
+    }
+}
+
+impl LocalCall for v1::OpenInboxRequest {
+    async fn handle(self, service: &MessageService, _: Origin) -> Result<Self::Response, ApiError> {
+        inbox::open(service, self).await
+    }
+}
+
+impl Call for v1::ReplyToCallRequest {
+    type Service = MessageService;
+    type Response = v1::ReplyToCallResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Own, Resource::Service(&self.r#type))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+
+    fn validate(&self, _: &Node) -> Result<(), ApiError> {
+        ServiceType::parse(&self.r#type)?;
+        Ok(())
+    }
+}
+
+impl LocalCall for v1::ReplyToCallRequest {
+    async fn handle(self, service: &MessageService, _: Origin) -> Result<Self::Response, ApiError> {
+        let leader_address = calls::reply(service, self).await?;
+        Ok(v1::ReplyToCallResponse { leader_address })
+    }
+}
+
+impl Call for v1::ReportServiceTrafficRequest {
+    type Service = MessageService;
+    type Response = v1::ReportServiceTrafficResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Own, Resource::Service(&self.r#type))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+
+    fn validate(&self, _: &Node) -> Result<(), ApiError> {
+        ServiceType::parse(&self.r#type)?;
+        Ok(())
+    }
+}
+
+impl LocalCall for v1::ReportServiceTrafficRequest {
+    async fn handle(self, service: &MessageService, _: Origin) -> Result<Self::Response, ApiError> {
+        traffic::report(&service.traffic, &self)?;
+        Ok(v1::ReportServiceTrafficResponse {})
+    }
+}
+
+impl Call for v1::GetServiceGraphRequest {
+    type Service = MessageService;
+    type Response = v1::GetServiceGraphResponse;
+    type Route = Local;
+
+    /// The response has only the services that the caller may describe.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::GetServiceGraphRequest {
+    async fn handle(
+        self,
+        service: &MessageService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        traffic::graph(service, self.period_ms, &origin).await
     }
 }

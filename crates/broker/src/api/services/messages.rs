@@ -1,7 +1,6 @@
 //! Validates messages, and stores them in the inbox of their addressee.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use flotilla_protocol::limits::SERVICE_MESSAGES_PER_REQUEST_MAX;
 use flotilla_protocol::services::{
@@ -13,11 +12,12 @@ use flotilla_types::{InstanceId, MessageId, PartitionIndex, ServiceType, partiti
 use futures::future::join_all;
 
 use super::inbox;
+use super::message_service::MessageService;
 use super::traffic::{Counts, Edge};
-use crate::errors;
+use crate::core::call::Access;
+use crate::core::errors;
+use crate::core::origin::Origin;
 use crate::limits::SERVICE_MESSAGE_NAME_BYTES_MAX;
-use crate::node::Node;
-use crate::origin::Origin;
 
 /// Sender and addressee of messages that the caller may send.
 pub(super) struct Route {
@@ -30,26 +30,16 @@ pub(super) struct Route {
 
 impl Route {
     pub(super) async fn open(
-        node: &Arc<Node>,
+        messaging: &MessageService,
         message: &v1::ServiceMessage,
         origin: &Origin,
     ) -> Result<Self, ApiError> {
-        let to = ServiceType::parse(&message.to)?;
-        let from = Some(message.from.as_str()).filter(|from| !from.is_empty());
-        let from = from.map(ServiceType::parse).transpose()?;
-        node.allow(
-            origin,
-            AccessAction::Publish,
-            Resource::Service(to.as_str()),
-        )?;
+        let (from, to) = read_addresses(message)?;
         let scope = match &from {
-            Some(from) => {
-                node.allow_own(origin, from)?;
-                from.to_string()
-            }
+            Some(from) => from.to_string(),
             None => format!(":{}", origin.caller()),
         };
-        let partitions = inbox::require(node, &to).await?;
+        let partitions = inbox::require(messaging, &to).await?;
         Ok(Self {
             from,
             to,
@@ -145,22 +135,11 @@ pub(super) fn header((key, value): (&str, String)) -> v1::Header {
 }
 
 pub(super) async fn send(
-    node: &Arc<Node>,
+    messaging: &MessageService,
     messages: Vec<v1::ServiceMessage>,
     origin: &Origin,
 ) -> Result<v1::SendServiceMessagesResponse, ApiError> {
-    let is_alike = |first: &&v1::ServiceMessage| {
-        messages
-            .iter()
-            .all(|other| other.from == first.from && other.to == first.to)
-    };
-    let first = messages.first().filter(is_alike);
-    let Some(first) = first.filter(|_| messages.len() <= SERVICE_MESSAGES_PER_REQUEST_MAX) else {
-        return Err(errors::invalid(format!(
-            "a request must have 1 to {SERVICE_MESSAGES_PER_REQUEST_MAX} messages, all with the same sender and addressee"
-        )));
-    };
-    let route = Route::open(node, first, origin).await?;
+    let route = Route::open(messaging, first(&messages)?, origin).await?;
     let mut positions = vec![v1::InboxPosition::default(); messages.len()];
     let mut batches: BTreeMap<_, (Vec<_>, Vec<_>)> = BTreeMap::new();
     for (number, message) in messages.into_iter().enumerate() {
@@ -174,7 +153,10 @@ pub(super) async fn send(
     let appends = batches
         .into_iter()
         .map(|(partition, (numbers, records))| async move {
-            let (stored, _) = node.append_own((topic, partition), records).await?;
+            let (stored, _) = messaging
+                .produce
+                .append_own((topic, partition), records)
+                .await?;
             Ok::<_, ApiError>((numbers, stored))
         });
     let mut failure = None;
@@ -186,7 +168,7 @@ pub(super) async fn send(
                     .iter()
                     .filter(|place| !place.duplicate)
                     .count() as u64;
-                node.service_traffic.add(
+                messaging.traffic.add(
                     route.edge(v1::TrafficKind::Message),
                     Counts {
                         count,
@@ -207,4 +189,39 @@ pub(super) async fn send(
         }
     }
     failure.map_or(Ok(v1::SendServiceMessagesResponse { positions }), Err)
+}
+
+/// The access that is needed to send a message. Without one, the request is invalid.
+pub(super) fn access(message: Option<&v1::ServiceMessage>) -> Access<'_> {
+    let (from, to) = message.map_or(("", ""), |message| (&message.from, &message.to));
+    let mut rules = vec![(AccessAction::Publish, Resource::Service(to))];
+    if !from.is_empty() {
+        rules.push((AccessAction::Own, Resource::Service(from)));
+    }
+    Access::NeedsAll(rules)
+}
+
+/// The sender and the addressee.
+pub(super) fn read_addresses(
+    message: &v1::ServiceMessage,
+) -> Result<(Option<ServiceType>, ServiceType), ApiError> {
+    let to = ServiceType::parse(&message.to)?;
+    let from = Some(message.from.as_str()).filter(|from| !from.is_empty());
+    Ok((from.map(ServiceType::parse).transpose()?, to))
+}
+
+/// The first message of a request. Fails unless all others have the same sender and addressee.
+pub(super) fn first(messages: &[v1::ServiceMessage]) -> Result<&v1::ServiceMessage, ApiError> {
+    let is_alike = |first: &&v1::ServiceMessage| {
+        messages
+            .iter()
+            .all(|other| other.from == first.from && other.to == first.to)
+    };
+    let first = messages.first().filter(is_alike);
+    let Some(first) = first.filter(|_| messages.len() <= SERVICE_MESSAGES_PER_REQUEST_MAX) else {
+        return Err(errors::invalid(format!(
+            "a request must have 1 to {SERVICE_MESSAGES_PER_REQUEST_MAX} messages, all with the same sender and addressee"
+        )));
+    };
+    Ok(first)
 }

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Instances and their health are replicated by the coordinator of their type. Renewals are kept in memory, as for the members
-//! of groups: see [`crate::coordinators`]. Only nodes write to an inbox, so that the sender of a message is the one that they
+//! of groups: see [`crate::core::coordinators`]. Only nodes write to an inbox, so that the sender of a message is the one that they
 //! have authorized.
 
 mod calls;
@@ -26,10 +26,7 @@ mod service;
 mod traffic;
 
 pub(crate) use checks::run as run_checks;
-pub(crate) use inbox::owner_of;
 pub(crate) use instances::leases;
-pub(crate) use list::SharedList;
 pub(crate) use message_service::MessageService;
-pub(crate) use replies::Replies;
 pub(crate) use service::RegistryService;
-pub(crate) use traffic::{Traffic, run as store_traffic};
+pub(crate) use traffic::run as store_traffic;

@@ -14,10 +14,11 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::time::sleep;
 
+use super::message_service::MessageService;
+use crate::api::records::{ReadUntil, read_own};
+use crate::core::metadata::{InternalTopic, require_topics};
+use crate::core::node::Node;
 use crate::limits::{INBOX_DEDUPLICATION_MS, NODE_SERVICE_CALLS_MAX};
-use crate::node::Node;
-use crate::records::ReadUntil;
-use crate::topics::InternalTopic;
 
 const PARTITION: PartitionIndex = PartitionIndex::new(0);
 /// A reply can have an earlier timestamp than its request, because another node has set it.
@@ -91,8 +92,12 @@ impl Drop for Waiter<'_> {
 }
 
 /// The waiter gets a reply with this key that is stored from now on.
-pub(super) async fn expect(node: &Arc<Node>, key: String) -> Result<Waiter<'_>, ApiError> {
-    let replies = &node.service_replies;
+pub(super) async fn expect(
+    messaging: &MessageService,
+    key: String,
+) -> Result<Waiter<'_>, ApiError> {
+    let node = &messaging.node;
+    let replies = &messaging.replies;
     let room = replies.room.try_acquire().map_err(|_| {
         let message = format!(
             "{NODE_SERVICE_CALLS_MAX} calls already wait for replies on this node: try again later"
@@ -101,7 +106,7 @@ pub(super) async fn expect(node: &Arc<Node>, key: String) -> Result<Waiter<'_>, 
     })?;
     require_topic(node).await?;
     replies.follows.call_once(|| {
-        let following = follow(Arc::clone(node), since(node.now()));
+        let following = follow(Arc::clone(node), Arc::clone(replies), since(node.now()));
         node.tasks
             .spawn(node.stop.clone().run_until_cancelled_owned(following));
     });
@@ -128,7 +133,8 @@ pub(super) async fn find(
     key: &str,
     sent_at: Timestamp,
 ) -> Result<Option<v1::ServiceReply>, ApiError> {
-    let mut records = node.read_own(
+    let mut records = read_own(
+        node,
         (&replies_topic(), PARTITION),
         since(sent_at),
         ReadUntil::HighWatermark,
@@ -143,27 +149,34 @@ pub(super) async fn find(
 
 /// A call that waits on this node gets the reply at once. The record is for calls on other nodes, and for repetitions.
 pub(super) async fn store(
-    node: &Arc<Node>,
+    messaging: &MessageService,
     key: String,
     reply: &v1::ServiceReply,
 ) -> Result<(), ApiError> {
     if reply.payload.len() <= RECORD_BYTES_DEFAULT {
-        node.service_replies.hand_over(&key, || Some(reply.clone()));
+        messaging.replies.hand_over(&key, || Some(reply.clone()));
     }
-    require_topic(node).await?;
+    require_topic(&messaging.node).await?;
     let record = v1::Record {
         key: Some(key.into()),
         value: Some(reply.to_bytes()),
         ..v1::Record::default()
     };
-    node.append_own((&replies_topic(), PARTITION), vec![record])
+    messaging
+        .produce
+        .append_own((&replies_topic(), PARTITION), vec![record])
         .await
         .map(drop)
 }
 
-async fn follow(node: Arc<Node>, mut start: OffsetSpec) {
+async fn follow(node: Arc<Node>, replies: Arc<Replies>, mut start: OffsetSpec) {
     loop {
-        let mut records = node.read_own((&replies_topic(), PARTITION), start, ReadUntil::NewLeader);
+        let mut records = read_own(
+            &node,
+            (&replies_topic(), PARTITION),
+            start,
+            ReadUntil::NewLeader,
+        );
         while let Some(record) = records.next().await {
             match record {
                 Ok(record) => {
@@ -172,8 +185,7 @@ async fn follow(node: Arc<Node>, mut start: OffsetSpec) {
                         .key
                         .as_deref()
                         .and_then(|key| str::from_utf8(key).ok());
-                    node.service_replies
-                        .hand_over(key.unwrap_or_default(), || read(&record));
+                    replies.hand_over(key.unwrap_or_default(), || read(&record));
                 }
                 // The topic was deleted, or this node was away for longer than replies are kept.
                 Err(error)
@@ -218,5 +230,5 @@ async fn require_topic(node: &Node) -> Result<(), ApiError> {
             ),
         ],
     };
-    node.require_topics(&[topic]).await
+    require_topics(node, &[topic]).await
 }

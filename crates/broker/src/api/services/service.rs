@@ -2,80 +2,62 @@
 
 use std::sync::Arc;
 
-use flotilla_protocol::v1;
-use flotilla_protocol::v1::services_server::Services;
-use tonic::{Request, Response, Status};
+use flotilla_protocol::{ApiError, v1};
+use tonic::Response;
 
-use super::list::list;
-use crate::audit;
-use crate::coordinators::{CoordinatorCall, serve};
-use crate::node::Node;
-use crate::origin::Origin;
-
-const FEATURE: &str = "the registry of services";
+use super::list::{SharedList, list};
+use crate::api::sessions::Sessions;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 pub(crate) struct RegistryService {
-    node: Arc<Node>,
+    pub(super) node: Arc<Node>,
+    pub(super) sessions: Arc<Sessions>,
+    pub(super) list: SharedList,
 }
 
 impl RegistryService {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node }
-    }
-
-    async fn serve<C: CoordinatorCall>(
-        &self,
-        request: Request<C>,
-    ) -> Result<Response<C::Answer>, Status> {
-        self.node.refuse_early(FEATURE).await?;
-        serve(&self.node, request).await
+    pub(crate) fn new(node: Arc<Node>, sessions: Arc<Sessions>) -> Self {
+        Self {
+            node,
+            sessions,
+            list: SharedList::default(),
+        }
     }
 }
 
-#[tonic::async_trait]
-impl Services for RegistryService {
-    async fn register_instance(
-        &self,
-        request: Request<v1::RegisterInstanceRequest>,
-    ) -> Result<Response<v1::RegisterInstanceResponse>, Status> {
-        self.serve(request).await
+impl ApiService for RegistryService {
+    fn node(&self) -> &Node {
+        &self.node
     }
 
-    async fn renew_instance(
-        &self,
-        request: Request<v1::RenewInstanceRequest>,
-    ) -> Result<Response<v1::RenewInstanceResponse>, Status> {
-        self.serve(request).await
+    async fn check_available(&self) -> Result<(), ApiError> {
+        self.node.refuse_early("the registry of services").await
+    }
+}
+
+impl Call for v1::ListServicesRequest {
+    type Service = RegistryService;
+    type Response = Response<v1::ListServicesResponse>;
+    type Route = Local;
+
+    /// The response has only the services that the caller may describe.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
     }
 
-    async fn deregister_instance(
-        &self,
-        request: Request<v1::DeregisterInstanceRequest>,
-    ) -> Result<Response<v1::DeregisterInstanceResponse>, Status> {
-        self.serve(request).await
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
     }
+}
 
-    async fn get_service(
-        &self,
-        request: Request<v1::GetServiceRequest>,
-    ) -> Result<Response<v1::GetServiceResponse>, Status> {
-        self.serve(request).await
-    }
-
-    async fn delete_service(
-        &self,
-        request: Request<v1::DeleteServiceRequest>,
-    ) -> Result<Response<v1::DeleteServiceResponse>, Status> {
-        audit::note(&request);
-        self.serve(request).await
-    }
-
-    async fn list_services(
-        &self,
-        request: Request<v1::ListServicesRequest>,
-    ) -> Result<Response<v1::ListServicesResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        self.node.refuse_early(FEATURE).await?;
-        Ok(list(&self.node, request.into_inner(), &origin).await?)
+impl LocalCall for v1::ListServicesRequest {
+    async fn handle(
+        self,
+        service: &RegistryService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        list(service, self, &origin).await
     }
 }

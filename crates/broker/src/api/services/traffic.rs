@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use flotilla_protocol::limits::SERVICE_GRAPH_EDGES_MAX;
 use flotilla_protocol::services::traffic_topic;
-use flotilla_protocol::v1::TrafficKind;
-use flotilla_protocol::{ApiError, OffsetSpec, v1};
+use flotilla_protocol::v1::{self, TrafficKind};
+use flotilla_protocol::{ApiError, OffsetSpec};
 use flotilla_state::access::Resource;
 use flotilla_types::limits::RECORD_BYTES_MAX;
 use flotilla_types::{PartitionIndex, ServiceType};
@@ -20,12 +20,12 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use crate::errors;
+use super::message_service::MessageService;
+use crate::api::records::{ReadUntil, read_own};
+use crate::core::errors;
+use crate::core::metadata::{InternalTopic, require_topics};
+use crate::core::origin::Origin;
 use crate::limits::SERVICE_GRAPH_PERIOD_MS_MAX;
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::records::ReadUntil;
-use crate::topics::InternalTopic;
 
 const MESSAGES: &str = "flotilla_service_messages_total";
 const ERRORS: &str = "flotilla_service_errors_total";
@@ -148,7 +148,7 @@ fn other(kind: TrafficKind) -> Edge {
 }
 
 /// Stores the counts until the node stops.
-pub(crate) async fn run(node: Arc<Node>) {
+pub(crate) async fn run(messaging: Arc<MessageService>) {
     describe_counter!(
         MESSAGES,
         "Messages and calls between services that this node has accepted, or that instances have reported to it"
@@ -164,18 +164,18 @@ pub(crate) async fn run(node: Arc<Node>) {
     );
     let storing = async {
         loop {
-            let _ = timeout(STORE_INTERVAL, node.service_traffic.has_new_edge.notified()).await;
+            let _ = timeout(STORE_INTERVAL, messaging.traffic.has_new_edge.notified()).await;
             sleep(STORE_INTERVAL_MIN).await;
-            if let Err(error) = store(&node).await {
+            if let Err(error) = store(&messaging).await {
                 tracing::warn!(%error, "the graph of services lacks the last seconds of this node");
             }
         }
     };
-    node.stop.run_until_cancelled(storing).await;
+    messaging.node.stop.run_until_cancelled(storing).await;
 }
 
-async fn store(node: &Arc<Node>) -> Result<(), ApiError> {
-    let unstored = node.service_traffic.take_unstored();
+async fn store(messaging: &MessageService) -> Result<(), ApiError> {
+    let unstored = messaging.traffic.take_unstored();
     if unstored.is_empty() {
         return Ok(());
     }
@@ -187,23 +187,24 @@ async fn store(node: &Arc<Node>) -> Result<(), ApiError> {
             ("max_record_bytes", RECORD_BYTES_MAX.to_string()),
         ],
     };
-    node.require_topics(&[topic]).await?;
+    require_topics(&messaging.node, &[topic]).await?;
     let record = v1::Record {
         value: Some(graph_message(unstored).to_bytes()),
         ..v1::Record::default()
     };
-    node.append_own((&traffic_topic(), PARTITION), vec![record])
+    messaging
+        .produce
+        .append_own((&traffic_topic(), PARTITION), vec![record])
         .await
         .map(drop)
 }
 
 pub(super) fn report(
-    node: &Node,
+    traffic: &Traffic,
     request: &v1::ReportServiceTrafficRequest,
-    origin: &Origin,
 ) -> Result<(), ApiError> {
     let service = ServiceType::parse(&request.r#type)?;
-    node.allow_own(origin, &service)?;
+
     let is_own = |(edge, _): &(Edge, Counts)| match edge.kind {
         TrafficKind::Direct => edge.from.as_ref() == Some(&service),
         TrafficKind::Message => edge.to == service,
@@ -220,22 +221,23 @@ pub(super) fn report(
         )));
     }
     for (edge, counts) in reported {
-        node.service_traffic.add(edge, counts);
+        traffic.add(edge, counts);
     }
     Ok(())
 }
 
 pub(super) async fn graph(
-    node: &Arc<Node>,
+    messaging: &MessageService,
     period_ms: u32,
     origin: &Origin,
 ) -> Result<v1::GetServiceGraphResponse, ApiError> {
+    let node = &messaging.node;
     if period_ms > SERVICE_GRAPH_PERIOD_MS_MAX {
         return Err(errors::invalid(
             "the traffic between services is kept for 24 hours: use a shorter period",
         ));
     }
-    store(node).await?;
+    store(messaging).await?;
     node.catch_up().await?;
     let mut sums: BTreeMap<Edge, Counts> = BTreeMap::new();
     if node.state().topic_named(&traffic_topic()).is_some() {
@@ -247,7 +249,8 @@ pub(super) async fn graph(
             }
             .into(),
         );
-        let mut records = node.read_own(
+        let mut records = read_own(
+            node,
             (&traffic_topic(), PARTITION),
             OffsetSpec::Timestamp(since),
             ReadUntil::HighWatermark,

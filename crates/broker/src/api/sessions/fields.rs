@@ -4,7 +4,7 @@ use flotilla_protocol::ApiError;
 use flotilla_protocol::limits::SESSION_TIMEOUT_MS_DEFAULT;
 use flotilla_types::limits::{NAME_BYTES_MAX, SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
 
-use crate::errors;
+use crate::core::errors;
 
 pub(crate) fn read_session_timeout(session_timeout_ms: u32) -> Result<u32, ApiError> {
     match session_timeout_ms {

@@ -1,6 +1,10 @@
 //! The times of the last heartbeats of members and job owners, kept in memory by the leader of their
 //! coordinator.
 
+mod fields;
+
+pub(crate) use fields::{read_client_name, read_session_timeout};
+
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -11,8 +15,6 @@ use flotilla_types::{
 };
 use parking_lot::Mutex;
 use tokio::time::Instant;
-
-use crate::node::Node;
 
 /// A membership or ownership that ends when it times out. Joining or acquiring again starts a new session
 /// without any heartbeat.
@@ -74,7 +76,7 @@ struct Led {
 }
 
 /// A session in the coordinator's state, and its session timeout.
-pub(super) type Known = (Session, Duration);
+pub(crate) type Known = (Session, Duration);
 
 impl Sessions {
     fn note(&self, coordinator: (RaftGroupId, LeaderEpoch), session: Session, now: Instant) {
@@ -85,7 +87,7 @@ impl Sessions {
 
     /// The sessions that have timed out. For a session without a heartbeat in this leadership, the time starts
     /// now.
-    pub(super) fn silent(
+    pub(crate) fn silent(
         &self,
         coordinator: (RaftGroupId, LeaderEpoch),
         known: Vec<Known>,
@@ -110,33 +112,29 @@ impl Sessions {
     }
 
     /// Removes coordinators that this node no longer leads.
-    pub(super) fn keep_led(&self, is_led: impl Fn(RaftGroupId) -> bool) {
+    pub(crate) fn keep_led(&self, is_led: impl Fn(RaftGroupId) -> bool) {
         self.led
             .lock()
             .retain(|coordinator, _| is_led(*coordinator));
     }
-}
 
-impl Node {
     /// Records a heartbeat of this session.
-    pub(crate) fn note_session(&self, coordinator: &Coordinator, session: Session) {
+    pub(crate) fn note_heartbeat(&self, coordinator: &Coordinator, session: Session) {
         let led = (coordinator.raft_group(), coordinator.leadership().epoch);
-        self.sessions.note(led, session, Instant::now());
+        self.note(led, session, Instant::now());
     }
-}
 
-impl Node {
     /// Keeps what the owner of a job says of its work, for those who list jobs.
     pub(crate) fn note_report(&self, coordinator: &Coordinator, job: JobName, report: Bytes) {
         let led = (coordinator.raft_group(), coordinator.leadership().epoch);
-        let mut sessions = self.sessions.led.lock();
+        let mut sessions = self.led.lock();
         led_in(&mut sessions, led).reports.insert(job, report);
     }
 
     /// What owners have said to this node since it leads the coordinator.
     pub(crate) fn reports(&self, coordinator: &Coordinator) -> HashMap<JobName, Bytes> {
         let led = (coordinator.raft_group(), coordinator.leadership().epoch);
-        let mut sessions = self.sessions.led.lock();
+        let mut sessions = self.led.lock();
         led_in(&mut sessions, led).reports.clone()
     }
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use flotilla_protocol::v1::create_subscription_request::Start;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
-use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataRejection, MetadataState, WorkCommand};
 use flotilla_types::{Offset, PartitionIndex, Timestamp, TopicName, WorkName};
 use futures::{StreamExt, TryStreamExt};
@@ -12,89 +11,77 @@ use tokio::time::Instant;
 
 use super::messages::{self, Source};
 use super::{parse_config, seal, topics, work_id};
-use crate::errors;
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::work::CHANGE_LIMIT;
+use crate::api::records::offset_at_leader;
+use crate::api::work::{CHANGE_LIMIT, change_with_topics, wait_until_applied};
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// Number of partitions whose start offsets are looked up concurrently.
 const CONCURRENT_MAX: usize = 64;
 
-impl Node {
-    pub(super) async fn create_subscription(
-        &self,
-        request: v1::CreateSubscriptionRequest,
-        origin: &Origin,
-    ) -> Result<WorkName, ApiError> {
-        let name = messages::read_name(&request.name)?;
-        let topic = TopicName::parse(&request.topic)?;
-        self.allow(origin, AccessAction::Alter, Resource::Group(name.as_str()))?;
-        self.allow(
-            origin,
-            AccessAction::Consume,
-            Resource::Topic(topic.as_str()),
-        )?;
-        let keys = self.config.secret_keys.as_ref();
-        let config = seal(&name, parse_config(&request.config)?, None, keys)?;
-        let partitions = self.partition_count(&topic).await?;
-        let source = Source {
-            start_offsets: self
-                .start_offsets(&topic, partitions, request.start, origin)
-                .await?,
-            topic,
-        };
-        let create = WorkCommand::Create {
-            id: work_id(name.clone()),
-            config: messages::write_work(&source, &config),
-            creator: origin.caller().to_string(),
-            now: self.now(),
-        };
-        let replication_factor = self.default_replication_factor();
-        let id = work_id(name.clone());
-        let topics = |state: &MetadataState| {
-            if state.work().get(&id).is_some() {
-                let rejection = MetadataRejection::WorkExists { id: id.clone() };
-                return Err(errors::from_metadata_rejection(&rejection));
-            }
-            topics::to_create(state, &name, &source.topic, replication_factor)
-        };
-        let proposed = self.change_with_topics(&create, topics).await?;
-        self.see(&proposed).await;
-        tracing::info!(subscription = %name, topic = %source.topic, by = %origin.caller(), "subscription created");
-        Ok(name)
-    }
+pub(super) async fn create_subscription(
+    node: &Node,
+    request: v1::CreateSubscriptionRequest,
+    origin: &Origin,
+) -> Result<WorkName, ApiError> {
+    let name = messages::read_name(&request.name)?;
+    let topic = TopicName::parse(&request.topic)?;
 
-    pub(super) async fn delete_subscription(&self, name: &WorkName) -> Result<(), ApiError> {
-        let id = work_id(name.clone());
-        let topics = |state: &MetadataState| Ok(topics::to_delete(state, name));
-        let proposed = self
-            .change_with_topics(&WorkCommand::Delete { id }, topics)
-            .await?;
-        self.see(&proposed).await;
-        Ok(())
-    }
+    let keys = node.config.secret_keys.as_ref();
+    let config = seal(&name, parse_config(&request.config)?, None, keys)?;
+    let partitions = node.partition_count(&topic).await?;
+    let source = Source {
+        start_offsets: start_offsets(node, &topic, partitions, request.start, origin).await?,
+        topic,
+    };
+    let create = WorkCommand::Create {
+        id: work_id(name.clone()),
+        config: messages::write_work(&source, &config),
+        creator: origin.caller().to_string(),
+        now: node.now(),
+    };
+    let replication_factor = node.default_replication_factor();
+    let id = work_id(name.clone());
+    let topics = |state: &MetadataState| {
+        if state.work().get(&id).is_some() {
+            let rejection = MetadataRejection::WorkExists { id: id.clone() };
+            return Err(errors::from_metadata_rejection(&rejection));
+        }
+        topics::to_create(state, &name, &source.topic, replication_factor)
+    };
+    let proposed = change_with_topics(node, &create, topics).await?;
+    wait_until_applied(node, &proposed).await;
+    tracing::info!(subscription = %name, topic = %source.topic, by = %origin.caller(), "subscription created");
+    Ok(name)
+}
 
-    /// The start offset of each partition. Partitions that are absent or added later are delivered from offset 0.
-    pub(crate) async fn start_offsets(
-        &self,
-        topic: &TopicName,
-        partitions: u32,
-        start: Option<Start>,
-        origin: &Origin,
-    ) -> Result<BTreeMap<u32, u64>, ApiError> {
-        let spec = match start {
-            None => OffsetSpec::Latest,
-            Some(Start::Earliest(_)) => return Ok(BTreeMap::new()),
-            Some(Start::TimestampMs(at)) => OffsetSpec::Timestamp(Timestamp::from_millis(at)),
-        };
-        let deadline = Instant::now() + CHANGE_LIMIT;
-        let offsets = futures::stream::iter(0..partitions).map(|partition| async move {
-            let located = self.locate(topic, PartitionIndex::new(partition)).await?;
-            let offset = self
-                .offset_at_leader(&located, spec, origin, deadline)
-                .await;
-            Ok::<_, ApiError>((partition, offset.map(Offset::get)?))
-        });
-        offsets.buffered(CONCURRENT_MAX).try_collect().await
-    }
+pub(super) async fn delete_subscription(node: &Node, name: &WorkName) -> Result<(), ApiError> {
+    let id = work_id(name.clone());
+    let topics = |state: &MetadataState| Ok(topics::to_delete(state, name));
+    let proposed = change_with_topics(node, &WorkCommand::Delete { id }, topics).await?;
+    wait_until_applied(node, &proposed).await;
+    Ok(())
+}
+
+/// The start offset of each partition. Partitions that are absent or added later are delivered from offset 0.
+pub(crate) async fn start_offsets(
+    node: &Node,
+    topic: &TopicName,
+    partitions: u32,
+    start: Option<Start>,
+    origin: &Origin,
+) -> Result<BTreeMap<u32, u64>, ApiError> {
+    let spec = match start {
+        None => OffsetSpec::Latest,
+        Some(Start::Earliest(_)) => return Ok(BTreeMap::new()),
+        Some(Start::TimestampMs(at)) => OffsetSpec::Timestamp(Timestamp::from_millis(at)),
+    };
+    let deadline = Instant::now() + CHANGE_LIMIT;
+    let offsets = futures::stream::iter(0..partitions).map(|partition| async move {
+        let located = node.locate(topic, PartitionIndex::new(partition)).await?;
+        let offset = offset_at_leader(node, &located, spec, origin, deadline).await;
+        Ok::<_, ApiError>((partition, offset.map(Offset::get)?))
+    });
+    offsets.buffered(CONCURRENT_MAX).try_collect().await
 }

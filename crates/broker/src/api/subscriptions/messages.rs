@@ -12,7 +12,7 @@ use flotilla_types::limits::FILTER_BYTES_MAX;
 use flotilla_types::{ErrorCode, TopicName, WorkName};
 
 use super::hide;
-use crate::errors;
+use crate::core::errors;
 
 /// Keys in the metadata that are not part of the configuration. Their values never change.
 const TOPIC: &str = "topic";

@@ -24,6 +24,7 @@ use flotilla_protocol::ApiError;
 use flotilla_state::metadata::{WorkId, WorkKind};
 use flotilla_types::{ErrorCode, WorkName};
 
+pub(crate) use create::start_offsets;
 pub(crate) use messages::{Source, read_work, write_work};
 pub(crate) use secrets::{hide, seal};
 pub(crate) use service::SubscriptionService;

@@ -6,59 +6,59 @@ use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_types::{ErrorCode, WorkName};
 
 use super::{read_work, work_id};
-use crate::errors;
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::api::records::list_offsets;
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// The clock of a client can be ahead.
 const CLOCK_DIFFERENCE_MS: i64 = 60_000;
 
-impl Node {
-    /// Fails if the target is not in the log. The node that delivers can only ignore it.
-    pub(super) async fn check_rewind(
-        &self,
-        name: &WorkName,
-        request: &v1::SubscriptionRequest,
-    ) -> Result<(), ApiError> {
-        let Some(Kind::Rewind(rewind)) = &request.kind else {
-            return Ok(());
-        };
-        let offsets = match &rewind.to {
-            Some(To::Offsets(offsets)) => &offsets.offsets,
-            Some(To::TimestampMs(at)) if *at > self.now().as_millis() + CLOCK_DIFFERENCE_MS => {
-                return Err(errors::invalid(
-                    "the time is in the future: a subscription can only go back",
-                ));
-            }
-            Some(To::TimestampMs(_)) | None => return Ok(()),
-        };
-        let state = self.state();
-        let Some(work) = state.work().get(&work_id(name.clone())) else {
-            // The metadata group refuses the request.
-            return Ok(());
-        };
-        let (source, _) = read_work(work)?;
-        let ends = v1::ListOffsetsRequest {
-            topic: source.topic.to_string(),
-            partitions: offsets.keys().copied().collect(),
-            spec: Some(OffsetSpec::Latest.into()),
-            after_deletion: false,
-            without_waiting: false,
-            available_only: false,
-        };
-        for end in self.list_offsets(ends, &Origin::default()).await? {
-            if let Some(error) = end.error {
-                return Err(error.into());
-            }
-            let (partition, end) = (end.partition, end.offset.unwrap_or_default());
-            if offsets.get(&partition).is_some_and(|offset| *offset > end) {
-                let topic = &source.topic;
-                let message = format!(
-                    "partition {partition} of {topic} ends at offset {end}: name an offset up to there"
-                );
-                return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
-            }
+/// Fails if the target is not in the log. The node that delivers can only ignore it.
+pub(super) async fn check_rewind(
+    node: &Node,
+    name: &WorkName,
+    request: &v1::SubscriptionRequest,
+) -> Result<(), ApiError> {
+    let Some(Kind::Rewind(rewind)) = &request.kind else {
+        return Ok(());
+    };
+    let offsets = match &rewind.to {
+        Some(To::Offsets(offsets)) => &offsets.offsets,
+        Some(To::TimestampMs(at)) if *at > node.now().as_millis() + CLOCK_DIFFERENCE_MS => {
+            return Err(errors::invalid(
+                "the time is in the future: a subscription can only go back",
+            ));
         }
-        Ok(())
+        Some(To::TimestampMs(_)) | None => return Ok(()),
+    };
+    let state = node.state();
+    let Some(work) = state.work().get(&work_id(name.clone())) else {
+        // The metadata group refuses the request.
+        return Ok(());
+    };
+    let (source, _) = read_work(work)?;
+    let ends = v1::ListOffsetsRequest {
+        topic: source.topic.to_string(),
+        partitions: offsets.keys().copied().collect(),
+        spec: Some(OffsetSpec::Latest.into()),
+        after_deletion: false,
+        without_waiting: false,
+        available_only: false,
+    };
+    node.refuse_when_stopping()?;
+    for end in list_offsets(node, ends, &Origin::default()).await? {
+        if let Some(error) = end.error {
+            return Err(error.into());
+        }
+        let (partition, end) = (end.partition, end.offset.unwrap_or_default());
+        if offsets.get(&partition).is_some_and(|offset| *offset > end) {
+            let topic = &source.topic;
+            let message = format!(
+                "partition {partition} of {topic} ends at offset {end}: name an offset up to there"
+            );
+            return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
+        }
     }
+    Ok(())
 }

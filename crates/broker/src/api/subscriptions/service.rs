@@ -3,28 +3,33 @@
 use std::sync::Arc;
 
 use flotilla_config::SubscriptionConfig;
-use flotilla_protocol::v1::subscriptions_server::Subscriptions;
 use flotilla_protocol::{ApiError, progress_topic, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataCommand, WorkCommand, WorkKind};
-use flotilla_types::{ErrorCode, PrincipalKind, WorkName};
+use flotilla_types::{ErrorCode, PrincipalKind, TopicName, WorkName};
 use tokio::time::Instant;
-use tonic::{Request, Response, Status};
 
+use super::create::{create_subscription, delete_subscription};
+use super::rewind::check_rewind;
 use super::{check_endpoint, checked, messages, seal, trace, work_id};
-use crate::audit;
-use crate::errors;
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::work::CHANGE_LIMIT;
+use crate::api::jobs::JobService;
+use crate::api::work::{
+    CHANGE_LIMIT, finish_request, request_work, wait_for_work, wait_until_applied, work_states,
+};
+use crate::core::audit::Change;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 pub(crate) struct SubscriptionService {
     node: Arc<Node>,
+    jobs: Arc<JobService>,
 }
 
 impl SubscriptionService {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node }
+    pub(crate) fn new(node: Arc<Node>, jobs: Arc<JobService>) -> Self {
+        Self { node, jobs }
     }
 
     /// Returns a subscription from the metadata, without its state.
@@ -84,9 +89,15 @@ impl SubscriptionService {
             .node
             .propose(&command, Instant::now() + CHANGE_LIMIT)
             .await?;
-        self.node.see(&proposed).await;
+        wait_until_applied(&self.node, &proposed).await;
         tracing::info!(subscription = %name, set = ?request.set.keys(), reset = ?request.reset, "subscription altered");
         self.find(&name)
+    }
+}
+
+impl ApiService for SubscriptionService {
+    fn node(&self) -> &Node {
+        &self.node
     }
 }
 
@@ -109,142 +120,283 @@ fn altered(
     Ok(config)
 }
 
-#[tonic::async_trait]
-impl Subscriptions for SubscriptionService {
-    async fn create_subscription(
-        &self,
-        request: Request<v1::CreateSubscriptionRequest>,
-    ) -> Result<Response<v1::CreateSubscriptionResponse>, Status> {
-        audit::note(&request);
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        let name = self
-            .node
-            .create_subscription(request.into_inner(), &origin)
-            .await?;
-        let subscription = Some(self.find(&name)?);
-        Ok(Response::new(v1::CreateSubscriptionResponse {
-            subscription,
-        }))
+impl Call for v1::CreateSubscriptionRequest {
+    type Service = SubscriptionService;
+    type Response = v1::CreateSubscriptionResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::NeedsAll(vec![
+            (AccessAction::Alter, Resource::Group(&self.name)),
+            (AccessAction::Consume, Resource::Topic(&self.topic)),
+        ])
     }
 
-    async fn alter_subscription(
-        &self,
-        request: Request<v1::AlterSubscriptionRequest>,
-    ) -> Result<Response<v1::AlterSubscriptionResponse>, Status> {
-        audit::note(&request);
-        let subscription = Resource::Group(&request.get_ref().name);
-        self.node
-            .admit(&request, AccessAction::Alter, subscription)?;
-        let subscription = Some(self.alter(request.into_inner()).await?);
-        Ok(Response::new(v1::AlterSubscriptionResponse {
-            subscription,
-        }))
+    /// Settings can contain secrets, so only their names are recorded.
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("CreateSubscription", Resource::Group(&self.name))
+                .with("topic", &self.topic)
+                .with_list("set", self.config.keys()),
+        )
     }
 
-    async fn delete_subscription(
-        &self,
-        request: Request<v1::DeleteSubscriptionRequest>,
-    ) -> Result<Response<v1::DeleteSubscriptionResponse>, Status> {
-        audit::note(&request);
-        let subscription = Resource::Group(&request.get_ref().name);
-        let origin = self
-            .node
-            .admit(&request, AccessAction::Delete, subscription)?;
-        let name = messages::read_name(&request.get_ref().name)?;
-        self.node.delete_subscription(&name).await?;
+    fn validate(&self, _: &Node) -> Result<(), ApiError> {
+        messages::read_name(&self.name)?;
+        TopicName::parse(&self.topic)?;
+        Ok(())
+    }
+}
+
+impl LocalCall for v1::CreateSubscriptionRequest {
+    async fn handle(
+        self,
+        service: &SubscriptionService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let name = create_subscription(&service.node, self, &origin).await?;
+        let subscription = Some(service.find(&name)?);
+        Ok(v1::CreateSubscriptionResponse { subscription })
+    }
+}
+
+impl Call for v1::AlterSubscriptionRequest {
+    type Service = SubscriptionService;
+    type Response = v1::AlterSubscriptionResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Group(&self.name))
+    }
+
+    /// Settings can contain secrets, so only their names are recorded.
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("AlterSubscription", Resource::Group(&self.name))
+                .with_list("set", self.set.keys())
+                .with_list("reset", &self.reset)
+                .with_some("paused", self.set.get("paused")),
+        )
+    }
+}
+
+impl LocalCall for v1::AlterSubscriptionRequest {
+    async fn handle(
+        self,
+        service: &SubscriptionService,
+        _: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let subscription = Some(service.alter(self).await?);
+        Ok(v1::AlterSubscriptionResponse { subscription })
+    }
+}
+
+impl Call for v1::DeleteSubscriptionRequest {
+    type Service = SubscriptionService;
+    type Response = v1::DeleteSubscriptionResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Delete, Resource::Group(&self.name))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::Entry(Change::new(
+            "DeleteSubscription",
+            Resource::Group(&self.name),
+        ))
+    }
+}
+
+impl LocalCall for v1::DeleteSubscriptionRequest {
+    async fn handle(
+        self,
+        service: &SubscriptionService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let name = messages::read_name(&self.name)?;
+        delete_subscription(&service.node, &name).await?;
         tracing::info!(subscription = %name, by = %origin.caller(), "subscription deleted");
-        Ok(Response::new(v1::DeleteSubscriptionResponse {}))
+        Ok(v1::DeleteSubscriptionResponse {})
+    }
+}
+
+impl Call for v1::ListSubscriptionsRequest {
+    type Service = SubscriptionService;
+    type Response = v1::ListSubscriptionsResponse;
+    type Route = Local;
+
+    /// The response has only the subscriptions that the caller may describe.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
     }
 
-    async fn list_subscriptions(
-        &self,
-        request: Request<v1::ListSubscriptionsRequest>,
-    ) -> Result<Response<v1::ListSubscriptionsResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        self.node.refuse_when_stopping()?;
-        self.node.catch_up().await?;
-        let mut subscriptions = self.list(&origin, &request.get_ref().names, false)?;
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::ListSubscriptionsRequest {
+    async fn handle(
+        self,
+        service: &SubscriptionService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.node.refuse_when_stopping()?;
+        service.node.catch_up().await?;
+        let mut subscriptions = service.list(&origin, &self.names, false)?;
         if !subscriptions.is_empty() {
-            let mut states = self
-                .node
-                .work_states(v1::SubscriptionState::from_bytes)
-                .await?;
+            let mut states = work_states(&service.jobs, v1::SubscriptionState::from_bytes).await?;
             for subscription in &mut subscriptions {
                 let name = messages::read_name(&subscription.name)?;
                 subscription.state = states.remove(progress_topic(&name).as_str());
             }
         }
-        Ok(Response::new(v1::ListSubscriptionsResponse {
-            subscriptions,
-        }))
+        Ok(v1::ListSubscriptionsResponse { subscriptions })
+    }
+}
+
+impl Call for v1::RequestSubscriptionRequest {
+    type Service = SubscriptionService;
+    type Response = v1::RequestSubscriptionResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Group(&self.name))
     }
 
-    async fn request_subscription(
-        &self,
-        request: Request<v1::RequestSubscriptionRequest>,
-    ) -> Result<Response<v1::RequestSubscriptionResponse>, Status> {
-        audit::note(&request);
-        let subscription = Resource::Group(&request.get_ref().name);
-        let origin = self
-            .node
-            .admit(&request, AccessAction::Alter, subscription)?;
-        let request = request.into_inner();
-        let name = messages::read_name(&request.name)?;
-        let wanted = request.request.unwrap_or_default();
+    fn audit(&self) -> Audit {
+        request_change(self).into()
+    }
+}
+
+impl LocalCall for v1::RequestSubscriptionRequest {
+    async fn handle(
+        self,
+        service: &SubscriptionService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let name = messages::read_name(&self.name)?;
+        let wanted = self.request.unwrap_or_default();
         let text = messages::write_request(&wanted)?;
-        self.node.check_rewind(&name, &wanted).await?;
+        check_rewind(&service.node, &name, &wanted).await?;
         let id = work_id(name);
-        let number = self.node.request_work(id, &text, &origin).await?;
-        Ok(Response::new(v1::RequestSubscriptionResponse { number }))
+        let number = request_work(&service.node, id, &text, &origin).await?;
+        Ok(v1::RequestSubscriptionResponse { number })
+    }
+}
+
+impl Call for v1::FinishSubscriptionRequestRequest {
+    type Service = SubscriptionService;
+    type Response = v1::FinishSubscriptionRequestResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Group(&self.name))
     }
 
-    async fn finish_subscription_request(
-        &self,
-        request: Request<v1::FinishSubscriptionRequestRequest>,
-    ) -> Result<Response<v1::FinishSubscriptionRequestResponse>, Status> {
-        let subscription = Resource::Group(&request.get_ref().name);
-        self.node
-            .admit(&request, AccessAction::Alter, subscription)?;
-        let request = request.into_inner();
-        let id = work_id(messages::read_name(&request.name)?);
-        self.node.finish_request(id, request.number).await?;
-        Ok(Response::new(v1::FinishSubscriptionRequestResponse {}))
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::FinishSubscriptionRequestRequest {
+    async fn handle(
+        self,
+        service: &SubscriptionService,
+        _: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let id = work_id(messages::read_name(&self.name)?);
+        finish_request(&service.node, id, self.number).await?;
+        Ok(v1::FinishSubscriptionRequestResponse {})
+    }
+}
+
+impl Call for v1::WatchSubscriptionsRequest {
+    type Service = SubscriptionService;
+    type Response = v1::WatchSubscriptionsResponse;
+    type Route = Local;
+
+    /// The response has only the subscriptions that the caller may describe. Only nodes get their secrets.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
     }
 
-    async fn watch_subscriptions(
-        &self,
-        request: Request<v1::WatchSubscriptionsRequest>,
-    ) -> Result<Response<v1::WatchSubscriptionsResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        self.node.refuse_when_stopping()?;
-        let request = request.into_inner();
-        if request.sealed_secrets && origin.caller().kind() != PrincipalKind::Node {
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::WatchSubscriptionsRequest {
+    async fn handle(
+        self,
+        service: &SubscriptionService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.node.refuse_when_stopping()?;
+        if self.sealed_secrets && origin.caller().kind() != PrincipalKind::Node {
             let message = "only nodes get the secrets of subscriptions";
-            return Err(ApiError::new(ErrorCode::PermissionDenied, message).into());
+            return Err(ApiError::new(ErrorCode::PermissionDenied, message));
         }
-        let node = &self.node;
-        node.wait_for_work(request.known_version, request.max_wait_ms)
-            .await;
-        Ok(Response::new(v1::WatchSubscriptionsResponse {
-            version: self.node.state().work().version(),
-            subscriptions: self.list(&origin, &[], request.sealed_secrets)?,
-        }))
+        wait_for_work(&service.node, self.known_version, self.max_wait_ms).await;
+        Ok(v1::WatchSubscriptionsResponse {
+            version: service.node.state().work().version(),
+            subscriptions: service.list(&origin, &[], self.sealed_secrets)?,
+        })
+    }
+}
+
+impl Call for v1::TraceDeliveryRequest {
+    type Service = SubscriptionService;
+    type Response = v1::TraceDeliveryResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::NeedsAll(vec![
+            (AccessAction::Describe, Resource::Group(&self.subscription)),
+            (AccessAction::Consume, Resource::Topic(&self.topic)),
+        ])
     }
 
-    async fn trace_delivery(
-        &self,
-        request: Request<v1::TraceDeliveryRequest>,
-    ) -> Result<Response<v1::TraceDeliveryResponse>, Status> {
-        let question = request.get_ref();
-        let subscription = Resource::Group(&question.subscription);
-        let origin = self
-            .node
-            .admit(&request, AccessAction::Describe, subscription)?;
-        let topic = Resource::Topic(&question.topic);
-        self.node.allow(&origin, AccessAction::Consume, topic)?;
-        let name = messages::read_name(&question.subscription)?;
-        self.find(&name)?;
-        let response = trace::trace(&self.node, &name, question).await?;
-        Ok(Response::new(response))
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::TraceDeliveryRequest {
+    async fn handle(
+        self,
+        service: &SubscriptionService,
+        _: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let name = messages::read_name(&self.subscription)?;
+        service.find(&name)?;
+        trace::trace(&service.jobs, &name, &self).await
+    }
+}
+
+fn request_change(request: &v1::RequestSubscriptionRequest) -> Option<Change> {
+    use v1::subscription_request::{Kind, Mode, rewind::To};
+    let change = Change::new("RequestSubscription", Resource::Group(&request.name));
+    match request.request.as_ref()?.kind.as_ref()? {
+        Kind::Rewind(rewind) => Some(match rewind.to.as_ref()? {
+            To::TimestampMs(time) => change.with("rewind_to_ms", time),
+            To::Offsets(to) => {
+                let offsets = to.offsets.iter();
+                let offsets = offsets.map(|(partition, offset)| format!("{partition}/{offset}"));
+                change.with_list("rewind_to", offsets)
+            }
+        }),
+        Kind::Redrive(redrive) => (redrive.mode() != Mode::DryRun).then(|| {
+            let count = Some(redrive.messages_max).filter(|count| *count > 0);
+            change
+                .with(
+                    "redrive",
+                    count.map_or_else(|| "all".into(), |n| n.to_string()),
+                )
+                .with_some("force", (redrive.mode() == Mode::Force).then_some(true))
+                .with_some("filter", Some(&redrive.filter).filter(|f| !f.is_empty()))
+        }),
+        Kind::Test(_) => None,
     }
 }

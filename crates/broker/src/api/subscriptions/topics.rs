@@ -9,7 +9,7 @@ use flotilla_types::limits::{ATTEMPTS_RETENTION_MS, RECORD_BYTES_MAX};
 use flotilla_types::{ErrorCode, TopicName, WorkName};
 
 use super::work_id;
-use crate::errors;
+use crate::core::errors;
 use crate::limits::{ATTEMPTS_PARTITION_BYTES_MAX, ATTEMPTS_PARTITIONS};
 
 /// Dead letters are kept for 30 days.

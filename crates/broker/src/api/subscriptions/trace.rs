@@ -1,13 +1,11 @@
 //! Asks the node that delivers what it has done with a message.
 
-use std::sync::Arc;
-
 use flotilla_protocol::{ApiError, progress_topic, v1};
 use flotilla_types::{ErrorCode, WorkName};
 
-use crate::coordinators::route;
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::api::jobs::JobService;
+use crate::core::call::route;
+use crate::core::origin::Origin;
 
 /// How long one owner may take to answer.
 const ANSWER_LIMIT_MS: u32 = 5_000;
@@ -15,7 +13,7 @@ const ANSWER_LIMIT_MS: u32 = 5_000;
 const ATTEMPTS_MAX: u32 = 4;
 
 pub(super) async fn trace(
-    node: &Arc<Node>,
+    jobs: &JobService,
     subscription: &WorkName,
     question: &v1::TraceDeliveryRequest,
 ) -> Result<v1::TraceDeliveryResponse, ApiError> {
@@ -25,7 +23,7 @@ pub(super) async fn trace(
         max_wait_ms: ANSWER_LIMIT_MS,
     };
     for _ in 0..ATTEMPTS_MAX {
-        let answer = match route(node, request.clone(), &Origin::default()).await {
+        let answer = match route(jobs, request.clone(), Origin::default()).await {
             Ok(response) => response.answer,
             Err(error) if error.code == ErrorCode::Timeout => continue,
             Err(error) => return Err(error),

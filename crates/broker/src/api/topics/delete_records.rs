@@ -3,18 +3,35 @@
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::topic_admin_client::TopicAdminClient;
 use flotilla_raft::{AppendError, Partition};
-use flotilla_state::access::AccessAction;
+use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{Offset, PartitionIndex};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use crate::leader_call::LeaderCall;
-use crate::node::Node;
+use super::service::TopicService;
+use crate::core::audit::Change;
+use crate::core::call::{Access, Audit, Call, LeaderCall, ToPartitionLeader};
+use crate::core::node::Node;
+
+impl Call for v1::DeleteRecordsRequest {
+    type Service = TopicService;
+    type Response = v1::DeleteRecordsResponse;
+    type Route = ToPartitionLeader;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Delete, Resource::Topic(&self.topic))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("DeleteRecords", Resource::Topic(&self.topic))
+                .with("partition", self.partition)
+                .with_some("before_offset", self.before_offset),
+        )
+    }
+}
 
 impl LeaderCall for v1::DeleteRecordsRequest {
-    type Answer = v1::DeleteRecordsResponse;
-    const ACTION: AccessAction = AccessAction::Delete;
-
     fn topic(&self) -> &str {
         &self.topic
     }
@@ -31,7 +48,7 @@ impl LeaderCall for v1::DeleteRecordsRequest {
         self,
         node: &Node,
         partition: &Partition,
-    ) -> Result<Self::Answer, AppendError> {
+    ) -> Result<Self::Response, AppendError> {
         let before = self
             .before_offset
             .map(Offset::new)
@@ -45,7 +62,7 @@ impl LeaderCall for v1::DeleteRecordsRequest {
     async fn pass_on(
         request: Request<Self>,
         channel: Channel,
-    ) -> Result<Response<Self::Answer>, Status> {
+    ) -> Result<Response<Self::Response>, Status> {
         TopicAdminClient::new(channel).delete_records(request).await
     }
 }

@@ -4,8 +4,7 @@
 //! validated by the metadata group, which has the authoritative state.
 
 mod delete_records;
-mod internal;
+
 mod service;
 
-pub(crate) use internal::InternalTopic;
 pub(crate) use service::TopicService;

@@ -5,20 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::topics::{parse_config, write_config};
-use flotilla_protocol::v1::topic_admin_server::TopicAdmin;
 use flotilla_protocol::v1::topic_description::Result as Description;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataCommand, Topic};
 use flotilla_types::{ErrorCode, TopicName};
 use tokio::time::{Instant, sleep};
-use tonic::{Request, Response, Status};
 
-use crate::audit;
-use crate::metadata::{Accepted, Leaders};
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::subscriptions::{has_dead_letters, refuse_compaction};
+use crate::api::metadata::{Leaders, find_leaders, find_topics, partition_messages};
+use crate::api::subscriptions::{has_dead_letters, refuse_compaction};
+use crate::core::audit::Change;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::metadata::Accepted;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// Time limit for a decision of the metadata group.
 const CHANGE_LIMIT: Duration = Duration::from_secs(15);
@@ -138,7 +138,7 @@ impl TopicService {
                 format!("topic {name} was changed, but this node has not applied the change yet");
             ApiError::new(ErrorCode::ResultUnknown, message)
         })?;
-        let leaders = self.node.leaders(&[topic], &Origin::default()).await;
+        let leaders = find_leaders(&self.node, &[topic], &Origin::default()).await;
         Ok(self.message(topic, &leaders))
     }
 
@@ -148,41 +148,75 @@ impl TopicService {
             name: topic.name.as_str().to_owned(),
             replication_factor: topic.replication_factor,
             config: write_config(&topic.config),
-            partitions: self.node.partition_messages(topic, leaders),
+            partitions: partition_messages(&self.node, topic, leaders),
             explicit_keys: topic.explicit_keys().map(str::to_owned).collect(),
         }
     }
 }
 
-#[tonic::async_trait]
-impl TopicAdmin for TopicService {
-    async fn create_topic(
-        &self,
-        request: Request<v1::CreateTopicRequest>,
-    ) -> Result<Response<v1::CreateTopicResponse>, Status> {
-        audit::note(&request);
-        let topic = Resource::Topic(&request.get_ref().name);
-        self.node.admit(&request, AccessAction::Create, topic)?;
-        let topic = Some(self.create(request.into_inner()).await?);
-        Ok(Response::new(v1::CreateTopicResponse { topic }))
+impl ApiService for TopicService {
+    fn node(&self) -> &Node {
+        &self.node
+    }
+}
+
+impl Call for v1::CreateTopicRequest {
+    type Service = TopicService;
+    type Response = v1::CreateTopicResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Create, Resource::Topic(&self.name))
     }
 
-    async fn describe_topics(
-        &self,
-        request: Request<v1::DescribeTopicsRequest>,
-    ) -> Result<Response<v1::DescribeTopicsResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        self.node.refuse_when_stopping()?;
-        let names = request.into_inner().names;
-        let found = self.node.find_topics(&names, &origin).await?;
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("CreateTopic", Resource::Topic(&self.name))
+                .with_some("partitions", self.partitions)
+                .with_some("replication_factor", self.replication_factor)
+                .with_all(&self.config),
+        )
+    }
+}
+
+impl LocalCall for v1::CreateTopicRequest {
+    async fn handle(self, service: &TopicService, _: Origin) -> Result<Self::Response, ApiError> {
+        let topic = Some(service.create(self).await?);
+        Ok(v1::CreateTopicResponse { topic })
+    }
+}
+
+impl Call for v1::DescribeTopicsRequest {
+    type Service = TopicService;
+    type Response = v1::DescribeTopicsResponse;
+    type Route = Local;
+
+    /// `Describe` on each topic.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::DescribeTopicsRequest {
+    async fn handle(
+        self,
+        service: &TopicService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.node.refuse_when_stopping()?;
+        let found = find_topics(&service.node, &self.names, &origin).await?;
         let known: Vec<_> = found
             .iter()
             .filter_map(|(_, found)| found.as_ref().ok())
             .collect();
-        let leaders = self.node.leaders(&known, &origin).await;
+        let leaders = find_leaders(&service.node, &known, &origin).await;
         let topics = found.into_iter().map(|(name, found)| {
             let result = match found {
-                Ok(topic) => Description::Topic(self.message(&topic, &leaders)),
+                Ok(topic) => Description::Topic(service.message(&topic, &leaders)),
                 Err(error) => Description::Error(error.into()),
             };
             v1::TopicDescription {
@@ -190,24 +224,41 @@ impl TopicAdmin for TopicService {
                 result: Some(result),
             }
         });
-        Ok(Response::new(v1::DescribeTopicsResponse {
+        Ok(v1::DescribeTopicsResponse {
             topics: topics.collect(),
-        }))
+        })
+    }
+}
+
+impl Call for v1::ListTopicsRequest {
+    type Service = TopicService;
+    type Response = v1::ListTopicsResponse;
+    type Route = Local;
+
+    /// The response has only the topics that the caller may describe.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
     }
 
-    async fn list_topics(
-        &self,
-        request: Request<v1::ListTopicsRequest>,
-    ) -> Result<Response<v1::ListTopicsResponse>, Status> {
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        self.node.refuse_when_stopping()?;
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::ListTopicsRequest {
+    async fn handle(
+        self,
+        service: &TopicService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.node.refuse_when_stopping()?;
         // A client that was told that a topic exists must find it on every node, even on one that has just
         // started.
-        self.node.catch_up().await?;
-        let state = self.node.state();
-        let shows_internal = request.get_ref().include_internal;
+        service.node.catch_up().await?;
+        let state = service.node.state();
+        let shows_internal = self.include_internal;
         let sees = |topic: &&Topic| {
-            let is_seen = self
+            let is_seen = service
                 .node
                 .sees(&origin, Resource::Topic(topic.name.as_str()));
             is_seen && (shows_internal || !topic.is_internal)
@@ -218,52 +269,79 @@ impl TopicAdmin for TopicService {
             partitions: topic.partition_count(),
             replication_factor: topic.replication_factor,
         });
-        Ok(Response::new(v1::ListTopicsResponse {
+        Ok(v1::ListTopicsResponse {
             topics: topics.collect(),
-        }))
+        })
+    }
+}
+
+impl Call for v1::AlterTopicRequest {
+    type Service = TopicService;
+    type Response = v1::AlterTopicResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Topic(&self.name))
     }
 
-    async fn alter_topic(
-        &self,
-        request: Request<v1::AlterTopicRequest>,
-    ) -> Result<Response<v1::AlterTopicResponse>, Status> {
-        audit::note(&request);
-        let topic = Resource::Topic(&request.get_ref().name);
-        self.node.admit(&request, AccessAction::Alter, topic)?;
-        let topic = Some(self.alter(request.into_inner()).await?);
-        Ok(Response::new(v1::AlterTopicResponse { topic }))
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("AlterTopic", Resource::Topic(&self.name))
+                .with_all(&self.set)
+                .with_list("reset", &self.reset),
+        )
+    }
+}
+
+impl LocalCall for v1::AlterTopicRequest {
+    async fn handle(self, service: &TopicService, _: Origin) -> Result<Self::Response, ApiError> {
+        let topic = Some(service.alter(self).await?);
+        Ok(v1::AlterTopicResponse { topic })
+    }
+}
+
+impl Call for v1::AddPartitionsRequest {
+    type Service = TopicService;
+    type Response = v1::AddPartitionsResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Topic(&self.name))
     }
 
-    async fn add_partitions(
-        &self,
-        request: Request<v1::AddPartitionsRequest>,
-    ) -> Result<Response<v1::AddPartitionsResponse>, Status> {
-        audit::note(&request);
-        let topic = Resource::Topic(&request.get_ref().name);
-        self.node.admit(&request, AccessAction::Alter, topic)?;
-        let topic = Some(self.add_partitions(request.into_inner()).await?);
-        Ok(Response::new(v1::AddPartitionsResponse { topic }))
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("AddPartitions", Resource::Topic(&self.name))
+                .with("partitions", self.partitions),
+        )
+    }
+}
+
+impl LocalCall for v1::AddPartitionsRequest {
+    async fn handle(self, service: &TopicService, _: Origin) -> Result<Self::Response, ApiError> {
+        let topic = Some(service.add_partitions(self).await?);
+        Ok(v1::AddPartitionsResponse { topic })
+    }
+}
+
+impl Call for v1::DeleteTopicRequest {
+    type Service = TopicService;
+    type Response = v1::DeleteTopicResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Delete, Resource::Topic(&self.name))
     }
 
-    async fn delete_topic(
-        &self,
-        request: Request<v1::DeleteTopicRequest>,
-    ) -> Result<Response<v1::DeleteTopicResponse>, Status> {
-        audit::note(&request);
-        let topic = Resource::Topic(&request.get_ref().name);
-        self.node.admit(&request, AccessAction::Delete, topic)?;
-        self.delete(request.into_inner()).await?;
-        Ok(Response::new(v1::DeleteTopicResponse {}))
+    fn audit(&self) -> Audit {
+        Audit::Entry(Change::new("DeleteTopic", Resource::Topic(&self.name)))
     }
+}
 
-    async fn delete_records(
-        &self,
-        request: Request<v1::DeleteRecordsRequest>,
-    ) -> Result<Response<v1::DeleteRecordsResponse>, Status> {
-        audit::note(&request);
-        let origin = Origin::of(&request, self.node.peers.cluster())?;
-        let deleted = self.node.call_leader(request.into_inner(), &origin);
-        Ok(Response::new(deleted.await?))
+impl LocalCall for v1::DeleteTopicRequest {
+    async fn handle(self, service: &TopicService, _: Origin) -> Result<Self::Response, ApiError> {
+        service.delete(self).await?;
+        Ok(v1::DeleteTopicResponse {})
     }
 }
 

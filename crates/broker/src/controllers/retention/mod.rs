@@ -4,6 +4,8 @@
 //! Partitions are checked one after the other, so that the proposals of a node with thousands of partitions are
 //! distributed over time. A partition that is not finished in one round is continued in the next one.
 
+mod surplus;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,8 +15,9 @@ use flotilla_state::metadata::FormatLevel;
 use flotilla_types::PartitionId;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use crate::node::Node;
-use crate::surplus::{self, Subscribed, Surplus};
+use self::surplus::{Subscribed, Surplus};
+use crate::api::jobs::JobService;
+use crate::core::node::Node;
 
 /// Maximum number of steps per partition and round, so that other partitions are not delayed.
 const STEPS_MAX: usize = 64;
@@ -26,7 +29,7 @@ const AHEAD_MS_MAX: u64 = 60_000;
 const LEVEL: FormatLevel = FormatLevel::new(1);
 
 /// Runs until the node stops.
-pub(crate) async fn run(node: Arc<Node>) {
+pub(crate) async fn run(node: Arc<Node>, jobs: Arc<JobService>) {
     let mut ticks = interval(node.config.retention_check());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -36,12 +39,12 @@ pub(crate) async fn run(node: Arc<Node>) {
         }
         tokio::select! {
             () = node.stop.cancelled() => return,
-            () = check_all(&node) => {}
+            () = check_all(&node, &jobs) => {}
         }
     }
 }
 
-async fn check_all(node: &Node) {
+async fn check_all(node: &Node, jobs: &JobService) {
     let mut led_count = 0_u32;
     let subscribed = Subscribed::of(&node.state());
     let mut surpluses = Vec::new();
@@ -58,7 +61,7 @@ async fn check_all(node: &Node) {
         retain(node, &partition, &config).await;
     }
     node.meters.led_partitions.set(led_count);
-    surplus::delete(node, &subscribed, surpluses).await;
+    surplus::delete(node, jobs, &subscribed, surpluses).await;
 }
 
 /// The partitions that this node leads.

@@ -12,42 +12,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use flotilla_config::TopicConfig;
 use flotilla_protocol::{progress_topic, v1};
 use flotilla_raft::Partition;
-use flotilla_state::limits::CHECKPOINT_INTERVAL_BYTES;
 use flotilla_state::metadata::{MetadataState, WorkKind};
 use flotilla_types::{Offset, PartitionId, TopicId};
 use tokio::time::timeout;
 
-use crate::node::Node;
-use crate::parts::RecordRoom;
-use crate::retention::STEP_LIMIT;
-use crate::subscriptions::read_work;
-
-/// Records can wait until a partition exceeds `retention_bytes` by this size, or has twice the configured size.
-const SURPLUS_BYTES: u64 = 4 * CHECKPOINT_INTERVAL_BYTES;
-
-/// How long records wait that exceed `retention_bytes`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Limit {
-    /// Subscriptions should save their messages now.
-    Soon,
-    /// The records are deleted.
-    Now,
-}
-
-/// The configuration with a higher `retention_bytes`.
-pub(crate) fn with_limit(config: TopicConfig, limit: Limit) -> TopicConfig {
-    let bytes = config.retention_bytes().map(|wanted| {
-        let more = wanted.max(SURPLUS_BYTES);
-        wanted.saturating_add(match limit {
-            Limit::Soon => more / 2,
-            Limit::Now => more,
-        })
-    });
-    TopicConfig {
-        retention_bytes: bytes,
-        ..config
-    }
-}
+use super::STEP_LIMIT;
+use crate::api::jobs::JobService;
+use crate::api::records::surplus_limit::{Limit, with_limit};
+use crate::api::subscriptions::read_work;
+use crate::api::work::work_states;
+use crate::core::node::Node;
+use crate::core::parts::RecordRoom;
 
 /// The subscriptions of each topic, by the names of their jobs.
 pub(crate) struct Subscribed(BTreeMap<TopicId, BTreeSet<String>>);
@@ -101,12 +76,17 @@ impl Surplus {
 }
 
 /// Deletes what the subscriptions have saved, and the rest if it has become too large or if the disk is full.
-pub(crate) async fn delete(node: &Node, subscribed: &Subscribed, surpluses: Vec<Surplus>) {
+pub(crate) async fn delete(
+    node: &Node,
+    jobs: &JobService,
+    subscribed: &Subscribed,
+    surpluses: Vec<Surplus>,
+) {
     if surpluses.is_empty() {
         return;
     }
     // Without the reports, nothing counts as saved.
-    let states = node.work_states(v1::SubscriptionState::from_bytes).await;
+    let states = work_states(jobs, v1::SubscriptionState::from_bytes).await;
     let states = states.unwrap_or_default();
     for surplus in surpluses {
         let jobs = subscribed.0.get(&surplus.id.topic).into_iter().flatten();

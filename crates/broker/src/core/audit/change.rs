@@ -21,7 +21,7 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    pub(super) fn new(action: &'static str, resource: Resource<'_>) -> Self {
+    pub(crate) fn new(action: &'static str, resource: Resource<'_>) -> Self {
         let mut resource = resource.to_string();
         resource.truncate(resource.floor_char_boundary(RESOURCE_BYTES_MAX));
         Self {
@@ -33,26 +33,30 @@ impl Change {
         }
     }
 
-    pub(super) fn routine(mut self) -> Self {
+    pub(crate) fn has_details(&self) -> bool {
+        !self.details.is_empty()
+    }
+
+    pub(crate) fn routine(mut self) -> Self {
         self.can_be_routine = true;
         self
     }
 
-    pub(super) fn with(self, name: &str, value: impl Display) -> Self {
+    pub(crate) fn with(self, name: &str, value: impl Display) -> Self {
         self.with_all([(name, value)])
     }
 
-    pub(super) fn with_some(self, name: &str, value: Option<impl Display>) -> Self {
+    pub(crate) fn with_some(self, name: &str, value: Option<impl Display>) -> Self {
         self.with_all(value.map(|value| (name, value)))
     }
 
     /// Nothing is added for an empty list.
-    pub(super) fn with_list(self, name: &str, items: impl IntoIterator<Item: Display>) -> Self {
+    pub(crate) fn with_list(self, name: &str, items: impl IntoIterator<Item: Display>) -> Self {
         let items: Vec<_> = items.into_iter().map(|item| item.to_string()).collect();
         self.with_some(name, (!items.is_empty()).then(|| items.join(", ")))
     }
 
-    pub(super) fn with_all(
+    pub(crate) fn with_all(
         mut self,
         details: impl IntoIterator<Item = (impl Display, impl Display)>,
     ) -> Self {

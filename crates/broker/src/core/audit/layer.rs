@@ -1,4 +1,4 @@
-//! Middleware that records the change which a handler has noted, with the outcome of the call.
+//! Middleware that records the change which the dispatcher has noted, with the outcome of the call.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -10,68 +10,57 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tonic::codegen::{Service, http};
 use tonic::service::Routes;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use tower::layer::layer_fn;
 
 use super::change::Change;
-use super::changes::Audited;
-use crate::node::Node;
-use crate::status_layer::Callers;
+use super::log::AuditLog;
+use crate::core::status_layer::Callers;
 
-/// The change of one call, and its caller. The layer and the handler share it.
+/// The change of one call, and its caller. The layer and the dispatcher share it.
 #[derive(Clone, Default)]
 pub(crate) struct Noted(Arc<Mutex<Option<(Principal, Change)>>>);
 
 /// A call in progress. If it is cancelled, its change may still be made.
 struct Call {
-    node: Arc<Node>,
+    log: Arc<AuditLog>,
     noted: Noted,
 }
 
 #[derive(Clone)]
 struct Auditing<S> {
-    node: Arc<Node>,
+    log: Arc<AuditLog>,
     inner: S,
 }
 
-pub(crate) fn through(routes: Routes, node: &Arc<Node>) -> Routes {
-    if node.audit.is_none() {
+pub(crate) fn through(routes: Routes, log: Option<&Arc<AuditLog>>) -> Routes {
+    let Some(log) = log.cloned() else {
         return routes;
-    }
-    let node = Arc::clone(node);
+    };
     let layer = layer_fn(move |inner| Auditing {
-        node: Arc::clone(&node),
+        log: Arc::clone(&log),
         inner,
     });
     Routes::from(routes.into_axum_router().layer(layer))
 }
 
-/// Has the request recorded when its outcome is known. Call it before access is checked, so that refusals are recorded too.
-pub(crate) fn note(request: &Request<impl Audited>) -> Noted {
-    let extensions = request.extensions();
-    let Some(noted) = extensions.get::<Noted>() else {
-        return Noted::default();
-    };
-    let caller = match extensions.get::<Principal>() {
-        Some(caller) => Some(caller.clone()).filter(|one| one.kind() != PrincipalKind::Node),
-        // Authentication is off, or the node does its own work.
-        None => (extensions.get() == Some(&Callers::Clients)).then(Principal::anonymous),
-    };
-    *noted.0.lock() = caller.zip(request.get_ref().change());
-    noted.clone()
-}
-
 impl Noted {
+    /// The change is recorded when the outcome of the call is known.
+    pub(crate) fn set(&self, change: Change, extensions: &http::Extensions) {
+        let caller = match extensions.get::<Principal>() {
+            Some(caller) => Some(caller.clone()).filter(|one| one.kind() != PrincipalKind::Node),
+            // Authentication is off, or the node does its own work.
+            None => (extensions.get() == Some(&Callers::Clients)).then(Principal::anonymous),
+        };
+        *self.0.lock() = caller.map(|caller| (caller, change));
+    }
+
     /// Replaces the description. `None` means that the call has changed nothing.
     pub(crate) fn amend(&self, amend: impl FnOnce(Change) -> Option<Change>) {
         let mut noted = self.0.lock();
         *noted = noted
             .take()
             .and_then(|(caller, change)| Some((caller, amend(change)?)));
-    }
-
-    pub(crate) fn discard_if(&self, is_refused: bool) {
-        self.amend(|change| (!is_refused).then_some(change));
     }
 }
 
@@ -83,8 +72,7 @@ impl Call {
         if error.is_some_and(|code| code.is_definite() && code != ErrorCode::PermissionDenied) {
             return None;
         }
-        let log = self.node.audit.as_ref()?;
-        log.record(&self.node, &caller, change, error)
+        self.log.record(&caller, change, error)
     }
 }
 
@@ -110,7 +98,7 @@ where
 
     fn call(&mut self, mut request: http::Request<B>) -> Self::Future {
         let call = Call {
-            node: Arc::clone(&self.node),
+            log: Arc::clone(&self.log),
             noted: Noted::default(),
         };
         request.extensions_mut().insert(call.noted.clone());

@@ -5,8 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::limits::RECORD_BYTES_MAX;
-use flotilla_types::{ErrorCode, PartitionIndex, Principal, TopicName};
+use flotilla_types::{ErrorCode, Principal};
 use metrics::{counter, describe_counter};
 use parking_lot::Mutex;
 use serde_json::json;
@@ -15,12 +14,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::change::Change;
 use super::repeats::Repeats;
-use crate::node::Node;
-use crate::topics::InternalTopic;
+use crate::core::node::Node;
 
 pub(crate) const TOPIC: &str = "_flotilla.audit";
 const DROPPED: &str = "flotilla_audit_dropped_total";
-const RETENTION_MS: u64 = 90 * 24 * 3_600_000;
 /// Further entries are only in the log of the node.
 const WAITING_MAX: usize = 1_000;
 /// The largest entries still fit into one batch.
@@ -30,6 +27,7 @@ const STORE_LIMIT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) struct AuditLog {
+    node: Arc<Node>,
     queue: mpsc::Sender<Waiting>,
     /// The writer takes it.
     waiting: Mutex<Option<mpsc::Receiver<Waiting>>>,
@@ -45,7 +43,7 @@ struct Waiting {
 }
 
 impl AuditLog {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(node: Arc<Node>) -> Self {
         describe_counter!(
             DROPPED,
             "Entries of the audit log that are only in the log of the node, because too many were waiting"
@@ -53,6 +51,7 @@ impl AuditLog {
         counter!(DROPPED).absolute(0);
         let (queue, waiting) = mpsc::channel(WAITING_MAX);
         Self {
+            node,
             queue,
             waiting: Mutex::new(Some(waiting)),
             repeats: Mutex::default(),
@@ -63,7 +62,6 @@ impl AuditLog {
     /// Queues an entry. The future, if there is one, waits until it is stored or the time limit is reached.
     pub(super) fn record(
         &self,
-        node: &Node,
         caller: &Principal,
         change: Change,
         error: Option<ErrorCode>,
@@ -76,10 +74,10 @@ impl AuditLog {
         if series.is_some_and(|series| !self.repeats.lock().admit(series, Instant::now())) {
             return None;
         }
-        let now = node.now();
+        let now = self.node.now();
         let entry = json!({
             "time": now.to_rfc_3339(),
-            "node": node.id.get(),
+            "node": self.node.id.get(),
             "principal": caller.to_string(),
             "action": change.action,
             "resource": change.resource,
@@ -102,41 +100,26 @@ impl AuditLog {
         let is_failing = self.is_failing.load(Ordering::Relaxed);
         (!is_failing).then_some(async { drop(timeout(STORE_LIMIT, stored).await) })
     }
-}
 
-/// Stores the entries until the node stops.
-pub(crate) async fn write(node: Arc<Node>) {
-    let writing = async {
-        let log = node.audit.as_ref()?;
-        let (mut waiting, mut batch) = (log.waiting.lock().take()?, Vec::new());
+    /// Passes the entries to `store` in batches, and repeats a batch until it is stored. Only the first call has an effect.
+    pub(crate) async fn write<F>(&self, store: impl Fn(Vec<v1::Record>) -> F)
+    where
+        F: Future<Output = Result<(), ApiError>>,
+    {
+        let Some(mut waiting) = self.waiting.lock().take() else {
+            return;
+        };
+        let mut batch = Vec::new();
         while waiting.recv_many(&mut batch, BATCH_ENTRIES_MAX).await > 0 {
-            while let Err(error) = store(&node, &batch).await {
-                if !log.is_failing.swap(true, Ordering::Relaxed) {
+            let records = || batch.iter().map(|one| one.record.clone()).collect();
+            while let Err(error) = store(records()).await {
+                if !self.is_failing.swap(true, Ordering::Relaxed) {
                     tracing::warn!(%error, "the audit log cannot be written: its entries wait in memory");
                 }
                 sleep(PAUSE).await;
             }
-            log.is_failing.store(false, Ordering::Relaxed);
+            self.is_failing.store(false, Ordering::Relaxed);
             batch.clear();
         }
-        Some(())
-    };
-    node.stop.run_until_cancelled(writing).await;
-}
-
-async fn store(node: &Arc<Node>, batch: &[Waiting]) -> Result<(), ApiError> {
-    node.refuse_early("the audit log").await?;
-    let name = TopicName::parse(TOPIC)?;
-    let topic = InternalTopic {
-        name: name.clone(),
-        partitions: 1,
-        config: vec![
-            ("retention_ms", RETENTION_MS.to_string()),
-            ("max_record_bytes", RECORD_BYTES_MAX.to_string()),
-        ],
-    };
-    node.require_topics(&[topic]).await?;
-    let records = batch.iter().map(|one| one.record.clone()).collect();
-    let appended = node.append_own((&name, PartitionIndex::new(0)), records);
-    appended.await.map(drop)
+    }
 }

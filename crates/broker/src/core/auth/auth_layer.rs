@@ -15,9 +15,8 @@ use tonic::service::Routes;
 use tower::Layer;
 
 use super::authenticator::Authenticator;
-use super::forwarded_caller;
+use super::forwarded_caller::{self, HOPS};
 use super::valid_until::ValidUntil;
-use crate::origin::HOPS;
 
 /// This call requires no authentication, so that every user can find out why a token is refused.
 const OPEN_TO_ALL: &str = "/flotilla.v1.Access/ExplainToken";

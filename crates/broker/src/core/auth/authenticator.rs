@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::config::AuthConfig;
 use super::valid_until::ValidUntil;
-use crate::clock::Clock;
+use crate::core::clock::Clock;
 
 /// Prefix of API keys. Tokens never start with it.
 const KEY_PREFIX: &str = "flk_";
@@ -41,7 +41,7 @@ const BOOTSTRAP: &str = "bootstrap";
 /// Authenticates callers with the trusted issuers and the API keys of the cluster.
 #[derive(Clone)]
 pub(crate) struct Authenticator {
-    pub(super) config: Arc<AuthConfig>,
+    pub(crate) config: Arc<AuthConfig>,
     issuers: Issuers,
     state: watch::Receiver<Arc<MetadataState>>,
     clock: Arc<dyn Clock>,
@@ -100,7 +100,7 @@ impl Authenticator {
     }
 
     /// Returns the result of each check of a token. `None` for an API key, which has no individual checks.
-    pub(super) async fn explain(&self, token: &str) -> Option<Vec<Finding>> {
+    pub(crate) async fn explain(&self, token: &str) -> Option<Vec<Finding>> {
         if token.starts_with(KEY_PREFIX) {
             None
         } else {
@@ -109,7 +109,7 @@ impl Authenticator {
     }
 
     /// Whether the API key of the caller was deleted.
-    pub(super) fn has_lost_key(&self, caller: &Principal) -> bool {
+    pub(crate) fn has_lost_key(&self, caller: &Principal) -> bool {
         if caller.kind() != PrincipalKind::Key || caller.name() == BOOTSTRAP {
             return false;
         }

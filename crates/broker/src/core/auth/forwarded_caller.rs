@@ -10,6 +10,8 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use super::valid_until::ValidUntil;
 
 const CALLER: &str = "flotilla-caller-bin";
+/// The number of times that the call was forwarded.
+pub(crate) const HOPS: &str = "flotilla-hops";
 
 /// Adds the caller to a request to another node. Nothing is added if the caller is this node itself.
 pub(crate) fn write(caller: &Principal, valid_until: ValidUntil, headers: &mut MetadataMap) {

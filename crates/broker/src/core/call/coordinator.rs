@@ -1,35 +1,34 @@
-//! Routes calls about consumer groups and jobs to the node that leads the coordinator.
+//! Routes calls about consumer groups, jobs and services to the node that leads the coordinator.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::ApiError;
 use flotilla_raft::{Coordinator, Leadership};
-use flotilla_state::access::AccessAction;
 use flotilla_state::metadata::Partition;
 use flotilla_types::{ErrorCode, NodeId};
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::{Request, Response, Status};
 
-use super::placement::{Coordinated, no_leader};
-use crate::errors;
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::router::choose_replica;
+use super::{ApiService, Call, Route};
+use crate::core::coordinators::{Coordinated, coordinator_of, no_leader};
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+use crate::core::router::choose_replica;
 
 /// Time limit of a call in addition to its wait time.
 pub(crate) const ANSWER_TIME: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// A call that only the leader of a coordinator answers.
-pub(crate) trait CoordinatorCall: Clone + Send + Sync + 'static {
-    type Answer: Send;
+/// The route to the leader of a coordinator.
+pub(crate) struct ToCoordinator;
+
+/// A call that only the leader of a coordinator handles.
+pub(crate) trait CoordinatorCall: Call + Clone + Sync {
     /// The type of object that the call is about.
     type Subject: Coordinated;
 
-    /// The action that the caller must be allowed to perform on the object.
-    const ACTION: AccessAction;
     /// Whether the call is idempotent.
     const MAY_REPEAT: bool;
     /// Whether the call proposes nothing. The leadership must then be confirmed first, because a former leader
@@ -38,11 +37,6 @@ pub(crate) trait CoordinatorCall: Clone + Send + Sync + 'static {
 
     /// The name of the object.
     fn subject(&self) -> &str;
-
-    /// Additional access checks.
-    fn allow_more(&self, _node: &Node, _origin: &Origin) -> Result<(), ApiError> {
-        Ok(())
-    }
 
     /// Time limit of the call.
     fn limit(&self) -> Duration {
@@ -56,15 +50,15 @@ pub(crate) trait CoordinatorCall: Clone + Send + Sync + 'static {
     /// committed.
     fn carry_out(
         self,
-        node: &Arc<Node>,
+        service: &Self::Service,
         coordinator: &Coordinator,
         subject: Self::Subject,
-    ) -> impl Future<Output = Result<Self::Answer, ApiError>> + Send;
+    ) -> impl Future<Output = Result<Self::Response, ApiError>> + Send;
 
     fn pass_on(
         request: Request<Self>,
         client: <Self::Subject as Coordinated>::Client,
-    ) -> impl Future<Output = Result<Response<Self::Answer>, Status>> + Send;
+    ) -> impl Future<Output = Result<Response<Self::Response>, Status>> + Send;
 }
 
 enum CoordinatorLocation {
@@ -72,41 +66,41 @@ enum CoordinatorLocation {
     At(NodeId),
 }
 
-/// Answers a call, here or on another node.
-pub(crate) async fn serve<C: CoordinatorCall>(
-    node: &Arc<Node>,
-    request: Request<C>,
-) -> Result<Response<C::Answer>, Status> {
-    let origin = Origin::of(&request, node.peers.cluster())?;
-    let answer = route(node, request.into_inner(), &origin).await?;
-    Ok(Response::new(answer))
+impl<C: CoordinatorCall> Route<C> for ToCoordinator {
+    fn validate(call: &C, node: &Node) -> Result<(), ApiError> {
+        node.refuse_when_stopping()?;
+        C::Subject::parse(call.subject())?;
+        Ok(())
+    }
+
+    async fn run(service: &C::Service, call: C, origin: Origin) -> Result<C::Response, ApiError> {
+        call_coordinator(service, call, &origin).await
+    }
 }
 
 /// Finds the leader of the coordinator, and processes or forwards the call.
-pub(crate) async fn route<C: CoordinatorCall>(
-    node: &Arc<Node>,
+async fn call_coordinator<C: CoordinatorCall>(
+    service: &C::Service,
     call: C,
     origin: &Origin,
-) -> Result<C::Answer, ApiError> {
-    node.refuse_when_stopping()?;
+) -> Result<C::Response, ApiError> {
+    let node = service.node();
     let subject = C::Subject::parse(call.subject())?;
-    node.allow(origin, C::ACTION, subject.resource())?;
-    call.allow_more(node, origin)?;
     let began = Instant::now();
     let deadline = began + call.limit();
     loop {
         // The coordinator may be moved while the call waits.
-        let placed = node.coordinator_of(&subject, deadline).await?;
+        let placed = coordinator_of(node, &subject, deadline).await?;
         let mut call = call.clone();
         call.note_waited(began.elapsed());
         let answer = match find_leader(node, &placed, origin, &subject, deadline).await {
             Ok(CoordinatorLocation::Here(coordinator)) => {
-                let carried_out = carry_out(node, call, &coordinator, &subject);
+                let carried_out = handle_here(service, call, &coordinator, &subject);
                 let in_time = timeout_at(deadline, carried_out).await;
                 in_time.unwrap_or_else(|_| Err(not_in_time(&subject)))
             }
             Ok(CoordinatorLocation::At(leader)) => {
-                ask(node, leader, call, (origin, deadline)).await
+                forward(node, leader, call, (origin, deadline)).await
             }
             Err(error) => Err(error),
         };
@@ -130,27 +124,27 @@ fn may_repeat<C: CoordinatorCall>(error: &ApiError, origin: &Origin) -> bool {
     passes && !origin.is_node()
 }
 
-async fn carry_out<C: CoordinatorCall>(
-    node: &Arc<Node>,
+async fn handle_here<C: CoordinatorCall>(
+    service: &C::Service,
     call: C,
     coordinator: &Coordinator,
     subject: &C::Subject,
-) -> Result<C::Answer, ApiError> {
+) -> Result<C::Response, ApiError> {
     let settled = if C::ONLY_READS {
         coordinator.confirm_leading().await
     } else {
         coordinator.wait_settled().await
     };
     settled.map_err(|error| errors::from_propose(&error))?;
-    call.carry_out(node, coordinator, subject.clone()).await
+    call.carry_out(service, coordinator, subject.clone()).await
 }
 
-async fn ask<C: CoordinatorCall>(
+async fn forward<C: CoordinatorCall>(
     node: &Node,
     leader: NodeId,
     call: C,
     (origin, deadline): (&Origin, Instant),
-) -> Result<C::Answer, ApiError> {
+) -> Result<C::Response, ApiError> {
     let channel = node.peers.channel(leader).await?;
     let client = C::Subject::client(channel);
     let limit = deadline.saturating_duration_since(Instant::now());

@@ -4,27 +4,26 @@ use std::time::Duration;
 
 use flotilla_protocol::ApiError;
 use flotilla_raft::{AppendError, Partition};
-use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, NodeId, PartitionIndex, TopicName};
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use crate::errors;
-use crate::node::Node;
-use crate::origin::Origin;
-use crate::router::{Forwarding, LeaderLocation};
+use super::{ApiService, Call, Route};
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+use crate::core::router::{Forwarding, LeaderLocation};
 
 /// How long a call may take, the search for the leader included.
 const LIMIT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// A call to the leader of a partition. It must be idempotent, so that it can be retried after any error.
-pub(crate) trait LeaderCall: Clone + Send + Sync + 'static {
-    type Answer: Send;
-    /// The action that the caller must be allowed to perform on the topic.
-    const ACTION: AccessAction;
+/// The route to the leader of a partition.
+pub(crate) struct ToPartitionLeader;
 
+/// A call to the leader of a partition. It must be idempotent, so that it can be retried after any error.
+pub(crate) trait LeaderCall: Call + Clone + Sync {
     fn topic(&self) -> &str;
     fn partition(&self) -> PartitionIndex;
     /// Whether the client has disabled forwarding.
@@ -36,80 +35,88 @@ pub(crate) trait LeaderCall: Clone + Send + Sync + 'static {
         self,
         node: &Node,
         partition: &Partition,
-    ) -> impl Future<Output = Result<Self::Answer, AppendError>> + Send;
+    ) -> impl Future<Output = Result<Self::Response, AppendError>> + Send;
 
     fn pass_on(
         request: Request<Self>,
         channel: Channel,
-    ) -> impl Future<Output = Result<Response<Self::Answer>, Status>> + Send;
+    ) -> impl Future<Output = Result<Response<Self::Response>, Status>> + Send;
 }
 
-impl Node {
-    pub(crate) async fn call_leader<C: LeaderCall>(
-        &self,
-        call: C,
-        origin: &Origin,
-    ) -> Result<C::Answer, ApiError> {
-        self.refuse_when_stopping()?;
-        let name = TopicName::parse(call.topic())?;
-        self.allow(origin, C::ACTION, Resource::Topic(name.as_str()))?;
-        let located = self.locate(&name, call.partition()).await?;
-        let deadline = Instant::now() + LIMIT;
-        let forwarding = Forwarding::of(origin, call.no_forward());
-        loop {
-            let answer = match self.route_to_leader(&located, forwarding, deadline).await? {
-                LeaderLocation::Here(partition) => {
-                    self.carry_out(&partition, call.clone(), deadline).await
-                }
-                LeaderLocation::At(leader) => {
-                    self.pass_on(leader, call.clone(), (origin, deadline)).await
-                }
-            };
-            match answer {
-                Err(error) if may_pass(&error, origin) && Instant::now() + PAUSE < deadline => {
-                    self.refuse_when_stopping()?;
-                    sleep(PAUSE).await;
-                }
-                answer => return answer,
+impl<C: LeaderCall> Route<C> for ToPartitionLeader {
+    fn validate(call: &C, node: &Node) -> Result<(), ApiError> {
+        node.refuse_when_stopping()?;
+        TopicName::parse(call.topic())?;
+        Ok(())
+    }
+
+    async fn run(service: &C::Service, call: C, origin: Origin) -> Result<C::Response, ApiError> {
+        call_leader(service.node(), call, &origin).await
+    }
+}
+
+async fn call_leader<C: LeaderCall>(
+    node: &Node,
+    call: C,
+    origin: &Origin,
+) -> Result<C::Response, ApiError> {
+    let name = TopicName::parse(call.topic())?;
+    let located = node.locate(&name, call.partition()).await?;
+    let deadline = Instant::now() + LIMIT;
+    let forwarding = Forwarding::of(origin, call.no_forward());
+    loop {
+        let answer = match node.route_to_leader(&located, forwarding, deadline).await? {
+            LeaderLocation::Here(partition) => {
+                handle_here(node, &partition, call.clone(), deadline).await
             }
-        }
-    }
-
-    /// A newly elected leader must first apply everything that earlier leaders committed.
-    async fn carry_out<C: LeaderCall>(
-        &self,
-        partition: &Partition,
-        call: C,
-        deadline: Instant,
-    ) -> Result<C::Answer, ApiError> {
-        let carried_out = async {
-            partition.wait_settled().await?;
-            call.carry_out(self, partition).await
+            LeaderLocation::At(leader) => {
+                forward(node, leader, call.clone(), (origin, deadline)).await
+            }
         };
-        match timeout_at(deadline, carried_out).await {
-            Ok(answer) => answer.map_err(|error| errors::from_append(&error)),
-            Err(_) => Err(ApiError::new(
-                ErrorCode::Timeout,
-                "a majority did not confirm the request in time: it may still be applied",
-            )),
+        match answer {
+            Err(error) if may_pass(&error, origin) && Instant::now() + PAUSE < deadline => {
+                node.refuse_when_stopping()?;
+                sleep(PAUSE).await;
+            }
+            answer => return answer,
         }
     }
+}
 
-    async fn pass_on<C: LeaderCall>(
-        &self,
-        leader: NodeId,
-        call: C,
-        (origin, deadline): (&Origin, Instant),
-    ) -> Result<C::Answer, ApiError> {
-        let channel = self.peers.channel(leader).await?;
-        let limit = deadline.saturating_duration_since(Instant::now());
-        let request = origin.pass_on(call, self.peers.cluster(), limit);
-        self.meters.forwarded.increment(1);
-        let response = C::pass_on(request, channel)
-            .await
-            .map_err(|status| self.peers.failed_to_read(leader, &status))?;
-        Ok(response.into_inner())
+/// A newly elected leader must first apply everything that earlier leaders committed.
+async fn handle_here<C: LeaderCall>(
+    node: &Node,
+    partition: &Partition,
+    call: C,
+    deadline: Instant,
+) -> Result<C::Response, ApiError> {
+    let carried_out = async {
+        partition.wait_settled().await?;
+        call.carry_out(node, partition).await
+    };
+    match timeout_at(deadline, carried_out).await {
+        Ok(answer) => answer.map_err(|error| errors::from_append(&error)),
+        Err(_) => Err(ApiError::new(
+            ErrorCode::Timeout,
+            "a majority did not confirm the request in time: it may still be applied",
+        )),
     }
+}
+
+async fn forward<C: LeaderCall>(
+    node: &Node,
+    leader: NodeId,
+    call: C,
+    (origin, deadline): (&Origin, Instant),
+) -> Result<C::Response, ApiError> {
+    let channel = node.peers.channel(leader).await?;
+    let limit = deadline.saturating_duration_since(Instant::now());
+    let request = origin.pass_on(call, node.peers.cluster(), limit);
+    node.meters.forwarded.increment(1);
+    let response = C::pass_on(request, channel)
+        .await
+        .map_err(|status| node.peers.failed_to_read(leader, &status))?;
+    Ok(response.into_inner())
 }
 
 fn may_pass(error: &ApiError, origin: &Origin) -> bool {

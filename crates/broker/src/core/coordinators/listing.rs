@@ -10,8 +10,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use crate::node::Node;
-use crate::origin::Origin;
+use super::placement::coordinators_here;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// Number of coordinators that a response covers. The node that collects the responses uses it to check that
 /// none is missing.
@@ -29,8 +30,11 @@ pub(crate) trait Listing: Sized + Send + 'static {
     /// The request to another node for its part.
     type Request: Send;
 
+    /// What the leader of a coordinator knows about the items besides the replicated state.
+    type Source: Sync;
+
     /// The items of one coordinator. `None` if this node cannot provide them yet.
-    fn led(node: &Node, coordinator: &Coordinator) -> Option<Vec<Self>>;
+    fn led(node: &Node, source: &Self::Source, coordinator: &Coordinator) -> Option<Vec<Self>>;
 
     fn request() -> Self::Request;
 
@@ -47,74 +51,73 @@ pub(crate) struct Listed<T> {
     pub(crate) coordinators: usize,
 }
 
-impl Node {
-    /// Returns the items of all coordinators, unordered. If another node asks, returns only those of the
-    /// coordinators that this node leads.
-    pub(crate) async fn list_coordinated<T: Listing>(
-        &self,
-        origin: &Origin,
-    ) -> Result<Listed<T>, ApiError> {
-        let deadline = Instant::now() + LIST_LIMIT;
-        loop {
-            let mut listed = self.list_led().await;
-            if origin.local_only() {
-                return Ok(listed);
-            }
-            let peers = self.raft.connected_peers().into_iter();
-            let told = join_all(peers.map(|peer| self.ask_for_list(peer))).await;
-            for theirs in told {
-                let theirs: Listed<T> = theirs;
-                listed.parts.extend(theirs.parts);
-                listed.coordinators += theirs.coordinators;
-            }
-            let all = self.state().coordinators().len();
-            if listed.coordinators >= all {
-                return Ok(listed);
-            }
-            if Instant::now() + PAUSE >= deadline {
-                let message = format!(
-                    "{} of the {all} coordinators have no leader that this node can reach: retry when \
-                     a majority of the nodes is available",
-                    all - listed.coordinators
-                );
-                return Err(ApiError::new(ErrorCode::LeaderNotAvailable, message));
-            }
-            self.refuse_when_stopping()?;
-            sleep(PAUSE).await;
+/// Returns the items of all coordinators, unordered. If another node asks, returns only those of the
+/// coordinators that this node leads.
+pub(crate) async fn list_coordinated<T: Listing>(
+    node: &Node,
+    source: &T::Source,
+    origin: &Origin,
+) -> Result<Listed<T>, ApiError> {
+    let deadline = Instant::now() + LIST_LIMIT;
+    loop {
+        let mut listed = list_led(node, source).await;
+        if origin.local_only() {
+            return Ok(listed);
+        }
+        let peers = node.raft.connected_peers().into_iter();
+        let told = join_all(peers.map(|peer| ask_for_list(node, peer))).await;
+        for theirs in told {
+            let theirs: Listed<T> = theirs;
+            listed.parts.extend(theirs.parts);
+            listed.coordinators += theirs.coordinators;
+        }
+        let all = node.state().coordinators().len();
+        if listed.coordinators >= all {
+            return Ok(listed);
+        }
+        if Instant::now() + PAUSE >= deadline {
+            let message = format!(
+                "{} of the {all} coordinators have no leader that this node can reach: retry when \
+                 a majority of the nodes is available",
+                all - listed.coordinators
+            );
+            return Err(ApiError::new(ErrorCode::LeaderNotAvailable, message));
+        }
+        node.refuse_when_stopping()?;
+        sleep(PAUSE).await;
+    }
+}
+
+async fn list_led<T: Listing>(node: &Node, source: &T::Source) -> Listed<T> {
+    let mut listed = Listed::default();
+    for coordinator in coordinators_here(node) {
+        // A former leader that does not know about the new one yet would be counted twice.
+        let leadership = node.raft.confirmed_leadership(coordinator.raft_group());
+        if leadership.and_then(|leadership| leadership.leader) != Some(node.id) {
+            continue;
+        }
+        let settled = timeout(SETTLE_LIMIT, coordinator.wait_settled()).await;
+        if !matches!(settled, Ok(Ok(()))) {
+            continue;
+        }
+        if let Some(led) = T::led(node, source, &coordinator) {
+            listed.coordinators += 1;
+            listed.parts.extend(led);
         }
     }
+    listed
+}
 
-    async fn list_led<T: Listing>(&self) -> Listed<T> {
-        let mut listed = Listed::default();
-        for coordinator in self.coordinators_here() {
-            // A former leader that does not know about the new one yet would be counted twice.
-            let leadership = self.raft.confirmed_leadership(coordinator.raft_group());
-            if leadership.and_then(|leadership| leadership.leader) != Some(self.id) {
-                continue;
-            }
-            let settled = timeout(SETTLE_LIMIT, coordinator.wait_settled()).await;
-            if !matches!(settled, Ok(Ok(()))) {
-                continue;
-            }
-            if let Some(led) = T::led(self, &coordinator) {
-                listed.coordinators += 1;
-                listed.parts.extend(led);
-            }
-        }
-        listed
-    }
-
-    async fn ask_for_list<T: Listing>(&self, peer: NodeId) -> Listed<T> {
-        let Ok(channel) = self.peers.channel(peer).await else {
-            return Listed::default();
-        };
-        let request = Origin::ask_only(T::request(), self.peers.cluster(), ASK_LIMIT);
-        T::ask(request, channel).await.unwrap_or_else(|status| {
-            let error = self.peers.failed_to_read(peer, &status);
-            tracing::debug!(%peer, %error, "cannot get the groups or jobs of a node");
-            Listed::default()
-        })
-    }
+async fn ask_for_list<T: Listing>(node: &Node, peer: NodeId) -> Listed<T> {
+    let Ok(channel) = node.peers.channel(peer).await else {
+        return Listed::default();
+    };
+    let request = Origin::ask_only(T::request(), node.peers.cluster(), ASK_LIMIT);
+    T::ask(request, channel).await.unwrap_or_else(|status| {
+        let error = node.peers.failed_to_read(peer, &status);
+        tracing::debug!(%peer, %error, "cannot get the groups or jobs of a node");
+        Listed::default()
+    })
 }
 
 impl<T> Listed<T> {

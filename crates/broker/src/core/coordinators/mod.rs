@@ -4,7 +4,7 @@
 //!   gRPC ── groups, jobs ── route ──┬── here: the coordinator, led by this node
 //!                                   └── elsewhere: the same call, forwarded to its leader
 //!
-//!   maintenance: on the leader, ends sessions that have timed out and assigns partitions
+//!   controllers::coordinators: on the leader, ends sessions that have timed out and assigns partitions
 //! ```
 //!
 //! State that must survive a failure is replicated. Heartbeats are not: the leader keeps the time of the last
@@ -12,15 +12,7 @@
 //! gone.
 
 mod listing;
-mod maintenance;
 mod placement;
-mod route;
-mod session_fields;
-mod sessions;
 
-pub(crate) use listing::{Listed, Listing};
-pub(crate) use maintenance::run as run_maintenance;
-pub(crate) use placement::Coordinated;
-pub(crate) use route::{ANSWER_TIME, CoordinatorCall, not_leader, route, serve, without};
-pub(crate) use session_fields::{read_client_name, read_session_timeout};
-pub(crate) use sessions::{Session, Sessions};
+pub(crate) use listing::{Listed, Listing, list_coordinated};
+pub(crate) use placement::{Coordinated, coordinator_of, coordinators_here, no_leader};

@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-use crate::node::Node;
+use crate::core::node::Node;
 
 /// An object that belongs to one coordinator.
 pub(crate) trait Coordinated: Clone + Display + Send + Sync + 'static {
@@ -103,44 +103,42 @@ impl Coordinated for ServiceType {
     }
 }
 
-impl Node {
-    /// The placement of the object's coordinator. The first group or job in a cluster creates all coordinators.
-    pub(super) fn coordinator_of<'a, C: Coordinated>(
-        &'a self,
-        subject: &'a C,
-        deadline: Instant,
-    ) -> BoxFuture<'a, Result<Partition, ApiError>> {
-        Box::pin(async move {
-            if let Some(placed) = self.state().coordinator_of(subject.name()) {
-                return Ok(placed.clone());
+/// The placement of the object's coordinator. The first group or job in a cluster creates all coordinators.
+pub(crate) fn coordinator_of<'a, C: Coordinated>(
+    node: &'a Node,
+    subject: &'a C,
+    deadline: Instant,
+) -> BoxFuture<'a, Result<Partition, ApiError>> {
+    Box::pin(async move {
+        if let Some(placed) = node.state().coordinator_of(subject.name()) {
+            return Ok(placed.clone());
+        }
+        let command = MetadataCommand::CreateCoordinators {
+            replication_factor: node.default_replication_factor(),
+        };
+        let proposed = match node.propose(&command, deadline).await {
+            // Not enough nodes have joined yet.
+            Err(error) if error.code == ErrorCode::NotEnoughNodes => {
+                let message = format!("the coordinators cannot be created yet: {error}");
+                return Err(ApiError::new(ErrorCode::LeaderNotAvailable, message));
             }
-            let command = MetadataCommand::CreateCoordinators {
-                replication_factor: self.default_replication_factor(),
-            };
-            let proposed = match self.propose(&command, deadline).await {
-                // Not enough nodes have joined yet.
-                Err(error) if error.code == ErrorCode::NotEnoughNodes => {
-                    let message = format!("the coordinators cannot be created yet: {error}");
-                    return Err(ApiError::new(ErrorCode::LeaderNotAvailable, message));
-                }
-                proposed => proposed?,
-            };
-            self.wait_for_version(proposed.version, deadline).await?;
-            let placed = self.state().coordinator_of(subject.name()).cloned();
-            placed.ok_or_else(|| no_leader(subject))
-        })
-    }
-
-    /// The coordinators of which this node has opened a replica.
-    pub(crate) fn coordinators_here(&self) -> Vec<Coordinator> {
-        let state = self.state();
-        let here = state.coordinators_on(self.id);
-        here.filter_map(|placed| self.raft.coordinator(placed.raft_group))
-            .collect()
-    }
+            proposed => proposed?,
+        };
+        node.wait_for_version(proposed.version, deadline).await?;
+        let placed = node.state().coordinator_of(subject.name()).cloned();
+        placed.ok_or_else(|| no_leader(subject))
+    })
 }
 
-pub(super) fn no_leader<C: Coordinated>(subject: &C) -> ApiError {
+/// The coordinators of which this node has opened a replica.
+pub(crate) fn coordinators_here(node: &Node) -> Vec<Coordinator> {
+    let state = node.state();
+    let here = state.coordinators_on(node.id);
+    here.filter_map(|placed| node.raft.coordinator(placed.raft_group))
+        .collect()
+}
+
+pub(crate) fn no_leader<C: Coordinated>(subject: &C) -> ApiError {
     ApiError::new(
         ErrorCode::LeaderNotAvailable,
         format!(

@@ -8,7 +8,7 @@ use flotilla_types::{ErrorCode, TopicName};
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 
-use crate::node::Node;
+use crate::core::node::Node;
 
 const CREATE_LIMIT: Duration = Duration::from_secs(15);
 
@@ -36,41 +36,39 @@ impl InternalTopic {
     }
 }
 
-impl Node {
-    /// Creates those of the topics that do not exist, all together.
-    pub(crate) fn require_topics<'a>(
-        &'a self,
-        topics: &'a [InternalTopic],
-    ) -> BoxFuture<'a, Result<(), ApiError>> {
-        Box::pin(async move {
-            let deadline = Instant::now() + CREATE_LIMIT;
-            while !topics.iter().all(|topic| topic.is_in(&self.state())) {
-                self.catch_up().await?;
-                let (state, replication_factor) = (self.state(), self.default_replication_factor());
-                let missing = topics.iter().filter(|topic| !topic.is_in(&state));
-                let commands: Vec<_> = missing
-                    .map(|topic| topic.create(replication_factor))
-                    .collect();
-                if commands.is_empty() {
-                    break;
-                }
-                let topics_version = state.topics_version();
-                let command = MetadataCommand::Together {
-                    topics_version,
-                    commands,
-                };
-                match self.propose(&command, deadline).await {
-                    Ok(proposed) => self.wait_for_version(proposed.version, deadline).await?,
-                    // Another request has created them, or another topic has changed in the meantime.
-                    Err(error)
-                        if matches!(
-                            error.code,
-                            ErrorCode::VersionConflict | ErrorCode::TopicExists
-                        ) && Instant::now() < deadline => {}
-                    Err(error) => return Err(error),
-                }
+/// Creates those of the topics that do not exist, all together.
+pub(crate) fn require_topics<'a>(
+    node: &'a Node,
+    topics: &'a [InternalTopic],
+) -> BoxFuture<'a, Result<(), ApiError>> {
+    Box::pin(async move {
+        let deadline = Instant::now() + CREATE_LIMIT;
+        while !topics.iter().all(|topic| topic.is_in(&node.state())) {
+            node.catch_up().await?;
+            let (state, replication_factor) = (node.state(), node.default_replication_factor());
+            let missing = topics.iter().filter(|topic| !topic.is_in(&state));
+            let commands: Vec<_> = missing
+                .map(|topic| topic.create(replication_factor))
+                .collect();
+            if commands.is_empty() {
+                break;
             }
-            Ok(())
-        })
-    }
+            let topics_version = state.topics_version();
+            let command = MetadataCommand::Together {
+                topics_version,
+                commands,
+            };
+            match node.propose(&command, deadline).await {
+                Ok(proposed) => node.wait_for_version(proposed.version, deadline).await?,
+                // Another request has created them, or another topic has changed in the meantime.
+                Err(error)
+                    if matches!(
+                        error.code,
+                        ErrorCode::VersionConflict | ErrorCode::TopicExists
+                    ) && Instant::now() < deadline => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    })
 }

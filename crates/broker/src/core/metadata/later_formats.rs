@@ -10,7 +10,7 @@ use flotilla_state::metadata::{FormatLevel, MetadataCommand};
 use flotilla_types::ErrorCode;
 use tokio::time::timeout;
 
-use crate::node::Node;
+use crate::core::node::Node;
 
 /// The format level that supports all features in this module.
 const LEVEL: FormatLevel = FormatLevel::new(1);

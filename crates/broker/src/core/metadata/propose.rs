@@ -14,9 +14,9 @@ use flotilla_types::{ErrorChain, ErrorCode, NodeId, ProducerId, TopicId};
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::errors;
-use crate::node::Node;
-use crate::origin::Origin;
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// Between two attempts to find the leader.
 const PAUSE: Duration = Duration::from_millis(50);

@@ -8,8 +8,8 @@ use flotilla_types::Generation;
 
 use super::led_group::{Failure, LedGroup};
 use super::messages::{partition_messages, read_applicant, read_claim, read_partitions};
-use crate::groups::membership::read_subscription;
-use crate::groups::rebalance;
+use crate::api::groups::membership::read_subscription;
+use crate::api::groups::rebalance;
 
 impl LedGroup<'_> {
     pub(super) async fn consumer_heartbeat(

@@ -9,7 +9,7 @@ use flotilla_types::{GroupId, MemberId};
 
 use super::led_group::{Failure, LedGroup};
 use super::messages::partition_messages;
-use crate::groups::messages::subscription_message;
+use crate::api::groups::messages::subscription_message;
 
 impl LedGroup<'_> {
     #[expect(
@@ -21,7 +21,7 @@ impl LedGroup<'_> {
         _request: internal::DescribeKafkaGroupRequest,
     ) -> Result<internal::KafkaGroup, Failure> {
         let metadata = self.node.state();
-        Ok(crate::groups::describe::look(
+        Ok(crate::api::groups::describe::look(
             self.coordinator,
             &self.id,
             |group| {
@@ -43,7 +43,7 @@ impl LedGroup<'_> {
     }
 }
 
-pub(in crate::groups) fn summary(id: &GroupId, group: &Group) -> v1::GroupSummary {
+pub(in crate::api::groups) fn summary(id: &GroupId, group: &Group) -> v1::GroupSummary {
     let (protocol, protocol_type) = match group.protocol() {
         GroupProtocol::Flotilla => ("flotilla", "consumer"),
         GroupProtocol::Classic(classic) => ("classic", classic.protocol_type.as_str()),

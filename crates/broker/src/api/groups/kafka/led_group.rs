@@ -10,8 +10,9 @@ use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, Group};
 use flotilla_types::{GroupId, MemberId};
 use tokio::time::Instant;
 
-use crate::groups::membership::{leave, propose, require_member, wait_for_change};
-use crate::node::Node;
+use crate::api::groups::membership::{leave, propose, require_member, wait_for_change};
+use crate::api::sessions::Sessions;
+use crate::core::node::Node;
 
 /// Maximum time for which one call waits for other members. It is below the time limit of the call.
 const WAIT_MAX: Duration = Duration::from_secs(3);
@@ -19,6 +20,7 @@ const WAIT_MAX: Duration = Duration::from_secs(3);
 /// A group whose coordinator this node leads.
 pub(super) struct LedGroup<'a> {
     pub(super) node: &'a Node,
+    pub(super) sessions: &'a Sessions,
     pub(super) coordinator: &'a Coordinator,
     pub(super) id: GroupId,
 }
@@ -90,7 +92,7 @@ impl LedGroup<'_> {
     /// Keeps the session of a member alive, and returns its timeout. `None` if it is not a member.
     pub(super) fn note_heartbeat(&self, member: &MemberId) -> Option<Duration> {
         let (session, timeout) = require_member(self.coordinator, &self.id, member).ok()?;
-        self.node.note_session(self.coordinator, session);
+        self.sessions.note_heartbeat(self.coordinator, session);
         Some(timeout)
     }
 

@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 
 use flotilla_protocol::ApiError;
-use flotilla_protocol::internal::v1::{self as internal, Refusal};
+use flotilla_protocol::internal::v1 as internal;
+use flotilla_protocol::internal::v1::Refusal;
 use flotilla_state::groups::Subscription;
 use flotilla_state::groups::kafka::{Applicant, KafkaRejection, MemberClaim};
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::limits::NAME_BYTES_MAX;
 use flotilla_types::{Generation, MemberId, PartitionId, PartitionIndex, TopicId, TopicName};
 
-use crate::coordinators::{read_client_name, read_session_timeout};
-use crate::errors;
+use crate::api::sessions::{read_client_name, read_session_timeout};
+use crate::core::errors;
 
 pub(super) fn read_claim(
     claim: Option<internal::MemberClaim>,

@@ -10,4 +10,3 @@ mod offsets;
 mod service;
 
 pub(super) use describe::summary;
-pub(crate) use service::KafkaGroupService;

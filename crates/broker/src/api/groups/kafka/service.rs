@@ -1,12 +1,10 @@
 //! The `KafkaGroups` service. Each call is routed to the leader of the coordinator, where [`LedGroup`] has a method of its name.
 
 use std::fmt;
-use std::sync::Arc;
 
 use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::internal::v1::kafka_groups_client::KafkaGroupsClient;
-use flotilla_protocol::internal::v1::kafka_groups_server::KafkaGroups;
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
@@ -16,43 +14,144 @@ use tonic::{Request, Response, Status};
 
 use super::led_group::{Failure, LedGroup};
 use super::messages::refusal_message;
-use crate::audit;
-use crate::coordinators::{Coordinated, CoordinatorCall, serve};
-use crate::node::Node;
-
-pub(crate) struct KafkaGroupService {
-    node: Arc<Node>,
-}
+use crate::api::groups::GroupService;
+use crate::core::audit::Change;
+use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
+use crate::core::coordinators::Coordinated;
 
 /// A group whose calls are forwarded with this service.
 #[derive(Clone)]
 pub(crate) struct KafkaGroupId(GroupId);
 
-impl KafkaGroupService {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node }
+impl Call for internal::JoinClassicRequest {
+    type Service = GroupService;
+    type Response = internal::JoinClassicResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Consume, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
     }
 }
 
-macro_rules! calls {
-    ($($name:ident($request:ident) -> $response:ident, needs $action:ident, reads first: $reads:literal;)*) => {
-        #[tonic::async_trait]
-        impl KafkaGroups for KafkaGroupService {
-            $(async fn $name(
-                &self,
-                request: Request<internal::$request>,
-            ) -> Result<Response<internal::$response>, Status> {
-                let noted = audit::note(&request);
-                let response = serve(&self.node, request).await?;
-                noted.discard_if(response.get_ref().refusal() != internal::Refusal::default());
-                Ok(response)
-            })*
-        }
+impl Call for internal::SyncClassicRequest {
+    type Service = GroupService;
+    type Response = internal::SyncClassicResponse;
+    type Route = ToCoordinator;
 
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Consume, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl Call for internal::ClassicHeartbeatRequest {
+    type Service = GroupService;
+    type Response = internal::KafkaOutcome;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Consume, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl Call for internal::ConsumerHeartbeatRequest {
+    type Service = GroupService;
+    type Response = internal::ConsumerHeartbeatResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Consume, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl Call for internal::KafkaLeaveRequest {
+    type Service = GroupService;
+    type Response = internal::KafkaOutcome;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Consume, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl Call for internal::KafkaCommitRequest {
+    type Service = GroupService;
+    type Response = internal::KafkaOutcome;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Consume, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        commit_change(self).into()
+    }
+
+    fn amend_audit(change: Change, response: &Self::Response) -> Option<Change> {
+        (response.refusal() == internal::Refusal::default()).then_some(change)
+    }
+}
+
+impl Call for internal::DeleteOffsetsRequest {
+    type Service = GroupService;
+    type Response = internal::KafkaOutcome;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Delete, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("DeleteOffsets", Resource::Group(&self.group_id))
+                .with_list("topics", self.partitions.iter().map(|one| &one.topic)),
+        )
+    }
+
+    fn amend_audit(change: Change, response: &Self::Response) -> Option<Change> {
+        (response.refusal() == internal::Refusal::default()).then_some(change)
+    }
+}
+
+impl Call for internal::DescribeKafkaGroupRequest {
+    type Service = GroupService;
+    type Response = internal::KafkaGroup;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+/// Implements the route of each call: the method of [`LedGroup`] and of the gRPC client has the given name.
+macro_rules! coordinator_calls {
+    ($($name:ident($request:ident), reads first: $reads:literal;)*) => {
         $(impl CoordinatorCall for internal::$request {
-            type Answer = internal::$response;
             type Subject = KafkaGroupId;
-            const ACTION: AccessAction = AccessAction::$action;
+
             const MAY_REPEAT: bool = true;
             const ONLY_READS: bool = $reads;
 
@@ -62,18 +161,19 @@ macro_rules! calls {
 
             async fn carry_out(
                 self,
-                node: &Arc<Node>,
+                service: &GroupService,
                 coordinator: &Coordinator,
                 KafkaGroupId(id): KafkaGroupId,
-            ) -> Result<Self::Answer, ApiError> {
-                let group = LedGroup { node, coordinator, id };
+            ) -> Result<Self::Response, ApiError> {
+                let (node, sessions) = (&service.node, &service.sessions);
+                let group = LedGroup { node, sessions, coordinator, id };
                 match group.$name(self).await {
-                    Ok(answer) => Ok(answer),
+                    Ok(response) => Ok(response),
                     Err(Failure::Error(error)) => Err(error),
                     Err(Failure::Refused(refusal)) => {
-                        let mut answer = Self::Answer::default();
-                        answer.set_refusal(refusal_message(refusal));
-                        Ok(answer)
+                        let mut response = Self::Response::default();
+                        response.set_refusal(refusal_message(refusal));
+                        Ok(response)
                     }
                 }
             }
@@ -81,22 +181,22 @@ macro_rules! calls {
             async fn pass_on(
                 request: Request<Self>,
                 mut client: KafkaGroupsClient<Channel>,
-            ) -> Result<Response<Self::Answer>, Status> {
+            ) -> Result<Response<Self::Response>, Status> {
                 client.$name(request).await
             }
         })*
     };
 }
 
-calls! {
-    join_classic(JoinClassicRequest) -> JoinClassicResponse, needs Consume, reads first: false;
-    sync_classic(SyncClassicRequest) -> SyncClassicResponse, needs Consume, reads first: true;
-    classic_heartbeat(ClassicHeartbeatRequest) -> KafkaOutcome, needs Consume, reads first: true;
-    consumer_heartbeat(ConsumerHeartbeatRequest) -> ConsumerHeartbeatResponse, needs Consume, reads first: true;
-    leave(KafkaLeaveRequest) -> KafkaOutcome, needs Consume, reads first: true;
-    commit(KafkaCommitRequest) -> KafkaOutcome, needs Consume, reads first: false;
-    delete_offsets(DeleteOffsetsRequest) -> KafkaOutcome, needs Delete, reads first: false;
-    describe(DescribeKafkaGroupRequest) -> KafkaGroup, needs Describe, reads first: true;
+coordinator_calls! {
+    join_classic(JoinClassicRequest), reads first: false;
+    sync_classic(SyncClassicRequest), reads first: true;
+    classic_heartbeat(ClassicHeartbeatRequest), reads first: true;
+    consumer_heartbeat(ConsumerHeartbeatRequest), reads first: true;
+    leave(KafkaLeaveRequest), reads first: true;
+    commit(KafkaCommitRequest), reads first: false;
+    delete_offsets(DeleteOffsetsRequest), reads first: false;
+    describe(DescribeKafkaGroupRequest), reads first: true;
 }
 
 impl Coordinated for KafkaGroupId {
@@ -124,4 +224,18 @@ impl fmt::Display for KafkaGroupId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
+}
+
+fn commit_change(commit: &internal::KafkaCommitRequest) -> Option<Change> {
+    let claim = commit.claim.as_ref();
+    let offsets = commit.offsets.iter().filter_map(|one| {
+        let partition = format!("topic id {}/{}", one.topic_id, one.partition);
+        Some((partition, one.offset?))
+    });
+    claim
+        .is_none_or(|claim| claim.member_id.is_empty())
+        .then(|| {
+            let change = Change::new("CommitOffsets", Resource::Group(&commit.group_id));
+            change.with_all(offsets).routine()
+        })
 }

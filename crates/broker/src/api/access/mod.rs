@@ -1,0 +1,5 @@
+//! Access rules and API keys. [`crate::core::access`] enforces the rules.
+
+mod service;
+
+pub(crate) use service::AccessService;

@@ -1,0 +1,75 @@
+//! The gRPC services. Each owns its state, and its constructor names the other services that it needs.
+//!
+//! The request type of each call implements [`Call`](crate::core::call::Call), which declares its access rule, its audit entry
+//! and its route. `sessions` and `work` are not services: several services share them.
+
+pub(crate) mod access;
+pub(crate) mod cluster;
+pub(crate) mod connectors;
+pub(crate) mod groups;
+pub(crate) mod jobs;
+pub(crate) mod manifests;
+pub(crate) mod metadata;
+pub(crate) mod records;
+pub(crate) mod scheduled;
+pub(crate) mod schemas;
+pub(crate) mod services;
+pub(crate) mod sessions;
+pub(crate) mod subscriptions;
+pub(crate) mod topics;
+pub(crate) mod work;
+
+use std::sync::Arc;
+
+use self::cluster::ClusterService;
+use self::groups::GroupService;
+use self::jobs::JobService;
+use self::metadata::MetadataService;
+use self::records::ProduceService;
+use self::scheduled::ScheduledService;
+use self::services::{MessageService, RegistryService};
+use self::sessions::Sessions;
+use crate::core::node::Node;
+
+/// The services whose state all ports of a node share.
+pub(crate) struct Api {
+    pub(crate) node: Arc<Node>,
+    pub(crate) sessions: Arc<Sessions>,
+    pub(crate) cluster: Arc<ClusterService>,
+    pub(crate) groups: Arc<GroupService>,
+    pub(crate) jobs: Arc<JobService>,
+    pub(crate) messaging: Arc<MessageService>,
+    pub(crate) metadata: Arc<MetadataService>,
+    pub(crate) produce: ProduceService,
+    pub(crate) registry: Arc<RegistryService>,
+    pub(crate) scheduled: Arc<ScheduledService>,
+}
+
+impl Api {
+    pub(crate) fn new(node: Arc<Node>) -> Self {
+        let sessions = Arc::new(Sessions::default());
+        let produce = ProduceService::new(node.clone());
+        let groups = Arc::new(GroupService::new(node.clone(), sessions.clone()));
+        let jobs = Arc::new(JobService::new(node.clone(), sessions.clone()));
+        let registry = Arc::new(RegistryService::new(node.clone(), sessions.clone()));
+        let messaging = MessageService::new(
+            node.clone(),
+            registry.clone(),
+            groups.clone(),
+            produce.clone(),
+        );
+        let scheduled = ScheduledService::new(node.clone(), jobs.clone(), produce.clone());
+        Self {
+            cluster: Arc::new(ClusterService::new(node.clone())),
+            metadata: Arc::new(MetadataService::new(node.clone())),
+            messaging: Arc::new(messaging),
+            scheduled: Arc::new(scheduled),
+            node,
+            sessions,
+            groups,
+            jobs,
+            produce,
+            registry,
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Compares the clocks of the nodes, and updates the [cluster time](crate::core::agreed_time).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_state::metadata::{FormatLevel, NodeDuty};
+use tokio::time::{Instant, MissedTickBehavior, interval};
+
+use crate::core::agreed_time::agree;
+use crate::core::node::Node;
+
+/// From this format level on, all nodes report their clocks.
+const LEVEL: FormatLevel = FormatLevel::new(1);
+/// Interval at which clocks are compared.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Time without a majority after which a warning is logged, and interval at which it is repeated.
+const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Runs until the node stops.
+pub(crate) async fn run(node: Arc<Node>) {
+    let mut ticks = interval(INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut complained_at = Instant::now();
+    let mut was_off = false;
+    loop {
+        tokio::select! {
+            () = node.stop.cancelled() => return,
+            _ = ticks.tick() => {}
+        }
+        let state = node.state();
+        let members = state.nodes().filter(|one| one.duty != NodeDuty::Removed);
+        let ahead = node.raft.clocks_ahead();
+        let others: Vec<i64> = ahead.values().copied().collect();
+        let correction_ms = match state.format_level() < LEVEL {
+            // Nodes of the previous release do not report their clocks.
+            true => Some(0),
+            false => agree(members.count(), &others),
+        };
+        node.agreed_time.set(correction_ms);
+        node.agreed_time.observe(node.now());
+        let is_off = correction_ms.is_some_and(|correction_ms| correction_ms != 0);
+        node.raft.set_clock_off(is_off);
+        if is_off && (!was_off || complained_at.elapsed() >= COMPLAINT_INTERVAL) {
+            complained_at = Instant::now();
+            tracing::error!(
+                ahead_ms = correction_ms.map(|correction_ms| -correction_ms),
+                "this node's clock differs from the other nodes; the node uses their time, and leads no partitions \
+                 that other nodes can lead: correct the clock"
+            );
+        }
+        was_off = is_off;
+        if correction_ms.is_none() && complained_at.elapsed() >= COMPLAINT_INTERVAL {
+            complained_at = Instant::now();
+            tracing::error!(
+                peers_ahead_ms = ?ahead,
+                "no majority of the nodes agrees on the time, so no records are deleted by age: correct the clocks, \
+                 or start the missing nodes"
+            );
+        }
+    }
+}

@@ -1,0 +1,16 @@
+//! Background loops. Each brings a part of the node or of the cluster into the state that the metadata specifies, and runs
+//! until the node stops.
+
+pub(crate) mod audit_writer;
+pub(crate) mod clocks;
+pub(crate) mod compaction;
+pub(crate) mod coordinators;
+pub(crate) mod format_level;
+pub(crate) mod joining;
+pub(crate) mod kafka_address;
+pub(crate) mod leader_balance;
+mod led;
+pub(crate) mod metadata_members;
+pub(crate) mod moves;
+pub(crate) mod reconcile;
+pub(crate) mod retention;

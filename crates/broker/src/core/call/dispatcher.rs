@@ -1,0 +1,72 @@
+//! Enforces what a call declares, and passes it to its route.
+
+use std::sync::Arc;
+
+use flotilla_protocol::ApiError;
+use tonic::Request;
+
+use super::{Access, ApiService, Audit, Call, Route};
+use crate::core::audit::Noted;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+
+/// Serves the calls of one gRPC service.
+pub(crate) struct Dispatcher<S>(Arc<S>);
+
+impl<S: ApiService> Dispatcher<S> {
+    pub(crate) fn new(service: impl Into<Arc<S>>) -> Self {
+        Self(service.into())
+    }
+
+    pub(crate) async fn dispatch<C: Call<Service = S>>(
+        &self,
+        request: Request<C>,
+    ) -> Result<C::Response, ApiError> {
+        let noted = note_change(&request);
+        if C::CHECKS_CLUSTER {
+            Origin::check_cluster(request.metadata(), self.0.node().peers.cluster())?;
+        }
+        let origin = Origin::of(&request);
+        let call = request.into_inner();
+        self.0.check_available().await?;
+        let response = route(&*self.0, call, origin).await?;
+        if let Some(noted) = noted {
+            noted.amend(|change| C::amend_audit(change, &response));
+        }
+        Ok(response)
+    }
+}
+
+/// Checks access, and handles the call here or on another node. Services also use this to call each other. Such calls are
+/// not audited.
+pub(crate) async fn route<C: Call>(
+    service: &C::Service,
+    call: C,
+    origin: Origin,
+) -> Result<C::Response, ApiError> {
+    let node = service.node();
+    C::Route::validate(&call, node)?;
+    call.validate(node)?;
+    check_access(node, &origin, call.access())?;
+    C::Route::run(service, call, origin).await
+}
+
+/// `None` if the call is not audited, or if this node keeps no audit log for it.
+fn note_change<C: Call>(request: &Request<C>) -> Option<Noted> {
+    let noted = request.extensions().get::<Noted>()?;
+    let Audit::Entry(change) = request.get_ref().audit() else {
+        return None;
+    };
+    noted.set(change, request.extensions());
+    Some(noted.clone())
+}
+
+fn check_access(node: &Node, origin: &Origin, access: Access<'_>) -> Result<(), ApiError> {
+    match access {
+        Access::Needs(action, resource) => node.allow(origin, action, resource),
+        Access::NeedsAll(rules) => rules
+            .into_iter()
+            .try_for_each(|(action, resource)| node.allow(origin, action, resource)),
+        Access::PerItem | Access::AfterLookup | Access::Anyone | Access::PeerPort => Ok(()),
+    }
+}

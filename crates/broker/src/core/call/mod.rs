@@ -1,0 +1,109 @@
+//! The trait that every gRPC call implements, and the dispatcher that enforces it.
+//!
+//! ```text
+//!   tonic ── Dispatcher ── audit ── validate ── access ──┬── Local: a handler on this node
+//!                                                        ├── ToCoordinator: the leader of a coordinator
+//!                                                        └── ToPartitionLeader: the leader of a partition
+//! ```
+//!
+//! The traits that tonic generates are implemented only for [`Dispatcher`], in [`crate::registry`]. Therefore, a call without an
+//! implementation of [`Call`] does not compile.
+
+mod coordinator;
+mod dispatcher;
+mod local;
+mod partition_leader;
+
+use flotilla_protocol::ApiError;
+use flotilla_state::access::{AccessAction, Resource};
+
+use crate::core::audit::Change;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+
+pub(crate) use coordinator::{ANSWER_TIME, CoordinatorCall, ToCoordinator, not_leader, without};
+pub(crate) use dispatcher::{Dispatcher, route};
+pub(crate) use local::{Local, LocalCall};
+pub(crate) use partition_leader::{LeaderCall, ToPartitionLeader};
+
+/// A gRPC call. It is implemented on the type of the request.
+pub(crate) trait Call: Sized + Send + 'static {
+    /// The service whose state the handler gets.
+    type Service: ApiService;
+
+    /// The message or stream, or a [`tonic::Response`] if the call sets headers.
+    type Response: Send;
+
+    /// Where the call is handled. Each route requires a further trait, which has the handler.
+    type Route: Route<Self>;
+
+    /// Whether the call is refused if a node of another cluster has sent it.
+    const CHECKS_CLUSTER: bool = true;
+
+    /// Who may make the call. It is checked on every node that the call passes.
+    fn access(&self) -> Access<'_>;
+
+    /// The entry in the audit log. It is also recorded if access is denied.
+    fn audit(&self) -> Audit;
+
+    /// Reports the errors that take precedence over a denial of access, such as an invalid name.
+    fn validate(&self, _node: &Node) -> Result<(), ApiError> {
+        Ok(())
+    }
+
+    /// Completes the audit entry of a successful call. `None` if the response shows that nothing has changed.
+    fn amend_audit(change: Change, _response: &Self::Response) -> Option<Change> {
+        Some(change)
+    }
+}
+
+/// The access rule of a call.
+pub(crate) enum Access<'a> {
+    /// The caller must be allowed to perform the action on the resource.
+    Needs(AccessAction, Resource<'a>),
+    /// The same for several resources. The first denial is reported.
+    NeedsAll(Vec<(AccessAction, Resource<'a>)>),
+    /// The handler checks each item of a list or stream, with [`Node::allow`] or [`Node::sees`].
+    PerItem,
+    /// The request does not name the resource. The handler looks it up, and then calls [`Node::allow`].
+    AfterLookup,
+    /// No rule is needed. Authentication still applies.
+    Anyone,
+    /// No rule is needed, because the service is only on the peer port.
+    PeerPort,
+}
+
+/// What the audit log records about a call.
+pub(crate) enum Audit {
+    Entry(Change),
+    NotAudited,
+}
+
+/// The state of a gRPC service.
+pub(crate) trait ApiService: Send + Sync + 'static {
+    fn node(&self) -> &Node;
+
+    /// Refuses all gRPC calls of the service, for example until all nodes support it.
+    fn check_available(&self) -> impl Future<Output = Result<(), ApiError>> + Send {
+        std::future::ready(Ok(()))
+    }
+}
+
+/// Takes a call to its handler, on this node or on another one.
+pub(crate) trait Route<C: Call> {
+    /// Like [`Call::validate`], for all calls with this route.
+    fn validate(call: &C, node: &Node) -> Result<(), ApiError>;
+
+    /// Only the dispatcher calls this, after it has checked access.
+    fn run(
+        service: &C::Service,
+        call: C,
+        origin: Origin,
+    ) -> impl Future<Output = Result<C::Response, ApiError>> + Send;
+}
+
+impl From<Option<Change>> for Audit {
+    fn from(change: Option<Change>) -> Self {
+        change.map_or(Self::NotAudited, Self::Entry)
+    }
+}

@@ -1,0 +1,23 @@
+//! What all services and controllers need: the node, its metadata, routing, authentication, access, audit and the trait for
+//! calls. Nothing here imports from `api` or `controllers`.
+
+pub(crate) mod access;
+pub(crate) mod agreed_time;
+pub(crate) mod audit;
+pub(crate) mod auth;
+pub(crate) mod call;
+pub(crate) mod clock;
+pub(crate) mod config;
+pub(crate) mod coordinators;
+pub(crate) mod errors;
+pub(crate) mod leaders_elsewhere;
+pub(crate) mod metadata;
+pub(crate) mod meters;
+pub(crate) mod node;
+pub(crate) mod origin;
+pub(crate) mod parts;
+pub(crate) mod peers;
+pub(crate) mod reconciled;
+pub(crate) mod router;
+pub(crate) mod status_layer;
+pub(crate) mod unreadable;
