@@ -165,7 +165,7 @@ impl Broker {
 
     /// Creates the topic for the history of the cluster if necessary.
     pub async fn require_history(&self) -> Result<(), ApiError> {
-        self.node.refuse_early("the history").await?;
+        self.node.require_support("the history").await?;
         let config = vec![
             ("retention_ms", HISTORY_PERIOD.as_millis().to_string()),
             ("max_record_bytes", RECORD_BYTES_MAX.to_string()),
@@ -186,13 +186,16 @@ impl Broker {
         self.node.failure()
     }
 
-    /// Stops accepting produce requests, completes those in progress within the configured time limit, and ends
+    /// Stops accepting produce requests, completes those in progress within the configured timeout, and ends
     /// all loops and streams. Leadership is not transferred here, but by [`flotilla_raft::RaftNode::shutdown`].
     pub async fn shutdown(&self) {
         self.node.stop.cancel();
         self.node.tasks.close();
-        let limit = self.node.config.shutdown_limit();
-        if timeout(limit, self.node.tasks.wait()).await.is_err() {
+        let shutdown_timeout = self.node.config.shutdown_timeout();
+        if timeout(shutdown_timeout, self.node.tasks.wait())
+            .await
+            .is_err()
+        {
             tracing::warn!(
                 unfinished = self.node.tasks.len(),
                 "the time limit for shutdown was reached with produce requests still in progress"

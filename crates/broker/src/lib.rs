@@ -10,7 +10,7 @@
 //!
 //! Each part imports only the parts below it.
 //!
-//! Any node accepts any call. If it cannot answer a call itself, it forwards it to another node. A call is
+//! Any node accepts any call. If it cannot handle a call itself, it forwards it to another node. A call is
 //! forwarded at most twice. If the client has disabled forwarding, the error names the leader instead.
 //!
 //! This crate does not know how records are stored, how Raft works, or what HTTP is. It is told

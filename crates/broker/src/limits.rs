@@ -7,7 +7,7 @@ use flotilla_state::limits::{ACCESS_RULE_BYTES_MAX, SCHEMA_VERSIONS_MAX};
 
 /// Maximum size of a question to the owner of a job, in bytes.
 pub(crate) const JOB_QUESTION_BYTES_MAX: usize = 64 << 10;
-/// Maximum size of the answer of a job owner, in bytes.
+/// Maximum size of the reply of a job owner, in bytes.
 pub(crate) const JOB_RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of questions that wait for the owner of one job.
 pub(crate) const JOB_QUESTIONS_MAX: usize = 256;

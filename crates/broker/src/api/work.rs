@@ -15,8 +15,8 @@ use crate::core::metadata::{Accepted, Proposed};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
-/// Time limit for a decision of the metadata group.
-pub(crate) const CHANGE_LIMIT: Duration = Duration::from_secs(15);
+/// Timeout for a decision of the metadata group.
+pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Changes a subscription or a connector, and its topics, atomically.
 pub(crate) async fn change_with_topics(
@@ -25,7 +25,7 @@ pub(crate) async fn change_with_topics(
     topics: impl Fn(&MetadataState) -> Result<Vec<MetadataCommand>, ApiError>,
 ) -> Result<Proposed, ApiError> {
     node.refuse_when_stopping()?;
-    let deadline = Instant::now() + CHANGE_LIMIT;
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
     loop {
         node.catch_up().await?;
         let state = node.state();
@@ -44,9 +44,9 @@ pub(crate) async fn change_with_topics(
     }
 }
 
-/// Waits until this node has applied the change. It is not an error if this takes longer than the time limit.
+/// Waits until this node has applied the change. It is not an error if this takes longer than the timeout.
 pub(crate) async fn wait_until_applied(node: &Node, proposed: &Proposed) {
-    let deadline = Instant::now() + CHANGE_LIMIT;
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
     if let Err(error) = node.wait_for_version(proposed.version, deadline).await {
         tracing::warn!(%error, "the configuration has changed, but this node does not see it yet");
     }
@@ -91,7 +91,7 @@ pub(crate) async fn request_work(
     Ok(number)
 }
 
-/// Removes a request that was carried out.
+/// Removes a request that was handled.
 pub(crate) async fn finish_request(node: &Node, id: WorkId, number: u64) -> Result<(), ApiError> {
     let command = WorkCommand::FinishRequest { id, number };
     number_work(node, command).await.map(drop)
@@ -100,7 +100,7 @@ pub(crate) async fn finish_request(node: &Node, id: WorkId, number: u64) -> Resu
 /// Proposes a command, and returns the number that it was assigned.
 async fn number_work(node: &Node, command: WorkCommand) -> Result<u64, ApiError> {
     node.refuse_when_stopping()?;
-    let deadline = Instant::now() + CHANGE_LIMIT;
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
     let proposed = node
         .propose(&MetadataCommand::Work(command), deadline)
         .await?;

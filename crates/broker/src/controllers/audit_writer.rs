@@ -24,7 +24,7 @@ async fn store(
     produce: &ProduceService,
     records: Vec<v1::Record>,
 ) -> Result<(), ApiError> {
-    node.refuse_early("the audit log").await?;
+    node.require_support("the audit log").await?;
     let name = TopicName::parse(TOPIC)?;
     let topic = InternalTopic {
         name: name.clone(),
@@ -35,7 +35,6 @@ async fn store(
         ],
     };
     require_topics(node, &[topic]).await?;
-
-    let appended = produce.append_own((&name, PartitionIndex::new(0)), records);
+    let appended = produce.append_own(&name, PartitionIndex::new(0), records);
     appended.await.map(drop)
 }

@@ -14,13 +14,13 @@ const LEVEL: FormatLevel = FormatLevel::new(1);
 /// Interval at which clocks are compared.
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Time without a majority after which a warning is logged, and interval at which it is repeated.
-const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Runs until the node stops.
 pub(crate) async fn run(node: Arc<Node>) {
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut complained_at = Instant::now();
+    let mut warned_at = Instant::now();
     let mut was_off = false;
     loop {
         tokio::select! {
@@ -40,8 +40,8 @@ pub(crate) async fn run(node: Arc<Node>) {
         node.agreed_time.observe(node.now());
         let is_off = correction_ms.is_some_and(|correction_ms| correction_ms != 0);
         node.raft.set_clock_off(is_off);
-        if is_off && (!was_off || complained_at.elapsed() >= COMPLAINT_INTERVAL) {
-            complained_at = Instant::now();
+        if is_off && (!was_off || warned_at.elapsed() >= WARNING_INTERVAL) {
+            warned_at = Instant::now();
             tracing::error!(
                 ahead_ms = correction_ms.map(|correction_ms| -correction_ms),
                 "this node's clock differs from the other nodes; the node uses their time, and leads no partitions \
@@ -49,8 +49,8 @@ pub(crate) async fn run(node: Arc<Node>) {
             );
         }
         was_off = is_off;
-        if correction_ms.is_none() && complained_at.elapsed() >= COMPLAINT_INTERVAL {
-            complained_at = Instant::now();
+        if correction_ms.is_none() && warned_at.elapsed() >= WARNING_INTERVAL {
+            warned_at = Instant::now();
             tracing::error!(
                 peers_ahead_ms = ?ahead,
                 "no majority of the nodes agrees on the time, so no records are deleted by age: correct the clocks, \

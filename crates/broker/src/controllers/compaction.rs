@@ -11,7 +11,7 @@ use flotilla_types::{ErrorChain, PartitionId, RaftGroupId};
 use metrics::{Counter, Gauge, Unit, counter, describe_counter, describe_gauge, gauge};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use crate::controllers::retention::{STEP_LIMIT, led_partitions};
+use crate::controllers::retention::{STEP_TIMEOUT, led_partitions};
 use crate::core::node::Node;
 use crate::core::parts::RecordRoom;
 
@@ -163,7 +163,7 @@ impl Compactor {
         if let Ok(log_start) = self.node.log_start(partition, id.topic).await
             && log_start > partition.first_offset()
             && let deletion = partition.delete_records(log_start, self.node.now())
-            && let Ok(Err(error)) = timeout(STEP_LIMIT, deletion).await
+            && let Ok(Err(error)) = timeout(STEP_TIMEOUT, deletion).await
         {
             tracing::debug!(group = %partition.raft_group(), %error, "cannot delete old records");
         }

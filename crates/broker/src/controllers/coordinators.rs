@@ -17,7 +17,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use crate::api::groups::rebalance;
 use crate::api::services::leases;
-use crate::api::sessions::{Known, Session, Sessions};
+use crate::api::sessions::{CoordinatorEpoch, Known, Session, Sessions};
 use crate::core::coordinators::coordinators_here;
 use crate::core::node::Node;
 use crate::limits::JOB_EXPIRY_MS;
@@ -28,8 +28,8 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A failed machine can end the sessions of hundreds of instances at the same time.
 const EXPIRIES_IN_FLIGHT_MAX: usize = 128;
-/// Time limit for one coordinator per round.
-const KEEP_LIMIT: Duration = Duration::from_secs(2);
+/// Timeout for one coordinator per round.
+const KEEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The input from which the partitions of a group were assigned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +88,7 @@ impl Maintenance {
         // A coordinator without a majority does not delay the others.
         let kept = led.iter().map(|coordinator| {
             let kept = self.keep_one(coordinator, looks_for_idle);
-            timeout(KEEP_LIMIT, kept)
+            timeout(KEEP_TIMEOUT, kept)
         });
         join_all(kept).await;
     }
@@ -109,7 +109,10 @@ impl Maintenance {
 
     async fn end_silent(&self, coordinator: &Coordinator, epoch: LeaderEpoch) {
         let known = coordinator.look(sessions);
-        let led = (coordinator.raft_group(), epoch);
+        let led = CoordinatorEpoch {
+            coordinator: coordinator.raft_group(),
+            epoch,
+        };
         let silent = self.sessions.silent(led, known, Instant::now());
         let expiries = silent
             .into_iter()
@@ -237,7 +240,7 @@ fn sessions(state: &CoordinatorState) -> Vec<Known> {
     });
     let rebalances = state
         .groups()
-        .flat_map(|(id, group)| rebalance_limits(id, group));
+        .flat_map(|(id, group)| rebalance_timeouts(id, group));
     let known = members
         .chain(owners)
         .chain(rebalances)
@@ -247,15 +250,15 @@ fn sessions(state: &CoordinatorState) -> Vec<Known> {
         .collect()
 }
 
-/// The time limits of a rebalance of Kafka's clients, in milliseconds.
-fn rebalance_limits(id: &GroupId, group: &Group) -> impl Iterator<Item = (Session, u32)> {
-    let phase = group.phase_limit().map(|(step, limit_ms)| {
+/// The timeouts of a rebalance of Kafka's clients, in milliseconds.
+fn rebalance_timeouts(id: &GroupId, group: &Group) -> impl Iterator<Item = (Session, u32)> {
+    let phase = group.phase_limit().map(|(step, timeout_ms)| {
         (
             Session::Phase {
                 group: id.clone(),
                 step,
             },
-            limit_ms,
+            timeout_ms,
         )
     });
     let revocations = group.members().iter().filter_map(|(member, known)| {

@@ -14,9 +14,9 @@ use tokio::time::{Instant, sleep};
 use crate::core::node::Node;
 
 /// Interval at which the format levels of the nodes are checked.
-const PAUSE: Duration = Duration::from_millis(50);
-/// Time limit for the proposal.
-const STEP_LIMIT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Timeout for the proposal.
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs until the node stops.
 pub(crate) async fn run(node: Arc<Node>) {
@@ -24,7 +24,7 @@ pub(crate) async fn run(node: Arc<Node>) {
         let mut state = node.watch_state();
         while state.borrow_and_update().format_level() < FormatLevel::CURRENT {
             raise(&node).await;
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         let newer = state.wait_for(|state| state.format_level() > FormatLevel::CURRENT);
         if let Ok(state) = newer.await {
@@ -51,7 +51,7 @@ async fn raise(node: &Node) {
     };
     if node.joined.borrow().to_owned() && all_read(node, &node.state()) {
         match node
-            .propose_here(&command, Instant::now() + STEP_LIMIT)
+            .propose_here(&command, Instant::now() + STEP_TIMEOUT)
             .await
         {
             Ok(_) => tracing::info!(
@@ -65,14 +65,14 @@ async fn raise(node: &Node) {
 
 /// Whether every node of the cluster is reachable and supports the same format level as this node.
 fn all_read(node: &Node, state: &MetadataState) -> bool {
-    let answering = node.raft.responsive_peers();
+    let responsive = node.raft.responsive_peers();
     let mut members = state.nodes().filter(|one| one.duty != NodeDuty::Removed);
     let voters = node.metadata.voters();
-    members.all(|member| member.id == node.id || reads(node, &answering, member.id))
+    members.all(|member| member.id == node.id || reads(node, &responsive, member.id))
         && voters.iter().all(|voter| state.node(*voter).is_some())
 }
 
-fn reads(node: &Node, answering: &[NodeId], peer: NodeId) -> bool {
+fn reads(node: &Node, responsive: &[NodeId], peer: NodeId) -> bool {
     let level = node.raft.format_level(peer);
-    answering.contains(&peer) && level >= Some(FormatLevel::CURRENT)
+    responsive.contains(&peer) && level >= Some(FormatLevel::CURRENT)
 }

@@ -18,10 +18,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::core::node::Node;
 
-const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
-/// Time limit for a node to forward the registration.
-const SEED_LIMIT: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_millis(200);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for a node to forward the registration.
+const SEED_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Registers the node, and waits until it has opened all partitions that it had at that time.
 pub(crate) async fn run(node: Arc<Node>) {
@@ -38,7 +38,7 @@ async fn join(node: &Node) {
             // Registration is idempotent, so it can be retried after an indefinite error.
             Err(error) if error.code.is_retryable() => {
                 tracing::info!(%error, "cannot join the cluster yet; retrying");
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
             Err(error) => {
                 node.fail(format!("the cluster refuses this node: {error}"));
@@ -89,28 +89,28 @@ async fn register(node: &Node) -> Result<u64, ApiError> {
         }
     }
     let proposed = node
-        .propose(&command, Instant::now() + ATTEMPT_LIMIT)
+        .propose(&command, Instant::now() + ATTEMPT_TIMEOUT)
         .await?;
     Ok(proposed.version)
 }
 
 /// Sends the registration to the configured nodes, until one of them knows the leader.
 async fn register_elsewhere(node: &Node, command: &MetadataCommand) -> Result<u64, ApiError> {
-    let mut nobody = ApiError::new(
+    let mut last_error = ApiError::new(
         ErrorCode::LeaderNotAvailable,
         "no node of the cluster has accepted the registration yet",
     );
     for address in &node.config.join {
         let asked = timeout(
-            SEED_LIMIT,
-            node.propose_through(address, command, SEED_LIMIT),
+            SEED_TIMEOUT,
+            node.propose_through(address, command, SEED_TIMEOUT),
         );
         match asked.await {
             Ok(Ok(proposed)) => return Ok(proposed.version),
-            Ok(Err(error)) if error.code.is_retryable() => nobody = error,
+            Ok(Err(error)) if error.code.is_retryable() => last_error = error,
             Ok(Err(error)) => return Err(error),
             Err(_) => {}
         }
     }
-    Err(nobody)
+    Err(last_error)
 }

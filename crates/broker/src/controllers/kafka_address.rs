@@ -11,9 +11,9 @@ use crate::core::node::Node;
 /// From this format level on, all nodes read the command.
 const LEVEL: FormatLevel = FormatLevel::new(1);
 /// Delay between attempts.
-const PAUSE: Duration = Duration::from_millis(200);
-/// Time limit for the proposal.
-const STEP_LIMIT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Timeout for the proposal.
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs until the node stops.
 pub(crate) async fn run(node: Arc<Node>) {
@@ -35,10 +35,10 @@ pub(crate) async fn run(node: Arc<Node>) {
                 address: address.clone(),
                 external: external.clone(),
             };
-            if let Err(error) = node.propose(&command, Instant::now() + STEP_LIMIT).await {
+            if let Err(error) = node.propose(&command, Instant::now() + STEP_TIMEOUT).await {
                 tracing::debug!(%error, "cannot register the address for Kafka's clients yet");
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     };
     node.stop.run_until_cancelled(registered).await;

@@ -15,8 +15,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use crate::controllers::led::Led;
 use crate::core::node::Node;
 
-/// Time limit for one transfer. Writes to the partition wait meanwhile.
-const TRANSFER_LIMIT: Duration = Duration::from_secs(2);
+/// Timeout for one transfer. Writes to the partition wait meanwhile.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs until the node stops.
 pub(crate) async fn run(node: Arc<Node>) {
@@ -32,14 +32,14 @@ pub(crate) async fn run(node: Arc<Node>) {
             _ = ticks.tick() => {}
         }
         stability.observe(node.raft.able_peers(), Instant::now());
-        let patience = match node.state().duty(node.id) {
+        let uptime_min = match node.state().duty(node.id) {
             Some(NodeDuty::Draining) => Duration::ZERO,
-            _ => node.config.leader_balance_patience(),
+            _ => node.config.leader_uptime_min(),
         };
-        let stable = stability.stable(patience, Instant::now());
+        let stable = stability.stable(uptime_min, Instant::now());
         tokio::select! {
             () = node.stop.cancelled() => return,
-            () = hand_over(&node, &stable) => {}
+            () = transfer_all(&node, &stable) => {}
         }
     }
 }
@@ -58,16 +58,16 @@ impl Stability {
         }
     }
 
-    fn stable(&self, patience: Duration, now: Instant) -> BTreeSet<NodeId> {
+    fn stable(&self, uptime_min: Duration, now: Instant) -> BTreeSet<NodeId> {
         let stable = self.since.iter();
         stable
-            .filter(|(_, since)| now.duration_since(**since) >= patience)
+            .filter(|(_, since)| now.duration_since(**since) >= uptime_min)
             .map(|(node, _)| *node)
             .collect()
     }
 }
 
-async fn hand_over(node: &Node, stable: &BTreeSet<NodeId>) {
+async fn transfer_all(node: &Node, stable: &BTreeSet<NodeId>) {
     for LeaderTransfer { raft_group, to, .. } in transfers(node, stable) {
         let Some(led) = Led::here(node, raft_group) else {
             continue;
@@ -75,7 +75,7 @@ async fn hand_over(node: &Node, stable: &BTreeSet<NodeId>) {
         if !is_ready(&led, to) {
             continue;
         }
-        if !led.transfer_leader(to, TRANSFER_LIMIT).await {
+        if !led.transfer_leader(to, TRANSFER_TIMEOUT).await {
             tracing::debug!(group = %raft_group, %to, "leadership transfer failed; it will be retried");
             return;
         }
@@ -103,21 +103,25 @@ fn is_ready(led: &Led, to: NodeId) -> bool {
 mod tests {
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(10);
+    const UPTIME_MIN: Duration = Duration::from_secs(10);
 
     #[test]
-    fn a_node_is_stable_only_after_a_while_without_a_break() {
+    fn node_is_stable_after_continuous_uptime() {
         let node = NodeId::new(2);
         let start = Instant::now();
         let mut stability = Stability::default();
         stability.observe(vec![node], start);
-        assert!(stability.stable(PATIENCE, start + PATIENCE / 2).is_empty());
+        assert!(
+            stability
+                .stable(UPTIME_MIN, start + UPTIME_MIN / 2)
+                .is_empty()
+        );
 
-        stability.observe(Vec::new(), start + PATIENCE / 2);
-        stability.observe(vec![node], start + PATIENCE);
-        let stable = stability.stable(PATIENCE, start + PATIENCE + PATIENCE / 2);
+        stability.observe(Vec::new(), start + UPTIME_MIN / 2);
+        stability.observe(vec![node], start + UPTIME_MIN);
+        let stable = stability.stable(UPTIME_MIN, start + UPTIME_MIN + UPTIME_MIN / 2);
         assert!(stable.is_empty(), "it went away in between");
-        let stable = stability.stable(PATIENCE, start + 2 * PATIENCE);
+        let stable = stability.stable(UPTIME_MIN, start + 2 * UPTIME_MIN);
         assert_eq!(stable, BTreeSet::from([node]));
     }
 }

@@ -46,10 +46,10 @@ impl Led {
         }
     }
 
-    pub(crate) async fn transfer_leader(&self, to: NodeId, limit: Duration) -> bool {
+    pub(crate) async fn transfer_leader(&self, to: NodeId, timeout: Duration) -> bool {
         match self {
-            Self::Partition(partition) => partition.transfer_leader(to, limit).await,
-            Self::Coordinator(coordinator) => coordinator.transfer_leader(to, limit).await,
+            Self::Partition(partition) => partition.transfer_leader(to, timeout).await,
+            Self::Coordinator(coordinator) => coordinator.transfer_leader(to, timeout).await,
         }
     }
 }

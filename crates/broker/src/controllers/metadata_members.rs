@@ -11,22 +11,22 @@ use tokio::time::{sleep, timeout};
 
 use crate::core::node::Node;
 
-/// Pause between two steps.
-const PAUSE: Duration = Duration::from_millis(250);
-/// Time limit for one step.
-const STEP_LIMIT: Duration = Duration::from_secs(5);
+/// Delay between two steps.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Timeout for one step.
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs until the node stops.
 pub(crate) async fn run(node: Arc<Node>) {
     loop {
         tokio::select! {
             () = node.stop.cancelled() => return,
-            () = sleep(PAUSE) => {}
+            () = sleep(POLL_INTERVAL) => {}
         }
         tokio::select! {
             () = node.stop.cancelled() => return,
             // The next round checks the result.
-            _ = timeout(STEP_LIMIT, keep_members(&node)) => {}
+            _ = timeout(STEP_TIMEOUT, keep_members(&node)) => {}
         }
     }
 }
@@ -37,8 +37,8 @@ async fn keep_members(node: &Node) {
     if metadata.leadership().leader != Some(node.id) || metadata.wait_settled().await.is_err() {
         return;
     }
-    let answering = node.raft.responsive_peers();
-    let (voters, learners) = members(&node.state(), &metadata.lasting_voters(), &answering);
+    let responsive = node.raft.responsive_peers();
+    let (voters, learners) = members(&node.state(), &metadata.lasting_voters(), &responsive);
     if !metadata.has_replicas(&voters, &learners) {
         metadata.move_replicas(&voters, &learners).await;
     }
@@ -48,9 +48,9 @@ async fn keep_members(node: &Node) {
 fn members(
     state: &MetadataState,
     current: &[NodeId],
-    answering: &[NodeId],
+    responsive: &[NodeId],
 ) -> (Vec<NodeId>, Vec<NodeId>) {
-    let mut voters = state.wanted_metadata_voters(current, answering);
+    let mut voters = state.wanted_metadata_voters(current, responsive);
     voters.sort_by_key(|node| (!current.contains(node), *node));
     let others = state.nodes().filter(|node| {
         let follows = node.duty != NodeDuty::Removed;

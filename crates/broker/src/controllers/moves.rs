@@ -22,18 +22,18 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::controllers::led::Led;
 use crate::core::node::Node;
 
-/// Pause between two steps of a move.
-const STEP_PAUSE: Duration = Duration::from_millis(100);
+/// Delay between two steps of a move.
+const STEP_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval at which the loop checks for new moves of partitions that this node leads.
-const LOOK_PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the members of raft groups without a planned move are checked.
-const CHECK_PAUSE: Duration = Duration::from_secs(5);
-/// Time limit for one step.
-const STEP_LIMIT: Duration = Duration::from_secs(5);
-/// Time limit for the metadata group to record that a move is finished.
-const FINISH_LIMIT: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Timeout for one step.
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for the metadata group to record that a move is finished.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which a move without progress makes room for another one.
-const TURN: Duration = Duration::from_secs(10);
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs until the node stops.
 pub(crate) async fn run(node: Arc<Node>) {
@@ -45,27 +45,27 @@ pub(crate) async fn run(node: Arc<Node>) {
         // The sender lives in the node.
         _ = joined.wait_for(|joined| *joined) => {}
     }
-    let mut turns = Turns::new(node.config.moves_max);
+    let mut slots = MoveSlots::new(node.config.moves_max);
     let mut checked = Instant::now();
     loop {
-        let checks_all = checked.elapsed() >= CHECK_PAUSE;
+        let checks_all = checked.elapsed() >= CHECK_INTERVAL;
         if checks_all {
             checked = Instant::now();
         }
         let current = state.borrow_and_update().clone();
-        let moves = due(&node, &current, checks_all || turns.is_busy());
-        let pause = if moves.is_empty() {
-            LOOK_PAUSE
+        let moves = due(&node, &current, checks_all || slots.is_busy());
+        let interval = if moves.is_empty() {
+            POLL_INTERVAL
         } else {
-            STEP_PAUSE
+            STEP_INTERVAL
         };
         tokio::select! {
             () = node.stop.cancelled() => return,
-            () = advance(&node, &moves, &mut turns) => {}
+            () = advance(&node, &moves, &mut slots) => {}
         }
         tokio::select! {
             () = node.stop.cancelled() => return,
-            () = sleep(pause) => {}
+            () = sleep(interval) => {}
             changed = state.changed(), if moves.is_empty() => {
                 if changed.is_err() {
                     return;
@@ -105,9 +105,9 @@ fn due(node: &Node, state: &MetadataState, with_unplanned: bool) -> Vec<Move> {
     due.collect()
 }
 
-async fn advance(node: &Node, moves: &[Move], turns: &mut Turns) {
+async fn advance(node: &Node, moves: &[Move], slots: &mut MoveSlots) {
     let groups: Vec<_> = moves.iter().map(|one| one.group).collect();
-    let chosen = turns.choose(&groups, Instant::now());
+    let chosen = slots.choose(&groups, Instant::now());
     let chosen = moves.iter().filter(|one| chosen.contains(&one.group));
     let able = &node.raft.able_peers();
     let steps = chosen.map(|one| async move {
@@ -115,7 +115,7 @@ async fn advance(node: &Node, moves: &[Move], turns: &mut Turns) {
         // leaders.
         let mut wanted = one.wanted.clone();
         wanted.sort_by_key(|peer| !able.contains(peer));
-        let step = timeout(STEP_LIMIT, one.led.move_replicas(&wanted))
+        let step = timeout(STEP_TIMEOUT, one.led.move_replicas(&wanted))
             .await
             .unwrap_or(MoveStep::NotLeader);
         if step == MoveStep::Done && one.is_planned {
@@ -125,7 +125,7 @@ async fn advance(node: &Node, moves: &[Move], turns: &mut Turns) {
     });
     for (group, step) in join_all(steps).await {
         if let MoveStep::Moving { entries_behind } = step {
-            turns.note(group, entries_behind, Instant::now());
+            slots.note(group, entries_behind, Instant::now());
         }
     }
 }
@@ -135,7 +135,10 @@ async fn finish(node: &Node, one: &Move) {
         raft_group: one.group,
         replicas: one.wanted.clone(),
     };
-    match node.propose(&command, Instant::now() + FINISH_LIMIT).await {
+    match node
+        .propose(&command, Instant::now() + FINISH_TIMEOUT)
+        .await
+    {
         Ok(_) => tracing::info!(group = %one.group, replicas = ?one.wanted, "replicas have moved"),
         // It is repeated in the next round.
         Err(error) => {
@@ -145,26 +148,26 @@ async fn finish(node: &Node, one: &Move) {
 }
 
 /// Selects the moves that may proceed. Moves without progress make room for others.
-struct Turns {
+struct MoveSlots {
     max: usize,
-    taken: BTreeMap<RaftGroupId, Turn>,
+    taken: BTreeMap<RaftGroupId, Slot>,
     /// Moves that were suspended because they made no progress, with the time.
-    set_aside: BTreeMap<RaftGroupId, Instant>,
+    suspended: BTreeMap<RaftGroupId, Instant>,
 }
 
-struct Turn {
+struct Slot {
     /// Time of the last progress.
     advanced: Instant,
     /// The smallest lag of the slowest new replica so far, in log entries.
     entries_behind: Option<u64>,
 }
 
-impl Turns {
+impl MoveSlots {
     const fn new(max: usize) -> Self {
         Self {
             max,
             taken: BTreeMap::new(),
-            set_aside: BTreeMap::new(),
+            suspended: BTreeMap::new(),
         }
     }
 
@@ -174,37 +177,37 @@ impl Turns {
 
     fn choose(&mut self, due: &[RaftGroupId], now: Instant) -> Vec<RaftGroupId> {
         self.taken.retain(|group, _| due.contains(group));
-        self.set_aside.retain(|group, _| due.contains(group));
+        self.suspended.retain(|group, _| due.contains(group));
         let mut waiting: Vec<_> = due
             .iter()
             .filter(|group| !self.taken.contains_key(group))
-            .map(|group| (self.set_aside.get(group).copied(), *group))
+            .map(|group| (self.suspended.get(group).copied(), *group))
             .collect();
         waiting.sort_unstable();
         if !waiting.is_empty() {
-            let stuck = |turn: &Turn| now.duration_since(turn.advanced) >= TURN;
-            let stuck = self.taken.extract_if(.., |_, turn| stuck(turn));
-            self.set_aside.extend(stuck.map(|(group, _)| (group, now)));
+            let stuck = |slot: &Slot| now.duration_since(slot.advanced) >= STALL_TIMEOUT;
+            let stuck = self.taken.extract_if(.., |_, slot| stuck(slot));
+            self.suspended.extend(stuck.map(|(group, _)| (group, now)));
         }
         let room = self.max.saturating_sub(self.taken.len());
         for (_, group) in waiting.into_iter().take(room) {
-            self.set_aside.remove(&group);
-            let turn = Turn {
+            self.suspended.remove(&group);
+            let slot = Slot {
                 advanced: now,
                 entries_behind: None,
             };
-            self.taken.insert(group, turn);
+            self.taken.insert(group, slot);
         }
         self.taken.keys().copied().collect()
     }
 
     fn note(&mut self, group: RaftGroupId, entries_behind: Option<u64>, now: Instant) {
-        let (Some(turn), Some(entries)) = (self.taken.get_mut(&group), entries_behind) else {
+        let (Some(slot), Some(entries)) = (self.taken.get_mut(&group), entries_behind) else {
             return;
         };
-        if turn.entries_behind.is_none_or(|least| entries < least) {
-            turn.entries_behind = Some(entries);
-            turn.advanced = now;
+        if slot.entries_behind.is_none_or(|least| entries < least) {
+            slot.entries_behind = Some(entries);
+            slot.advanced = now;
         }
     }
 }
@@ -218,29 +221,32 @@ mod tests {
     }
 
     #[test]
-    fn only_some_move_at_a_time_and_those_that_are_done_make_room() {
-        let mut turns = Turns::new(2);
+    fn concurrent_moves_are_limited() {
+        let mut slots = MoveSlots::new(2);
         let now = Instant::now();
-        assert_eq!(turns.choose(&groups(&[5, 3, 9]), now), groups(&[3, 5]));
-        assert_eq!(turns.choose(&groups(&[9, 1, 5]), now), groups(&[1, 5]));
-        assert_eq!(turns.choose(&groups(&[9]), now), groups(&[9]));
-        assert_eq!(turns.choose(&[], now), []);
-        assert!(!turns.is_busy());
+        assert_eq!(slots.choose(&groups(&[5, 3, 9]), now), groups(&[3, 5]));
+        assert_eq!(slots.choose(&groups(&[9, 1, 5]), now), groups(&[1, 5]));
+        assert_eq!(slots.choose(&groups(&[9]), now), groups(&[9]));
+        assert_eq!(slots.choose(&[], now), []);
+        assert!(!slots.is_busy());
     }
 
     #[test]
-    fn who_gets_no_further_waits_for_all_others() {
-        let mut turns = Turns::new(1);
+    fn stalled_move_yields_to_waiting_moves() {
+        let mut slots = MoveSlots::new(1);
         let due = groups(&[1, 2, 3]);
         let start = Instant::now();
-        assert_eq!(turns.choose(&due, start), groups(&[1]));
-        turns.note(due[0], Some(100), start + TURN / 2);
-        assert_eq!(turns.choose(&due, start + TURN), groups(&[1]));
-        turns.note(due[0], Some(100), start + TURN);
-        turns.note(due[0], None, start + TURN);
-        assert_eq!(turns.choose(&due, start + 2 * TURN), groups(&[2]));
-        assert_eq!(turns.choose(&due, start + 3 * TURN), groups(&[3]));
-        assert_eq!(turns.choose(&due, start + 4 * TURN), groups(&[1]));
-        assert_eq!(turns.choose(&due[..1], start + 9 * TURN), groups(&[1]));
+        assert_eq!(slots.choose(&due, start), groups(&[1]));
+        slots.note(due[0], Some(100), start + STALL_TIMEOUT / 2);
+        assert_eq!(slots.choose(&due, start + STALL_TIMEOUT), groups(&[1]));
+        slots.note(due[0], Some(100), start + STALL_TIMEOUT);
+        slots.note(due[0], None, start + STALL_TIMEOUT);
+        assert_eq!(slots.choose(&due, start + 2 * STALL_TIMEOUT), groups(&[2]));
+        assert_eq!(slots.choose(&due, start + 3 * STALL_TIMEOUT), groups(&[3]));
+        assert_eq!(slots.choose(&due, start + 4 * STALL_TIMEOUT), groups(&[1]));
+        assert_eq!(
+            slots.choose(&due[..1], start + 9 * STALL_TIMEOUT),
+            groups(&[1])
+        );
     }
 }

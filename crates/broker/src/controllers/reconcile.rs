@@ -20,14 +20,14 @@ const OPENING_MAX: usize = 16;
 
 /// Number of replicas that are deleted concurrently. Other nodes must agree to each.
 const DROPPING_MAX: usize = 16;
-/// Between two attempts to drop replicas.
-const DROPPING_PAUSE: Duration = Duration::from_millis(200);
+/// Delay between two attempts to drop replicas.
+const DROP_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Runs until the node stops.
 pub(crate) async fn run(node: Arc<Node>) {
     let mut reconciler = Reconciler {
         present: node.raft.stored_groups().into_iter().collect(),
-        told: BTreeMap::new(),
+        known_peers: BTreeMap::new(),
         last_left: None,
         node: node.clone(),
     };
@@ -36,10 +36,10 @@ pub(crate) async fn run(node: Arc<Node>) {
     let mut joined = node.joined.subscribe();
     loop {
         let current = state.borrow_and_update().clone();
-        reconciler.introduce_peers(&current);
+        reconciler.update_peers(&current);
         let may_open = *registered.borrow_and_update();
         if may_open {
-            reconciler.carry_out(&current).await;
+            reconciler.apply(&current).await;
         }
         // Before the node has joined, its metadata may be outdated, and the replica may belong here after all.
         let may_drop = *joined.borrow_and_update();
@@ -57,7 +57,7 @@ pub(crate) async fn run(node: Arc<Node>) {
             // The senders live in the node.
             _ = registered.changed() => {}
             _ = joined.changed() => {}
-            () = tokio::time::sleep(DROPPING_PAUSE), if !has_dropped => {}
+            () = tokio::time::sleep(DROP_RETRY_DELAY), if !has_dropped => {}
         }
     }
 }
@@ -67,13 +67,13 @@ struct Reconciler {
     /// Raft groups that this node has opened or has data of.
     present: BTreeSet<RaftGroupId>,
     /// The node addresses that were applied last.
-    told: BTreeMap<NodeId, metadata::Node>,
+    known_peers: BTreeMap<NodeId, metadata::Node>,
     /// The replica whose deletion was tried last.
     last_left: Option<RaftGroupId>,
 }
 
 impl Reconciler {
-    async fn carry_out(&mut self, state: &MetadataState) {
+    async fn apply(&mut self, state: &MetadataState) {
         self.remove_deleted(state).await;
         if self.open_placed(state).await {
             let version = Some(state.version());
@@ -83,9 +83,9 @@ impl Reconciler {
         }
     }
 
-    fn introduce_peers(&mut self, state: &MetadataState) {
+    fn update_peers(&mut self, state: &MetadataState) {
         for peer in state.nodes() {
-            if peer.id == self.node.id || self.told.get(&peer.id) == Some(peer) {
+            if peer.id == self.node.id || self.known_peers.get(&peer.id) == Some(peer) {
                 continue;
             }
             let raft = &self.node.raft;
@@ -95,7 +95,7 @@ impl Reconciler {
                     raft.set_peer(peer.id, &peer.addresses.peer, Some(peer.incarnation));
                 }
             }
-            self.told.insert(peer.id, peer.clone());
+            self.known_peers.insert(peer.id, peer.clone());
         }
     }
 

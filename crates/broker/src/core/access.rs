@@ -21,11 +21,11 @@ impl Node {
         resource: Resource<'_>,
     ) -> Result<(), ApiError> {
         let caller = origin.caller();
-        self.require_proof(origin)?;
+        self.require_valid_credentials(origin)?;
         if self.may(caller, action, resource) {
             return Ok(());
         }
-        let why = self.why_not(caller, action, resource);
+        let why = self.denial_reason(caller, action, resource);
         let message = format!("{caller} is not allowed to {action} {resource}: {why}");
         Err(ApiError::new(ErrorCode::PermissionDenied, message))
     }
@@ -51,7 +51,7 @@ impl Node {
     }
 
     /// A call may last longer than the token, certificate or API key with which it was started.
-    fn require_proof(&self, origin: &Origin) -> Result<(), ApiError> {
+    fn require_valid_credentials(&self, origin: &Origin) -> Result<(), ApiError> {
         let Some(authenticator) = &self.authenticator else {
             return Ok(());
         };
@@ -115,7 +115,7 @@ impl Node {
             || administrators.any(|one| one.kind() == caller.kind() && one.name() == caller.name())
     }
 
-    pub(crate) fn why_not(
+    pub(crate) fn denial_reason(
         &self,
         caller: &Principal,
         action: AccessAction,

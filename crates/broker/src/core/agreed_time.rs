@@ -19,7 +19,7 @@ const TOLERANCE_MS: i64 = 10_000;
 const STEADY_MIN: Duration = Duration::from_secs(600);
 /// How long it can take after a jump of a clock until the comparison has corrected it. Measurements from before the jump
 /// count for 5 seconds.
-const CORRECTION_LIMIT: Duration = Duration::from_secs(6);
+const CORRECTION_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The result of the last comparison, shared by all parts of the node.
 #[derive(Default)]
@@ -76,7 +76,7 @@ impl AgreedTime {
 
     fn before_jump(&self, now: Timestamp) -> Option<Reading> {
         let Course { steady_since, jump } = *self.course.lock();
-        let recent = jump.filter(|(at, _)| at.elapsed() < CORRECTION_LIMIT);
+        let recent = jump.filter(|(at, _)| at.elapsed() < CORRECTION_TIMEOUT);
         let unobserved = steady_since.filter(|since| !since.continues_to(now));
         let readings = unobserved
             .into_iter()
@@ -154,7 +154,7 @@ mod tests {
         assert!(!time.has_just_jumped(before) && time.has_just_jumped(after));
         time.observe(after);
         assert!(time.has_just_jumped(after));
-        tokio::time::advance(CORRECTION_LIMIT).await;
+        tokio::time::advance(CORRECTION_TIMEOUT).await;
         assert!(!time.has_just_jumped(after));
     }
 
@@ -167,7 +167,7 @@ mod tests {
         assert_eq!(time.at_least(after), before);
         time.observe(after);
         assert_eq!(time.at_least(after), before);
-        tokio::time::advance(CORRECTION_LIMIT).await;
+        tokio::time::advance(CORRECTION_TIMEOUT).await;
         assert_eq!(time.at_least(after), after);
         assert_eq!(time.at_least(before), before, "a jump back counts at once");
     }
@@ -175,7 +175,7 @@ mod tests {
     const DAYS: i64 = 2 * 24 * 60 * 60 * 1_000;
 
     #[test]
-    fn a_node_alone_has_the_right_time() {
+    fn single_node_needs_no_correction() {
         assert_eq!(agree(1, &[]), Some(0));
         assert_eq!(agree(0, &[]), Some(0), "it has yet to register");
     }
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn two_clocks_that_differ_agree_on_nothing() {
+    fn two_differing_clocks_have_no_majority() {
         assert_eq!(agree(2, &[DAYS]), None);
         assert_eq!(agree(2, &[TOLERANCE_MS]), Some(0));
         assert_eq!(agree(3, &[DAYS]), None);

@@ -54,7 +54,7 @@ pub struct BrokerConfig {
     /// Minimum time for which a consumer group without members and offset commits is kept. It is never deleted
     /// before the records that its offsets refer to. Milliseconds; default one week.
     pub group_expiry_ms: u64,
-    /// Time limit for completing produce requests in progress when the node stops. Milliseconds; default 5,000.
+    /// Timeout for completing produce requests in progress when the node stops. Milliseconds; default 5,000.
     pub shutdown_limit_ms: u64,
 }
 
@@ -92,11 +92,11 @@ impl BrokerConfig {
         Some(Duration::from_millis(interval.max(1)))
     }
 
-    pub(crate) fn leader_balance_patience(&self) -> Duration {
+    pub(crate) fn leader_uptime_min(&self) -> Duration {
         Duration::from_millis(self.leader_balance_patience_ms)
     }
 
-    pub(crate) fn shutdown_limit(&self) -> Duration {
+    pub(crate) fn shutdown_timeout(&self) -> Duration {
         Duration::from_millis(self.shutdown_limit_ms)
     }
 }

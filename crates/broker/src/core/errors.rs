@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn every_append_error_has_its_code_and_says_what_to_do() {
+    fn append_errors_have_code_and_advice() {
         for (error, code) in append_errors() {
             let api_error = from_append(&error);
             assert_eq!(api_error.code, code, "{error:?}");
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_surely_was_not_stored_goes_elsewhere() {
+    fn only_definite_append_errors_are_retried() {
         for (error, _) in append_errors() {
             let code = from_append(&error).code;
             if may_go_elsewhere(&error) {
@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rejected_configuration_is_told_by_its_key() {
+    fn invalid_configuration_error_names_the_key() {
         let error = TopicConfigError::UnknownKey {
             key: "retention".to_owned(),
         };

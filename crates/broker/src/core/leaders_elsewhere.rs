@@ -1,4 +1,4 @@
-//! The leaders of partitions of which this node has no replica, or only a new one.
+//! Caches the leaders of partitions that have no established replica on this node.
 //!
 //! Only replicas know their leader, so they are asked on demand. The result is cached briefly. If every node
 //! has a replica of every partition, no requests are needed.
@@ -20,13 +20,13 @@ use tokio::time::{Instant, timeout};
 use crate::core::origin::Origin;
 use crate::core::peers::Peers;
 
-const BELIEVED_FOR: Duration = Duration::from_millis(500);
-const ASK_LIMIT: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_millis(500);
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The last result. The lock is held during a request, so that all waiting callers share its result.
 #[derive(Default)]
 pub(crate) struct LeadersElsewhere {
-    said: tokio::sync::Mutex<Option<(Instant, BTreeMap<RaftGroupId, Leadership>)>>,
+    cached: tokio::sync::Mutex<Option<(Instant, BTreeMap<RaftGroupId, Leadership>)>>,
 }
 
 impl LeadersElsewhere {
@@ -38,30 +38,30 @@ impl LeadersElsewhere {
         state: &'a watch::Receiver<Arc<MetadataState>>,
     ) -> BoxFuture<'a, BTreeMap<RaftGroupId, Leadership>> {
         Box::pin(async move {
-            let mut said = self.said.lock().await;
-            if let Some((at, leaders)) = &*said
-                && at.elapsed() < BELIEVED_FOR
+            let mut cached = self.cached.lock().await;
+            if let Some((at, leaders)) = &*cached
+                && at.elapsed() < CACHE_TTL
             {
                 return leaders.clone();
             }
-            // Nodes that do not answer are skipped, because a node that has just failed would delay all callers.
+            // Nodes that do not respond are skipped, because a node that has just failed would delay all callers.
             let mut nodes = raft.responsive_peers();
             if nodes.is_empty() {
-                // Directly after the start, no node has had time to answer.
+                // Directly after the start, no node has had time to respond.
                 nodes = raft.unheard_peers();
             }
             let asking = nodes
                 .into_iter()
-                .map(|peer| timeout(ASK_LIMIT, ask_for_leaders(peers, peer, state)));
-            let answers = join_all(asking).await.into_iter().flatten();
+                .map(|peer| timeout(ASK_TIMEOUT, ask_for_leaders(peers, peer, state)));
+            let responses = join_all(asking).await.into_iter().flatten();
             let mut leaders = BTreeMap::new();
-            for (group, leadership) in answers.flatten() {
+            for (group, leadership) in responses.flatten() {
                 let known = leaders.entry(group).or_insert(leadership);
                 if known.epoch < leadership.epoch {
                     *known = leadership;
                 }
             }
-            *said = Some((Instant::now(), leaders.clone()));
+            *cached = Some((Instant::now(), leaders.clone()));
             leaders
         })
     }
@@ -76,7 +76,7 @@ async fn ask_for_leaders(
         return Vec::new();
     };
     let request = v1::GetMetadataRequest::default();
-    let request = Origin::ask_only(request, peers.cluster(), ASK_LIMIT);
+    let request = Origin::ask_only(request, peers.cluster(), ASK_TIMEOUT);
     let mut client = MetadataClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
     match client.get_metadata(request).await {
         Ok(response) => read_leaders(&Arc::clone(&state.borrow()), response.into_inner()),

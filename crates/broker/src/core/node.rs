@@ -76,7 +76,6 @@ impl Node {
                 Authenticator::start(auth, state, clock, &stop)
             })
             .transpose()?;
-
         Ok(Self(Opaque::new(NodeParts {
             id: parts.raft.id(),
             raft: parts.raft.clone(),

@@ -14,7 +14,7 @@ use crate::core::auth::ValidUntil;
 use crate::core::auth::forwarded_caller::{self, HOPS};
 use crate::core::status_layer::Callers;
 
-/// Answer from this node's own state, without asking other nodes.
+/// Respond from this node's own state, without asking other nodes.
 const LOCAL_ONLY: &str = "flotilla-local-only";
 /// Cluster id of the forwarding node.
 const CLUSTER: &str = "flotilla-cluster";
@@ -111,7 +111,7 @@ impl Origin {
         self.hops > 0
     }
 
-    pub(crate) fn may_pass_on(&self) -> bool {
+    pub(crate) fn may_forward(&self) -> bool {
         self.hops < HOPS_MAX && !self.local_only
     }
 
@@ -119,15 +119,20 @@ impl Origin {
         self.local_only
     }
 
-    /// Creates the forwarded request. The other node has `limit` to answer.
-    pub(crate) fn pass_on<T>(&self, message: T, cluster: ClusterId, limit: Duration) -> Request<T> {
-        let mut request = self.pass_on_stream(message, cluster);
-        request.set_timeout(limit);
+    /// Creates the forwarded request. The other node has `timeout` to respond.
+    pub(crate) fn forward<T>(
+        &self,
+        message: T,
+        cluster: ClusterId,
+        timeout: Duration,
+    ) -> Request<T> {
+        let mut request = self.forward_stream(message, cluster);
+        request.set_timeout(timeout);
         request
     }
 
-    /// Like [`Self::pass_on`], without a time limit, for streams that the client ends.
-    pub(crate) fn pass_on_stream<T>(&self, message: T, cluster: ClusterId) -> Request<T> {
+    /// Like [`Self::forward`], without a timeout, for streams that the client ends.
+    pub(crate) fn forward_stream<T>(&self, message: T, cluster: ClusterId) -> Request<T> {
         let mut request = Request::new(message);
         let headers = request.metadata_mut();
         headers.insert(HOPS, AsciiMetadataValue::from(u16::from(self.hops) + 1));
@@ -138,9 +143,9 @@ impl Origin {
         request
     }
 
-    /// Creates a request that the other node answers from its own state.
-    pub(crate) fn ask_only<T>(message: T, cluster: ClusterId, limit: Duration) -> Request<T> {
-        let mut request = Self::default().pass_on(message, cluster, limit);
+    /// Creates a request that the other node handles from its own state.
+    pub(crate) fn ask_only<T>(message: T, cluster: ClusterId, timeout: Duration) -> Request<T> {
+        let mut request = Self::default().forward(message, cluster, timeout);
         let headers = request.metadata_mut();
         headers.insert(LOCAL_ONLY, AsciiMetadataValue::from_static("1"));
         request
@@ -156,7 +161,7 @@ mod tests {
     use super::*;
 
     const CLUSTER_ID: ClusterId = ClusterId::new([7; 16]);
-    const LIMIT: Duration = Duration::from_secs(1);
+    const TIMEOUT: Duration = Duration::from_secs(1);
 
     fn accepted(request: &Request<()>) -> Origin {
         Origin::check_cluster(request.metadata(), CLUSTER_ID).unwrap();
@@ -164,36 +169,36 @@ mod tests {
     }
 
     #[test]
-    fn a_client_may_be_passed_on_twice_and_no_further() {
+    fn call_is_forwarded_at_most_twice() {
         let client = accepted(&Request::new(()));
-        assert!(!client.is_node() && client.may_pass_on());
-        let first = accepted(&client.pass_on((), CLUSTER_ID, LIMIT));
-        assert!(first.is_node() && first.may_pass_on());
-        let second = accepted(&first.pass_on((), CLUSTER_ID, LIMIT));
-        assert!(second.is_node() && !second.may_pass_on());
+        assert!(!client.is_node() && client.may_forward());
+        let first = accepted(&client.forward((), CLUSTER_ID, TIMEOUT));
+        assert!(first.is_node() && first.may_forward());
+        let second = accepted(&first.forward((), CLUSTER_ID, TIMEOUT));
+        assert!(second.is_node() && !second.may_forward());
     }
 
     #[test]
     fn a_call_of_another_cluster_is_refused() {
-        let request = Origin::default().pass_on((), ClusterId::new([8; 16]), LIMIT);
+        let request = Origin::default().forward((), ClusterId::new([8; 16]), TIMEOUT);
         let error = Origin::check_cluster(request.metadata(), CLUSTER_ID).unwrap_err();
         assert_eq!(error.code, ErrorCode::ClusterMismatch);
     }
 
     #[test]
-    fn what_is_asked_of_one_node_stays_there() {
-        let asked = Origin::ask_only((), CLUSTER_ID, LIMIT);
+    fn local_only_request_is_not_forwarded() {
+        let asked = Origin::ask_only((), CLUSTER_ID, TIMEOUT);
         let origin = accepted(&asked);
-        assert!(origin.local_only() && !origin.may_pass_on());
+        assert!(origin.local_only() && !origin.may_forward());
     }
 
     #[test]
-    fn hops_that_cannot_be_read_are_the_last() {
+    fn invalid_hop_count_prevents_forwarding() {
         for nonsense in ["-1", "300", "two"] {
             let mut request = Request::new(());
             let value = AsciiMetadataValue::from_static(nonsense);
             request.metadata_mut().insert(HOPS, value);
-            assert!(!accepted(&request).may_pass_on());
+            assert!(!accepted(&request).may_forward());
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Progress of applying the metadata on this node.
 
-/// How far this node is.
+/// The progress of this node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reconciled {
     /// Version of the metadata that is fully applied. `None` before the first.

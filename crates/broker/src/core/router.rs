@@ -37,10 +37,10 @@ pub(crate) enum LeaderLocation {
     At(NodeId),
 }
 
-/// Whether a request that this node cannot answer may be forwarded.
+/// Whether a request that this node cannot handle may be forwarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Forwarding {
-    /// Pass it on.
+    /// Forward it.
     Allowed,
     /// The client has disabled forwarding.
     Refused,
@@ -52,7 +52,7 @@ impl Forwarding {
     pub(crate) fn of(origin: &Origin, no_forward: bool) -> Self {
         if no_forward {
             Self::Refused
-        } else if origin.may_pass_on() {
+        } else if origin.may_forward() {
             Self::Allowed
         } else {
             Self::Exhausted
@@ -60,7 +60,7 @@ impl Forwarding {
     }
 }
 
-/// What a node with a replica does with a request that only the leader can answer.
+/// What a node with a replica does with a request that only the leader can handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Lead,
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_does_the_work_itself() {
+    fn leader_handles_request_locally() {
         for forwarding in [
             Forwarding::Allowed,
             Forwarding::Refused,
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_passes_on_unless_it_may_not() {
+    fn follower_forwards_only_if_allowed() {
         let step = |forwarding| next_step(led_by(Some(OTHER)), false, ME, forwarding);
         assert_eq!(step(Forwarding::Allowed), Step::GoTo(OTHER));
         assert_eq!(step(Forwarding::Refused), Step::NameLeader);
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_sure_leader_one_waits() {
+    fn request_waits_while_leader_is_unknown() {
         for leader in [None, Some(ME)] {
             let step = next_step(led_by(leader), false, ME, Forwarding::Allowed);
             assert_eq!(step, Step::Wait);
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_a_replica_asks_one_that_it_can_reach() {
+    fn node_without_replica_chooses_reachable_replica() {
         let replicas = [OTHER, THIRD];
         let choose = |connected: &[NodeId], leader| choose_replica(&replicas, connected, leader);
         assert_eq!(choose(&[OTHER, THIRD], Some(THIRD)), Some(THIRD));
@@ -350,14 +350,14 @@ mod tests {
     }
 
     #[test]
-    fn forwarding_is_the_clients_wish_before_anything_else() {
+    fn no_forward_takes_precedence() {
         let client = Origin::default();
         assert_eq!(Forwarding::of(&client, false), Forwarding::Allowed);
         assert_eq!(Forwarding::of(&client, true), Forwarding::Refused);
     }
 
     #[test]
-    fn what_does_not_exist_is_told_apart() {
+    fn unknown_topic_and_partition_have_different_codes() {
         let mut state = MetadataState::new();
         let name = TopicName::parse("orders").unwrap();
         let register = MetadataCommand::RegisterNode {

@@ -32,7 +32,7 @@ pub(crate) enum Callers {
 }
 
 impl Callers {
-    /// Whether an error of this request is counted here. Every request knows who calls.
+    /// Whether an error of this request is counted here. Every request has its `Callers` attached.
     pub(crate) fn count_errors_of(extensions: &http::Extensions) -> bool {
         extensions.get() == Some(&Self::Clients)
     }
@@ -82,19 +82,19 @@ where
         let is_bare = expects_bare_detail(request.headers());
         // This timer starts before that of the gRPC library, which would end the call with the status
         // "cancelled".
-        let limit = read_timeout(request.headers()).filter(|_| is_client);
-        let deadline = limit.and_then(|limit| Instant::now().checked_add(limit));
+        let timeout = read_timeout(request.headers()).filter(|_| is_client);
+        let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let (began, method) = (
             Instant::now(),
             public_method(request.uri().path()).filter(|_| is_counted),
         );
-        let answer = self.inner.call(request);
+        let responding = self.inner.call(request);
         Box::pin(async move {
             let Ok(response) = match deadline {
-                None => answer.await,
+                None => responding.await,
                 Some(deadline) => {
-                    let answer = timeout_at(deadline, answer).await;
-                    answer.unwrap_or_else(|_| Ok(too_late()))
+                    let responding = timeout_at(deadline, responding).await;
+                    responding.unwrap_or_else(|_| Ok(too_late()))
                 }
             };
             if let Some(method) = method {
@@ -135,10 +135,10 @@ mod tests {
 
     use super::*;
 
-    /// What a call ends with whose service answers with an error, or not at all.
-    async fn call(answers: bool, headers: &[(&'static str, &'static str)]) -> Status {
+    /// The status of a call whose service returns an error, or does not respond.
+    async fn call(responds: bool, headers: &[(&'static str, &'static str)]) -> Status {
         let service = service_fn(move |_: http::Request<()>| async move {
-            if !answers {
+            if !responds {
                 std::future::pending::<()>().await;
             }
             let error = ApiError::new(ErrorCode::UnknownTopic, "there is none");
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_error_has_the_form_that_its_client_reads() {
+    async fn error_details_use_format_of_client() {
         let expected = Status::from(ApiError::new(ErrorCode::UnknownTopic, "there is none"));
         let status = call(true, &[("user-agent", "grpc-go/1.80.0")]).await;
         assert_eq!(status.details(), expected.details());

@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_library_refuses_gets_a_stable_code() {
+    fn decoding_errors_get_stable_code() {
         let refused = passed_on(&Status::out_of_range("message too large"));
         assert_eq!(refused.code(), Code::OutOfRange);
         let error = ApiError::from_status(&refused);
@@ -53,13 +53,13 @@ mod tests {
     }
 
     #[test]
-    fn what_a_handler_said_stays_as_it_is() {
+    fn handler_errors_are_unchanged() {
         let said = Status::from(ApiError::new(ErrorCode::UnknownTopic, "there is none"));
         let error = ApiError::from_status(&passed_on(&said));
         assert_eq!(error.code, ErrorCode::UnknownTopic);
         let bare = Status::not_found("a health check of what is not there");
         assert!(passed_on(&bare).details().is_empty());
-        let answer = explain_refusal(Response::new(()));
-        assert!(answer.headers().is_empty());
+        let response = explain_refusal(Response::new(()));
+        assert!(response.headers().is_empty());
     }
 }

@@ -19,8 +19,8 @@ use crate::core::metadata::Accepted;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
-/// Time limit for a decision of the metadata group.
-const CHANGE_LIMIT: Duration = Duration::from_secs(15);
+/// Timeout for a decision of the metadata group.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// From this format level on, all nodes keep what SCRAM needs.
 const SCRAM_LEVEL: FormatLevel = FormatLevel::new(1);
 
@@ -36,7 +36,7 @@ impl AccessService {
     /// Proposes a change and waits until this node has applied it. Other nodes may apply it slightly later.
     async fn change(&self, command: &MetadataCommand) -> Result<Accepted, ApiError> {
         self.node.refuse_when_stopping()?;
-        let deadline = Instant::now() + CHANGE_LIMIT;
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
         let proposed = self.node.propose(command, deadline).await?;
         if let Err(error) = self.node.wait_for_version(proposed.version, deadline).await {
             tracing::warn!(%error, "access rules or keys were changed, but this node has not applied the change yet");
@@ -50,7 +50,6 @@ impl AccessService {
             None => caller.clone(),
             Some(text) => read_principal(text)?.with_facts(request.scopes, request.claims),
         };
-
         let action = AccessAction::parse(&request.action);
         let action = action.ok_or_else(|| {
             invalid(
@@ -100,7 +99,7 @@ impl AccessService {
                 let reason = format!("no rule allows it; similar rules: {}", near.join(", "));
                 (None, reason)
             }
-            _ => (None, self.node.why_not(&principal, action, resource)),
+            _ => (None, self.node.denial_reason(&principal, action, resource)),
         };
         Tested {
             principal,

@@ -12,7 +12,7 @@ use crate::core::node::Node;
 use crate::core::origin::Origin;
 
 /// Less than the time in which a client tries another node.
-const ASK_LIMIT: Duration = Duration::from_secs(1);
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Describes this node, with its metrics if the argument is true. The broker adds the id and the clock. It must not block.
 pub type NodeReporter = Box<dyn Fn(bool) -> v1::NodeReport + Send + Sync>;
@@ -48,10 +48,10 @@ async fn ask(
     let mut client = ClusterAdminClient::new(node.peers.channel(peer).await.ok()?)
         .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
     let asked_at = node.own_time().as_millis();
-    let answer = client
-        .describe_nodes(Origin::ask_only(request, node.peers.cluster(), ASK_LIMIT))
+    let response = client
+        .describe_nodes(Origin::ask_only(request, node.peers.cluster(), ASK_TIMEOUT))
         .await;
-    let mut report = answer
+    let mut report = response
         .map_err(|status| node.peers.failed_to_read(peer, &status))
         .ok()?
         .into_inner()

@@ -1,5 +1,5 @@
 //! Changes the placement of replicas. A plan is computed from the metadata and is valid only for the placement
-//! version that it was computed from. Background loops on all nodes then carry it out.
+//! version that it was computed from. Background loops on all nodes then execute it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use super::messages::{read_goal, write_plan};
 use crate::core::errors;
 use crate::core::node::Node;
 
-/// Time limit for a decision of the metadata group.
-const CHANGE_LIMIT: Duration = Duration::from_secs(15);
+/// Timeout for a decision of the metadata group.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of times that a plan is recomputed because the placement has changed.
 const ATTEMPTS_MAX: usize = 5;
 
@@ -23,7 +23,7 @@ pub(super) async fn change_placement(
     request: v1::ChangePlacementRequest,
 ) -> Result<v1::ChangePlacementResponse, ApiError> {
     let goal = read_goal(request.goal)?;
-    let deadline = Instant::now() + CHANGE_LIMIT;
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
     let mut attempts_left = ATTEMPTS_MAX;
     loop {
         attempts_left -= 1;

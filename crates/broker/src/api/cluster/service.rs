@@ -21,11 +21,11 @@ use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::router::{Forwarding, LeaderLocation, Located};
 
-/// Time limit for a leadership transfer, including the search for the leader.
-const TRANSFER_LIMIT: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(20);
+/// Timeout for a leadership transfer, including the search for the leader.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// Maximum time that a description waits for the latest metadata.
-const CATCH_UP_LIMIT: Duration = Duration::from_millis(500);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) struct ClusterService {
     node: Arc<Node>,
@@ -51,7 +51,7 @@ impl ClusterService {
         let located = self.node.locate(&name, index).await?;
         let to = NodeId::new(request.to_node_id);
         require_replica(&located, to)?;
-        let deadline = Instant::now() + TRANSFER_LIMIT;
+        let deadline = Instant::now() + TRANSFER_TIMEOUT;
         loop {
             let forwarding = Forwarding::of(origin, false);
             let result = match self
@@ -61,21 +61,23 @@ impl ClusterService {
             {
                 LeaderLocation::Here(partition) => transfer_here(&partition, to, deadline).await,
                 LeaderLocation::At(leader) => {
-                    self.pass_on(leader, request.clone(), origin, deadline)
+                    self.forward(leader, request.clone(), origin, deadline)
                         .await
                 }
             };
             match result {
-                Err(error) if may_pass(&error, origin) && Instant::now() + PAUSE < deadline => {
+                Err(error)
+                    if may_retry(&error, origin) && Instant::now() + RETRY_DELAY < deadline =>
+                {
                     self.node.refuse_when_stopping()?;
-                    sleep(PAUSE).await;
+                    sleep(RETRY_DELAY).await;
                 }
                 result => return result,
             }
         }
     }
 
-    async fn pass_on(
+    async fn forward(
         &self,
         leader: NodeId,
         request: v1::TransferLeaderRequest,
@@ -83,14 +85,14 @@ impl ClusterService {
         deadline: Instant,
     ) -> Result<v1::PartitionLeader, ApiError> {
         let channel = self.node.peers.channel(leader).await?;
-        let limit = deadline.saturating_duration_since(Instant::now());
-        let request = origin.pass_on(request, self.node.peers.cluster(), limit);
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let request = origin.forward(request, self.node.peers.cluster(), timeout);
         let mut client = ClusterAdminClient::new(channel);
         // Succeeds if the node already leads, so the call is idempotent.
         let response = client.transfer_leader(request).await;
         let response =
             response.map_err(|status| self.node.peers.failed_to_read(leader, &status))?;
-        response.into_inner().leader.ok_or_else(no_answer)
+        response.into_inner().leader.ok_or_else(leader_unknown)
     }
 
     /// Sets how this node describes itself. Only the first call has an effect.
@@ -130,7 +132,7 @@ impl LocalCall for v1::DescribeClusterRequest {
         // An operator may stop a node because it is reported as drained. A node that has just started and does
         // not know the latest metadata must not report that.
         let is_current = origin.local_only()
-            || matches!(timeout(CATCH_UP_LIMIT, node.catch_up()).await, Ok(Ok(())));
+            || matches!(timeout(CATCH_UP_TIMEOUT, node.catch_up()).await, Ok(Ok(())));
         let (state, partitions) = if origin.local_only() {
             (node.state(), own_statuses(node).await)
         } else {
@@ -229,10 +231,10 @@ async fn transfer_here(
     to: NodeId,
     deadline: Instant,
 ) -> Result<v1::PartitionLeader, ApiError> {
-    let limit = deadline.saturating_duration_since(Instant::now());
+    let timeout = deadline.saturating_duration_since(Instant::now());
     let leads = partition.leadership().leader == Some(to);
-    if leads || partition.transfer_leader(to, limit).await {
-        return leader_message(partition.leadership()).ok_or_else(no_answer);
+    if leads || partition.transfer_leader(to, timeout).await {
+        return leader_message(partition.leadership()).ok_or_else(leader_unknown);
     }
     Err(ApiError::new(
         ErrorCode::Timeout,
@@ -256,7 +258,7 @@ fn require_replica(located: &Located, to: NodeId) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::UnknownNode, message))
 }
 
-fn may_pass(error: &ApiError, origin: &Origin) -> bool {
+fn may_retry(error: &ApiError, origin: &Origin) -> bool {
     let no_leader = matches!(
         error.code,
         ErrorCode::NotLeader | ErrorCode::LeaderNotAvailable
@@ -271,7 +273,7 @@ pub(super) fn leader_message(leadership: Leadership) -> Option<v1::PartitionLead
     })
 }
 
-fn no_answer() -> ApiError {
+fn leader_unknown() -> ApiError {
     ApiError::new(
         ErrorCode::ResultUnknown,
         "a leadership transfer is in progress: check the leader again later",

@@ -17,8 +17,8 @@ use super::service::leader_message;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
-/// Time limit for another node to report its state.
-const ASK_LIMIT: Duration = Duration::from_secs(2);
+/// Timeout for another node to report its state.
+const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of partitions that are examined concurrently.
 const CONCURRENT_MAX: usize = 64;
 
@@ -27,14 +27,14 @@ const CONCURRENT_MAX: usize = 64;
 /// their replicas. Values that only an unreachable node knows are absent.
 pub(crate) async fn all_statuses(node: &Node) -> (Arc<MetadataState>, Vec<v1::PartitionStatus>) {
     let peers = node.raft.connected_peers();
-    let answers = join_all(peers.into_iter().map(|peer| ask_for_statuses(node, peer))).await;
+    let responses = join_all(peers.into_iter().map(|peer| ask_for_statuses(node, peer))).await;
     let own = own_statuses(node).await;
     let state = node.state();
     let mut statuses = placed_statuses(&state);
-    let told = answers.into_iter().flatten().chain(own);
-    for status in told {
+    let reported = responses.into_iter().flatten().chain(own);
+    for status in reported {
         if let Some(known) = statuses.get_mut(&(status.topic.clone(), status.index)) {
-            take_in(known, status);
+            merge(known, status);
         }
     }
     (state, statuses.into_values().collect())
@@ -116,7 +116,7 @@ async fn ask_for_statuses(node: &Node, peer: NodeId) -> Vec<v1::PartitionStatus>
         return Vec::new();
     };
     let request = v1::DescribeClusterRequest {};
-    let request = Origin::ask_only(request, node.peers.cluster(), ASK_LIMIT);
+    let request = Origin::ask_only(request, node.peers.cluster(), ASK_TIMEOUT);
     let mut client =
         ClusterAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
     match client.describe_cluster(request).await {
@@ -168,22 +168,22 @@ fn placed_status(
 /// Merges two reports about the same partition. The one with the later leader epoch is used. With equal epochs,
 /// the report of the leader itself is used, because only the leader knows the offsets. The placement is always
 /// taken from the metadata.
-fn take_in(known: &mut v1::PartitionStatus, mut told: v1::PartitionStatus) {
+fn merge(known: &mut v1::PartitionStatus, mut reported: v1::PartitionStatus) {
     let rank = |status: &v1::PartitionStatus| {
         let epoch = status.leader.as_ref().map(|leader| leader.leader_epoch);
         (epoch, status.high_watermark.is_some())
     };
-    if told.raft_group == known.raft_group && rank(&told) > rank(known) {
+    if reported.raft_group == known.raft_group && rank(&reported) > rank(known) {
         let mut replicas = std::mem::take(&mut known.replicas);
         for replica in &mut replicas {
-            let mut all = told.replicas.iter();
-            let same = all.find(|told| told.node_id == replica.node_id);
-            replica.lag_entries = same.and_then(|told| told.lag_entries);
-            replica.is_voter = same.and_then(|told| told.is_voter);
+            let mut all = reported.replicas.iter();
+            let same = all.find(|reported| reported.node_id == replica.node_id);
+            replica.lag_entries = same.and_then(|reported| reported.lag_entries);
+            replica.is_voter = same.and_then(|reported| reported.is_voter);
         }
-        told.replicas = replicas;
-        told.moving_to = std::mem::take(&mut known.moving_to);
-        *known = told;
+        reported.replicas = replicas;
+        reported.moving_to = std::mem::take(&mut known.moving_to);
+        *known = reported;
     }
 }
 
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_is_believed_before_its_followers_and_its_predecessor() {
+    fn status_of_latest_leader_takes_precedence() {
         let leader = status(Some((2, 5)), Some(70));
         let follower = status(Some((2, 5)), None);
         let deposed = status(Some((1, 4)), Some(60));
@@ -216,15 +216,15 @@ mod tests {
         ];
         for order in orders {
             let mut known = status(None, None);
-            for told in order {
-                take_in(&mut known, told.clone());
+            for reported in order {
+                merge(&mut known, reported.clone());
             }
             assert_eq!(known, leader);
         }
     }
 
     #[test]
-    fn where_the_replicas_are_is_not_taken_from_others() {
+    fn placement_is_taken_from_local_metadata() {
         let replicas = |ids: &[u64], lag_entries| {
             let all = ids.iter().map(|node_id| v1::ReplicaStatus {
                 node_id: *node_id,
@@ -237,12 +237,12 @@ mod tests {
             replicas: replicas(&[1, 2], None),
             ..status(None, None)
         };
-        let told = v1::PartitionStatus {
+        let reported = v1::PartitionStatus {
             replicas: replicas(&[2, 3], Some(0)),
             moving_to: vec![1, 2],
             ..status(Some((2, 5)), Some(70))
         };
-        take_in(&mut known, told);
+        merge(&mut known, reported);
         let expected = [replicas(&[1], None), replicas(&[2], Some(0))].concat();
         assert_eq!(known.replicas, expected);
         assert!(known.moving_to.is_empty());
@@ -250,13 +250,13 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_of_an_earlier_topic_of_the_name_is_not_believed() {
+    fn status_of_deleted_topic_with_same_name_is_ignored() {
         let mut known = status(None, None);
         let earlier = v1::PartitionStatus {
             raft_group: 3,
             ..status(Some((2, 5)), Some(70))
         };
-        take_in(&mut known, earlier);
+        merge(&mut known, earlier);
         assert_eq!(known, status(None, None));
     }
 }

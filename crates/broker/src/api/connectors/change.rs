@@ -11,7 +11,7 @@ use super::secrets::seal;
 use super::service::ConnectorService;
 use super::{questions, topics, work_id};
 use crate::api::jobs::JobService;
-use crate::api::work::{CHANGE_LIMIT, change_with_topics, wait_until_applied};
+use crate::api::work::{CHANGE_TIMEOUT, change_with_topics, wait_until_applied};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
@@ -76,7 +76,7 @@ pub(super) async fn alter_connector(
         config: config.into_entries(),
     });
     let proposed = node
-        .propose(&command, Instant::now() + CHANGE_LIMIT)
+        .propose(&command, Instant::now() + CHANGE_TIMEOUT)
         .await?;
     wait_until_applied(node, &proposed).await;
     tracing::info!(connector = %name, "connector altered");

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_read_as_they_are_written() {
+    fn stored_requests_round_trip() {
         for text in ["copy ", "copy public.orders,public.items", "restart "] {
             assert_eq!(write_request(&read_request(text).unwrap()).unwrap(), text);
         }

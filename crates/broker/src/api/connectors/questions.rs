@@ -8,8 +8,8 @@ use crate::api::jobs::JobService;
 use crate::core::call::route;
 use crate::core::origin::Origin;
 
-/// Long enough for another node to take over the job, and for a database that does not answer.
-const ANSWER_LIMIT_MS: u32 = 25_000;
+/// Long enough for another node to take over the job, and for a database that does not respond.
+const REPLY_TIMEOUT_MS: u32 = 25_000;
 
 async fn ask(
     jobs: &JobService,
@@ -19,7 +19,7 @@ async fn ask(
     let request = v1::AskOwnerRequest {
         job: connector_progress_topic(connector).to_string(),
         question: question.to_bytes(),
-        max_wait_ms: ANSWER_LIMIT_MS,
+        max_wait_ms: REPLY_TIMEOUT_MS,
     };
     Ok(route(jobs, request, Origin::default()).await?.answer)
 }
@@ -28,8 +28,8 @@ pub(super) async fn diagnose(
     jobs: &JobService,
     connector: &WorkName,
 ) -> Result<v1::DiagnoseConnectorResponse, ApiError> {
-    let answer = ask(jobs, connector, ConnectorQuestion::Diagnose).await?;
-    v1::DiagnoseConnectorResponse::from_bytes(&answer).ok_or_else(|| {
+    let reply = ask(jobs, connector, ConnectorQuestion::Diagnose).await?;
+    v1::DiagnoseConnectorResponse::from_bytes(&reply).ok_or_else(|| {
         let message = "the node that captures has answered something else";
         ApiError::new(ErrorCode::Internal, message)
     })
@@ -37,10 +37,10 @@ pub(super) async fn diagnose(
 
 /// Drops the slot and the publication. Returns what happened.
 pub(super) async fn drop_slot(jobs: &JobService, connector: &WorkName) -> Result<String, ApiError> {
-    let answer = ask(jobs, connector, ConnectorQuestion::Drop).await?;
-    let answer = String::from_utf8_lossy(&answer).into_owned();
-    if answer.starts_with("dropped") {
-        return Ok(answer);
+    let reply = ask(jobs, connector, ConnectorQuestion::Drop).await?;
+    let reply = String::from_utf8_lossy(&reply).into_owned();
+    if reply.starts_with("dropped") {
+        return Ok(reply);
     }
-    Err(ApiError::new(ErrorCode::ConfigInvalid, answer))
+    Err(ApiError::new(ErrorCode::ConfigInvalid, reply))
 }

@@ -29,9 +29,9 @@ use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::router::Located;
 
-/// Time limit for the partition leaders to report their high watermarks. A partition without a leader must not
+/// Timeout for the partition leaders to report their high watermarks. A partition without a leader must not
 /// delay the commits for other partitions.
-const CHECK_LIMIT: Duration = Duration::from_millis(500);
+const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 /// Number of partitions that are checked concurrently.
 const CHECKS_MAX: usize = 64;
 
@@ -74,7 +74,7 @@ impl CoordinatorCall for v1::CommitOffsetsRequest {
         &self.group_id
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         service: &GroupService,
         coordinator: &Coordinator,
@@ -93,7 +93,7 @@ impl CoordinatorCall for v1::CommitOffsetsRequest {
                 self.offsets.len()
             )));
         }
-        let deadline = Instant::now() + CHECK_LIMIT;
+        let deadline = Instant::now() + CHECK_TIMEOUT;
         let checked = futures::stream::iter(self.offsets.clone())
             .map(|commit| check(node.clone(), commit, deadline))
             .buffered(CHECKS_MAX);
@@ -142,7 +142,7 @@ impl CoordinatorCall for v1::CommitOffsetsRequest {
         })
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -184,7 +184,7 @@ async fn check(
     })
 }
 
-/// Fails if the offset is above the high watermark. If the leader does not answer, the offset is accepted,
+/// Fails if the offset is above the high watermark. If the leader does not respond, the offset is accepted,
 /// because the member has read up to it.
 async fn require_below_end(
     node: &Node,

@@ -44,7 +44,7 @@ impl CoordinatorCall for v1::GetCommittedOffsetsRequest {
         &self.group_id
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         service: &GroupService,
         coordinator: &Coordinator,
@@ -64,7 +64,7 @@ impl CoordinatorCall for v1::GetCommittedOffsetsRequest {
         Ok(v1::GetCommittedOffsetsResponse { offsets })
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -95,7 +95,7 @@ impl CoordinatorCall for v1::DescribeGroupRequest {
         &self.group_id
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         service: &GroupService,
         coordinator: &Coordinator,
@@ -112,7 +112,7 @@ impl CoordinatorCall for v1::DescribeGroupRequest {
         })
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -142,7 +142,7 @@ impl CoordinatorCall for v1::DeleteGroupRequest {
         &self.group_id
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         _: &GroupService,
         coordinator: &Coordinator,
@@ -156,7 +156,7 @@ impl CoordinatorCall for v1::DeleteGroupRequest {
         Ok(v1::DeleteGroupResponse {})
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -195,10 +195,10 @@ impl Listing for v1::GroupSummary {
         channel: Channel,
     ) -> Result<Listed<Self>, Status> {
         let mut client = GroupId::client(channel);
-        let answer = client.list_groups(request).await?.into_inner();
+        let response = client.list_groups(request).await?.into_inner();
         Ok(Listed {
-            parts: answer.groups,
-            coordinators: answer.coordinators as usize,
+            parts: response.groups,
+            coordinators: response.coordinators as usize,
         })
     }
 }

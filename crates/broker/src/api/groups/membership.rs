@@ -22,7 +22,8 @@ use super::rebalance::{matcher, rebalance};
 use super::service::GroupService;
 use crate::api::sessions::{Session, read_client_name, read_session_timeout};
 use crate::core::call::{
-    ANSWER_TIME, Access, Audit, Call, CoordinatorCall, ToCoordinator, not_leader, without,
+    Access, Audit, Call, CoordinatorCall, RESPONSE_TIMEOUT, ToCoordinator, not_leader,
+    remaining_wait_ms,
 };
 use crate::core::errors;
 use crate::core::node::Node;
@@ -56,7 +57,7 @@ impl CoordinatorCall for v1::JoinGroupRequest {
         &self.group_id
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         service: &GroupService,
         coordinator: &Coordinator,
@@ -87,7 +88,7 @@ impl CoordinatorCall for v1::JoinGroupRequest {
         })
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -118,15 +119,16 @@ impl CoordinatorCall for v1::HeartbeatRequest {
         &self.group_id
     }
 
-    fn limit(&self) -> Duration {
-        Duration::from_millis(u64::from(self.max_wait_ms.min(SESSION_TIMEOUT_MS_MAX))) + ANSWER_TIME
+    fn timeout(&self) -> Duration {
+        Duration::from_millis(u64::from(self.max_wait_ms.min(SESSION_TIMEOUT_MS_MAX)))
+            + RESPONSE_TIMEOUT
     }
 
     fn note_waited(&mut self, waited: Duration) {
-        self.max_wait_ms = without(self.max_wait_ms, waited);
+        self.max_wait_ms = remaining_wait_ms(self.max_wait_ms, waited);
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         service: &GroupService,
         coordinator: &Coordinator,
@@ -162,7 +164,7 @@ impl CoordinatorCall for v1::HeartbeatRequest {
         }
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -192,7 +194,7 @@ impl CoordinatorCall for v1::LeaveGroupRequest {
         &self.group_id
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         service: &GroupService,
         coordinator: &Coordinator,
@@ -204,7 +206,7 @@ impl CoordinatorCall for v1::LeaveGroupRequest {
         Ok(v1::LeaveGroupResponse {})
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: ConsumerGroupsClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -370,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subscription_is_topics_or_a_pattern_that_can_be_read() {
+    fn subscription_needs_topics_or_valid_pattern() {
         assert!(subscription(&["b", "a"], "").is_ok());
         assert!(subscription(&[], r"orders\..*").is_ok());
         let refused = [

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_that_are_none_or_too_large_are_refused() {
+    fn invalid_or_oversized_patterns_are_refused() {
         for wrong in ["(", "a)(?:b", "[z-a]", "(?<=a)b", "((a{100}){100}){100}"] {
             assert!(matcher(wrong).is_err(), "{wrong}");
         }

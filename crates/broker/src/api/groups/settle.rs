@@ -20,9 +20,9 @@ use crate::core::origin::Origin;
 
 /// The first format level that supports [`CoordinatorCommand::Settle`].
 const LEVEL: FormatLevel = FormatLevel::new(1);
-/// Time limit for the partition leaders to resolve the start offsets. For partitions that have no result by
+/// Timeout for the partition leaders to resolve the start offsets. For partitions that have no result by
 /// then, the member resolves it.
-const LOOK_UP_LIMIT: Duration = Duration::from_millis(500);
+const LOOK_UP_TIMEOUT: Duration = Duration::from_millis(500);
 /// Number of partitions whose offsets are looked up concurrently.
 const LOOK_UPS_MAX: usize = 64;
 /// Partitions in one command.
@@ -133,14 +133,14 @@ fn find_open(
     open
 }
 
-/// Resolves `start` for partitions whose leaders answer in time.
+/// Resolves `start` for partitions whose leaders respond in time.
 async fn look_up(
     node: &Node,
     metadata: &MetadataState,
     partitions: Vec<PartitionId>,
     start: OffsetSpec,
 ) -> Vec<(PartitionId, Offset)> {
-    let deadline = Instant::now() + LOOK_UP_LIMIT;
+    let deadline = Instant::now() + LOOK_UP_TIMEOUT;
     let looked_up: Vec<Option<_>> = futures::stream::iter(partitions)
         .map(async |partition| {
             let name = &metadata.topic(partition.topic)?.name;

@@ -19,7 +19,8 @@ use super::service::JobService;
 use super::token::number_of;
 use crate::api::sessions::{Sessions, read_client_name, read_session_timeout};
 use crate::core::call::{
-    ANSWER_TIME, Access, Audit, Call, CoordinatorCall, ToCoordinator, not_leader, without,
+    Access, Audit, Call, CoordinatorCall, RESPONSE_TIMEOUT, ToCoordinator, not_leader,
+    remaining_wait_ms,
 };
 use crate::core::errors;
 use crate::core::node::{Node, shutting_down};
@@ -46,15 +47,15 @@ impl CoordinatorCall for v1::AcquireJobRequest {
         &self.job
     }
 
-    fn limit(&self) -> Duration {
-        Duration::from_millis(self.max_wait_ms.min(JOB_WAIT_MS_MAX).into()) + ANSWER_TIME
+    fn timeout(&self) -> Duration {
+        Duration::from_millis(self.max_wait_ms.min(JOB_WAIT_MS_MAX).into()) + RESPONSE_TIMEOUT
     }
 
     fn note_waited(&mut self, waited: Duration) {
-        self.max_wait_ms = without(self.max_wait_ms, waited);
+        self.max_wait_ms = remaining_wait_ms(self.max_wait_ms, waited);
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         service: &JobService,
         coordinator: &Coordinator,
@@ -77,7 +78,7 @@ impl CoordinatorCall for v1::AcquireJobRequest {
             now: node.now(),
         };
         let until = Instant::now() + Duration::from_millis(self.max_wait_ms.into());
-        let asked = Asked {
+        let acquisition = Acquisition {
             node,
             sessions: &service.sessions,
             coordinator,
@@ -85,14 +86,14 @@ impl CoordinatorCall for v1::AcquireJobRequest {
             owner,
         };
         let number = number_of(node, coordinator)?;
-        let count = asked.acquire(command, until).await?;
+        let count = acquisition.acquire(command, until).await?;
         Ok(v1::AcquireJobResponse {
             token: FencingToken::of_coordinator(number, count).get(),
             session_timeout_ms,
         })
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: JobsClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -101,7 +102,7 @@ impl CoordinatorCall for v1::AcquireJobRequest {
 }
 
 /// A request for a job whose coordinator this node leads.
-struct Asked<'a> {
+struct Acquisition<'a> {
     node: &'a Node,
     sessions: &'a Sessions,
     coordinator: &'a Coordinator,
@@ -113,12 +114,12 @@ struct Asked<'a> {
 enum Waited {
     /// The state of the job may have changed.
     On,
-    /// The time limit has passed, and this node is still the leader.
+    /// The timeout has passed, and this node is still the leader.
     Over,
 }
 
-impl Asked<'_> {
-    /// Waits for the job, and returns the count of its token. After the time limit, the state is checked once
+impl Acquisition<'_> {
+    /// Waits for the job, and returns the count of its token. After the timeout, the state is checked once
     /// more, and it is confirmed that no other leader has changed it.
     async fn acquire(&self, mut command: JobCommand, until: Instant) -> Result<u64, ApiError> {
         let mut changes = self.coordinator.watch();
@@ -155,7 +156,7 @@ impl Asked<'_> {
             JobOutcome::Acquired { token_count } => token_count,
             outcome => unreachable!("invariant: who asks for a job gets it or not: {outcome:?}"),
         };
-        let Asked {
+        let Acquisition {
             sessions,
             coordinator,
             job,

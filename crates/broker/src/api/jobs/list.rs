@@ -38,8 +38,8 @@ impl Listing for v1::Job {
         request: Request<Self::Request>,
         channel: Channel,
     ) -> Result<Listed<Self>, Status> {
-        let answer = JobName::client(channel).list_jobs(request).await?;
-        Ok(Listed::read(answer, |answer| answer.jobs))
+        let response = JobName::client(channel).list_jobs(request).await?;
+        Ok(Listed::read(response, |response| response.jobs))
     }
 }
 

@@ -4,7 +4,7 @@
 //! [`crate::core::coordinators`] contains the parts that jobs and consumer groups have in common.
 //!
 //! An owner measures the session timeout from the time when it sent the last successful request. The leader
-//! that answered it, and every later leader, measures from a later time. Therefore, no other process gets the
+//! that responded to it, and every later leader, measures from a later time. Therefore, no other process gets the
 //! job too early, as long as all clocks run at the same speed. Fencing tokens protect against slow clocks and
 //! paused processes.
 

@@ -40,7 +40,7 @@ impl CoordinatorCall for v1::RenewJobRequest {
         &self.job
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         service: &JobService,
         coordinator: &Coordinator,
@@ -68,7 +68,7 @@ impl CoordinatorCall for v1::RenewJobRequest {
         Ok(v1::RenewJobResponse {})
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: JobsClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -98,7 +98,7 @@ impl CoordinatorCall for v1::ReleaseJobRequest {
         &self.job
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         service: &JobService,
         coordinator: &Coordinator,
@@ -123,7 +123,7 @@ impl CoordinatorCall for v1::ReleaseJobRequest {
         Ok(v1::ReleaseJobResponse {})
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: JobsClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {

@@ -1,6 +1,6 @@
-//! Passes questions to the owner of a job, and its answers back.
+//! Passes questions to the owner of a job, and its replies back.
 //!
-//! The leader of the job's coordinator keeps questions and answers in memory. If it changes, callers and owner ask the new
+//! The leader of the job's coordinator keeps questions and replies in memory. If it changes, callers and owner ask the new
 //! leader again, so an owner may receive a question twice.
 
 use std::collections::{HashMap, VecDeque};
@@ -23,7 +23,8 @@ use tonic::{Request, Response, Status};
 use super::ownership::{is_ours, session_of};
 use super::service::JobService;
 use crate::core::call::{
-    ANSWER_TIME, Access, Audit, Call, CoordinatorCall, ToCoordinator, not_leader, without,
+    Access, Audit, Call, CoordinatorCall, RESPONSE_TIMEOUT, ToCoordinator, not_leader,
+    remaining_wait_ms,
 };
 use crate::core::errors;
 use crate::core::node::{Node, shutting_down};
@@ -39,7 +40,7 @@ pub(crate) struct Questions {
 struct Open {
     /// Questions that the owner has not taken yet.
     waiting: VecDeque<v1::Question>,
-    answers: HashMap<u64, oneshot::Sender<Bytes>>,
+    replies: HashMap<u64, oneshot::Sender<Bytes>>,
     arrived: Arc<Notify>,
 }
 
@@ -54,7 +55,7 @@ impl Drop for Asking<'_> {
     fn drop(&mut self) {
         let mut jobs = self.questions.jobs.lock();
         if let Some(open) = jobs.get_mut(self.job) {
-            open.answers.remove(&self.number);
+            open.replies.remove(&self.number);
             open.waiting.retain(|waiting| waiting.number != self.number);
         }
     }
@@ -66,16 +67,16 @@ impl Questions {
         job: &'a JobName,
         question: Bytes,
     ) -> Result<(Asking<'a>, oneshot::Receiver<Bytes>), ApiError> {
-        let (answer, answered) = oneshot::channel();
-        // An answer to an earlier leader must not match.
+        let (reply, replied) = oneshot::channel();
+        // A reply to an earlier leader must not match.
         let number = rand::random();
         let mut jobs = self.jobs.lock();
         let open = jobs.entry(job.clone()).or_default();
-        if open.answers.len() >= JOB_QUESTIONS_MAX {
+        if open.replies.len() >= JOB_QUESTIONS_MAX {
             let message = format!("job {job} has too many unanswered questions: retry later");
             return Err(ApiError::new(ErrorCode::Overloaded, message));
         }
-        open.answers.insert(number, answer);
+        open.replies.insert(number, reply);
         open.waiting.push_back(v1::Question { number, question });
         open.arrived.notify_one();
         let asking = Asking {
@@ -83,7 +84,7 @@ impl Questions {
             job,
             number,
         };
-        Ok((asking, answered))
+        Ok((asking, replied))
     }
 
     async fn take(&self, job: &JobName) -> Vec<v1::Question> {
@@ -100,21 +101,22 @@ impl Questions {
         }
     }
 
-    fn answer(&self, job: &JobName, number: u64, answer: Bytes) {
+    fn reply(&self, job: &JobName, number: u64, reply: Bytes) {
         let mut jobs = self.jobs.lock();
         let waiting = jobs
             .get_mut(job)
-            .and_then(|open| open.answers.remove(&number));
+            .and_then(|open| open.replies.remove(&number));
         if let Some(waiting) = waiting {
             // Fails if the caller no longer waits.
-            let _ = waiting.send(answer);
+            let _ = waiting.send(reply);
         }
     }
 }
 
 /// Waits for `outcome` while this node leads the coordinator. `None` after `wait_ms`.
 async fn while_leading<T>(
-    (node, coordinator): (&Node, &Coordinator),
+    node: &Node,
+    coordinator: &Coordinator,
     wait_ms: u32,
     outcome: impl Future<Output = T>,
 ) -> Result<Option<T>, ApiError> {
@@ -169,15 +171,15 @@ impl CoordinatorCall for v1::AskOwnerRequest {
         &self.job
     }
 
-    fn limit(&self) -> Duration {
-        Duration::from_millis(self.max_wait_ms.min(JOB_WAIT_MS_MAX).into()) + ANSWER_TIME
+    fn timeout(&self) -> Duration {
+        Duration::from_millis(self.max_wait_ms.min(JOB_WAIT_MS_MAX).into()) + RESPONSE_TIMEOUT
     }
 
     fn note_waited(&mut self, waited: Duration) {
-        self.max_wait_ms = without(self.max_wait_ms, waited);
+        self.max_wait_ms = remaining_wait_ms(self.max_wait_ms, waited);
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         service: &JobService,
         coordinator: &Coordinator,
@@ -186,17 +188,17 @@ impl CoordinatorCall for v1::AskOwnerRequest {
         let node = &service.node;
         check_wait(self.max_wait_ms)?;
         check_bytes("the question", &self.question, JOB_QUESTION_BYTES_MAX)?;
-        let (_asking, answered) = service.questions.ask(&job, self.question)?;
-        let answered = while_leading((node, coordinator), self.max_wait_ms, answered).await?;
-        let Some(Ok(answer)) = answered else {
+        let (_asking, replied) = service.questions.ask(&job, self.question)?;
+        let replied = while_leading(node, coordinator, self.max_wait_ms, replied).await?;
+        let Some(Ok(reply)) = replied else {
             let message =
                 format!("the owner of job {job} has not answered in time: retry the request");
             return Err(ApiError::new(ErrorCode::Timeout, message));
         };
-        Ok(v1::AskOwnerResponse { answer })
+        Ok(v1::AskOwnerResponse { answer: reply })
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: JobsClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -227,15 +229,15 @@ impl CoordinatorCall for v1::TakeQuestionsRequest {
         &self.job
     }
 
-    fn limit(&self) -> Duration {
-        Duration::from_millis(self.max_wait_ms.min(JOB_WAIT_MS_MAX).into()) + ANSWER_TIME
+    fn timeout(&self) -> Duration {
+        Duration::from_millis(self.max_wait_ms.min(JOB_WAIT_MS_MAX).into()) + RESPONSE_TIMEOUT
     }
 
     fn note_waited(&mut self, waited: Duration) {
-        self.max_wait_ms = without(self.max_wait_ms, waited);
+        self.max_wait_ms = remaining_wait_ms(self.max_wait_ms, waited);
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         service: &JobService,
         coordinator: &Coordinator,
@@ -251,13 +253,13 @@ impl CoordinatorCall for v1::TakeQuestionsRequest {
             return Err(errors::stale_token(&job, token));
         }
         let taken = service.questions.take(&job);
-        let taken = while_leading((node, coordinator), self.max_wait_ms, taken).await?;
+        let taken = while_leading(node, coordinator, self.max_wait_ms, taken).await?;
         Ok(v1::TakeQuestionsResponse {
             questions: taken.unwrap_or_default(),
         })
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: JobsClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -288,18 +290,18 @@ impl CoordinatorCall for v1::AnswerQuestionRequest {
         &self.job
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         service: &JobService,
         _: &Coordinator,
         job: JobName,
     ) -> Result<Self::Response, ApiError> {
         check_bytes("the answer", &self.answer, JOB_RESPONSE_BYTES_MAX)?;
-        service.questions.answer(&job, self.number, self.answer);
+        service.questions.reply(&job, self.number, self.answer);
         Ok(v1::AnswerQuestionResponse {})
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: JobsClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {

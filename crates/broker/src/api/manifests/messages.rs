@@ -63,7 +63,7 @@ pub(super) fn write_manifest(state: &MetadataState) -> Result<v1::Manifest, ApiE
     let subscriptions = state
         .work()
         .of_kind(WorkKind::Subscription)
-        .map(write_subscription);
+        .map(|(id, work)| write_subscription(id, work));
     let connectors = state.work().of_kind(WorkKind::Connector);
     Ok(v1::Manifest {
         topics: state.public_topics().map(spec).collect(),
@@ -71,12 +71,14 @@ pub(super) fn write_manifest(state: &MetadataState) -> Result<v1::Manifest, ApiE
             subscriptions: subscriptions.collect::<Result<_, _>>()?,
         }),
         connectors: Some(v1::ConnectorSpecs {
-            connectors: connectors.map(write_connector).collect(),
+            connectors: connectors
+                .map(|(id, work)| write_connector(id, work))
+                .collect(),
         }),
     })
 }
 
-fn write_subscription((id, work): (&WorkId, &Work)) -> Result<v1::SubscriptionSpec, ApiError> {
+fn write_subscription(id: &WorkId, work: &Work) -> Result<v1::SubscriptionSpec, ApiError> {
     let (source, config) = read_work(work)?;
     let changed = hide(config).changed_entries().into_iter();
     Ok(v1::SubscriptionSpec {
@@ -89,7 +91,7 @@ fn write_subscription((id, work): (&WorkId, &Work)) -> Result<v1::SubscriptionSp
 }
 
 /// Secrets are hidden. Applying a hidden secret keeps the stored one.
-fn write_connector((id, work): (&WorkId, &Work)) -> v1::ConnectorSpec {
+fn write_connector(id: &WorkId, work: &Work) -> v1::ConnectorSpec {
     let config = Config::read(work);
     let properties = config.properties.iter();
     v1::ConnectorSpec {

@@ -113,7 +113,7 @@ fn refusal(state: &MetadataState, topics: &[v1::TopicSpec]) -> ApiError {
 }
 
 #[test]
-fn a_new_topic_is_told_by_what_the_manifest_says_of_it() {
+fn plan_for_new_topic_lists_only_specified_fields() {
     let mut state = cluster();
     let mut orders = with("orders", "retention_ms", "60000");
     orders.partitions = Some(4);
@@ -135,7 +135,7 @@ fn a_new_topic_is_told_by_what_the_manifest_says_of_it() {
 }
 
 #[test]
-fn a_topic_becomes_what_the_manifest_says_and_loses_what_it_does_not_say() {
+fn update_sets_specified_keys_and_resets_others() {
     let mut state = cluster();
     apply(
         &mut state,
@@ -161,7 +161,7 @@ fn a_topic_becomes_what_the_manifest_says_and_loses_what_it_does_not_say() {
 }
 
 #[test]
-fn a_schema_is_judged_by_the_configuration_that_comes_with_it() {
+fn schema_is_checked_with_configuration_of_manifest() {
     let mut state = cluster();
     let mut orders = spec("orders");
     orders.schema = Some(STRINGS.to_owned());
@@ -185,7 +185,7 @@ fn a_schema_is_judged_by_the_configuration_that_comes_with_it() {
 }
 
 #[test]
-fn what_cannot_be_changed_is_refused_with_the_topic() {
+fn immutable_field_error_names_the_topic() {
     let mut state = cluster();
     let mut orders = spec("orders");
     orders.partitions = Some(4);
@@ -211,7 +211,7 @@ fn what_cannot_be_changed_is_refused_with_the_topic() {
 }
 
 #[test]
-fn prune_deletes_what_is_not_named_and_not_protected() {
+fn prune_deletes_unlisted_unprotected_topics() {
     let mut state = cluster();
     let topics = [spec("a"), spec("b"), with("c", "protected", "true")];
     apply(&mut state, &topics, &KEEP).unwrap();
@@ -234,7 +234,7 @@ fn prune_deletes_what_is_not_named_and_not_protected() {
 }
 
 #[test]
-fn topics_that_go_make_room_for_those_that_come() {
+fn pruned_topics_free_capacity_for_new_ones() {
     let mut state = cluster();
     let mut large = spec("large");
     large.partitions = Some(NODE_REPLICAS_MAX);
@@ -323,7 +323,7 @@ proptest! {
 
     /// What the rehearsal accepts is accepted, and a copy of a cluster is made from its export.
     #[test]
-    fn a_cluster_can_be_made_again_from_its_export(manifests in any_manifests()) {
+    fn export_recreates_topics(manifests in any_manifests()) {
         let mut state = cluster();
         for (topics, _) in manifests {
             let _ = apply(&mut state, &topics, &KEEP);

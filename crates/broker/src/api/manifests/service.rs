@@ -25,8 +25,8 @@ use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::limits::METADATA_COMMAND_BYTES_MAX;
 
-/// Time limit for a decision of the metadata group.
-const CHANGE_LIMIT: Duration = Duration::from_secs(15);
+/// Timeout for a decision of the metadata group.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of times that a plan is recomputed because topics have changed.
 const ATTEMPTS_MAX: usize = 5;
 
@@ -68,7 +68,7 @@ impl ManifestService {
         let topics = topics.map(|topic| (topic.name.as_str(), &mut topic.config));
         self.node.leave_out_later_settings(topics).await;
         let wanted = Arc::new(Wanted::read(manifest)?);
-        let mut deadline = Instant::now() + CHANGE_LIMIT;
+        let mut deadline = Instant::now() + CHANGE_TIMEOUT;
         let mut attempts_left = ATTEMPTS_MAX;
         loop {
             attempts_left -= 1;
@@ -81,7 +81,7 @@ impl ManifestService {
             };
             let creator = origin.caller().to_string();
             let plan = self
-                .plan(state, wanted.clone(), request.prune, (creator, ends))
+                .plan(state, wanted.clone(), request.prune, creator, ends)
                 .await?;
             if Instant::now() >= deadline && !request.dry_run {
                 return Err(not_in_time());
@@ -93,9 +93,9 @@ impl ManifestService {
             self.allow_work(&plan, &wanted, origin)?;
             if plan.deleted_connectors().next().is_some() {
                 self.drop_slots(&plan).await?;
-                deadline = Instant::now() + CHANGE_LIMIT;
+                deadline = Instant::now() + CHANGE_TIMEOUT;
             }
-            match self.carry_out(&plan, deadline).await {
+            match self.propose(&plan, deadline).await {
                 Err(error) if error.code == ErrorCode::VersionConflict => {
                     if !request.if_etag.is_empty() || attempts_left == 0 {
                         return Err(error);
@@ -184,7 +184,8 @@ impl ManifestService {
         state: Arc<MetadataState>,
         wanted: Arc<Wanted>,
         prune: bool,
-        (creator, ends): (String, TopicEnds),
+        creator: String,
+        ends: TopicEnds,
     ) -> Result<Plan, ApiError> {
         let default_replication_factor = self.node.default_replication_factor();
         let now = self.node.now();
@@ -214,7 +215,7 @@ impl ManifestService {
     }
 
     /// Proposes the plan and waits until this node has applied it.
-    async fn carry_out(&self, plan: &Plan, deadline: Instant) -> Result<(), ApiError> {
+    async fn propose(&self, plan: &Plan, deadline: Instant) -> Result<(), ApiError> {
         let proposed = self.node.propose(&plan.command(), deadline).await?;
         let (topics, work) = (plan.changes.len(), plan.work_changes.len());
         tracing::info!(
@@ -384,7 +385,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_cluster_that_is_meant_takes_a_manifest() {
+    fn manifest_for_another_cluster_is_refused() {
         let ours = ClusterId::new([7; 16]);
         let other = ClusterId::new([8; 16]);
         let code = |text: &str| refuse_other_cluster(text, ours).map_err(|error| error.code);
@@ -396,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn an_etag_of_another_version_or_of_none_is_refused() {
+    fn stale_or_malformed_etag_is_refused() {
         let state = MetadataState::new();
         let code = |etag: &str| refuse_other_etag(etag, &state).map_err(|error| error.code);
         assert_eq!(code(""), Ok(()));

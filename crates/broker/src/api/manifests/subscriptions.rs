@@ -28,7 +28,7 @@ impl Plan {
             let id = work_id(name.clone());
             let step = match rehearsal.work().get(&id) {
                 None => create(name, subscription, rules, rehearsal).map(Some),
-                Some(present) => update(name, present, subscription, (rules, rehearsal)),
+                Some(present) => update(name, present, subscription, rules, rehearsal),
             };
             match step.map_err(|error| about(&id, &error))? {
                 Some(step) => self.take_work(id, step, rehearsal)?,
@@ -82,7 +82,8 @@ fn update(
     name: &WorkName,
     present: &Work,
     wanted: &WantedSubscription,
-    (rules, state): (&Rules<'_>, &MetadataState),
+    rules: &Rules<'_>,
+    state: &MetadataState,
 ) -> Result<Option<WorkStep>, ApiError> {
     let (source, before) = read_work(present)?;
     let (topic, other) = (&source.topic, &wanted.topic);

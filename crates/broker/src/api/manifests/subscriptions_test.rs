@@ -109,7 +109,7 @@ fn a_subscription_to_an_existing_topic_starts_at_its_end() {
 }
 
 #[test]
-fn one_impossible_subscription_changes_nothing() {
+fn invalid_subscription_fails_whole_manifest() {
     let mut state = cluster();
     let good = subscription("billing", "orders", &[]);
     apply(
@@ -191,7 +191,7 @@ fn prune_deletes_subscriptions_only_if_the_manifest_lists_some() {
 }
 
 #[test]
-fn a_cluster_with_subscriptions_can_be_made_again_from_its_export() {
+fn export_recreates_subscriptions() {
     let mut state = cluster();
     let billing = subscription("billing", "orders", &[("paused", "true")]);
     apply(&mut state, manifest(&["orders"], &[billing]), &KEEP).unwrap();

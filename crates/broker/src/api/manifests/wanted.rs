@@ -175,14 +175,14 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_that_is_named_twice_is_refused_by_its_name() {
+    fn duplicate_topic_error_names_the_topic() {
         let error = refusal(vec![spec("a"), spec("orders"), spec("orders")]);
         assert_eq!(error.code, ErrorCode::InvalidArgument);
         assert!(error.message.contains("orders"), "{}", error.message);
     }
 
     #[test]
-    fn a_wrong_configuration_is_told_with_the_topic() {
+    fn invalid_configuration_error_names_the_topic() {
         let mut wrong = spec("orders");
         let value = "x".repeat(100_000);
         wrong.config.insert("retention_ms".to_owned(), value);
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_name_and_what_is_too_much_is_refused() {
+    fn invalid_names_and_too_many_topics_are_refused() {
         let error = refusal(vec![spec("../x")]);
         assert_eq!(error.code, ErrorCode::InvalidTopicName);
         let many = (0..=MANIFEST_TOPICS_MAX).map(|number| spec(&format!("t{number}")));

@@ -19,10 +19,10 @@ use crate::core::metadata::Accepted;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
-/// The calling node has its own, shorter limit. This one ends requests whose caller has gone.
-const PROPOSE_LIMIT: Duration = Duration::from_secs(30);
-/// The same as the time limit of the calling node.
-const VERSION_LIMIT: Duration = Duration::from_secs(2);
+/// The calling node has its own, shorter timeout. This one ends requests whose caller has gone.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same as the timeout of the calling node.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct MetadataLinkService {
     node: Arc<Node>,
@@ -33,7 +33,7 @@ impl MetadataLinkService {
         Self { node }
     }
 
-    /// A node that is shutting down must not answer as leader of the metadata group.
+    /// A node that is shutting down must not respond as leader of the metadata group.
     fn refuse_when_stopping(&self) -> Result<(), ApiError> {
         if self.node.stop.is_cancelled() {
             let message = "the leader of the metadata group is shutting down: retry the request";
@@ -86,7 +86,7 @@ impl LocalCall for ProposeRequest {
             let message = format!("{error}: check that the nodes run compatible releases");
             ApiError::new(ErrorCode::InvalidArgument, message)
         })?;
-        let deadline = Instant::now() + PROPOSE_LIMIT;
+        let deadline = Instant::now() + PROPOSE_TIMEOUT;
         // A node that is joining does not know the leader.
         let proposed = if origin.is_node() {
             service.node.propose_here(&command, deadline).await?
@@ -147,7 +147,7 @@ impl LocalCall for GetVersionRequest {
             let message = "this node does not lead the metadata group: ask the leader";
             return Err(ApiError::new(ErrorCode::NotLeader, message));
         }
-        let deadline = Instant::now() + VERSION_LIMIT;
+        let deadline = Instant::now() + VERSION_TIMEOUT;
         let version = service.node.settled_version(deadline).await?;
         Ok(GetVersionResponse { version })
     }

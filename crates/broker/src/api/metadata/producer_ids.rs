@@ -10,11 +10,11 @@ use flotilla_state::metadata::MetadataCommand;
 use flotilla_types::ProducerId;
 use tokio::time::Instant;
 
-use crate::core::metadata::{Accepted, unexpected_answer};
+use crate::core::metadata::{Accepted, unexpected_response};
 use crate::core::node::Node;
 
 const BLOCK_COUNT: u32 = 100;
-const RESERVE_LIMIT: Duration = Duration::from_secs(10);
+const RESERVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The ids that this node can still allocate. The lock is held while a block is reserved, so that one request
 /// serves all waiting callers.
@@ -31,13 +31,13 @@ impl ProducerIds {
             return Ok(ProducerId::new(id));
         }
         let command = MetadataCommand::AllocateProducerIds { count: BLOCK_COUNT };
-        let deadline = Instant::now() + RESERVE_LIMIT;
+        let deadline = Instant::now() + RESERVE_TIMEOUT;
         let Accepted::ProducerIds(ids) = node.propose(&command, deadline).await?.accepted else {
-            return Err(unexpected_answer());
+            return Err(unexpected_response());
         };
         let ids = block.insert(ids.start.get()..ids.end.get());
         ids.next()
             .map(ProducerId::new)
-            .ok_or_else(unexpected_answer)
+            .ok_or_else(unexpected_response)
     }
 }

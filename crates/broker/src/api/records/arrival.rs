@@ -27,14 +27,14 @@ pub(crate) struct Arrival {
     pub(crate) last_error: Option<ApiError>,
     /// Released when the outcome is known.
     pub(crate) room: Option<Room>,
-    /// The slot of the request on its stream. It is passed on to the response.
+    /// The slot of the request on its stream. It moves to the response.
     pub(crate) slot: Option<OwnedSemaphorePermit>,
     /// Marks the pipeline as busy.
     pub(crate) _pipeline: Arc<()>,
 }
 
 impl Arrival {
-    /// Makes the pipeline answer with `error`. The response is sent in request order.
+    /// Makes the pipeline respond with `error`. The response is sent in request order.
     pub(crate) fn give_up(&mut self, error: ApiError) {
         self.payload = Payload::Batch(Bytes::new());
         self.deadline = self.started;
@@ -88,7 +88,7 @@ impl Parsed {
             let message = "the produce request has neither records nor a batch";
             ApiError::new(ErrorCode::InvalidArgument, message)
         })?;
-        payload::refuse_senseless(&payload)?;
+        payload::validate(&payload)?;
         Ok(Self {
             name,
             partition: request.partition.map(PartitionIndex::new),
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn names_timeouts_and_payloads_out_of_range_have_their_codes() {
+    fn invalid_produce_fields_have_specific_error_codes() {
         for name in ["", "..", "a/b", "../etc"] {
             let request = v1::ProduceRequest {
                 topic: name.to_owned(),

@@ -61,7 +61,7 @@ impl LeaderCall for Fence {
         self.request.no_forward
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         node: &Node,
         partition: &Partition,
@@ -78,7 +78,7 @@ impl LeaderCall for Fence {
         })
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         channel: Channel,
     ) -> Result<Response<Self::Response>, Status> {

@@ -20,7 +20,7 @@ use tonic::{Status, Streaming};
 
 use super::fetch_request::FetchOptions;
 use super::list_offsets::{list_offsets, offset_at_leader};
-use super::plain_responses::PlainAnswers;
+use super::plain_responses::PlainResponses;
 use super::reader::{Reader, Span};
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::errors;
@@ -30,7 +30,7 @@ use crate::core::peers::FetchChannel;
 use crate::core::router::{Forwarding, LeaderLocation, Located};
 
 /// Maximum time that a fetch waits for a leader, or for this node to open the partition.
-const LEADER_LIMIT: Duration = Duration::from_secs(5);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct FetchService {
@@ -57,14 +57,14 @@ impl FetchService {
         self.node.allow(origin, AccessAction::Consume, topic)?;
         let located = self.locate(options).await?;
         if !self.node.has_replica(&located) {
-            return self.pass_on(request, &located, options, origin).await;
+            return self.forward(request, &located, options, origin).await;
         }
         let opened = self.node.wait_opened(&located);
-        let partition = timeout_at(Instant::now() + LEADER_LIMIT, opened)
+        let partition = timeout_at(Instant::now() + LEADER_TIMEOUT, opened)
             .await
             .map_err(|_| errors::no_leader(&located.name, located.index))??;
         if partition.lacks_records() {
-            return self.pass_on(request, &located, options, origin).await;
+            return self.forward(request, &located, options, origin).await;
         }
         let span = self.span(&partition, &located, options).await?;
         let name = options.name.clone();
@@ -73,23 +73,23 @@ impl FetchService {
     }
 
     /// Returns the responses in the format that the client has requested.
-    pub(super) async fn answer(
+    pub(super) async fn respond(
         &self,
         request: v1::FetchRequest,
         origin: &Origin,
     ) -> Result<FetchResponses, ApiError> {
         let options = FetchOptions::read(&request)?;
-        let answers = self.open(request, &options, origin).await?;
+        let responses = self.open(request, &options, origin).await?;
         Ok(if options.plain_records {
-            Box::pin(PlainAnswers::new(answers, &options).into_stream())
+            Box::pin(PlainResponses::new(responses, &options).into_stream())
         } else {
-            answers
+            responses
         })
     }
 
     /// Reads plain records for this node at the leader, because a follower can learn some milliseconds later that they are
     /// committed. The stream ends when there is another leader, or none.
-    pub(super) async fn answer_at_leader(
+    pub(super) async fn respond_at_leader(
         self,
         request: v1::FetchRequest,
     ) -> Result<FetchResponses, ApiError> {
@@ -99,39 +99,43 @@ impl FetchService {
         let opened = async move {
             let origin = Origin::default();
             if leader == self.node.id {
-                return self.answer(request, &origin).await;
+                return self.respond(request, &origin).await;
             }
-            let answers = self.pass_to(leader, request, &options, &origin).await?;
-            Ok::<FetchResponses, _>(PlainAnswers::new(answers, &options).into_stream().boxed())
+            let responses = self.forward_to(leader, request, &options, &origin).await?;
+            Ok::<FetchResponses, _>(
+                PlainResponses::new(responses, &options)
+                    .into_stream()
+                    .boxed(),
+            )
         };
         let is_replaced = async move {
             while leader_of(&node, &located).await.ok() == Some(leader) {
                 sleep(LEADER_CHECK_INTERVAL).await;
             }
         };
-        let answers = futures::stream::once(opened)
+        let responses = futures::stream::once(opened)
             .map_err(Status::from)
             .try_flatten();
-        Ok(answers.take_until(is_replaced).boxed())
+        Ok(responses.take_until(is_replaced).boxed())
     }
 
     /// Ends the stream when the caller loses access, because the rules change or its credentials expire.
     fn while_allowed(
         &self,
-        answers: impl Stream<Item = Result<v1::FetchResponse, Status>> + Send + 'static,
+        responses: impl Stream<Item = Result<v1::FetchResponse, Status>> + Send + 'static,
         origin: &Origin,
         topic: &TopicName,
     ) -> FetchResponses {
         let (node, origin, topic) = (self.node.clone(), origin.clone(), topic.clone());
         let mut is_refused = false;
-        let answers = answers.map(move |answer| {
+        let responses = responses.map(move |response| {
             let topic = Resource::Topic(topic.as_str());
             node.allow(&origin, AccessAction::Consume, topic)?;
-            answer
+            response
         });
-        Box::pin(answers.take_while(move |answer| {
+        Box::pin(responses.take_while(move |response| {
             let goes_on = !is_refused;
-            is_refused = answer.is_err();
+            is_refused = response.is_err();
             std::future::ready(goes_on)
         }))
     }
@@ -153,7 +157,7 @@ impl FetchService {
         }
     }
 
-    async fn pass_on(
+    async fn forward(
         &self,
         request: v1::FetchRequest,
         located: &Located,
@@ -162,10 +166,10 @@ impl FetchService {
     ) -> Result<FetchResponses, ApiError> {
         let forwarding = Forwarding::of(origin, options.no_forward);
         let peer = self.node.route_to_replica(located, forwarding).await?;
-        self.pass_to(peer, request, options, origin).await
+        self.forward_to(peer, request, options, origin).await
     }
 
-    async fn pass_to(
+    async fn forward_to(
         &self,
         peer: NodeId,
         mut request: v1::FetchRequest,
@@ -176,14 +180,14 @@ impl FetchService {
         request.max_bytes = options.bytes_max as u32;
         request.plain_records = false;
         request.accepts_gaps = options.accepts_gaps;
-        let request = origin.pass_on_stream(request, self.node.peers.cluster());
+        let request = origin.forward_stream(request, self.node.peers.cluster());
         let client = FetchClient::new(channel.channel.clone());
         let mut client = client.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
         self.node.meters.forwarded.increment(1);
         let response = client.fetch(request).await;
-        let answers = response.map_err(|status| self.node.peers.failed_to_read(peer, &status))?;
-        let answers = relay(self.node.clone(), (peer, channel), answers.into_inner());
-        Ok(self.while_allowed(answers, origin, &options.name))
+        let responses = response.map_err(|status| self.node.peers.failed_to_read(peer, &status))?;
+        let responses = relay(self.node.clone(), peer, channel, responses.into_inner());
+        Ok(self.while_allowed(responses, origin, &options.name))
     }
 
     /// Returns the start offset of the fetch and the end of the log.
@@ -225,7 +229,7 @@ impl FetchService {
     }
 
     async fn leader_offset(&self, located: &Located, spec: OffsetSpec) -> Result<Offset, ApiError> {
-        let deadline = Instant::now() + LEADER_LIMIT;
+        let deadline = Instant::now() + LEADER_TIMEOUT;
         offset_at_leader(&self.node, located, spec, &Origin::default(), deadline).await
     }
 }
@@ -257,7 +261,7 @@ impl LocalCall for v1::FetchRequest {
         service: &FetchService,
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
-        service.answer(self, &origin).await
+        service.respond(self, &origin).await
     }
 }
 
@@ -293,7 +297,7 @@ impl LocalCall for v1::ListOffsetsRequest {
 }
 
 async fn leader_of(node: &Node, located: &Located) -> Result<NodeId, ApiError> {
-    let deadline = Instant::now() + LEADER_LIMIT;
+    let deadline = Instant::now() + LEADER_TIMEOUT;
     Ok(
         match node
             .route_to_leader(located, Forwarding::Allowed, deadline)
@@ -308,16 +312,17 @@ async fn leader_of(node: &Node, located: &Located) -> Result<NodeId, ApiError> {
 /// Relays the responses of another node until that node ends the stream, an error occurs, or this node stops.
 fn relay(
     node: Arc<Node>,
-    (peer, channel): (NodeId, FetchChannel),
-    answers: Streaming<v1::FetchResponse>,
+    peer: NodeId,
+    channel: FetchChannel,
+    responses: Streaming<v1::FetchResponse>,
 ) -> impl Stream<Item = Result<v1::FetchResponse, Status>> + Send {
-    futures::stream::unfold(Some((answers, channel)), move |state| {
+    futures::stream::unfold(Some((responses, channel)), move |state| {
         let node = node.clone();
         async move {
             // The slot on the connection is used until the last response.
-            let (mut answers, channel) = state?;
-            match node.stop.run_until_cancelled(answers.message()).await {
-                Some(Ok(Some(answer))) => Some((Ok(answer), Some((answers, channel)))),
+            let (mut responses, channel) = state?;
+            match node.stop.run_until_cancelled(responses.message()).await {
+                Some(Ok(Some(response))) => Some((Ok(response), Some((responses, channel)))),
                 Some(Ok(None)) => None,
                 Some(Err(status)) => {
                     let error = node.peers.failed_to_read(peer, &status);

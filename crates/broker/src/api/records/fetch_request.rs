@@ -11,7 +11,7 @@ use crate::limits::{FETCH_WAIT_MS_MAX, GRPC_RECEIVED_BYTES_DEFAULT};
 
 /// Size at which a response is full, in bytes. The last batch may exceed it, so this leaves space for one batch
 /// within the default message limit of gRPC clients.
-const FULL_ANSWER_BYTES: usize = GRPC_RECEIVED_BYTES_DEFAULT - PACKED_BATCH_BYTES_MAX;
+const FULL_RESPONSE_BYTES: usize = GRPC_RECEIVED_BYTES_DEFAULT - PACKED_BATCH_BYTES_MAX;
 
 /// Default maximum time between two responses of a stream that follows the log.
 const FOLLOW_SILENCE: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ impl FetchOptions {
     pub(crate) fn read(request: &v1::FetchRequest) -> Result<Self, ApiError> {
         let bytes_max = match request.max_bytes as usize {
             0 => FETCH_BYTES_DEFAULT,
-            bytes if bytes <= FETCH_BYTES_MAX => bytes.min(FULL_ANSWER_BYTES),
+            bytes if bytes <= FETCH_BYTES_MAX => bytes.min(FULL_RESPONSE_BYTES),
             bytes => {
                 return Err(invalid(format!(
                     "max_bytes is {bytes}, but must be at most {FETCH_BYTES_MAX}"
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_absent_has_its_default() {
+    fn absent_fetch_fields_get_defaults() {
         let options = FetchOptions::read(&request()).unwrap();
         assert_eq!(options.bytes_max, FETCH_BYTES_DEFAULT);
         assert_eq!(options.wait, Duration::ZERO);
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_out_of_range_is_refused() {
+    fn out_of_range_fetch_fields_are_refused() {
         let refused = [
             v1::FetchRequest {
                 max_bytes: FETCH_BYTES_MAX as u32 + 1,

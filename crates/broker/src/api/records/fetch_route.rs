@@ -74,8 +74,8 @@ impl<T: Fetch<FetchStream = FetchResponses>> Service<http::Request<Body>> for Fe
         }
         let (service, bytes_max) = (Arc::clone(&self.service), self.request_bytes_max);
         Box::pin(async move {
-            let answered = fetch(&*service, request, bytes_max).await;
-            Ok(answered.unwrap_or_else(Status::into_http))
+            let response = fetch(&*service, request, bytes_max).await;
+            Ok(response.unwrap_or_else(Status::into_http))
         })
     }
 }

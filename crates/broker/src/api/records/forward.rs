@@ -36,7 +36,7 @@ struct Waiting {
 
 struct Waiter {
     correlation_id: u64,
-    answer: oneshot::Sender<v1::ProduceResponse>,
+    response: oneshot::Sender<v1::ProduceResponse>,
 }
 
 impl Forward {
@@ -49,10 +49,10 @@ impl Forward {
         let channel = node.peers.channel(peer).await?;
         let (requests, outgoing) = mpsc::channel(PRODUCE_STREAM_IN_FLIGHT_MAX);
         let outgoing = ReceiverStream::new(outgoing);
-        let call = origin.pass_on_stream(outgoing, node.peers.cluster());
+        let call = origin.forward_stream(outgoing, node.peers.cluster());
         let mut client =
             ProduceClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-        let answers = match client.produce_stream(call).await {
+        let responses = match client.produce_stream(call).await {
             Ok(response) => response.into_inner(),
             Err(status) => return Err(node.peers.failed_to_read(peer, &status)),
         };
@@ -60,8 +60,12 @@ impl Forward {
             queue: Mutex::new(Some(VecDeque::new())),
             stopping: AtomicBool::new(false),
         });
-        node.tasks
-            .spawn(read_answers(node.clone(), peer, answers, waiting.clone()));
+        node.tasks.spawn(read_responses(
+            node.clone(),
+            peer,
+            responses,
+            waiting.clone(),
+        ));
         Ok(Self {
             peer,
             requests,
@@ -86,11 +90,11 @@ impl Forward {
             ApiError::new(ErrorCode::LeaderNotAvailable, message)
         };
         let permit = self.requests.reserve().await.map_err(|_| broken())?;
-        let (answer, receiver) = oneshot::channel();
+        let (response, receiver) = oneshot::channel();
         let correlation_id = self.sent;
         let waiter = Waiter {
             correlation_id,
-            answer,
+            response,
         };
         match self.waiting.queue.lock().as_mut() {
             Some(queue) => queue.push_back(waiter),
@@ -115,16 +119,16 @@ impl Forward {
 
 /// Passes the responses to the callers until the stream ends. For the remaining requests, the outcome is
 /// unknown.
-async fn read_answers(
+async fn read_responses(
     node: Arc<Node>,
     peer: NodeId,
-    mut answers: Streaming<v1::ProduceResponse>,
+    mut responses: Streaming<v1::ProduceResponse>,
     waiting: Arc<Waiting>,
 ) {
     loop {
-        match answers.message().await {
-            Ok(Some(answer)) => {
-                if says_stopping(&answer) {
+        match responses.message().await {
+            Ok(Some(response)) => {
+                if says_stopping(&response) {
                     waiting.stopping.store(true, Ordering::Relaxed);
                     node.peers.forget(peer);
                 }
@@ -132,14 +136,14 @@ async fn read_answers(
                 let first = queue
                     .as_mut()
                     .and_then(VecDeque::pop_front)
-                    .filter(|first| first.correlation_id == answer.correlation_id);
+                    .filter(|first| first.correlation_id == response.correlation_id);
                 let Some(first) = first else {
                     tracing::warn!(%peer, "received a response with an unexpected correlation id");
                     *queue = None;
                     return;
                 };
                 // Fails if the caller no longer waits.
-                let _ = first.answer.send(answer);
+                let _ = first.response.send(response);
             }
             Ok(None) => break,
             Err(status) => {
@@ -152,9 +156,9 @@ async fn read_answers(
     *waiting.queue.lock() = None;
 }
 
-fn says_stopping(answer: &v1::ProduceResponse) -> bool {
+fn says_stopping(response: &v1::ProduceResponse) -> bool {
     let stopping = i32::from(v1::ErrorCode::ShuttingDown);
-    answer
+    response
         .error
         .as_ref()
         .is_some_and(|error| error.code == stopping)

@@ -15,18 +15,18 @@ const FULL_BYTES: usize = GRPC_RECEIVED_BYTES_DEFAULT / 2;
 
 /// Replaces each batch with gaps by several batches without them. Returns at least one response.
 pub(super) async fn divide(
-    mut answer: v1::FetchResponse,
+    mut response: v1::FetchResponse,
 ) -> Result<VecDeque<v1::FetchResponse>, ApiError> {
     let mut batches = VecDeque::new();
-    while !answer.batches.is_empty() {
-        let batch = take_batch(&mut answer)?;
+    while !response.batches.is_empty() {
+        let batch = take_batch(&mut response)?;
         if batch.has_gaps() {
             batches.extend(payload::walk(&batch, RecordBatch::split_at_gaps).await?);
         } else {
             batches.push_back(batch);
         }
     }
-    let mut answers = VecDeque::new();
+    let mut responses = VecDeque::new();
     loop {
         let mut full = Vec::new();
         let mut bytes = 0;
@@ -37,15 +37,15 @@ pub(super) async fn divide(
             full.push(batch.into_bytes());
         }
         let next = batches.front().map(RecordBatch::base_offset);
-        let next_offset = next.map_or(answer.next_offset, Offset::get);
-        answers.push_back(v1::FetchResponse {
+        let next_offset = next.map_or(response.next_offset, Offset::get);
+        responses.push_back(v1::FetchResponse {
             batches: full.into_iter().collect(),
             next_offset,
-            ..answer.clone()
+            ..response.clone()
         });
         if next.is_none() {
-            return Ok(answers);
+            return Ok(responses);
         }
-        answer.start_offset = next_offset;
+        response.start_offset = next_offset;
     }
 }

@@ -16,7 +16,7 @@ use super::arrival::{Arrival, Parsed, Room};
 use super::payload;
 use super::pipeline::{Pipeline, PipelineKey};
 use super::produce::ProduceService;
-use super::response::Answer;
+use super::response::Response;
 use crate::core::node::shutting_down;
 use crate::core::origin::Origin;
 use crate::core::unreadable;
@@ -27,27 +27,27 @@ const IDLE_PIPELINES_MAX: usize = 512;
 
 /// If no request arrives for this long, none is in transit.
 const REFUSE_QUIET: Duration = Duration::from_millis(20);
-/// Time limit for refusing the requests of a client that continues to send. After that, the stream is ended.
-const REFUSE_LIMIT: Duration = Duration::from_millis(500);
+/// Timeout for refusing the requests of a client that continues to send. After that, the stream is ended.
+const REFUSE_TIMEOUT: Duration = Duration::from_millis(500);
 
-pub(crate) type Answers = mpsc::Sender<Result<Answer, Status>>;
+pub(crate) type ResponseSender = mpsc::Sender<Result<Response, Status>>;
 
 /// What to do if the node has no memory for a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Patience {
+pub(crate) enum OnFull {
     /// Refuse it immediately.
-    None,
+    Reject,
     /// Wait, and read no further requests. HTTP/2 flow control blocks the client, and the order of its requests
     /// is preserved.
-    UntilDeadline,
+    Wait,
 }
 
 /// The receiving side of one stream.
 pub(crate) struct Intake {
     service: ProduceService,
     origin: Origin,
-    patience: Patience,
-    answers: Answers,
+    on_full: OnFull,
+    responses: ResponseSender,
     slots: Arc<Semaphore>,
     pipelines: HashMap<PipelineKey, PipelineHandle>,
 }
@@ -68,14 +68,14 @@ impl Intake {
     pub(crate) fn new(
         service: ProduceService,
         origin: Origin,
-        patience: Patience,
-        answers: Answers,
+        on_full: OnFull,
+        responses: ResponseSender,
     ) -> Self {
         Self {
             service,
             origin,
-            patience,
-            answers,
+            on_full,
+            responses,
             slots: Arc::new(Semaphore::new(PRODUCE_STREAM_IN_FLIGHT_MAX)),
             pipelines: HashMap::new(),
         }
@@ -101,7 +101,7 @@ impl Intake {
                 }
             };
             self.take(request).await;
-            if self.answers.is_closed() {
+            if self.responses.is_closed() {
                 return;
             }
         }
@@ -114,10 +114,10 @@ impl Intake {
         slots: &Semaphore,
         requests: &mut Streaming<v1::ProduceRequest>,
     ) {
-        let limit = Instant::now() + REFUSE_LIMIT;
+        let deadline = Instant::now() + REFUSE_TIMEOUT;
         loop {
             let quiet = Instant::now() + REFUSE_QUIET;
-            match timeout_at(quiet.min(limit), next_with_slot(slots, requests)).await {
+            match timeout_at(quiet.min(deadline), next_with_slot(slots, requests)).await {
                 Ok(Ok(Some(request))) => self.take(request).await,
                 Ok(Ok(None) | Err(_)) | Err(_) => return,
             }
@@ -128,14 +128,14 @@ impl Intake {
     async fn end(mut self, status: Status) {
         self.pipelines.clear();
         let all = PRODUCE_STREAM_IN_FLIGHT_MAX as u32;
-        let answered = self.slots.clone().acquire_many_owned(all);
+        let all_sent = self.slots.clone().acquire_many_owned(all);
         tokio::select! {
             // The semaphore is never closed.
-            _ = answered => {}
-            () = self.answers.closed() => {}
+            _ = all_sent => {}
+            () = self.responses.closed() => {}
         }
         // Fails if the client has disconnected.
-        let _ = self.answers.send(Err(status)).await;
+        let _ = self.responses.send(Err(status)).await;
     }
 
     /// Accepts one request. The response is sent here or by its pipeline.
@@ -144,19 +144,19 @@ impl Intake {
         let correlation_id = request.correlation_id;
         let slot = self.slots.clone().acquire_owned().await;
         let mut slot = Some(slot.expect("invariant: the semaphore is never closed"));
-        if let Err((partition, error)) = self.put_into_lane(request, &mut slot).await {
-            let answer = Answer {
+        if let Err((partition, error)) = self.enqueue(request, &mut slot).await {
+            let response = Response {
                 correlation_id,
                 partition,
                 result: Err(error),
                 _slot: slot,
             };
             // Fails if the client has disconnected.
-            let _ = self.answers.send(Ok(answer)).await;
+            let _ = self.responses.send(Ok(response)).await;
         }
     }
 
-    async fn put_into_lane(
+    async fn enqueue(
         &mut self,
         request: v1::ProduceRequest,
         slot: &mut Option<OwnedSemaphorePermit>,
@@ -213,9 +213,9 @@ impl Intake {
         // A message is smaller than the limit, so there will be space for it eventually.
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         let room = self.service.room.clone();
-        let permit = match self.patience {
-            Patience::None => room.try_acquire_many_owned(bytes).ok(),
-            Patience::UntilDeadline => {
+        let permit = match self.on_full {
+            OnFull::Reject => room.try_acquire_many_owned(bytes).ok(),
+            OnFull::Wait => {
                 let permit = timeout_at(deadline, room.acquire_many_owned(bytes)).await;
                 permit.ok().and_then(Result::ok)
             }
@@ -243,7 +243,7 @@ impl Intake {
                 &self.service,
                 self.origin.clone(),
                 key,
-                self.answers.clone(),
+                self.responses.clone(),
             );
             self.service.node.tasks.spawn(pipeline.run(receiver));
             PipelineHandle {

@@ -17,14 +17,14 @@ use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::router::{Forwarding, LeaderLocation, Located};
 
-/// Time limit for all partitions, including the search for their leaders.
-const LIMIT: Duration = Duration::from_secs(5);
+/// Timeout for all partitions, including the search for their leaders.
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// The same if partitions without a leader do not matter, for all partitions and for each of them.
-const AVAILABLE_LIMIT: Duration = Duration::from_millis(1_500);
-const AVAILABLE_PARTITION_LIMIT: Duration = Duration::from_millis(500);
+const AVAILABLE_TIMEOUT: Duration = Duration::from_millis(1_500);
+const AVAILABLE_PARTITION_TIMEOUT: Duration = Duration::from_millis(500);
 /// Number of partitions that are queried concurrently. Those without a leader take up a place until their time is over.
 const CONCURRENT_MAX: usize = 1_024;
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// What to look up in each partition.
 #[derive(Clone, Copy, Debug)]
@@ -67,16 +67,16 @@ pub(crate) async fn list_offsets(
     } else {
         request.partitions
     };
-    let (limit, partition_limit) = match request.available_only {
-        true => (AVAILABLE_LIMIT, AVAILABLE_PARTITION_LIMIT),
-        false => (LIMIT, LIMIT),
+    let (timeout, partition_timeout) = match request.available_only {
+        true => (AVAILABLE_TIMEOUT, AVAILABLE_PARTITION_TIMEOUT),
+        false => (TIMEOUT, TIMEOUT),
     };
-    let deadline = Instant::now() + limit;
+    let deadline = Instant::now() + timeout;
     let name = &name;
     let offsets = futures::stream::iter(partitions.into_iter().enumerate())
         .map(async |(place, index)| {
-            let deadline = deadline.min(Instant::now() + partition_limit);
-            let offset = partition_offset(node, name, index, (wanted, deadline), origin);
+            let deadline = deadline.min(Instant::now() + partition_timeout);
+            let offset = partition_offset(node, name, index, wanted, deadline, origin);
             (place, offset.await)
         })
         .buffer_unordered(CONCURRENT_MAX);
@@ -89,7 +89,8 @@ async fn partition_offset(
     node: &Node,
     name: &TopicName,
     partition: u32,
-    (wanted, deadline): (Wanted, Instant),
+    wanted: Wanted,
+    deadline: Instant,
     origin: &Origin,
 ) -> v1::PartitionOffset {
     let offset = async {
@@ -138,9 +139,9 @@ async fn ask_leader(
                 offset_here(node, &partition, located.topic, wanted, deadline).await
             }
             Ok(LeaderLocation::At(leader)) => {
-                let limit = deadline.saturating_duration_since(Instant::now());
+                let timeout = deadline.saturating_duration_since(Instant::now());
                 let request = ask_for(located, wanted);
-                let request = origin.pass_on(request, node.peers.cluster(), limit);
+                let request = origin.forward(request, node.peers.cluster(), timeout);
                 offset_at(node, leader, request).await
             }
             Err(error) => Err(error),
@@ -148,15 +149,15 @@ async fn ask_leader(
         let Err(error) = offset else {
             return offset;
         };
-        let may_pass = matches!(
+        let may_retry = matches!(
             error.code,
             ErrorCode::NotLeader | ErrorCode::LeaderNotAvailable | ErrorCode::ShuttingDown
         );
-        if origin.is_node() || !may_pass || Instant::now() + PAUSE >= deadline {
+        if origin.is_node() || !may_retry || Instant::now() + RETRY_DELAY >= deadline {
             return Err(error);
         }
         node.refuse_when_stopping()?;
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
@@ -216,10 +217,10 @@ async fn offset_at(
         .list_offsets(request)
         .await
         .map_err(|status| node.peers.failed_to_read(leader, &status))?;
-    let answer = response.into_inner().offsets.pop().unwrap_or_default();
-    match answer.error {
+    let response = response.into_inner().offsets.pop().unwrap_or_default();
+    match response.error {
         Some(error) => Err(error.into()),
-        None => Ok(answer.offset.map(Offset::new)),
+        None => Ok(response.offset.map(Offset::new)),
     }
 }
 

@@ -31,7 +31,8 @@ impl ProduceService {
     /// Also returns the client address of the leader, which can be empty.
     pub(crate) fn append_own<'a>(
         &'a self,
-        (topic, partition): (&'a TopicName, PartitionIndex),
+        topic: &'a TopicName,
+        partition: PartitionIndex,
         records: Vec<v1::Record>,
     ) -> BoxFuture<'a, Result<(v1::ProduceResponse, String), ApiError>> {
         let node = &self.node;
@@ -42,10 +43,10 @@ impl ProduceService {
             ..v1::ProduceRequest::default()
         };
         Box::pin(async move {
-            let limit = Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT.into());
+            let timeout = Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT.into());
             let located = node.locate(topic, partition).await?;
             let (stored, leader) = match node
-                .route_to_leader(&located, Forwarding::Allowed, Instant::now() + limit)
+                .route_to_leader(&located, Forwarding::Allowed, Instant::now() + timeout)
                 .await?
             {
                 LeaderLocation::Here(_) => {
@@ -53,7 +54,7 @@ impl ProduceService {
                 }
                 // A pipeline would first open a stream, which takes another round trip.
                 LeaderLocation::At(leader) => {
-                    let request = Origin::default().pass_on(request, node.peers.cluster(), limit);
+                    let request = Origin::default().forward(request, node.peers.cluster(), timeout);
                     node.meters.forwarded.increment(1);
                     let stored = ProduceClient::new(node.peers.channel(leader).await?)
                         .produce(request)
@@ -79,7 +80,8 @@ impl ProduceService {
 
 pub(crate) fn read_own(
     node: &Arc<Node>,
-    (topic, partition): (&TopicName, PartitionIndex),
+    topic: &TopicName,
+    partition: PartitionIndex,
     start: OffsetSpec,
     until: ReadUntil,
 ) -> BoxStream<'static, Result<v1::FetchedRecord, ApiError>> {
@@ -94,17 +96,17 @@ pub(crate) fn read_own(
         ..v1::FetchRequest::default()
     };
     let service = FetchService::new(Arc::clone(node));
-    let answers = stream::once(async move {
-        let answers = match until {
-            ReadUntil::NewLeader => service.answer_at_leader(request).await?,
+    let responses = stream::once(async move {
+        let responses = match until {
+            ReadUntil::NewLeader => service.respond_at_leader(request).await?,
             ReadUntil::FirstRecord | ReadUntil::HighWatermark => {
-                service.answer(request, &Origin::default()).await?
+                service.respond(request, &Origin::default()).await?
             }
         };
-        Ok::<_, ApiError>(answers.map_err(ApiError::from))
+        Ok::<_, ApiError>(responses.map_err(ApiError::from))
     });
-    let records = answers
+    let records = responses
         .try_flatten()
-        .map_ok(|answer| stream::iter(answer.records).map(Ok));
+        .map_ok(|response| stream::iter(response.records).map(Ok));
     records.try_flatten().boxed()
 }

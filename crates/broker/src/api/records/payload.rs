@@ -206,7 +206,7 @@ fn id_bytes(record: &v1::Record) -> usize {
 }
 
 /// Checks everything that does not depend on the topic, before the request is processed.
-pub(crate) fn refuse_senseless(payload: &Payload) -> Result<(), ApiError> {
+pub(crate) fn validate(payload: &Payload) -> Result<(), ApiError> {
     let records = match payload {
         Payload::Records(records) => records,
         Payload::Batch(_) => return Ok(()),

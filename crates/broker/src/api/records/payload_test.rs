@@ -69,7 +69,7 @@ async fn code_of(payload: &Payload, config: &TopicConfig) -> Option<ErrorCode> {
 }
 
 #[tokio::test]
-async fn plain_records_are_packed_in_order_with_all_they_have() {
+async fn plain_records_keep_order_and_fields_when_packed() {
     let mut dated = record(Some("k"), "two");
     dated.timestamp_ms = Some(77);
     let payload = plain(vec![record(None, "one"), dated]);
@@ -87,7 +87,7 @@ async fn plain_records_are_packed_in_order_with_all_they_have() {
 }
 
 #[test]
-fn a_key_picks_the_partition_and_without_one_a_message_id_does() {
+fn message_id_selects_partition_of_record_without_key() {
     let identified = |key, id: &str| v1::Record {
         message_id: Some(id.to_owned()),
         ..record(key, "x")
@@ -116,7 +116,7 @@ fn a_key_picks_the_partition_and_without_one_a_message_id_does() {
 }
 
 #[tokio::test]
-async fn a_record_over_the_topics_limit_is_refused_however_it_comes() {
+async fn oversized_record_is_refused_in_every_payload_form() {
     let at_limit = small_records(6);
     let below = small_records(5);
     let payload = plain(vec![record(None, "one")]);
@@ -137,7 +137,7 @@ async fn a_record_over_the_topics_limit_is_refused_however_it_comes() {
 }
 
 #[tokio::test]
-async fn a_count_that_the_records_do_not_bear_out_is_refused() {
+async fn wrong_record_count_is_refused() {
     let batch = batch_of(&[b"a", b"b", b"c"], Compression::None);
     for claimed in [2_u32, 4] {
         let payload = forged(&batch, |bytes| {
@@ -151,7 +151,7 @@ async fn a_count_that_the_records_do_not_bear_out_is_refused() {
 
 /// As librdkafka and others send it when they are not idempotent.
 #[tokio::test]
-async fn a_batch_is_stored_with_the_header_that_its_records_call_for() {
+async fn batch_header_is_normalized_from_its_records() {
     let sound = batch_of(&[b"a", b"b"], Compression::None);
     let payload = forged(&sound, |bytes| {
         bytes[35..43].copy_from_slice(&(-1_i64).to_be_bytes());
@@ -162,7 +162,7 @@ async fn a_batch_is_stored_with_the_header_that_its_records_call_for() {
 }
 
 #[tokio::test]
-async fn damage_magic_codec_and_length_have_their_codes() {
+async fn malformed_batches_have_specific_error_codes() {
     let batch = batch_of(&[b"a"], Compression::None);
     let config = TopicConfig::default();
     let mut damaged = batch.as_bytes().to_vec();
@@ -186,7 +186,7 @@ async fn damage_magic_codec_and_length_have_their_codes() {
 }
 
 #[tokio::test]
-async fn a_batch_over_the_limit_and_a_bomb_are_too_large() {
+async fn oversized_batch_and_compression_bomb_are_refused() {
     let config = TopicConfig::default();
     let batch = batch_of(&[b"a"], Compression::None);
     let huge = forged(&batch, |bytes| bytes.resize(BATCH_BYTES_MAX + 1, 0));
@@ -213,7 +213,7 @@ async fn a_batch_over_the_limit_and_a_bomb_are_too_large() {
 }
 
 #[test]
-fn a_key_chooses_its_partition_and_the_turn_decides_without_one() {
+fn partition_is_chosen_by_key_or_round_robin() {
     let keyed = plain(vec![record(Some("21"), "a"), record(Some("21"), "b")]);
     let expected = partition_of_key(b"21", 12);
     for turn in [0, 5] {
@@ -225,7 +225,7 @@ fn a_key_chooses_its_partition_and_the_turn_decides_without_one() {
 }
 
 #[test]
-fn what_has_no_single_partition_must_name_one() {
+fn ambiguous_payload_requires_explicit_partition() {
     let batch = batch_of(&[b"a"], Compression::None);
     let payloads = [
         plain(Vec::new()),

@@ -21,10 +21,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::arrival::Arrival;
 use super::forward::Forward;
-use super::intake::Answers;
+use super::intake::ResponseSender;
 use super::produce::ProduceService;
-use super::response::{Answer, Outcome};
-use super::submission::{Fault, Submission};
+use super::response::{Outcome, Response};
+use super::submission::{Submission, SubmitError};
 use super::validation::SchemasInForce;
 use crate::core::errors;
 use crate::core::node::Node;
@@ -32,8 +32,8 @@ use crate::core::origin::Origin;
 use crate::core::parts::RecordRoom;
 use crate::core::router::{Forwarding, LeaderLocation, Located};
 
-/// Pause before another attempt, so that a leader can be elected.
-const PAUSE: Duration = Duration::from_millis(20);
+/// Delay before another attempt, so that a leader can be elected.
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct PipelineKey {
@@ -46,7 +46,7 @@ pub(crate) struct Pipeline {
     schemas: Arc<SchemasInForce>,
     origin: Origin,
     key: PipelineKey,
-    answers: Answers,
+    responses: ResponseSender,
     /// Requests to process before newly received ones.
     backlog: VecDeque<Arrival>,
     /// In request order.
@@ -74,14 +74,14 @@ impl Pipeline {
         service: &ProduceService,
         origin: Origin,
         key: PipelineKey,
-        answers: Answers,
+        responses: ResponseSender,
     ) -> Self {
         Self {
             node: Arc::clone(&service.node),
             schemas: Arc::clone(&service.schemas),
             origin,
             key,
-            answers,
+            responses,
             backlog: VecDeque::new(),
             in_flight: FuturesOrdered::new(),
             target: None,
@@ -89,11 +89,11 @@ impl Pipeline {
         }
     }
 
-    /// Runs until all requests are answered and no more can arrive, or the client has disconnected.
+    /// Runs until all requests have a response and no more can arrive, or the client has disconnected.
     pub(crate) async fn run(mut self, mut arrivals: mpsc::Receiver<Arrival>) {
         let mut more = true;
         while more || !self.in_flight.is_empty() || !self.backlog.is_empty() {
-            if self.answers.is_closed() {
+            if self.responses.is_closed() {
                 return;
             }
             if let Some(arrival) = self.backlog.pop_front() {
@@ -117,7 +117,7 @@ impl Pipeline {
             all.extend(self.drain().await);
             self.settle(all).await;
         } else {
-            self.answer(finished).await;
+            self.respond(finished).await;
         }
     }
 
@@ -146,7 +146,7 @@ impl Pipeline {
         }
     }
 
-    /// Waits until the journal has space, the outcome of a request in flight is known, or the time limit is
+    /// Waits until the journal has space, the outcome of a request in flight is known, or the timeout is
     /// reached. The request is then tried again.
     async fn wait_for_room(&mut self, mut arrival: Arrival) {
         let deadline = arrival.deadline;
@@ -162,7 +162,7 @@ impl Pipeline {
             Some(finished) = self.in_flight.next() => self.on_finished(finished).await,
             _ = has_room => {}
             () = node.stop.cancelled() => {}
-            () = self.answers.closed() => {}
+            () = self.responses.closed() => {}
             () = sleep_until(deadline) => {}
         }
     }
@@ -176,7 +176,7 @@ impl Pipeline {
         all
     }
 
-    /// Answers the requests that have an outcome. Requests that can be retried are placed before all waiting
+    /// Responds to the requests that have an outcome. Requests that can be retried are placed before all waiting
     /// ones.
     async fn settle(&mut self, mut all: VecDeque<Finished>) {
         let outcomes: Vec<&Outcome> = all.iter().map(|finished| &finished.outcome).collect();
@@ -189,7 +189,7 @@ impl Pipeline {
         };
         let retries = all.split_off(retried);
         for finished in all {
-            self.answer(finished).await;
+            self.respond(finished).await;
         }
         if retries.is_empty() {
             return;
@@ -202,15 +202,15 @@ impl Pipeline {
             arrival.last_error = outcome.into_result().err();
             self.backlog.push_front(arrival);
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 
-    async fn answer(&mut self, finished: Finished) {
+    async fn respond(&mut self, finished: Finished) {
         let Finished {
             mut arrival,
             outcome,
         } = finished;
-        let answer = Answer {
+        let response = Response {
             correlation_id: arrival.correlation_id,
             partition: Some(self.key.index),
             result: outcome.into_result(),
@@ -218,7 +218,7 @@ impl Pipeline {
         };
         drop(arrival);
         // If the client has disconnected, the pipeline ends.
-        let _ = self.answers.send(Ok(answer)).await;
+        let _ = self.responses.send(Ok(response)).await;
     }
 
     async fn try_start(&mut self, arrival: &Arrival) -> Result<Started, Outcome> {
@@ -286,8 +286,10 @@ impl Pipeline {
         let mut submitting = Box::pin(submission.submit(partition, now));
         let taken = match timeout_at(arrival.deadline, &mut submitting).await {
             Ok(Ok(taken)) => taken,
-            Ok(Err(Fault::Refused(error))) => return Err(Outcome::Failed(error)),
-            Ok(Err(Fault::Append(error))) => return Err(outcome_of(&self.node, located, &error)),
+            Ok(Err(SubmitError::Refused(error))) => return Err(Outcome::Failed(error)),
+            Ok(Err(SubmitError::Append(error))) => {
+                return Err(outcome_of(&self.node, located, &error));
+            }
             Err(_) => {
                 // Runs as a separate task, because the partition depends on a batch that it has started to
                 // propose.
@@ -355,11 +357,11 @@ impl Pipeline {
             no_forward: false,
             payload: Some(arrival.payload.clone()),
         };
-        let answer = forward.send(request).await.map_err(Outcome::Elsewhere)?;
+        let response = forward.send(request).await.map_err(Outcome::Elsewhere)?;
         self.node.meters.forwarded.increment(1);
         let deadline = arrival.deadline;
         let outcome = async move {
-            match timeout_at(deadline, answer).await {
+            match timeout_at(deadline, response).await {
                 Ok(outcome) => outcome,
                 Err(_) => Outcome::Failed(timed_out()),
             }
@@ -457,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_after_everything_that_is_stored_is_tried_again() {
+    fn batches_after_last_stored_one_are_retried() {
         assert_eq!(retried(&[elsewhere(), elsewhere()]), 2);
         assert_eq!(retried(&[stored(), elsewhere(), elsewhere()]), 2);
         assert_eq!(retried(&[stored(), stored()]), 0);
@@ -465,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_overtakes() {
+    fn retries_never_reorder_batches() {
         assert_eq!(retried(&[elsewhere(), stored()]), 0);
         assert_eq!(retried(&[elsewhere(), failed(ErrorCode::ResultUnknown)]), 0);
         assert_eq!(
@@ -475,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_refused_for_lack_of_its_predecessor_goes_along() {
+    fn batches_refused_after_a_retried_one_are_retried_too() {
         let out_of_order = || failed(ErrorCode::OutOfOrderSequence);
         assert_eq!(retried(&[elsewhere(), out_of_order()]), 2);
         assert_eq!(retried(&[out_of_order(), elsewhere()]), 1);

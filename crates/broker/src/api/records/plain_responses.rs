@@ -21,8 +21,8 @@ const RECORD_OVERHEAD_BYTES: usize = 48;
 /// The same overhead for a header.
 const HEADER_OVERHEAD_BYTES: usize = 16;
 
-pub(super) struct PlainAnswers<S> {
-    answers: Pin<Box<S>>,
+pub(super) struct PlainResponses<S> {
+    responses: Pin<Box<S>>,
     bytes_max: usize,
     end_offset: Option<Offset>,
     records_left: u64,
@@ -32,13 +32,13 @@ pub(super) struct PlainAnswers<S> {
     records: VecDeque<Record>,
 }
 
-impl<S> PlainAnswers<S>
+impl<S> PlainResponses<S>
 where
     S: Stream<Item = Result<v1::FetchResponse, Status>> + Send,
 {
-    pub(super) fn new(answers: S, options: &FetchOptions) -> Self {
+    pub(super) fn new(responses: S, options: &FetchOptions) -> Self {
         Self {
-            answers: Box::pin(answers),
+            responses: Box::pin(responses),
             bytes_max: options.bytes_max,
             end_offset: options.end_offset,
             records_left: options.records_max.unwrap_or(u64::MAX),
@@ -50,10 +50,10 @@ where
     pub(super) fn into_stream(
         self,
     ) -> impl Stream<Item = Result<v1::FetchResponse, Status>> + Send {
-        futures::stream::unfold(Some(self), |answers| async move {
-            let mut answers = answers?;
-            match answers.next().await {
-                Ok(answer) => answer.map(|answer| (Ok(answer), Some(answers))),
+        futures::stream::unfold(Some(self), |responses| async move {
+            let mut responses = responses?;
+            match responses.next().await {
+                Ok(response) => response.map(|response| (Ok(response), Some(responses))),
                 Err(status) => Some((Err(status), None)),
             }
         })
@@ -62,12 +62,12 @@ where
     async fn next(&mut self) -> Result<Option<v1::FetchResponse>, Status> {
         let mut current = match self.current.take() {
             Some(current) => current,
-            None => match self.answers.next().await {
-                Some(answer) => answer?,
+            None => match self.responses.next().await {
+                Some(response) => response?,
                 None => return Ok(None),
             },
         };
-        let mut answer = v1::FetchResponse {
+        let mut response = v1::FetchResponse {
             batches: flotilla_protocol::Pieces::new(),
             next_offset: current.start_offset,
             ..current.clone()
@@ -75,33 +75,33 @@ where
         let mut bytes = 0;
         loop {
             while let Some(record) = self.records.pop_front() {
-                if record.offset.get() < answer.next_offset {
+                if record.offset.get() < response.next_offset {
                     continue;
                 }
                 if self.is_behind_end(record.offset) {
                     // Between the last record and the end, records may have been removed.
                     let end = self.end_offset.filter(|_| self.records_left > 0);
                     let end = end.map_or(0, |end| end.min(record.offset).get());
-                    answer.next_offset = answer.next_offset.max(end);
+                    response.next_offset = response.next_offset.max(end);
                     // The converted stream also ends here.
                     self.records.clear();
-                    return Ok(Some(answer));
+                    return Ok(Some(response));
                 }
-                let record_bytes = answer_bytes(&record);
-                if !answer.records.is_empty() && bytes + record_bytes > self.bytes_max {
+                let record_bytes = response_bytes(&record);
+                if !response.records.is_empty() && bytes + record_bytes > self.bytes_max {
                     self.records.push_front(record);
-                    current.start_offset = answer.next_offset;
+                    current.start_offset = response.next_offset;
                     self.current = Some(current);
-                    return Ok(Some(answer));
+                    return Ok(Some(response));
                 }
                 bytes += record_bytes;
                 self.records_left -= 1;
-                answer.next_offset = record.offset.advance(1).get();
-                answer.records.push(to_message(record));
+                response.next_offset = record.offset.advance(1).get();
+                response.records.push(to_message(record));
             }
             if current.batches.is_empty() {
-                answer.next_offset = current.next_offset;
-                return Ok(Some(answer));
+                response.next_offset = current.next_offset;
+                return Ok(Some(response));
             }
             let batch = take_batch(&mut current)?;
             self.records = payload::unpack(batch).await?.into();
@@ -114,8 +114,8 @@ where
 }
 
 /// Removes the first batch of a response.
-pub(super) fn take_batch(answer: &mut v1::FetchResponse) -> Result<RecordBatch, ApiError> {
-    let batches = &mut answer.batches;
+pub(super) fn take_batch(response: &mut v1::FetchResponse) -> Result<RecordBatch, ApiError> {
+    let batches = &mut response.batches;
     let batch_bytes = match batches.peek() {
         Some(head) => RecordBatch::declared_bytes(&head)?.min(batches.len()),
         // Too short for a batch; the parser returns the error.
@@ -127,7 +127,7 @@ pub(super) fn take_batch(answer: &mut v1::FetchResponse) -> Result<RecordBatch, 
     ))?)
 }
 
-fn answer_bytes(record: &Record) -> usize {
+fn response_bytes(record: &Record) -> usize {
     let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
     let headers = record.headers.iter();
     let headers: usize = headers
@@ -157,8 +157,8 @@ mod tests {
 
     const BATCH_RECORDS: u64 = 10;
 
-    /// Answers of two batches each, with ten records of 1,000 bytes in a batch.
-    fn stored(answer_count: u64) -> Vec<Result<v1::FetchResponse, Status>> {
+    /// Responses of two batches each, with ten records of 1,000 bytes in a batch.
+    fn stored(response_count: u64) -> Vec<Result<v1::FetchResponse, Status>> {
         let batch = |base_offset: u64| {
             let mut builder = BatchBuilder::new(Compression::Gzip);
             for offset in base_offset..base_offset + BATCH_RECORDS {
@@ -171,7 +171,7 @@ mod tests {
             batch.stamp_into(Offset::new(base_offset), LeaderEpoch::new(1), &mut bytes);
             bytes.freeze()
         };
-        let answer = |number: u64| {
+        let response = |number: u64| {
             let start = number * 2 * BATCH_RECORDS;
             Ok(v1::FetchResponse {
                 start_offset: start,
@@ -183,7 +183,7 @@ mod tests {
                 ..v1::FetchResponse::default()
             })
         };
-        (0..answer_count).map(answer).collect()
+        (0..response_count).map(response).collect()
     }
 
     fn options() -> FetchOptions {
@@ -201,27 +201,30 @@ mod tests {
         stored: Vec<Result<v1::FetchResponse, Status>>,
         options: &FetchOptions,
     ) -> Vec<v1::FetchResponse> {
-        let answers = PlainAnswers::new(futures::stream::iter(stored), options);
-        let answers: Vec<_> = answers.into_stream().collect().await;
-        let answers = answers.into_iter().collect::<Result<Vec<_>, _>>().unwrap();
-        for answer in &answers {
-            let offsets = answer.records.iter().map(|record| record.offset);
-            assert!(offsets.eq(answer.start_offset..answer.next_offset));
-            assert!(answer.batches.is_empty());
-            assert_eq!(answer.high_watermark, 1_000);
+        let responses = PlainResponses::new(futures::stream::iter(stored), options);
+        let responses: Vec<_> = responses.into_stream().collect().await;
+        let responses = responses
+            .into_iter()
+            .collect::<Result<Vec<_>, _>>()
+            .unwrap();
+        for response in &responses {
+            let offsets = response.records.iter().map(|record| record.offset);
+            assert!(offsets.eq(response.start_offset..response.next_offset));
+            assert!(response.batches.is_empty());
+            assert_eq!(response.high_watermark, 1_000);
         }
-        answers
+        responses
     }
 
     #[tokio::test]
-    async fn every_record_comes_once_in_answers_of_the_size_that_was_asked_for() {
-        let answers = read(stored(2), &options()).await;
-        let offsets = answers.iter().map(|answer| answer.start_offset);
+    async fn responses_respect_max_bytes_and_have_each_record_once() {
+        let responses = read(stored(2), &options()).await;
+        let offsets = responses.iter().map(|response| response.start_offset);
         assert_eq!(
             offsets.collect::<Vec<_>>(),
             [0, 4, 8, 12, 16, 20, 24, 28, 32, 36]
         );
-        let record = &answers[1].records[0];
+        let record = &responses[1].records[0];
         assert_eq!(record.key.as_deref(), Some(&b"4"[..]));
         assert_eq!(record.value.as_deref(), Some(&[0; 1_000][..]));
         assert_eq!(record.timestamp_ms, 7);
@@ -233,15 +236,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_lies_outside_of_the_wanted_range_is_left_out() {
+    async fn records_outside_requested_range_are_omitted() {
         let mut stored = stored(1);
         stored[0].as_mut().unwrap().start_offset = 3;
         let wanted = FetchOptions {
             end_offset: Some(Offset::new(15)),
             ..options()
         };
-        let all = |answers: Vec<v1::FetchResponse>| {
-            let records = answers.into_iter().flat_map(|answer| answer.records);
+        let all = |responses: Vec<v1::FetchResponse>| {
+            let records = responses.into_iter().flat_map(|response| response.records);
             records.map(|record| record.offset).collect::<Vec<_>>()
         };
         let read_all = all(read(stored.clone(), &wanted).await);
@@ -254,14 +257,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_without_records_tells_the_watermarks() {
+    async fn empty_response_has_watermarks() {
         let empty = v1::FetchResponse {
             start_offset: 5,
             next_offset: 5,
             high_watermark: 1_000,
             ..v1::FetchResponse::default()
         };
-        let answers = read(vec![Ok(empty.clone())], &options()).await;
-        assert_eq!(answers, [empty]);
+        let responses = read(vec![Ok(empty.clone())], &options()).await;
+        assert_eq!(responses, [empty]);
     }
 }

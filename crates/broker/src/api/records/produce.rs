@@ -15,7 +15,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use super::fence::Fence;
-use super::intake::{Intake, Patience};
+use super::intake::{Intake, OnFull};
 use super::submission::Submission;
 use super::validation::SchemasInForce;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall, route};
@@ -56,13 +56,13 @@ impl ProduceService {
         request: v1::ProduceRequest,
         origin: Origin,
     ) -> Result<v1::ProduceResponse, ApiError> {
-        let (sender, mut answers) = mpsc::channel(1);
-        let mut intake = Intake::new(self.clone(), origin, Patience::None, sender);
+        let (sender, mut responses) = mpsc::channel(1);
+        let mut intake = Intake::new(self.clone(), origin, OnFull::Reject, sender);
         intake.take(request).await;
         drop(intake);
         // There is no response only if the pipeline was dropped, which happens when the runtime ends.
-        let answer = answers.recv().await.ok_or_else(shutting_down)??;
-        answer.into_response()
+        let response = responses.recv().await.ok_or_else(shutting_down)??;
+        response.into_response()
     }
 
     /// Fails if a record could not be appended to the partition now.
@@ -177,25 +177,25 @@ impl LocalCall for Streaming<v1::ProduceRequest> {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         service.node.refuse_when_stopping()?;
-        let (sender, answers) = mpsc::channel(PRODUCE_STREAM_IN_FLIGHT_MAX);
+        let (sender, responses) = mpsc::channel(PRODUCE_STREAM_IN_FLIGHT_MAX);
         // Requests from other nodes must not wait for memory here. Both nodes hold memory for a forwarded
         // request, so they could wait for each other.
-        let patience = if origin.is_node() {
-            Patience::None
+        let on_full = if origin.is_node() {
+            OnFull::Reject
         } else {
-            Patience::UntilDeadline
+            OnFull::Wait
         };
         let is_counted = origin.counts_errors();
-        let intake = Intake::new(service.clone(), origin, patience, sender);
+        let intake = Intake::new(service.clone(), origin, on_full, sender);
         service.node.tasks.spawn(intake.run(self));
-        let messages = ReceiverStream::new(answers).map(move |answer| {
-            let answer = answer?;
-            if let Err(error) = &answer.result
+        let messages = ReceiverStream::new(responses).map(move |response| {
+            let response = response?;
+            if let Err(error) = &response.result
                 && is_counted
             {
                 count_error(error.code);
             }
-            Ok(answer.into_message())
+            Ok(response.into_message())
         });
         Ok(Box::pin(messages))
     }

@@ -27,7 +27,7 @@ use crate::core::router::Located;
 use crate::limits::GRPC_RECEIVED_BYTES_DEFAULT;
 
 /// Maximum time for this replica to catch up with the leader.
-const LAG_LIMIT: Duration = Duration::from_secs(10);
+const LAG_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Number of responses that are read in advance, in addition to the one that is being read: two, or one if the
 /// client requests large responses.
@@ -36,7 +36,7 @@ const READS_AHEAD_BYTES: usize = 4 << 20;
 
 /// Maximum size of a response with several batches, in bytes. Together with the other fields, it is within the
 /// default message limit of gRPC clients.
-const ANSWER_BYTES_MAX: usize = GRPC_RECEIVED_BYTES_DEFAULT - 1_024;
+const RESPONSE_BYTES_MAX: usize = GRPC_RECEIVED_BYTES_DEFAULT - 1_024;
 
 /// The range of the log at the start of a fetch.
 #[derive(Clone, Copy, Debug)]
@@ -75,7 +75,7 @@ pub(crate) struct Reader {
     records_left: Option<u64>,
     /// The first available record was requested, so the position follows the log start offset.
     from_log_start: bool,
-    answered: bool,
+    has_responded: bool,
     /// Time spent waiting for this replica since the last response.
     waited: Duration,
     accepts_gaps: bool,
@@ -112,7 +112,7 @@ impl Reader {
             wait: options.wait,
             records_left: options.records_max,
             from_log_start: span.from_log_start,
-            answered: false,
+            has_responded: false,
             waited: Duration::ZERO,
             accepts_gaps: options.accepts_gaps,
             divided: VecDeque::new(),
@@ -125,7 +125,7 @@ impl Reader {
         futures::stream::unfold(Some(self), |reader| async move {
             let mut reader = reader?;
             match reader.next().await {
-                Ok(Some(answer)) => Some((Ok(answer), Some(reader))),
+                Ok(Some(response)) => Some((Ok(response), Some(reader))),
                 Ok(None) => None,
                 Err(error) => Some((Err(error.into()), None)),
             }
@@ -136,7 +136,7 @@ impl Reader {
         if let Some(part) = self.divided.pop_front() {
             return Ok(Some(part));
         }
-        if self.answered && self.is_complete() {
+        if self.has_responded && self.is_complete() {
             return Ok(None);
         }
         self.node.refuse_when_stopping()?;
@@ -156,8 +156,8 @@ impl Reader {
         }
         let start_offset = self.position.get();
         let (batches, is_compacted) = self.read(log_start).await?;
-        self.answered = true;
-        let answer = v1::FetchResponse {
+        self.has_responded = true;
+        let response = v1::FetchResponse {
             start_offset,
             partition: self.located.index.get(),
             log_start: log_start.get(),
@@ -169,9 +169,9 @@ impl Reader {
             batches,
         };
         if self.accepts_gaps || !is_compacted {
-            return Ok(Some(answer));
+            return Ok(Some(response));
         }
-        self.divided = gaps::divide(answer).await?;
+        self.divided = gaps::divide(response).await?;
         Ok(self.divided.pop_front())
     }
 
@@ -193,11 +193,11 @@ impl Reader {
         match self.end {
             End::At(_) => self.wait_for_replica().await,
             // The first response is sent immediately, so that the client learns its position.
-            End::Follow(_) if !self.answered => self.require_leader(),
+            End::Follow(_) if !self.has_responded => self.require_leader(),
             End::Follow(_) if self.wait_readable(self.wait).await? => Ok(()),
             End::Follow(_) if lags => {
                 self.waited += self.wait;
-                if self.waited < LAG_LIMIT {
+                if self.waited < LAG_TIMEOUT {
                     self.require_leader()
                 } else {
                     Err(replica_lags())
@@ -217,7 +217,7 @@ impl Reader {
 
     /// Waits for this replica to catch up with the leader.
     async fn wait_for_replica(&self) -> Result<(), ApiError> {
-        if self.wait_readable(LAG_LIMIT).await? {
+        if self.wait_readable(LAG_TIMEOUT).await? {
             Ok(())
         } else {
             Err(replica_lags())
@@ -237,12 +237,12 @@ impl Reader {
         ))
     }
 
-    /// Waits until there is a record at the position. Returns false if there is none within `limit`.
-    async fn wait_readable(&self, limit: Duration) -> Result<bool, ApiError> {
+    /// Waits until there is a record at the position. Returns false if there is none within `wait`.
+    async fn wait_readable(&self, wait: Duration) -> Result<bool, ApiError> {
         let mut state = self.node.watch_state();
         let deleted = state.wait_for(|state| state.topic(self.located.topic).is_none());
         tokio::select! {
-            readable = timeout(limit, self.partition.wait_readable(self.position)) => {
+            readable = timeout(wait, self.partition.wait_readable(self.position)) => {
                 return Ok(readable.is_ok());
             }
             () = self.node.stop.cancelled() => {}
@@ -295,7 +295,7 @@ impl Reader {
         if let Some(left) = self.records_left.filter(|_| read.is_compacted) {
             cut_records(&mut read, self.position, left)?;
         }
-        cut_bytes(&mut read, ANSWER_BYTES_MAX)?;
+        cut_bytes(&mut read, RESPONSE_BYTES_MAX)?;
         let record_count = record_count(&read, self.position)?;
         self.records_left = self
             .records_left
@@ -316,7 +316,7 @@ impl Reader {
             .meters
             .on_fetched(&self.located.name, record_count, batches.len());
         // Many clients take only the first response.
-        if self.answered && self.ahead.is_none() && batches.len() >= self.bytes_max / 2 {
+        if self.has_responded && self.ahead.is_none() && batches.len() >= self.bytes_max / 2 {
             self.read_ahead(log_start);
         }
         Ok((batches, read.is_compacted))

@@ -73,7 +73,7 @@ fn a_fetch_that_finds_nothing_may_wait_for_records() {
 }
 
 #[test]
-fn a_fetch_that_follows_ends_only_where_it_is_told_to() {
+fn following_fetch_ends_only_at_end_offset() {
     let end = end_of(&options(true, 500, None), span(3, 9));
     assert_eq!(end, End::Follow(None));
     let end = end_of(&options(true, 500, Some(12)), span(3, 9));
@@ -120,7 +120,7 @@ fn batches_are_cut_after_enough_records_although_some_were_removed() {
 }
 
 #[test]
-fn an_answer_of_several_batches_fits_into_what_clients_receive() {
+fn response_fits_default_grpc_message_limit() {
     let one = batches(&[1]).batches[0].len();
     for (bytes_max, kept) in [(1, 1), (2 * one - 1, 1), (2 * one, 2), (9 * one, 3)] {
         let mut read = batches(&[1, 1, 1]);

@@ -95,7 +95,7 @@ impl Outcome {
 
 /// The response to the client.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
     pub(crate) correlation_id: u64,
     /// `None` if no partition was chosen.
     pub(crate) partition: Option<PartitionIndex>,
@@ -105,7 +105,7 @@ pub(crate) struct Answer {
     pub(crate) _slot: Option<OwnedSemaphorePermit>,
 }
 
-impl Answer {
+impl Response {
     /// Converts to a message on a stream.
     pub(crate) fn into_message(self) -> v1::ProduceResponse {
         let partition = self.partition.map_or(0, PartitionIndex::get);
@@ -178,8 +178,8 @@ mod tests {
         }
     }
 
-    fn answer(result: Result<Stored, ApiError>) -> Answer {
-        Answer {
+    fn respond(result: Result<Stored, ApiError>) -> Response {
+        Response {
             correlation_id: 9,
             partition: Some(PartitionIndex::new(3)),
             result,
@@ -188,13 +188,13 @@ mod tests {
     }
 
     #[test]
-    fn another_node_reads_what_this_one_answers() {
-        let message = answer(Ok(stored())).into_message();
+    fn produce_response_round_trips() {
+        let message = respond(Ok(stored())).into_message();
         assert_eq!((message.correlation_id, message.partition), (9, 3));
         assert_eq!(Outcome::read(message), Outcome::Stored(stored()));
         for code in ErrorCode::ALL {
             let error = ApiError::new(*code, "no");
-            let outcome = Outcome::read(answer(Err(error.clone())).into_message());
+            let outcome = Outcome::read(respond(Err(error.clone())).into_message());
             assert_eq!(outcome.into_result(), Err(error));
         }
     }
@@ -203,7 +203,7 @@ mod tests {
     fn only_definite_failures_are_tried_elsewhere() {
         for code in ErrorCode::ALL {
             let error = ApiError::new(*code, "no");
-            let outcome = Outcome::read(answer(Err(error)).into_message());
+            let outcome = Outcome::read(respond(Err(error)).into_message());
             if matches!(outcome, Outcome::Elsewhere(_)) {
                 assert!(code.is_definite() && code.is_retryable());
             }

@@ -58,7 +58,7 @@ pub(crate) struct Taken {
 }
 
 /// Why a submission has failed.
-pub(crate) enum Fault {
+pub(crate) enum SubmitError {
     Refused(ApiError),
     Append(AppendError),
 }
@@ -73,7 +73,7 @@ impl Submission {
         now: Timestamp,
     ) -> Result<Self, ApiError> {
         if let Payload::Positioned(_) = payload {
-            node.refuse_early("source positions").await?;
+            node.require_support("source positions").await?;
         }
         let schema = schemas.of_topic(node, located).await?;
         let submission = Self::unpack(payload, &located.config, now).await?;
@@ -126,7 +126,11 @@ impl Submission {
         }
     }
 
-    pub(crate) async fn submit(self, partition: Partition, now: Timestamp) -> Result<Taken, Fault> {
+    pub(crate) async fn submit(
+        self,
+        partition: Partition,
+        now: Timestamp,
+    ) -> Result<Taken, SubmitError> {
         let (batch, position) = match self {
             Self::Batch(batch) => (batch, None),
             Self::Positioned(batch, position) => (batch, Some(position)),
@@ -134,7 +138,7 @@ impl Submission {
         };
         let ticket = partition.submit_from(&batch, position.as_ref(), now).await;
         Ok(Taken {
-            ticket: Some(ticket.map_err(Fault::Append)?),
+            ticket: Some(ticket.map_err(SubmitError::Append)?),
             slots: Vec::new(),
             batch: Some(batch),
             term: partition.leadership().epoch.to_term(),
@@ -187,7 +191,7 @@ impl IdentifiedRecords {
         mut batch: RecordBatch,
         partition: Partition,
         now: Timestamp,
-    ) -> Result<Taken, Fault> {
+    ) -> Result<Taken, SubmitError> {
         loop {
             let new = self.new_records();
             let term = partition.leadership().epoch.to_term();
@@ -200,7 +204,7 @@ impl IdentifiedRecords {
             let submitted = partition
                 .submit_identified(&batch, window_ms, &identified, now)
                 .await;
-            match submitted.map_err(Fault::Append)? {
+            match submitted.map_err(SubmitError::Append)? {
                 Submitted::Accepted(ticket) => {
                     return Ok(Taken {
                         ticket: Some(ticket),
@@ -224,7 +228,7 @@ impl IdentifiedRecords {
                             term,
                         });
                     }
-                    batch = self.pack(now).map_err(Fault::Refused)?;
+                    batch = self.pack(now).map_err(SubmitError::Refused)?;
                 }
             }
         }
@@ -304,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn of_equal_ids_in_one_request_the_first_is_stored() {
+    fn duplicate_ids_in_one_request_are_stored_once() {
         let ids = [Some("a"), None, Some("b"), Some("a"), None];
         let read = IdentifiedRecords::read(&records(&ids), &TopicConfig::default()).unwrap();
         assert_eq!(read.new_records(), [0, 1, 2, 4]);
@@ -320,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_without_or_with_too_much_text_is_refused() {
+    fn message_id_length_is_validated() {
         for id in [String::new(), "a".repeat(257)] {
             let records = records(&[Some(&id)]);
             let error = IdentifiedRecords::read(&records, &TopicConfig::default()).err();

@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_record_that_does_not_match_is_named_with_what_is_wrong() {
+    fn validation_error_describes_first_invalid_record() {
         let schema = Schema::parse(r#"{"properties": {"n": {"type": "integer"}}}"#).unwrap();
         let value = |text: &'static str| Some(Bytes::from_static(text.as_bytes()));
         let good = [value(r#"{"n": 1}"#), None];

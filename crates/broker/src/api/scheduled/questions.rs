@@ -10,13 +10,13 @@ use crate::core::call::route;
 use crate::core::origin::Origin;
 
 /// Long enough for another node to take over the job.
-pub(super) const ANSWER_LIMIT_MS: u32 = 15_000;
+pub(super) const REPLY_TIMEOUT_MS: u32 = 15_000;
 
 pub(super) async fn ask(
     jobs: &JobService,
     partition: PartitionIndex,
     question: Question,
-    limit_ms: u32,
+    timeout_ms: u32,
 ) -> Result<ScheduleAnswer, ApiError> {
     let question = ScheduleQuestion {
         question: Some(question),
@@ -24,7 +24,7 @@ pub(super) async fn ask(
     let request = v1::AskOwnerRequest {
         job: schedule_job(partition).to_string(),
         question: question.to_bytes(),
-        max_wait_ms: limit_ms,
+        max_wait_ms: timeout_ms,
     };
     let response = route(jobs, request, Origin::default()).await?;
     ScheduleAnswer::from_bytes(response.answer).ok_or_else(|| {

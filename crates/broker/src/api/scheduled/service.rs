@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::load::ScheduleLoad;
 use super::place::{Place, unknown};
-use super::questions::{ANSWER_LIMIT_MS, ask};
+use super::questions::{REPLY_TIMEOUT_MS, ask};
 use super::topics::require_schedule;
 use crate::api::jobs::JobService;
 use crate::api::records::{ProduceService, offset_at_leader, record_bytes};
@@ -30,10 +30,10 @@ use crate::core::router::Located;
 use crate::limits::{SCHEDULED_LIST_MAX, SCHEDULED_MESSAGE_BYTES_MAX, SCHEDULED_PARTITIONS};
 
 const LIST_DEFAULT: u32 = 100;
-/// Time limit to find out when a message is due that was scheduled twice.
-const FIND_LIMIT_MS: u32 = 1_000;
-/// Time limit to find the end of the log.
-const LIST_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout to find out when a message is due that was scheduled twice.
+const FIND_TIMEOUT_MS: u32 = 1_000;
+/// Timeout to find the end of the log.
+const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) struct ScheduledService {
     node: Arc<Node>,
@@ -106,10 +106,10 @@ impl ScheduledService {
         if duplicate {
             let found = Question::Find(place.offset.get());
             // The message is stored, even if its time cannot be found out.
-            let first = ask(&self.jobs, place.partition, found, FIND_LIMIT_MS).await;
+            let first = ask(&self.jobs, place.partition, found, FIND_TIMEOUT_MS).await;
             let first = first
                 .ok()
-                .and_then(|answer| answer.messages.into_iter().next());
+                .and_then(|reply| reply.messages.into_iter().next());
             due_ms = first.map_or(due_ms, |first| first.due_ms);
         }
         Ok(v1::ScheduleMessageResponse {
@@ -142,16 +142,16 @@ impl ScheduledService {
             return Ok(v1::ListScheduledMessagesResponse::default());
         }
         let partitions = (0..SCHEDULED_PARTITIONS).map(PartitionIndex::new);
-        let answers = partitions.map(|partition| {
+        let replies = partitions.map(|partition| {
             let topic = request.topic.clone();
             self.list_partition(partition, topic, limit)
         });
         let sees = |topic: &str| self.node.sees(origin, Resource::Topic(topic));
         let mut messages = Vec::new();
         let mut waiting = BTreeMap::new();
-        for answer in try_join_all(answers).await? {
-            messages.extend(answer.messages);
-            for (topic, count) in answer.waiting {
+        for reply in try_join_all(replies).await? {
+            messages.extend(reply.messages);
+            for (topic, count) in reply.waiting {
                 *waiting.entry(topic).or_insert(0) += count;
             }
         }
@@ -174,7 +174,7 @@ impl ScheduledService {
         limit: u32,
     ) -> Result<ScheduleAnswer, ApiError> {
         let located = self.node.locate(&scheduled_topic(), partition).await?;
-        let deadline = Instant::now() + LIST_LIMIT;
+        let deadline = Instant::now() + LIST_TIMEOUT;
         let end = offset_at_leader(
             &self.node,
             &located,
@@ -188,7 +188,13 @@ impl ScheduledService {
             limit,
             end: end.get(),
         };
-        ask(&self.jobs, partition, Question::List(list), ANSWER_LIMIT_MS).await
+        ask(
+            &self.jobs,
+            partition,
+            Question::List(list),
+            REPLY_TIMEOUT_MS,
+        )
+        .await
     }
 
     async fn cancel(&self, id: &str, origin: &Origin) -> Result<(), ApiError> {
@@ -203,11 +209,11 @@ impl ScheduledService {
             &self.jobs,
             place.partition,
             Question::Find(offset),
-            ANSWER_LIMIT_MS,
+            REPLY_TIMEOUT_MS,
         )
         .await?;
         let message = found.messages.first().ok_or_else(|| unknown(id))?;
-        // Without access, the answer does not tell whether the message exists.
+        // Without access, the response does not show whether the message exists.
         if !self.node.sees(origin, Resource::Topic(&message.topic)) {
             return Err(unknown(id));
         }
@@ -217,7 +223,7 @@ impl ScheduledService {
             &self.jobs,
             place.partition,
             Question::Cancel(offset),
-            ANSWER_LIMIT_MS,
+            REPLY_TIMEOUT_MS,
         )
         .await?;
         if canceled.messages.is_empty() {

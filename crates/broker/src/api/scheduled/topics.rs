@@ -11,7 +11,7 @@ use crate::limits::{SCHEDULED_MESSAGE_BYTES_MAX, SCHEDULED_PARTITIONS};
 const ROOM_BYTES: usize = 4 << 10;
 
 pub(super) async fn require_schedule(node: &Node) -> Result<(), ApiError> {
-    node.refuse_early("scheduled messages").await?;
+    node.require_support("scheduled messages").await?;
     let topic = |name, record_bytes: usize| InternalTopic {
         name,
         partitions: SCHEDULED_PARTITIONS,

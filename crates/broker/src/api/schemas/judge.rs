@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_schema_only_has_to_be_one() {
+    fn first_schema_only_has_to_be_valid() {
         let first = Judgement {
             version: 1,
             is_new: true,
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_schema_however_it_is_spaced_is_no_new_version() {
+    fn reformatted_schema_is_not_a_new_version() {
         let same = Judgement {
             version: 2,
             is_new: false,
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_there_twice_is_refused_unless_it_was_taken_before() {
+    fn duplicate_key_is_refused_unless_already_registered() {
         let twice = r#"{"required": ["id", "total"], "required": ["id"]}"#;
         let error = judge(
             &[],
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mode_says_what_may_follow() {
+    fn compatibility_mode_restricts_next_version() {
         let next = Judgement {
             version: 2,
             is_new: true,
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_compared_with_can_be_replaced_on_request() {
+    fn unreadable_schema_is_replaced_only_without_compatibility() {
         let unread = &["no schema"];
         let refused = code(unread, SchemaCompatibility::Backward, ORDER);
         assert_eq!(refused, Err(ErrorCode::SchemaIncompatible));
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_schema_that_checks_nothing_is_taken_with_a_warning() {
+    fn schema_without_checks_is_accepted_with_warning() {
         let openapi = r#"{"openapi": "3.1.0", "components": {"schemas": {"Order": {}}}}"#;
         let judged = judge(&[], &TopicConfig::default(), FormatLevel::CURRENT, openapi).unwrap();
         assert!(
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn what_earlier_releases_do_not_read_waits_for_their_upgrade() {
+    fn newer_schema_features_require_format_level() {
         let referring = r##"{"$defs": {"a": {}}, "items": {"$ref": "#/$defs/a"}}"##;
         let first = FormatLevel::new(0);
         let error = judge(&[], &TopicConfig::default(), first, referring).unwrap_err();
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_of_hostile_texts_stay_short() {
+    fn error_messages_for_huge_schemas_are_truncated() {
         let key = "k".repeat(SCHEMA_BYTES_MAX / 2);
         let text = format!(r#"{{"properties":{{"{key}":{{"type":1}}}}}}"#);
         let error = judge(

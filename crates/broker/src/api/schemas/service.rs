@@ -18,8 +18,8 @@ use crate::core::metadata::Proposed;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
-/// Time limit for a decision of the metadata group.
-const CHANGE_LIMIT: Duration = Duration::from_secs(15);
+/// Timeout for a decision of the metadata group.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of times that a schema is validated again because another one was registered.
 const ATTEMPTS_MAX: usize = 5;
 
@@ -46,7 +46,7 @@ impl SchemaService {
         let name = TopicName::parse(&request.topic)?;
         let schema: Arc<str> = request.schema.into();
         let expected = request.latest_version;
-        let deadline = Instant::now() + CHANGE_LIMIT;
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
         let mut attempts_left = ATTEMPTS_MAX;
         loop {
             attempts_left -= 1;
@@ -85,7 +85,7 @@ impl SchemaService {
         if is_new {
             let proposed = self.node.propose(&command, deadline).await?;
             tracing::info!(topic = %name, version, "schema registered");
-            self.show(&proposed, deadline).await;
+            self.wait_until_applied(&proposed, deadline).await;
         }
         let created = is_new;
         Ok(v1::RegisterSchemaResponse {
@@ -99,7 +99,7 @@ impl SchemaService {
         let level = self.node.settled_format_level().await;
         // The semaphore is never closed.
         let _turn = self.judging.acquire().await;
-        judge_apart(topic, level, schema).await
+        judge_blocking(topic, level, schema).await
     }
 
     /// Returns the current state of the topic in the cluster, because a schema must be compared with the latest
@@ -113,7 +113,7 @@ impl SchemaService {
     }
 
     /// Waits until this node has applied the change. It is not an error if that takes longer.
-    async fn show(&self, proposed: &Proposed, deadline: Instant) {
+    async fn wait_until_applied(&self, proposed: &Proposed, deadline: Instant) {
         if let Err(error) = self.node.wait_for_version(proposed.version, deadline).await {
             tracing::warn!(%error, "a schema was registered, but this node has not applied the change yet");
         }
@@ -209,7 +209,7 @@ impl LocalCall for v1::CheckSchemaRequest {
 }
 
 /// Validates on a blocking thread, because a schema can be expensive to validate.
-async fn judge_apart(
+async fn judge_blocking(
     topic: Topic,
     level: FormatLevel,
     schema: Arc<str>,

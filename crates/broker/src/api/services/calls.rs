@@ -26,8 +26,8 @@ use crate::core::node::{Node, shutting_down};
 use crate::core::origin::Origin;
 use crate::limits::{SERVICE_ERROR_BYTES_MAX, SERVICE_MESSAGE_NAME_BYTES_MAX};
 
-/// Time limit to find out why there was no reply.
-const EXPLAIN_LIMIT: Duration = Duration::from_millis(100);
+/// Timeout to find out why there was no reply.
+const EXPLAIN_TIMEOUT: Duration = Duration::from_millis(100);
 /// In a correlation id, the node at which the caller waits follows this character.
 const WAITING_AT: char = '@';
 
@@ -82,7 +82,7 @@ pub(super) async fn call(
     };
     let has_failed = !replied
         .as_ref()
-        .is_ok_and(|answer| answer.reply.iter().all(|reply| reply.error.is_none()));
+        .is_ok_and(|response| response.reply.iter().all(|reply| reply.error.is_none()));
     messaging.traffic.add(
         route.edge(v1::TrafficKind::Call),
         Counts::of_call(began.elapsed(), has_failed),
@@ -115,15 +115,15 @@ async fn exchange(
             ),
             (DEADLINE_HEADER, deadline_ms.to_string()),
         ]
-        .map(header),
+        .map(|(key, value)| header(key, value)),
     );
     let waiter = replies::expect(messaging, key.clone()).await?;
     let topic = inbox_topic(&route.to);
     let (stored, leader_address) = messaging
         .produce
-        .append_own((&topic, partition), vec![record])
+        .append_own(&topic, partition, vec![record])
         .await?;
-    let answer = |reply| v1::CallServiceResponse {
+    let respond = |reply| v1::CallServiceResponse {
         reply: Some(reply),
         leader_address,
     };
@@ -132,22 +132,24 @@ async fn exchange(
             .records
             .first()
             .map_or(stored.base_offset, |place| place.offset);
-        let sent_at = sent_at(node, &route.to, (partition, Offset::new(offset))).await?;
+        let sent_at = sent_at(node, &route.to, partition, Offset::new(offset)).await?;
         if let Some(reply) = replies::find(node, &key, sent_at).await? {
-            return Ok(answer(reply));
+            return Ok(respond(reply));
         }
     }
-    Ok(answer(waiter.reply().await))
+    Ok(respond(waiter.reply().await))
 }
 
 async fn sent_at(
     node: &Arc<Node>,
     service: &ServiceType,
-    (partition, offset): (PartitionIndex, Offset),
+    partition: PartitionIndex,
+    offset: Offset,
 ) -> Result<Timestamp, ApiError> {
     let mut records = read_own(
         node,
-        (&inbox_topic(service), partition),
+        &inbox_topic(service),
+        partition,
         OffsetSpec::Offset(offset),
         ReadUntil::FirstRecord,
     );
@@ -158,7 +160,11 @@ async fn sent_at(
 }
 
 async fn no_reply(messaging: &MessageService, service: &ServiceType, instance: &str) -> ApiError {
-    let known = timeout(EXPLAIN_LIMIT, inbox::describe(&messaging.registry, service)).await;
+    let known = timeout(
+        EXPLAIN_TIMEOUT,
+        inbox::describe(&messaging.registry, service),
+    )
+    .await;
     let why = match known.ok().and_then(Result::ok).map(|known| known.instances) {
         Some(instances) if instances.is_empty() => "no instance is running".to_owned(),
         Some(instances)
@@ -180,7 +186,6 @@ pub(super) async fn reply(
     request: v1::ReplyToCallRequest,
 ) -> Result<String, ApiError> {
     let service = ServiceType::parse(&request.r#type)?;
-
     MessageId::check(&request.correlation_id)
         .map_err(|_| errors::invalid("correlation_id must be that of the request"))?;
     let mut reply = request.reply.unwrap_or_default();
@@ -204,7 +209,7 @@ pub(super) async fn reply(
         .unwrap_or_default())
 }
 
-/// Only the service that was called can answer.
+/// Only the service that was called can reply.
 fn reply_key(service: &ServiceType, correlation_id: &str) -> String {
     format!("{service}/{correlation_id}")
 }

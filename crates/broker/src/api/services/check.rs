@@ -14,13 +14,13 @@ use tonic_health::pb::health_client::HealthClient;
 
 use crate::core::errors;
 
-const TIME_LIMIT: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Check {
     /// Passes with a status of 2xx.
     Http { url: String },
-    /// Passes if gRPC's health checking protocol answers `SERVING`.
+    /// Passes if gRPC's health checking protocol returns `SERVING`.
     Grpc {
         host: String,
         port: u16,
@@ -67,7 +67,7 @@ impl Check {
         let checked = async {
             match self {
                 Self::Http { url } => match outbound
-                    .get(url, TIME_LIMIT)
+                    .get(url, TIMEOUT)
                     .await
                     .map_err(|error| error.to_string())?
                     .status
@@ -79,26 +79,27 @@ impl Check {
                     host,
                     port,
                     service,
-                } => ask_grpc(outbound, (host, *port), service).await,
+                } => ask_grpc(outbound, host, *port, service).await,
                 Self::Tcp { host, port } => outbound
-                    .connect(host, *port, TIME_LIMIT)
+                    .connect(host, *port, TIMEOUT)
                     .await
                     .map(drop)
                     .map_err(|error| error.to_string()),
             }
         };
-        let in_time = timeout(TIME_LIMIT, checked).await;
-        in_time.unwrap_or_else(|_| Err(format!("no answer within {} ms", TIME_LIMIT.as_millis())))
+        let in_time = timeout(TIMEOUT, checked).await;
+        in_time.unwrap_or_else(|_| Err(format!("no answer within {} ms", TIMEOUT.as_millis())))
     }
 }
 
 async fn ask_grpc(
     outbound: &OutboundClient,
-    (host, port): (&str, u16),
+    host: &str,
+    port: u16,
     service: &str,
 ) -> Result<(), String> {
     let stream = outbound
-        .connect(host, port, TIME_LIMIT)
+        .connect(host, port, TIMEOUT)
         .await
         .map_err(|error| error.to_string())?;
     // The channel gets the connection whose address was checked, and no other.
@@ -112,12 +113,12 @@ async fn ask_grpc(
         .connect_with_connector(connector)
         .await
         .map_err(failed)?;
-    let answer = HealthClient::new(channel)
+    let response = HealthClient::new(channel)
         .check(HealthCheckRequest {
             service: service.to_owned(),
         })
         .await;
-    match answer
+    match response
         .map_err(|status| format!("gRPC status {:?}", status.code()))?
         .into_inner()
         .status()

@@ -25,7 +25,7 @@ const INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// A healthy instance becomes unhealthy if its check fails again after this time.
 const SECOND_TRY_AFTER: Duration = Duration::from_millis(500);
 const CHECKS_IN_FLIGHT_MAX: usize = 256;
-const PROPOSE_LIMIT: Duration = Duration::from_secs(2);
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// One registration of an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -85,7 +85,7 @@ pub(crate) async fn run(node: Arc<Node>) {
             turns.insert(target.instance.clone(), Turn::Running);
             let node = &node;
             running.push(async move {
-                check(node, (&coordinator, outbound), &target).await;
+                check(node, &coordinator, outbound, &target).await;
                 (target.instance, now + target.interval)
             });
         }
@@ -111,11 +111,7 @@ fn targets(services: &Services) -> Vec<Target> {
     targets.collect()
 }
 
-async fn check(
-    node: &Node,
-    (coordinator, outbound): (&Coordinator, &OutboundClient),
-    target: &Target,
-) {
+async fn check(node: &Node, coordinator: &Coordinator, outbound: &OutboundClient, target: &Target) {
     let Ok(check) = Check::parse(&target.url) else {
         return;
     };
@@ -144,5 +140,9 @@ async fn check(
         error,
     };
     // If it fails, the next check proposes it again.
-    let _ = timeout(PROPOSE_LIMIT, propose(node, coordinator, &service, command)).await;
+    let _ = timeout(
+        PROPOSE_TIMEOUT,
+        propose(node, coordinator, &service, command),
+    )
+    .await;
 }

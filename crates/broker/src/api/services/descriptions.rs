@@ -61,7 +61,7 @@ pub(super) fn read_description(
         check,
     } = description.unwrap_or_default();
     let texts = [&version, &address].into_iter().chain(&endpoints);
-    // Empty texts count, too.
+    // Empty strings count, too.
     let bytes: usize = texts
         .chain(metadata.keys())
         .chain(metadata.values())
@@ -101,13 +101,17 @@ pub(super) fn cut(mut text: String, bytes_max: usize) -> String {
 pub(super) fn service_message(name: &str, service: &Service) -> v1::Service {
     v1::Service {
         r#type: name.to_owned(),
-        instances: service.instances.iter().map(instance_message).collect(),
+        instances: service
+            .instances
+            .iter()
+            .map(|(id, instance)| instance_message(id, instance))
+            .collect(),
         revision: service.revision,
         changed_at_ms: service.changed_at_ms,
     }
 }
 
-fn instance_message((id, instance): (&String, &Instance)) -> v1::ServiceInstance {
+fn instance_message(id: &str, instance: &Instance) -> v1::ServiceInstance {
     let InstanceDescription {
         version,
         address,
@@ -116,7 +120,7 @@ fn instance_message((id, instance): (&String, &Instance)) -> v1::ServiceInstance
         check,
     } = instance.description.clone();
     v1::ServiceInstance {
-        id: id.clone(),
+        id: id.to_owned(),
         description: Some(v1::InstanceDescription {
             version,
             address,

@@ -26,7 +26,7 @@ use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::limits::INBOX_DEDUPLICATION_MS;
 
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the number of partitions of the inbox. Only a type that the registry knows gets one.
 pub(super) async fn require(
@@ -94,7 +94,7 @@ pub(super) async fn open(
         committed(&messaging.groups, &group, &topic)
     )?;
     let topic_id = node.locate(&topic, INSTANCES_PARTITION).await?.topic.get();
-    let log_start = offset(node, (&topic, INSTANCES_PARTITION), OffsetSpec::Earliest).await?;
+    let log_start = offset(node, &topic, INSTANCES_PARTITION, OffsetSpec::Earliest).await?;
     Ok(v1::OpenInboxResponse {
         topic: topic.to_string(),
         group: group.to_string(),
@@ -117,8 +117,8 @@ async fn committed(
         topics: vec![topic.to_string()],
     };
     match route(groups, request, Origin::default()).await {
-        Ok(answer) => {
-            let mut offsets = answer.offsets.into_iter();
+        Ok(response) => {
+            let mut offsets = response.offsets.into_iter();
             Ok(offsets
                 .find(|one| one.partition == INSTANCES_PARTITION.get())
                 .map(|one| one.offset))
@@ -130,7 +130,8 @@ async fn committed(
 
 async fn offset(
     node: &Node,
-    (topic, partition): (&TopicName, PartitionIndex),
+    topic: &TopicName,
+    partition: PartitionIndex,
     spec: OffsetSpec,
 ) -> Result<Offset, ApiError> {
     let located = node.locate(topic, partition).await?;
@@ -139,7 +140,7 @@ async fn offset(
         &located,
         spec,
         &Origin::default(),
-        Instant::now() + LIMIT,
+        Instant::now() + TIMEOUT,
     )
     .await
 }
@@ -159,8 +160,8 @@ async fn topics(node: &Node, service: &ServiceType) -> Result<Vec<(TopicName, u3
 pub(super) async fn refuse_messages(node: &Node, service: &ServiceType) -> Result<(), ApiError> {
     for (topic, partitions) in topics(node, service).await? {
         for partition in (0..partitions).map(PartitionIndex::new) {
-            let start = offset(node, (&topic, partition), OffsetSpec::Earliest).await?;
-            if start < offset(node, (&topic, partition), OffsetSpec::Latest).await? {
+            let start = offset(node, &topic, partition, OffsetSpec::Earliest).await?;
+            if start < offset(node, &topic, partition, OffsetSpec::Latest).await? {
                 return Err(errors::invalid(format!(
                     "service {service} has messages in topic {topic}: set delete_messages (--delete-messages) to delete them, too"
                 )));
@@ -174,7 +175,7 @@ pub(super) async fn delete(node: &Node, service: &ServiceType) -> Result<(), Api
     for (name, _) in topics(node, service).await? {
         node.propose(
             &MetadataCommand::DeleteTopic { name },
-            Instant::now() + LIMIT,
+            Instant::now() + TIMEOUT,
         )
         .await?;
     }

@@ -1,4 +1,4 @@
-//! The calls about one service, which the leader of its coordinator answers.
+//! The calls about one service, which the leader of its coordinator handles.
 
 use flotilla_protocol::v1::services_client::ServicesClient;
 use flotilla_protocol::{ApiError, v1};
@@ -58,7 +58,7 @@ impl CoordinatorCall for v1::RegisterInstanceRequest {
         type_of(self.lease.as_ref())
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         registry: &RegistryService,
         coordinator: &Coordinator,
@@ -84,7 +84,7 @@ impl CoordinatorCall for v1::RegisterInstanceRequest {
         Ok(v1::RegisterInstanceResponse { lease_ms })
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: ServicesClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -118,7 +118,7 @@ impl CoordinatorCall for v1::RenewInstanceRequest {
         type_of(self.lease.as_ref())
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         registry: &RegistryService,
         coordinator: &Coordinator,
@@ -153,7 +153,7 @@ impl CoordinatorCall for v1::RenewInstanceRequest {
         Ok(v1::RenewInstanceResponse {})
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: ServicesClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -186,7 +186,7 @@ impl CoordinatorCall for v1::DeregisterInstanceRequest {
         type_of(self.lease.as_ref())
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         registry: &RegistryService,
         coordinator: &Coordinator,
@@ -204,7 +204,7 @@ impl CoordinatorCall for v1::DeregisterInstanceRequest {
         Ok(v1::DeregisterInstanceResponse {})
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: ServicesClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -235,7 +235,7 @@ impl CoordinatorCall for v1::GetServiceRequest {
         &self.r#type
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         _: &RegistryService,
         coordinator: &Coordinator,
@@ -251,7 +251,7 @@ impl CoordinatorCall for v1::GetServiceRequest {
         })
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: ServicesClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {
@@ -284,7 +284,7 @@ impl CoordinatorCall for v1::DeleteServiceRequest {
         &self.r#type
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         registry: &RegistryService,
         coordinator: &Coordinator,
@@ -310,7 +310,7 @@ impl CoordinatorCall for v1::DeleteServiceRequest {
         Ok(v1::DeleteServiceResponse {})
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         mut client: ServicesClient<Channel>,
     ) -> Result<Response<Self::Response>, Status> {

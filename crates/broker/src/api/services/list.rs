@@ -54,8 +54,8 @@ impl Listing for v1::Service {
         request: Request<Self::Request>,
         channel: Channel,
     ) -> Result<Listed<Self>, Status> {
-        let answer = ServiceType::client(channel).list_services(request).await?;
-        Ok(Listed::read(answer, |answer| answer.services))
+        let response = ServiceType::client(channel).list_services(request).await?;
+        Ok(Listed::read(response, |response| response.services))
     }
 }
 
@@ -119,7 +119,7 @@ async fn collect(node: &Node) -> Collected {
     }
     let listed = list_coordinated::<v1::Service>(node, &(), &Origin::default()).await?;
     let mut services = listed.parts;
-    // While a leader changes, two nodes can answer for its coordinator.
+    // While a leader changes, two nodes can respond for its coordinator.
     services.sort_by(|a, b| a.r#type.cmp(&b.r#type).then(b.revision.cmp(&a.revision)));
     services.dedup_by(|a, b| a.r#type == b.r#type);
     Ok(services.into())

@@ -50,7 +50,7 @@ impl ApiService for MessageService {
 
     async fn check_available(&self) -> Result<(), ApiError> {
         self.node.refuse_when_stopping()?;
-        self.node.refuse_early("messages between services").await
+        self.node.require_support("messages between services").await
     }
 }
 

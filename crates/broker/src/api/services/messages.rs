@@ -104,7 +104,7 @@ impl Route {
         let record = v1::Record {
             key: Some(key.into()),
             value: Some(message.payload),
-            headers: headers.map(header).collect(),
+            headers: headers.map(|(key, value)| header(key, value)).collect(),
             timestamp_ms: None,
             message_id,
         };
@@ -127,7 +127,7 @@ impl Route {
     }
 }
 
-pub(super) fn header((key, value): (&str, String)) -> v1::Header {
+pub(super) fn header(key: &str, value: String) -> v1::Header {
     v1::Header {
         key: key.to_owned(),
         value: Some(value.into()),
@@ -155,7 +155,7 @@ pub(super) async fn send(
         .map(|(partition, (numbers, records))| async move {
             let (stored, _) = messaging
                 .produce
-                .append_own((topic, partition), records)
+                .append_own(topic, partition, records)
                 .await?;
             Ok::<_, ApiError>((numbers, stored))
         });

@@ -25,7 +25,7 @@ const PARTITION: PartitionIndex = PartitionIndex::new(0);
 const CLOCK_MARGIN_MS: u64 = 2_000;
 /// For the key and the other fields of a reply.
 const ROOM_BYTES: usize = 8 << 10;
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The calls that wait on this node.
 pub(crate) struct Replies {
@@ -135,7 +135,8 @@ pub(super) async fn find(
 ) -> Result<Option<v1::ServiceReply>, ApiError> {
     let mut records = read_own(
         node,
-        (&replies_topic(), PARTITION),
+        &replies_topic(),
+        PARTITION,
         since(sent_at),
         ReadUntil::HighWatermark,
     );
@@ -164,7 +165,7 @@ pub(super) async fn store(
     };
     messaging
         .produce
-        .append_own((&replies_topic(), PARTITION), vec![record])
+        .append_own(&replies_topic(), PARTITION, vec![record])
         .await
         .map(drop)
 }
@@ -173,7 +174,8 @@ async fn follow(node: Arc<Node>, replies: Arc<Replies>, mut start: OffsetSpec) {
     loop {
         let mut records = read_own(
             &node,
-            (&replies_topic(), PARTITION),
+            &replies_topic(),
+            PARTITION,
             start,
             ReadUntil::NewLeader,
         );
@@ -201,7 +203,7 @@ async fn follow(node: Arc<Node>, replies: Arc<Replies>, mut start: OffsetSpec) {
                 }
             }
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 

@@ -33,7 +33,7 @@ impl ApiService for RegistryService {
     }
 
     async fn check_available(&self) -> Result<(), ApiError> {
-        self.node.refuse_early("the registry of services").await
+        self.node.require_support("the registry of services").await
     }
 }
 

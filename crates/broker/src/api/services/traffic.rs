@@ -194,7 +194,7 @@ async fn store(messaging: &MessageService) -> Result<(), ApiError> {
     };
     messaging
         .produce
-        .append_own((&traffic_topic(), PARTITION), vec![record])
+        .append_own(&traffic_topic(), PARTITION, vec![record])
         .await
         .map(drop)
 }
@@ -204,7 +204,6 @@ pub(super) fn report(
     request: &v1::ReportServiceTrafficRequest,
 ) -> Result<(), ApiError> {
     let service = ServiceType::parse(&request.r#type)?;
-
     let is_own = |(edge, _): &(Edge, Counts)| match edge.kind {
         TrafficKind::Direct => edge.from.as_ref() == Some(&service),
         TrafficKind::Message => edge.to == service,
@@ -251,7 +250,8 @@ pub(super) async fn graph(
         );
         let mut records = read_own(
             node,
-            (&traffic_topic(), PARTITION),
+            &traffic_topic(),
+            PARTITION,
             OffsetSpec::Timestamp(since),
             ReadUntil::HighWatermark,
         );

@@ -66,22 +66,38 @@ pub(crate) struct Sessions {
     led: Mutex<HashMap<RaftGroupId, Led>>,
 }
 
-/// One leadership of a coordinator. Heartbeats of an earlier leadership are ignored, because the members sent
+/// Identifies one leadership of a coordinator.
+#[derive(Clone, Copy)]
+pub(crate) struct CoordinatorEpoch {
+    pub(crate) coordinator: RaftGroupId,
+    pub(crate) epoch: LeaderEpoch,
+}
+
+/// The sessions of one leadership. Heartbeats of an earlier leadership are ignored, because the members sent
 /// heartbeats to another leader in between.
 struct Led {
     epoch: LeaderEpoch,
     heard: HashMap<Session, Instant>,
-    /// What owners of jobs have said of their work.
+    /// The last report of each job owner.
     reports: HashMap<JobName, Bytes>,
 }
 
 /// A session in the coordinator's state, and its session timeout.
 pub(crate) type Known = (Session, Duration);
 
+impl CoordinatorEpoch {
+    fn of(coordinator: &Coordinator) -> Self {
+        Self {
+            coordinator: coordinator.raft_group(),
+            epoch: coordinator.leadership().epoch,
+        }
+    }
+}
+
 impl Sessions {
-    fn note(&self, coordinator: (RaftGroupId, LeaderEpoch), session: Session, now: Instant) {
+    fn note(&self, leadership: CoordinatorEpoch, session: Session, now: Instant) {
         let mut led = self.led.lock();
-        let led = led_in(&mut led, coordinator);
+        let led = led_in(&mut led, leadership);
         led.heard.insert(session, now);
     }
 
@@ -89,12 +105,12 @@ impl Sessions {
     /// now.
     pub(crate) fn silent(
         &self,
-        coordinator: (RaftGroupId, LeaderEpoch),
+        leadership: CoordinatorEpoch,
         known: Vec<Known>,
         now: Instant,
     ) -> Vec<Session> {
         let mut led = self.led.lock();
-        let led = led_in(&mut led, coordinator);
+        let led = led_in(&mut led, leadership);
         let mut heard = std::mem::take(&mut led.heard);
         let mut silent = Vec::new();
         led.reports.retain(|job, _| {
@@ -120,30 +136,28 @@ impl Sessions {
 
     /// Records a heartbeat of this session.
     pub(crate) fn note_heartbeat(&self, coordinator: &Coordinator, session: Session) {
-        let led = (coordinator.raft_group(), coordinator.leadership().epoch);
+        let led = CoordinatorEpoch::of(coordinator);
         self.note(led, session, Instant::now());
     }
 
-    /// Keeps what the owner of a job says of its work, for those who list jobs.
+    /// Stores the report of a job owner, for the list of jobs.
     pub(crate) fn note_report(&self, coordinator: &Coordinator, job: JobName, report: Bytes) {
-        let led = (coordinator.raft_group(), coordinator.leadership().epoch);
+        let led = CoordinatorEpoch::of(coordinator);
         let mut sessions = self.led.lock();
         led_in(&mut sessions, led).reports.insert(job, report);
     }
 
-    /// What owners have said to this node since it leads the coordinator.
+    /// The reports that this node has received since it became leader of the coordinator.
     pub(crate) fn reports(&self, coordinator: &Coordinator) -> HashMap<JobName, Bytes> {
-        let led = (coordinator.raft_group(), coordinator.leadership().epoch);
+        let led = CoordinatorEpoch::of(coordinator);
         let mut sessions = self.led.lock();
         led_in(&mut sessions, led).reports.clone()
     }
 }
 
-fn led_in(
-    led: &mut HashMap<RaftGroupId, Led>,
-    (coordinator, epoch): (RaftGroupId, LeaderEpoch),
-) -> &mut Led {
-    let known = led.entry(coordinator).or_insert_with(|| Led {
+fn led_in(led: &mut HashMap<RaftGroupId, Led>, leadership: CoordinatorEpoch) -> &mut Led {
+    let epoch = leadership.epoch;
+    let known = led.entry(leadership.coordinator).or_insert_with(|| Led {
         epoch,
         heard: HashMap::new(),
         reports: HashMap::new(),
@@ -163,8 +177,11 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(10);
     const COORDINATOR: RaftGroupId = RaftGroupId::new(5);
 
-    fn led_in_epoch(epoch: u64) -> (RaftGroupId, LeaderEpoch) {
-        (COORDINATOR, LeaderEpoch::new(epoch))
+    fn led_in_epoch(epoch: u64) -> CoordinatorEpoch {
+        CoordinatorEpoch {
+            coordinator: COORDINATOR,
+            epoch: LeaderEpoch::new(epoch),
+        }
     }
 
     fn member(name: &str) -> Session {
@@ -186,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_silent_after_its_session_timeout() {
+    fn member_expires_after_session_timeout() {
         let sessions = Sessions::default();
         let start = Instant::now();
         sessions.note(led_in_epoch(1), member("a"), start);
@@ -199,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_gives_everybody_a_whole_session_timeout() {
+    fn new_leader_restarts_session_timeouts() {
         let sessions = Sessions::default();
         let start = Instant::now();
         sessions.note(led_in_epoch(1), member("a"), start);
@@ -213,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_no_member_is_forgotten() {
+    fn heartbeats_of_former_members_are_dropped() {
         let sessions = Sessions::default();
         let start = Instant::now();
         sessions.note(led_in_epoch(1), member("a"), start);
@@ -225,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_that_asks_again_has_a_whole_session_timeout() {
+    fn acquiring_again_restarts_session_timeout() {
         let sessions = Sessions::default();
         let start = Instant::now();
         let led = led_in_epoch(1);

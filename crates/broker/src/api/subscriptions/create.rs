@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::messages::{self, Source};
 use super::{parse_config, seal, topics, work_id};
 use crate::api::records::offset_at_leader;
-use crate::api::work::{CHANGE_LIMIT, change_with_topics, wait_until_applied};
+use crate::api::work::{CHANGE_TIMEOUT, change_with_topics, wait_until_applied};
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -27,7 +27,6 @@ pub(super) async fn create_subscription(
 ) -> Result<WorkName, ApiError> {
     let name = messages::read_name(&request.name)?;
     let topic = TopicName::parse(&request.topic)?;
-
     let keys = node.config.secret_keys.as_ref();
     let config = seal(&name, parse_config(&request.config)?, None, keys)?;
     let partitions = node.partition_count(&topic).await?;
@@ -77,7 +76,7 @@ pub(crate) async fn start_offsets(
         Some(Start::Earliest(_)) => return Ok(BTreeMap::new()),
         Some(Start::TimestampMs(at)) => OffsetSpec::Timestamp(Timestamp::from_millis(at)),
     };
-    let deadline = Instant::now() + CHANGE_LIMIT;
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
     let offsets = futures::stream::iter(0..partitions).map(|partition| async move {
         let located = node.locate(topic, PartitionIndex::new(partition)).await?;
         let offset = offset_at_leader(node, &located, spec, origin, deadline).await;

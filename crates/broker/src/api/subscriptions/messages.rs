@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_read_as_they_are_written() {
+    fn stored_requests_round_trip() {
         for text in [
             "rewind time=1700000000000",
             "rewind offsets=0:7,3:9",

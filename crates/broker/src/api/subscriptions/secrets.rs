@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn hidden_secrets_stay_only_if_it_is_clear_which_ones() {
+    fn hidden_secrets_are_kept_only_if_unambiguous() {
         let (name, keys) = (WorkName::parse("billing").unwrap(), keys());
         let seal = |secrets: &str, present: Option<&SubscriptionConfig>| {
             seal(&name, config(secrets), present, Some(&keys))

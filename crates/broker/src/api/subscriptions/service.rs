@@ -14,7 +14,7 @@ use super::rewind::check_rewind;
 use super::{check_endpoint, checked, messages, seal, trace, work_id};
 use crate::api::jobs::JobService;
 use crate::api::work::{
-    CHANGE_LIMIT, finish_request, request_work, wait_for_work, wait_until_applied, work_states,
+    CHANGE_TIMEOUT, finish_request, request_work, wait_for_work, wait_until_applied, work_states,
 };
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
@@ -87,7 +87,7 @@ impl SubscriptionService {
         });
         let proposed = self
             .node
-            .propose(&command, Instant::now() + CHANGE_LIMIT)
+            .propose(&command, Instant::now() + CHANGE_TIMEOUT)
             .await?;
         wait_until_applied(&self.node, &proposed).await;
         tracing::info!(subscription = %name, set = ?request.set.keys(), reset = ?request.reset, "subscription altered");

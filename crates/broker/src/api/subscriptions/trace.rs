@@ -7,8 +7,8 @@ use crate::api::jobs::JobService;
 use crate::core::call::route;
 use crate::core::origin::Origin;
 
-/// How long one owner may take to answer.
-const ANSWER_LIMIT_MS: u32 = 5_000;
+/// How long one owner may take to reply.
+const REPLY_TIMEOUT_MS: u32 = 5_000;
 /// A question is lost together with the owner that has taken it. These are enough for another node to take over.
 const ATTEMPTS_MAX: u32 = 4;
 
@@ -20,15 +20,15 @@ pub(super) async fn trace(
     let request = v1::AskOwnerRequest {
         job: progress_topic(subscription).to_string(),
         question: question.to_bytes(),
-        max_wait_ms: ANSWER_LIMIT_MS,
+        max_wait_ms: REPLY_TIMEOUT_MS,
     };
     for _ in 0..ATTEMPTS_MAX {
-        let answer = match route(jobs, request.clone(), Origin::default()).await {
+        let reply = match route(jobs, request.clone(), Origin::default()).await {
             Ok(response) => response.answer,
             Err(error) if error.code == ErrorCode::Timeout => continue,
             Err(error) => return Err(error),
         };
-        return v1::TraceDeliveryResponse::from_bytes(&answer).ok_or_else(|| {
+        return v1::TraceDeliveryResponse::from_bytes(&reply).ok_or_else(|| {
             let message = "the node that delivers has answered something else";
             ApiError::new(ErrorCode::Internal, message)
         });

@@ -44,7 +44,7 @@ impl LeaderCall for v1::DeleteRecordsRequest {
         false
     }
 
-    async fn carry_out(
+    async fn handle(
         self,
         node: &Node,
         partition: &Partition,
@@ -59,7 +59,7 @@ impl LeaderCall for v1::DeleteRecordsRequest {
         })
     }
 
-    async fn pass_on(
+    async fn forward(
         request: Request<Self>,
         channel: Channel,
     ) -> Result<Response<Self::Response>, Status> {

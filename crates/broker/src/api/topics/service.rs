@@ -20,12 +20,12 @@ use crate::core::metadata::Accepted;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
-/// Time limit for a decision of the metadata group.
-const CHANGE_LIMIT: Duration = Duration::from_secs(15);
+/// Timeout for a decision of the metadata group.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum time for a new topic to get all its leaders. After that, the response is sent without the missing
 /// ones.
-const LEADERS_LIMIT: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_millis(20);
+const LEADERS_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) struct TopicService {
     node: Arc<Node>,
@@ -100,7 +100,7 @@ impl TopicService {
     /// Proposes a change and waits until this node has applied it.
     async fn change(&self, command: &MetadataCommand) -> Result<(), ApiError> {
         self.node.refuse_when_stopping()?;
-        let deadline = Instant::now() + CHANGE_LIMIT;
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
         let proposed = self.node.propose(command, deadline).await?;
         if let Accepted::Topic(topic) = proposed.accepted {
             tracing::info!(%topic, ?command, "topic changed");
@@ -112,10 +112,10 @@ impl TopicService {
         Ok(())
     }
 
-    /// Waits until each partition of the changed topic has a leader, or the time limit is reached, and returns
+    /// Waits until each partition of the changed topic has a leader, or the timeout is reached, and returns
     /// the topic.
     async fn with_leaders(&self, name: &TopicName) -> Result<v1::Topic, ApiError> {
-        let deadline = Instant::now() + LEADERS_LIMIT;
+        let deadline = Instant::now() + LEADERS_TIMEOUT;
         loop {
             let topic = self.describe(name).await?;
             let all_led = topic
@@ -123,10 +123,13 @@ impl TopicService {
                 .iter()
                 .all(|partition| partition.leader.is_some());
             // If the node is stopping, it still reports the change, because it was made.
-            if all_led || self.node.stop.is_cancelled() || Instant::now() + PAUSE >= deadline {
+            if all_led
+                || self.node.stop.is_cancelled()
+                || Instant::now() + POLL_INTERVAL >= deadline
+            {
                 return Ok(topic);
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -22,7 +22,7 @@ use crate::core::node::Node;
 /// Maximum number of steps per partition and round, so that other partitions are not delayed.
 const STEPS_MAX: usize = 64;
 /// A step normally takes only moments, unless the partition has no majority.
-pub(crate) const STEP_LIMIT: Duration = Duration::from_secs(2);
+pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 /// A partition's clock may be so far ahead of the agreed time.
 const AHEAD_MS_MAX: u64 = 60_000;
 /// From this format level on all nodes read the command that sets a clock back.
@@ -85,7 +85,7 @@ async fn correct_clock(node: &Node, partition: &Partition) {
     }
     let ahead_ms = partition.clock().as_millis() - now.as_millis();
     let group = partition.raft_group();
-    match timeout(STEP_LIMIT, partition.set_clock_back(now)).await {
+    match timeout(STEP_TIMEOUT, partition.set_clock_back(now)).await {
         Ok(Ok(())) => {
             tracing::warn!(%group, ahead_ms, "the time of a partition was ahead and is set back")
         }
@@ -98,7 +98,7 @@ async fn correct_clock(node: &Node, partition: &Partition) {
 
 async fn retain(node: &Node, partition: &Partition, config: &TopicConfig) {
     for _ in 0..STEPS_MAX {
-        match timeout(STEP_LIMIT, partition.retain(node.now_at_least(), config)).await {
+        match timeout(STEP_TIMEOUT, partition.retain(node.now_at_least(), config)).await {
             Ok(Ok(true)) => {}
             Ok(Ok(false)) | Err(_) => return,
             Ok(Err(error)) => {

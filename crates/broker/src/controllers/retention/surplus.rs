@@ -16,7 +16,7 @@ use flotilla_state::metadata::{MetadataState, WorkKind};
 use flotilla_types::{Offset, PartitionId, TopicId};
 use tokio::time::timeout;
 
-use super::STEP_LIMIT;
+use super::STEP_TIMEOUT;
 use crate::api::jobs::JobService;
 use crate::api::records::surplus_limit::{Limit, with_limit};
 use crate::api::subscriptions::read_work;
@@ -107,7 +107,7 @@ pub(crate) async fn delete(
         let end = forced.unwrap_or(saved);
         if end > surplus.partition.first_offset() {
             let deletion = surplus.partition.delete_records(end, node.now());
-            if let Ok(Err(error)) = timeout(STEP_LIMIT, deletion).await {
+            if let Ok(Err(error)) = timeout(STEP_TIMEOUT, deletion).await {
                 tracing::debug!(%group, %error, "cannot delete old records");
             }
         }

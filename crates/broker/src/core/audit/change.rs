@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_huge_request_has_a_small_description_that_says_so() {
+    fn large_audit_details_are_truncated_and_marked() {
         let huge = "€".repeat(1 << 20);
         let change = Change::new("AlterTopic", Resource::Topic(&huge))
             .with(&huge, 1)

@@ -102,9 +102,9 @@ where
             noted: Noted::default(),
         };
         request.extensions_mut().insert(call.noted.clone());
-        let answer = self.inner.call(request);
+        let responding = self.inner.call(request);
         Box::pin(async move {
-            let response = answer.await?;
+            let response = responding.await?;
             let status = Status::from_header_map(response.headers());
             let failure = status.filter(|status| status.code() != Code::Ok);
             let error = failure.map(|status| ApiError::from_status(&status).code);

@@ -23,8 +23,8 @@ const WAITING_MAX: usize = 1_000;
 /// The largest entries still fit into one batch.
 const BATCH_ENTRIES_MAX: usize = 16;
 /// Maximum time for which a response waits for its entry.
-const STORE_LIMIT: Duration = Duration::from_secs(2);
-const PAUSE: Duration = Duration::from_secs(1);
+const STORE_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 pub(crate) struct AuditLog {
     node: Arc<Node>,
@@ -59,7 +59,7 @@ impl AuditLog {
         }
     }
 
-    /// Queues an entry. The future, if there is one, waits until it is stored or the time limit is reached.
+    /// Queues an entry. The future, if there is one, waits until it is stored or the timeout is reached.
     pub(super) fn record(
         &self,
         caller: &Principal,
@@ -98,7 +98,7 @@ impl AuditLog {
             counter!(DROPPED).increment(1);
         }
         let is_failing = self.is_failing.load(Ordering::Relaxed);
-        (!is_failing).then_some(async { drop(timeout(STORE_LIMIT, stored).await) })
+        (!is_failing).then_some(async { drop(timeout(STORE_TIMEOUT, stored).await) })
     }
 
     /// Passes the entries to `store` in batches, and repeats a batch until it is stored. Only the first call has an effect.
@@ -116,7 +116,7 @@ impl AuditLog {
                 if !self.is_failing.swap(true, Ordering::Relaxed) {
                     tracing::warn!(%error, "the audit log cannot be written: its entries wait in memory");
                 }
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
             self.is_failing.store(false, Ordering::Relaxed);
             batch.clear();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Calls belong to one series until there is a pause of this length.
-const PAUSE: Duration = Duration::from_secs(600);
+const SERIES_GAP: Duration = Duration::from_secs(600);
 /// Number of calls of a series that are recorded.
 const RECORDED_MAX: u32 = 20;
 const SERIES_MAX: usize = 10_000;
@@ -22,7 +22,7 @@ impl Repeats {
             self.0.clear();
         }
         let (count, last) = self.0.entry(series).or_insert((0, now));
-        let has_paused = now.duration_since(std::mem::replace(last, now)) >= PAUSE;
+        let has_paused = now.duration_since(std::mem::replace(last, now)) >= SERIES_GAP;
         *count = if has_paused {
             1
         } else {

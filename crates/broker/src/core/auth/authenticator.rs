@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_token_of_a_caller_makes_no_other_principal() {
+    fn renewed_token_has_same_principal() {
         let tenant = ("tid", "contoso");
         let first = [
             ("uti", "a1"),

@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_told_who_calls_and_what_its_token_says() {
+    fn forwarded_caller_round_trips() {
         let caller = Principal::parse("token:weather").unwrap();
         let claims = [("client_id".to_owned(), "weather".to_owned())];
         let caller = caller.with_facts(["publish".to_owned()], claims);
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_speaks_for_itself_by_saying_nothing() {
+    fn missing_caller_header_means_node() {
         let mut headers = MetadataMap::new();
         write(&Principal::node(), ValidUntil::FOREVER, &mut headers);
         assert!(headers.is_empty());
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_nobody() {
+    fn malformed_caller_header_is_refused() {
         let mut headers = MetadataMap::new();
         headers.insert_bin(CALLER, MetadataValue::from_bytes(b"\xff\xff"));
         assert!(read(&headers).is_err());

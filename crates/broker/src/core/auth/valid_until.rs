@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proof_counts_up_to_its_end() {
+    fn credentials_are_valid_until_they_expire() {
         let at = Timestamp::from_millis;
         assert!(ValidUntil::FOREVER.check(at(i64::MAX)).is_ok());
         assert!(ValidUntil::at(at(5)).check(at(5)).is_ok());

@@ -17,9 +17,9 @@ use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::router::choose_replica;
 
-/// Time limit of a call in addition to its wait time.
-pub(crate) const ANSWER_TIME: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_millis(20);
+/// Timeout of a call in addition to its wait time.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The route to the leader of a coordinator.
 pub(crate) struct ToCoordinator;
@@ -38,8 +38,8 @@ pub(crate) trait CoordinatorCall: Call + Clone + Sync {
     /// The name of the object.
     fn subject(&self) -> &str;
 
-    /// Time limit of the call.
-    fn limit(&self) -> Duration {
+    /// Timeout of the call.
+    fn timeout(&self) -> Duration {
         Duration::from_secs(15)
     }
 
@@ -48,14 +48,14 @@ pub(crate) trait CoordinatorCall: Call + Clone + Sync {
 
     /// Processes the call. This node leads the coordinator and has applied everything that earlier leaders
     /// committed.
-    fn carry_out(
+    fn handle(
         self,
         service: &Self::Service,
         coordinator: &Coordinator,
         subject: Self::Subject,
     ) -> impl Future<Output = Result<Self::Response, ApiError>> + Send;
 
-    fn pass_on(
+    fn forward(
         request: Request<Self>,
         client: <Self::Subject as Coordinated>::Client,
     ) -> impl Future<Output = Result<Response<Self::Response>, Status>> + Send;
@@ -87,41 +87,43 @@ async fn call_coordinator<C: CoordinatorCall>(
     let node = service.node();
     let subject = C::Subject::parse(call.subject())?;
     let began = Instant::now();
-    let deadline = began + call.limit();
+    let deadline = began + call.timeout();
     loop {
         // The coordinator may be moved while the call waits.
         let placed = coordinator_of(node, &subject, deadline).await?;
         let mut call = call.clone();
         call.note_waited(began.elapsed());
-        let answer = match find_leader(node, &placed, origin, &subject, deadline).await {
+        let result = match find_leader(node, &placed, origin, &subject, deadline).await {
             Ok(CoordinatorLocation::Here(coordinator)) => {
-                let carried_out = handle_here(service, call, &coordinator, &subject);
-                let in_time = timeout_at(deadline, carried_out).await;
+                let handled = handle_here(service, call, &coordinator, &subject);
+                let in_time = timeout_at(deadline, handled).await;
                 in_time.unwrap_or_else(|_| Err(not_in_time(&subject)))
             }
             Ok(CoordinatorLocation::At(leader)) => {
-                forward(node, leader, call, (origin, deadline)).await
+                forward(node, leader, call, origin, deadline).await
             }
             Err(error) => Err(error),
         };
-        match answer {
-            Err(error) if may_repeat::<C>(&error, origin) && Instant::now() + PAUSE < deadline => {
+        match result {
+            Err(error)
+                if may_repeat::<C>(&error, origin) && Instant::now() + RETRY_DELAY < deadline =>
+            {
                 node.refuse_when_stopping()?;
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
-            answer => return answer,
+            result => return result,
         }
     }
 }
 
 /// Whether this node may retry the call. A forwarded call is retried by the node that has forwarded it.
 fn may_repeat<C: CoordinatorCall>(error: &ApiError, origin: &Origin) -> bool {
-    let passes = match error.code {
+    let is_transient = match error.code {
         ErrorCode::NotLeader | ErrorCode::LeaderNotAvailable | ErrorCode::ShuttingDown => true,
         ErrorCode::ResultUnknown => C::MAY_REPEAT,
         _ => false,
     };
-    passes && !origin.is_node()
+    is_transient && !origin.is_node()
 }
 
 async fn handle_here<C: CoordinatorCall>(
@@ -136,21 +138,22 @@ async fn handle_here<C: CoordinatorCall>(
         coordinator.wait_settled().await
     };
     settled.map_err(|error| errors::from_propose(&error))?;
-    call.carry_out(service, coordinator, subject.clone()).await
+    call.handle(service, coordinator, subject.clone()).await
 }
 
 async fn forward<C: CoordinatorCall>(
     node: &Node,
     leader: NodeId,
     call: C,
-    (origin, deadline): (&Origin, Instant),
+    origin: &Origin,
+    deadline: Instant,
 ) -> Result<C::Response, ApiError> {
     let channel = node.peers.channel(leader).await?;
     let client = C::Subject::client(channel);
-    let limit = deadline.saturating_duration_since(Instant::now());
-    let request = origin.pass_on(call, node.peers.cluster(), limit);
+    let timeout = deadline.saturating_duration_since(Instant::now());
+    let request = origin.forward(call, node.peers.cluster(), timeout);
     node.meters.forwarded.increment(1);
-    match C::pass_on(request, client).await {
+    match C::forward(request, client).await {
         Ok(response) => Ok(response.into_inner()),
         Err(status) if C::MAY_REPEAT => Err(node.peers.failed_to_read(leader, &status)),
         Err(status) => Err(node.peers.failed(leader, &status)),
@@ -199,7 +202,7 @@ async fn wait_for_leader(
                 let message = "the coordinator was moved to other nodes: retry the request";
                 return Err(ApiError::new(ErrorCode::LeaderNotAvailable, message));
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
             continue;
         };
         let leadership = coordinator.leadership();
@@ -207,7 +210,7 @@ async fn wait_for_leader(
             return Ok(CoordinatorLocation::Here(coordinator));
         }
         if let Some(leader) = leadership.leader.filter(|leader| *leader != node.id) {
-            return if origin.may_pass_on() {
+            return if origin.may_forward() {
                 Ok(CoordinatorLocation::At(leader))
             } else {
                 Err(not_leader(node, leadership))
@@ -215,14 +218,14 @@ async fn wait_for_leader(
         }
         let changed = |now: &Leadership| *now != leadership || coordinator.is_leader();
         if coordinator.wait_leadership(changed).await.is_none() {
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 }
 
 /// A node with a replica of the coordinator, which therefore knows its leader.
 fn any_replica(node: &Node, placed: &Partition, origin: &Origin) -> Option<CoordinatorLocation> {
-    if !origin.may_pass_on() {
+    if !origin.may_forward() {
         return None;
     }
     choose_replica(&placed.replicas, &node.raft.connected_peers(), None)
@@ -238,7 +241,7 @@ fn not_in_time<S: Coordinated>(subject: &S) -> ApiError {
 }
 
 /// The rest of a wait time.
-pub(crate) fn without(wait_ms: u32, waited: Duration) -> u32 {
+pub(crate) fn remaining_wait_ms(wait_ms: u32, waited: Duration) -> u32 {
     let waited_ms = u32::try_from(waited.as_millis()).unwrap_or(u32::MAX);
     wait_ms.saturating_sub(waited_ms)
 }

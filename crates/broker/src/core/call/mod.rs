@@ -21,7 +21,9 @@ use crate::core::audit::Change;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
-pub(crate) use coordinator::{ANSWER_TIME, CoordinatorCall, ToCoordinator, not_leader, without};
+pub(crate) use coordinator::{
+    CoordinatorCall, RESPONSE_TIMEOUT, ToCoordinator, not_leader, remaining_wait_ms,
+};
 pub(crate) use dispatcher::{Dispatcher, route};
 pub(crate) use local::{Local, LocalCall};
 pub(crate) use partition_leader::{LeaderCall, ToPartitionLeader};

@@ -16,8 +16,8 @@ use crate::core::origin::Origin;
 use crate::core::router::{Forwarding, LeaderLocation};
 
 /// How long a call may take, the search for the leader included.
-const LIMIT: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(20);
+const TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The route to the leader of a partition.
 pub(crate) struct ToPartitionLeader;
@@ -31,13 +31,13 @@ pub(crate) trait LeaderCall: Call + Clone + Sync {
 
     /// Processes the call. This node leads the partition and has applied everything that earlier leaders
     /// committed.
-    fn carry_out(
+    fn handle(
         self,
         node: &Node,
         partition: &Partition,
     ) -> impl Future<Output = Result<Self::Response, AppendError>> + Send;
 
-    fn pass_on(
+    fn forward(
         request: Request<Self>,
         channel: Channel,
     ) -> impl Future<Output = Result<Response<Self::Response>, Status>> + Send;
@@ -62,23 +62,23 @@ async fn call_leader<C: LeaderCall>(
 ) -> Result<C::Response, ApiError> {
     let name = TopicName::parse(call.topic())?;
     let located = node.locate(&name, call.partition()).await?;
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + TIMEOUT;
     let forwarding = Forwarding::of(origin, call.no_forward());
     loop {
-        let answer = match node.route_to_leader(&located, forwarding, deadline).await? {
+        let result = match node.route_to_leader(&located, forwarding, deadline).await? {
             LeaderLocation::Here(partition) => {
                 handle_here(node, &partition, call.clone(), deadline).await
             }
             LeaderLocation::At(leader) => {
-                forward(node, leader, call.clone(), (origin, deadline)).await
+                forward(node, leader, call.clone(), origin, deadline).await
             }
         };
-        match answer {
-            Err(error) if may_pass(&error, origin) && Instant::now() + PAUSE < deadline => {
+        match result {
+            Err(error) if may_retry(&error, origin) && Instant::now() + RETRY_DELAY < deadline => {
                 node.refuse_when_stopping()?;
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
-            answer => return answer,
+            result => return result,
         }
     }
 }
@@ -90,12 +90,12 @@ async fn handle_here<C: LeaderCall>(
     call: C,
     deadline: Instant,
 ) -> Result<C::Response, ApiError> {
-    let carried_out = async {
+    let handled = async {
         partition.wait_settled().await?;
-        call.carry_out(node, partition).await
+        call.handle(node, partition).await
     };
-    match timeout_at(deadline, carried_out).await {
-        Ok(answer) => answer.map_err(|error| errors::from_append(&error)),
+    match timeout_at(deadline, handled).await {
+        Ok(result) => result.map_err(|error| errors::from_append(&error)),
         Err(_) => Err(ApiError::new(
             ErrorCode::Timeout,
             "a majority did not confirm the request in time: it may still be applied",
@@ -107,25 +107,26 @@ async fn forward<C: LeaderCall>(
     node: &Node,
     leader: NodeId,
     call: C,
-    (origin, deadline): (&Origin, Instant),
+    origin: &Origin,
+    deadline: Instant,
 ) -> Result<C::Response, ApiError> {
     let channel = node.peers.channel(leader).await?;
-    let limit = deadline.saturating_duration_since(Instant::now());
-    let request = origin.pass_on(call, node.peers.cluster(), limit);
+    let timeout = deadline.saturating_duration_since(Instant::now());
+    let request = origin.forward(call, node.peers.cluster(), timeout);
     node.meters.forwarded.increment(1);
-    let response = C::pass_on(request, channel)
+    let response = C::forward(request, channel)
         .await
         .map_err(|status| node.peers.failed_to_read(leader, &status))?;
     Ok(response.into_inner())
 }
 
-fn may_pass(error: &ApiError, origin: &Origin) -> bool {
-    let passes = matches!(
+fn may_retry(error: &ApiError, origin: &Origin) -> bool {
+    let is_transient = matches!(
         error.code,
         ErrorCode::NotLeader
             | ErrorCode::LeaderNotAvailable
             | ErrorCode::ResultUnknown
             | ErrorCode::ShuttingDown
     );
-    passes && !origin.is_node()
+    is_transient && !origin.is_node()
 }

@@ -17,13 +17,13 @@ use crate::core::origin::Origin;
 /// Number of coordinators that a response covers. The node that collects the responses uses it to check that
 /// none is missing.
 const COORDINATORS_HEADER: &str = "flotilla-coordinators";
-/// Time limit for another node to list its groups or jobs.
-const ASK_LIMIT: Duration = Duration::from_secs(2);
+/// Timeout for another node to list its groups or jobs.
+const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum time to wait until all coordinators have leaders.
-const LIST_LIMIT: Duration = Duration::from_secs(3);
+const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum time for a new leader to apply everything that earlier leaders committed.
-const SETTLE_LIMIT: Duration = Duration::from_millis(500);
-const PAUSE: Duration = Duration::from_millis(50);
+const SETTLE_TIMEOUT: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// An item of a list whose parts are on the leaders of all coordinators.
 pub(crate) trait Listing: Sized + Send + 'static {
@@ -58,15 +58,15 @@ pub(crate) async fn list_coordinated<T: Listing>(
     source: &T::Source,
     origin: &Origin,
 ) -> Result<Listed<T>, ApiError> {
-    let deadline = Instant::now() + LIST_LIMIT;
+    let deadline = Instant::now() + LIST_TIMEOUT;
     loop {
         let mut listed = list_led(node, source).await;
         if origin.local_only() {
             return Ok(listed);
         }
         let peers = node.raft.connected_peers().into_iter();
-        let told = join_all(peers.map(|peer| ask_for_list(node, peer))).await;
-        for theirs in told {
+        let responses = join_all(peers.map(|peer| ask_for_list(node, peer))).await;
+        for theirs in responses {
             let theirs: Listed<T> = theirs;
             listed.parts.extend(theirs.parts);
             listed.coordinators += theirs.coordinators;
@@ -75,7 +75,7 @@ pub(crate) async fn list_coordinated<T: Listing>(
         if listed.coordinators >= all {
             return Ok(listed);
         }
-        if Instant::now() + PAUSE >= deadline {
+        if Instant::now() + RETRY_DELAY >= deadline {
             let message = format!(
                 "{} of the {all} coordinators have no leader that this node can reach: retry when \
                  a majority of the nodes is available",
@@ -84,7 +84,7 @@ pub(crate) async fn list_coordinated<T: Listing>(
             return Err(ApiError::new(ErrorCode::LeaderNotAvailable, message));
         }
         node.refuse_when_stopping()?;
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
@@ -96,7 +96,7 @@ async fn list_led<T: Listing>(node: &Node, source: &T::Source) -> Listed<T> {
         if leadership.and_then(|leadership| leadership.leader) != Some(node.id) {
             continue;
         }
-        let settled = timeout(SETTLE_LIMIT, coordinator.wait_settled()).await;
+        let settled = timeout(SETTLE_TIMEOUT, coordinator.wait_settled()).await;
         if !matches!(settled, Ok(Ok(()))) {
             continue;
         }
@@ -112,7 +112,7 @@ async fn ask_for_list<T: Listing>(node: &Node, peer: NodeId) -> Listed<T> {
     let Ok(channel) = node.peers.channel(peer).await else {
         return Listed::default();
     };
-    let request = Origin::ask_only(T::request(), node.peers.cluster(), ASK_LIMIT);
+    let request = Origin::ask_only(T::request(), node.peers.cluster(), ASK_TIMEOUT);
     T::ask(request, channel).await.unwrap_or_else(|status| {
         let error = node.peers.failed_to_read(peer, &status);
         tracing::debug!(%peer, %error, "cannot get the groups or jobs of a node");

@@ -8,7 +8,6 @@ use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_protocol::v1::services_client::ServicesClient;
 use flotilla_raft::Coordinator;
-use flotilla_state::access::Resource;
 use flotilla_state::metadata::{MetadataCommand, Partition};
 use flotilla_types::{ErrorCode, GroupId, JobName, NameError, ServiceType};
 use futures::future::BoxFuture;
@@ -26,9 +25,6 @@ pub(crate) trait Coordinated: Clone + Display + Send + Sync + 'static {
     type Client: Send;
 
     fn parse(name: &str) -> Result<Self, NameError>;
-
-    /// The resource in access rules.
-    fn resource(&self) -> Resource<'_>;
 
     fn name(&self) -> &str;
 
@@ -48,10 +44,6 @@ impl Coordinated for GroupId {
         Self::parse(name)
     }
 
-    fn resource(&self) -> Resource<'_> {
-        Resource::Group(self.as_str())
-    }
-
     fn name(&self) -> &str {
         self.as_str()
     }
@@ -69,10 +61,6 @@ impl Coordinated for JobName {
         Self::parse(name)
     }
 
-    fn resource(&self) -> Resource<'_> {
-        Resource::Job(self.as_str())
-    }
-
     fn name(&self) -> &str {
         self.as_str()
     }
@@ -88,10 +76,6 @@ impl Coordinated for ServiceType {
 
     fn parse(name: &str) -> Result<Self, NameError> {
         Self::parse(name)
-    }
-
-    fn resource(&self) -> Resource<'_> {
-        Resource::Service(self.as_str())
     }
 
     fn name(&self) -> &str {

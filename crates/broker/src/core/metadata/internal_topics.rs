@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::core::node::Node;
 
-const CREATE_LIMIT: Duration = Duration::from_secs(15);
+const CREATE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A topic that belongs to the cluster.
 pub(crate) struct InternalTopic {
@@ -42,7 +42,7 @@ pub(crate) fn require_topics<'a>(
     topics: &'a [InternalTopic],
 ) -> BoxFuture<'a, Result<(), ApiError>> {
     Box::pin(async move {
-        let deadline = Instant::now() + CREATE_LIMIT;
+        let deadline = Instant::now() + CREATE_TIMEOUT;
         while !topics.iter().all(|topic| topic.is_in(&node.state())) {
             node.catch_up().await?;
             let (state, replication_factor) = (node.state(), node.default_replication_factor());

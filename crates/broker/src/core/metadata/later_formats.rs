@@ -15,7 +15,7 @@ use crate::core::node::Node;
 /// The format level that supports all features in this module.
 const LEVEL: FormatLevel = FormatLevel::new(1);
 /// Maximum time for a cluster to detect that all of its nodes support the same format level.
-const FINDING_LIMIT: Duration = Duration::from_secs(2);
+const FINDING_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Node {
     /// The format level of the cluster. In a cluster that has just started, waits briefly until it is raised.
@@ -23,12 +23,12 @@ impl Node {
         let mut state = self.watch_state();
         let raised = state.wait_for(|state| state.format_level() >= LEVEL);
         // A node of an earlier release may remain in the cluster for a long time.
-        let _ = timeout(FINDING_LIMIT, raised).await;
+        let _ = timeout(FINDING_TIMEOUT, raised).await;
         self.state().format_level()
     }
 
     /// Refuses a feature, such as "scheduled messages", while some nodes do not support it.
-    pub(crate) async fn refuse_early(&self, feature: &str) -> Result<(), ApiError> {
+    pub(crate) async fn require_support(&self, feature: &str) -> Result<(), ApiError> {
         if self.settled_format_level().await >= LEVEL {
             return Ok(());
         }
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_that_not_every_node_may_know_are_found_in_every_command() {
+    fn later_settings_are_found_in_every_command() {
         let name = TopicName::parse("orders").unwrap();
         let create = |key: &str| MetadataCommand::CreateTopic {
             name: name.clone(),

@@ -5,4 +5,4 @@ mod later_formats;
 mod propose;
 
 pub(crate) use internal_topics::{InternalTopic, require_topics};
-pub(crate) use propose::{Accepted, Proposed, unexpected_answer};
+pub(crate) use propose::{Accepted, Proposed, unexpected_response};

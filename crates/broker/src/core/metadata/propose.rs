@@ -18,10 +18,10 @@ use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
-/// Between two attempts to find the leader.
-const PAUSE: Duration = Duration::from_millis(50);
-/// Time limit for asking the leader for its metadata version.
-const CATCH_UP_LIMIT: Duration = Duration::from_secs(2);
+/// Delay between two attempts to find the leader.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Timeout for asking the leader for its metadata version.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A command that was applied.
 #[derive(Clone, Debug)]
@@ -77,9 +77,9 @@ impl Node {
                 };
                 match result {
                     Err(error)
-                        if is_leader_missing(&error) && Instant::now() + PAUSE < deadline =>
+                        if is_leader_missing(&error) && Instant::now() + RETRY_DELAY < deadline =>
                     {
-                        sleep(PAUSE).await;
+                        sleep(RETRY_DELAY).await;
                     }
                     result => return result,
                 }
@@ -140,9 +140,9 @@ impl Node {
         deadline: Instant,
     ) -> Result<Proposed, ApiError> {
         let channel = self.peers.channel(leader).await?;
-        let limit = deadline.saturating_duration_since(Instant::now());
+        let timeout = deadline.saturating_duration_since(Instant::now());
         let request = self.propose_request(command);
-        let request = Origin::default().pass_on(request, self.peers.cluster(), limit);
+        let request = Origin::default().forward(request, self.peers.cluster(), timeout);
         match MetadataLinkClient::new(channel).propose(request).await {
             Ok(response) => read_response(response.into_inner()),
             Err(status) => Err(self.peers.failed(leader, &status)),
@@ -154,7 +154,7 @@ impl Node {
         &self,
         address: &str,
         command: &MetadataCommand,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Proposed, ApiError> {
         let channel = self.raft.connect_to(address).await.map_err(|error| {
             let message = format!("{address} does not answer: {}", ErrorChain(&error));
@@ -162,7 +162,7 @@ impl Node {
         })?;
         // Sent like a call of a client, because only such calls are forwarded.
         let mut request = tonic::Request::new(self.propose_request(command));
-        request.set_timeout(limit);
+        request.set_timeout(timeout);
         match MetadataLinkClient::new(channel).propose(request).await {
             Ok(response) => read_response(response.into_inner()),
             Err(status) => Err(ApiError::from_status(&status)),
@@ -204,7 +204,7 @@ impl Node {
     /// Waits until this node has applied the metadata that the leader had when this was called.
     pub(crate) fn catch_up(&self) -> BoxFuture<'_, Result<(), ApiError>> {
         Box::pin(async move {
-            let deadline = Instant::now() + CATCH_UP_LIMIT;
+            let deadline = Instant::now() + CATCH_UP_TIMEOUT;
             loop {
                 let leader = self.metadata_leader(deadline).await?;
                 if leader == self.id {
@@ -212,8 +212,8 @@ impl Node {
                 }
                 match self.version_at(leader, deadline).await {
                     Ok(version) => return self.wait_for_version(version, deadline).await,
-                    Err(error) if Instant::now() + PAUSE >= deadline => return Err(error),
-                    Err(_) => sleep(PAUSE).await,
+                    Err(error) if Instant::now() + RETRY_DELAY >= deadline => return Err(error),
+                    Err(_) => sleep(RETRY_DELAY).await,
                 }
             }
         })
@@ -238,9 +238,9 @@ impl Node {
 
     async fn version_at(&self, leader: NodeId, deadline: Instant) -> Result<u64, ApiError> {
         let channel = self.peers.channel(leader).await?;
-        let limit = deadline.saturating_duration_since(Instant::now());
+        let timeout = deadline.saturating_duration_since(Instant::now());
         let request = internal::GetVersionRequest {};
-        let request = Origin::default().pass_on(request, self.peers.cluster(), limit);
+        let request = Origin::default().forward(request, self.peers.cluster(), timeout);
         match MetadataLinkClient::new(channel).get_version(request).await {
             Ok(response) => Ok(response.into_inner().version),
             Err(status) => Err(self.peers.failed_to_read(leader, &status)),
@@ -294,7 +294,7 @@ fn read_response(response: internal::ProposeResponse) -> Result<Proposed, ApiErr
         Some(Outcome::WorkChanged(changed)) => Accepted::Work {
             version: changed.version,
         },
-        None => return Err(unexpected_answer()),
+        None => return Err(unexpected_response()),
     };
     Ok(Proposed {
         version: response.version,
@@ -303,7 +303,7 @@ fn read_response(response: internal::ProposeResponse) -> Result<Proposed, ApiErr
 }
 
 /// Nodes of another release may return results that this one does not support.
-pub(crate) fn unexpected_answer() -> ApiError {
+pub(crate) fn unexpected_response() -> ApiError {
     ApiError::new(
         ErrorCode::ResultUnknown,
         "this node does not support the leader's response: check whether the change was applied",

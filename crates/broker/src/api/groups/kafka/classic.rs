@@ -8,7 +8,7 @@ use flotilla_state::groups::{Group, Subscription};
 use flotilla_types::limits::NAME_BYTES_MAX;
 use flotilla_types::{MemberId, TopicName};
 
-use super::led_group::{Failure, LedGroup};
+use super::led_group::{KafkaCallError, LedGroup};
 use super::messages::{read_applicant, read_claim, read_partitions};
 use crate::limits::GROUP_PROTOCOLS_MAX;
 
@@ -16,7 +16,7 @@ impl LedGroup<'_> {
     pub(super) async fn join_classic(
         &self,
         request: internal::JoinClassicRequest,
-    ) -> Result<internal::JoinClassicResponse, Failure> {
+    ) -> Result<internal::JoinClassicResponse, KafkaCallError> {
         let claim = read_claim(request.claim)?;
         if request.protocols.len() > GROUP_PROTOCOLS_MAX
             || !(1..=NAME_BYTES_MAX).contains(&request.protocol_type.len())
@@ -57,7 +57,7 @@ impl LedGroup<'_> {
     pub(super) async fn sync_classic(
         &self,
         request: internal::SyncClassicRequest,
-    ) -> Result<internal::SyncClassicResponse, Failure> {
+    ) -> Result<internal::SyncClassicResponse, KafkaCallError> {
         let claim = read_claim(request.claim)?;
         let (assigns, has_consumers) = self.look(|group| {
             let (classic, _) = group.classic_member(&claim)?;
@@ -101,7 +101,7 @@ impl LedGroup<'_> {
     pub(super) async fn classic_heartbeat(
         &self,
         request: internal::ClassicHeartbeatRequest,
-    ) -> Result<internal::KafkaOutcome, Failure> {
+    ) -> Result<internal::KafkaOutcome, KafkaCallError> {
         let claim = read_claim(request.claim)?;
         let phase = self.look(|group| Ok(group.classic_member(&claim)?.0.phase))?;
         self.note_heartbeat(&claim.member);

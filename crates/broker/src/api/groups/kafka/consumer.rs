@@ -6,7 +6,7 @@ use flotilla_state::groups::Subscription;
 use flotilla_state::groups::kafka::{Assignor, KafkaCommand, KafkaRejection, MemberClaim};
 use flotilla_types::Generation;
 
-use super::led_group::{Failure, LedGroup};
+use super::led_group::{KafkaCallError, LedGroup};
 use super::messages::{partition_messages, read_applicant, read_claim, read_partitions};
 use crate::api::groups::membership::read_subscription;
 use crate::api::groups::rebalance;
@@ -15,7 +15,7 @@ impl LedGroup<'_> {
     pub(super) async fn consumer_heartbeat(
         &self,
         request: internal::ConsumerHeartbeatRequest,
-    ) -> Result<internal::ConsumerHeartbeatResponse, Failure> {
+    ) -> Result<internal::ConsumerHeartbeatResponse, KafkaCallError> {
         let mut claim = read_claim(request.claim.clone())?;
         if claim.generation.get() == 0 {
             claim.generation = self.join_consumer(&claim, &request).await?;
@@ -55,7 +55,7 @@ impl LedGroup<'_> {
         &self,
         claim: &MemberClaim,
         request: &internal::ConsumerHeartbeatRequest,
-    ) -> Result<Generation, Failure> {
+    ) -> Result<Generation, KafkaCallError> {
         let subscription = changed(Subscription::Topics(Vec::new()), request)?;
         self.propose(KafkaCommand::JoinConsumer {
             applicant: read_applicant(claim, request.settings.clone(), subscription)?,
@@ -78,7 +78,7 @@ impl LedGroup<'_> {
         &self,
         claim: &MemberClaim,
         request: &internal::ConsumerHeartbeatRequest,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), KafkaCallError> {
         let before = self.look(|group| Ok(group.consumer_member(claim)?.0.subscription.clone()))?;
         let subscription = changed(before.clone(), request)?;
         if subscription != before {

@@ -7,7 +7,7 @@ use flotilla_state::groups::{Group, Member};
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::{GroupId, MemberId};
 
-use super::led_group::{Failure, LedGroup};
+use super::led_group::{KafkaCallError, LedGroup};
 use super::messages::partition_messages;
 use crate::api::groups::messages::subscription_message;
 
@@ -19,7 +19,7 @@ impl LedGroup<'_> {
     pub(super) async fn describe(
         &self,
         _request: internal::DescribeKafkaGroupRequest,
-    ) -> Result<internal::KafkaGroup, Failure> {
+    ) -> Result<internal::KafkaGroup, KafkaCallError> {
         let metadata = self.node.state();
         Ok(crate::api::groups::describe::look(
             self.coordinator,
@@ -34,7 +34,7 @@ impl LedGroup<'_> {
                     generation: summary.generation,
                     assignor: assignor(group).to_owned(),
                     members: members
-                        .map(|member| member_message(&metadata, group, member))
+                        .map(|(id, member)| member_message(&metadata, group, id, member))
                         .collect(),
                     ..Default::default()
                 }
@@ -89,7 +89,8 @@ fn assignor(group: &Group) -> &str {
 fn member_message(
     metadata: &MetadataState,
     group: &Group,
-    (id, member): (&MemberId, &Member),
+    id: &MemberId,
+    member: &Member,
 ) -> internal::KafkaGroupMember {
     let subscription = subscription_message(&member.subscription);
     let epoch = member.consumer().map(|consumer| consumer.epoch);

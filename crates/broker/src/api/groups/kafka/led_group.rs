@@ -14,7 +14,7 @@ use crate::api::groups::membership::{leave, propose, require_member, wait_for_ch
 use crate::api::sessions::Sessions;
 use crate::core::node::Node;
 
-/// Maximum time for which one call waits for other members. It is below the time limit of the call.
+/// Maximum time for which one call waits for other members. It is below the timeout of the call.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// A group whose coordinator this node leads.
@@ -25,19 +25,19 @@ pub(super) struct LedGroup<'a> {
     pub(super) id: GroupId,
 }
 
-pub(super) enum Failure {
+pub(super) enum KafkaCallError {
     /// Becomes a part of the response.
     Refused(KafkaRejection),
     Error(ApiError),
 }
 
-impl From<KafkaRejection> for Failure {
+impl From<KafkaRejection> for KafkaCallError {
     fn from(refusal: KafkaRejection) -> Self {
         Self::Refused(refusal)
     }
 }
 
-impl From<ApiError> for Failure {
+impl From<ApiError> for KafkaCallError {
     fn from(error: ApiError) -> Self {
         Self::Error(error)
     }
@@ -47,7 +47,7 @@ impl LedGroup<'_> {
     pub(super) async fn leave(
         &self,
         request: internal::KafkaLeaveRequest,
-    ) -> Result<internal::KafkaOutcome, Failure> {
+    ) -> Result<internal::KafkaOutcome, KafkaCallError> {
         let claim = request.claim.unwrap_or_default();
         let instance = claim.instance_id.as_deref();
         let member = self.look(|group| {
@@ -65,8 +65,10 @@ impl LedGroup<'_> {
         Ok(internal::KafkaOutcome::default())
     }
 
-    pub(super) async fn propose(&self, command: KafkaCommand) -> Result<(), Failure> {
-        self.node.refuse_early("groups of Kafka's clients").await?;
+    pub(super) async fn propose(&self, command: KafkaCommand) -> Result<(), KafkaCallError> {
+        self.node
+            .require_support("groups of Kafka's clients")
+            .await?;
         let command = CoordinatorCommand::Kafka {
             group: self.id.clone(),
             command,
@@ -96,22 +98,22 @@ impl LedGroup<'_> {
         Some(timeout)
     }
 
-    /// Waits until `answer` returns something. A waiting member sends no heartbeats, so this returns `None` well before its
+    /// Waits until `read` returns something. A waiting member sends no heartbeats, so this returns `None` well before its
     /// session ends, and the repeated call counts as a heartbeat.
     pub(super) async fn wait<T>(
         &self,
         member: &MemberId,
-        answer: impl Fn(&Group) -> Result<Option<T>, KafkaRejection>,
-    ) -> Result<Option<T>, Failure> {
+        read: impl Fn(&Group) -> Result<Option<T>, KafkaRejection>,
+    ) -> Result<Option<T>, KafkaCallError> {
         let session_timeout = self.note_heartbeat(member).unwrap_or_default();
         let deadline = Instant::now() + WAIT_MAX.min(session_timeout / 3);
         let mut changes = self.coordinator.watch();
         loop {
             changes.mark_unchanged();
-            let answer = self.look(&answer)?;
-            if answer.is_some() || Instant::now() >= deadline {
+            let response = self.look(&read)?;
+            if response.is_some() || Instant::now() >= deadline {
                 self.note_heartbeat(member);
-                return Ok(answer);
+                return Ok(response);
             }
             wait_for_change(self.node, self.coordinator, &mut changes, deadline).await?;
         }

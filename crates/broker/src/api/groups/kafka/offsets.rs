@@ -4,14 +4,14 @@ use flotilla_protocol::internal::v1 as internal;
 use flotilla_state::groups::kafka::{KafkaCommand, KafkaCommit};
 use flotilla_types::{Offset, PartitionId, PartitionIndex, TopicId};
 
-use super::led_group::{Failure, LedGroup};
+use super::led_group::{KafkaCallError, LedGroup};
 use super::messages::{read_claim, read_partitions};
 
 impl LedGroup<'_> {
     pub(super) async fn commit(
         &self,
         request: internal::KafkaCommitRequest,
-    ) -> Result<internal::KafkaOutcome, Failure> {
+    ) -> Result<internal::KafkaOutcome, KafkaCallError> {
         let claim = request
             .claim
             .map(|claim| read_claim(Some(claim)))
@@ -38,7 +38,7 @@ impl LedGroup<'_> {
     pub(super) async fn delete_offsets(
         &self,
         request: internal::DeleteOffsetsRequest,
-    ) -> Result<internal::KafkaOutcome, Failure> {
+    ) -> Result<internal::KafkaOutcome, KafkaCallError> {
         let partitions = read_partitions(&self.node.state(), &request.partitions);
         self.propose(KafkaCommand::DeleteOffsets { partitions })
             .await?;

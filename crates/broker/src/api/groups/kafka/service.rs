@@ -12,7 +12,7 @@ use flotilla_types::{GroupId, NameError};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use super::led_group::{Failure, LedGroup};
+use super::led_group::{KafkaCallError, LedGroup};
 use super::messages::refusal_message;
 use crate::api::groups::GroupService;
 use crate::core::audit::Change;
@@ -159,7 +159,7 @@ macro_rules! coordinator_calls {
                 &self.group_id
             }
 
-            async fn carry_out(
+            async fn handle(
                 self,
                 service: &GroupService,
                 coordinator: &Coordinator,
@@ -169,8 +169,8 @@ macro_rules! coordinator_calls {
                 let group = LedGroup { node, sessions, coordinator, id };
                 match group.$name(self).await {
                     Ok(response) => Ok(response),
-                    Err(Failure::Error(error)) => Err(error),
-                    Err(Failure::Refused(refusal)) => {
+                    Err(KafkaCallError::Error(error)) => Err(error),
+                    Err(KafkaCallError::Refused(refusal)) => {
                         let mut response = Self::Response::default();
                         response.set_refusal(refusal_message(refusal));
                         Ok(response)
@@ -178,7 +178,7 @@ macro_rules! coordinator_calls {
                 }
             }
 
-            async fn pass_on(
+            async fn forward(
                 request: Request<Self>,
                 mut client: KafkaGroupsClient<Channel>,
             ) -> Result<Response<Self::Response>, Status> {
@@ -205,10 +205,6 @@ impl Coordinated for KafkaGroupId {
 
     fn parse(name: &str) -> Result<Self, NameError> {
         GroupId::parse(name).map(Self)
-    }
-
-    fn resource(&self) -> Resource<'_> {
-        self.0.resource()
     }
 
     fn name(&self) -> &str {
