@@ -16,8 +16,8 @@
 //! This crate does not know how records are stored, how Raft works, or what HTTP is. It is told
 //! whether there is disk space for writes, and gets the time from a [`Clock`].
 //!
-//! Functions that many calls await return boxed futures, and [`Opaque`](flotilla_raft::Opaque) holds the state of the
-//! node. Otherwise the compiler would check both anew in every function that uses them, for four times as long.
+//! Functions that many calls await return boxed futures. Otherwise the compiler would check them anew in every function
+//! that uses them.
 
 mod api;
 mod broker;

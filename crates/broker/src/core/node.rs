@@ -1,12 +1,11 @@
 //! State that all services and background loops of a node share. The state of a single service is not here.
 
 use std::collections::BTreeMap;
-use std::ops::Deref;
 use std::sync::Arc;
 
 use flotilla_identity::IssuersError;
 use flotilla_protocol::{ApiError, LeaderHint};
-use flotilla_raft::{Leadership, Opaque, Partition, RaftNode};
+use flotilla_raft::{Leadership, Partition, RaftNode};
 use flotilla_state::limits::REPLICATION_FACTOR_DEFAULT;
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::{ErrorCode, NodeId, Offset, RaftGroupId, Timestamp, TopicId};
@@ -26,9 +25,7 @@ use crate::core::peers::Peers;
 use crate::core::reconciled::Reconciled;
 
 /// The broker of one node. All services and loops hold it in an `Arc`.
-pub(crate) struct Node(Opaque<NodeParts>);
-
-pub(crate) struct NodeParts {
+pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) config: BrokerConfig,
     pub(crate) raft: Arc<RaftNode>,
@@ -54,14 +51,6 @@ pub(crate) struct NodeParts {
     failure: watch::Sender<Option<String>>,
 }
 
-impl Deref for Node {
-    type Target = NodeParts;
-
-    fn deref(&self) -> &NodeParts {
-        &self.0
-    }
-}
-
 impl Node {
     pub(crate) fn new(
         config: BrokerConfig,
@@ -76,7 +65,7 @@ impl Node {
                 Authenticator::start(auth, state, clock, &stop)
             })
             .transpose()?;
-        Ok(Self(Opaque::new(NodeParts {
+        Ok(Self {
             id: parts.raft.id(),
             raft: parts.raft.clone(),
             metadata: parts.metadata.clone(),
@@ -94,7 +83,7 @@ impl Node {
             agreed_time: AgreedTime::default(),
             config,
             parts,
-        })))
+        })
     }
 
     /// The metadata that this node has applied.
