@@ -48,7 +48,6 @@ pub use codec::DecodeError;
 pub use config::{RaftConfig, RaftConfigError};
 pub use group::{Leadership, ProposeError, ReplicaProgress};
 pub use node::{GroupKind, GroupSpec, OpenGroupError, Opened, RaftNode};
-pub use opaque::Opaque;
 pub use partition::{
     AppendError, Appended, CompactionError, CompactionPlan, Fenced, Partition, Submitted, Ticket,
 };

@@ -10,10 +10,10 @@ use std::sync::Arc;
 /// For each `async fn`, the compiler checks anew that everything that it holds can be sent between threads, down to the
 /// last field of the last type. Handles of this crate contain all of openraft, and almost every function of the broker
 /// holds one, so this check took most of the time to compile it.
-pub struct Opaque<T>(Arc<dyn Any + Send + Sync>, PhantomData<fn() -> T>);
+pub(crate) struct Opaque<T>(Arc<dyn Any + Send + Sync>, PhantomData<fn() -> T>);
 
 impl<T: Send + Sync + 'static> Opaque<T> {
-    pub fn new(value: T) -> Self {
+    pub(crate) fn new(value: T) -> Self {
         Arc::new(value).into()
     }
 }
