@@ -4,11 +4,12 @@
 //!   rows ─► turns: ours, theirs, theirs, ours ... ─► readings ─► ratios of pairs, JSON, chart
 //!             │ each run has a new log, and starts when both clusters are idle
 //!             ├─ generator ─► Writer, Reader ─► Flotilla's public client
-//!             │                               └► async-nats, lapin, rabbitmq-stream-client
+//!             │                               └► async-nats, lapin, a minimal client for Streams
 //!             └─ Peer: three server processes on loopback, files on the disk
 //! ```
 //!
-//! Each system is used through its usual Rust client. Flotilla and one other cluster run at the same time, because
+//! Each system is used through its usual Rust client, except for RabbitMQ Streams: maintained versions of that client
+//! cannot use the RabbitMQ of Debian 12. Flotilla and one other cluster run at the same time, because
 //! starting a cluster takes many seconds. Each reading contains the CPU time that the inactive cluster has used.
 
 mod arguments;

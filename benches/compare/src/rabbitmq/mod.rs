@@ -4,7 +4,9 @@
 //! affected.
 
 mod quorum_queues;
+mod stream_protocol;
 mod streams;
+mod wire;
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
