@@ -79,7 +79,10 @@ async fn ask_for_leaders(
     let request = Origin::ask_only(request, peers.cluster(), ASK_TIMEOUT);
     let mut client = MetadataClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
     match client.get_metadata(request).await {
-        Ok(response) => read_leaders(&Arc::clone(&state.borrow()), response.into_inner()),
+        Ok(response) => {
+            let state = state.borrow().clone();
+            read_leaders(&state, response.into_inner())
+        }
         Err(status) => {
             let error = peers.failed_to_read(peer, &status);
             tracing::debug!(%peer, %error, "cannot ask for leaders");

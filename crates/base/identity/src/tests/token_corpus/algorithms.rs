@@ -4,8 +4,8 @@ use jsonwebtoken as jwt;
 use serde_json::json;
 
 use super::{Case, SECOND_P256, SECOND_P384, World, bad, good};
-use crate::test_key::{ED25519, P384, RSA};
-use crate::token_draft::{Draft, message_of};
+use crate::tests::test_key::{ED25519, P384, RSA};
+use crate::tests::token_draft::{Draft, message_of};
 
 pub(super) fn algorithms(world: &World) -> Vec<Case> {
     let draft = world.draft();

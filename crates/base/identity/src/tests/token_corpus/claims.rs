@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{AUDIENCE_URI, Case, SECOND_P384, World, bad, good};
-use crate::test_key::P384;
-use crate::token_draft::{AUDIENCE, NOW, SCOPE, sign_texts};
+use crate::tests::test_key::P384;
+use crate::tests::token_draft::{AUDIENCE, NOW, SCOPE, sign_texts};
 
 pub(super) fn issuers_and_audiences(world: &World) -> Vec<Case> {
     let issuer = world.first.issuer();

@@ -1,8 +1,8 @@
 //! Texts that look like a token, more or less.
 
 use super::{Case, World, bad, good};
-use crate::test_key::P384;
-use crate::token_draft::sign_texts;
+use crate::tests::test_key::P384;
+use crate::tests::token_draft::sign_texts;
 
 pub(super) fn forms(world: &World) -> Vec<Case> {
     let draft = world.draft();

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{Case, FOREIGN_P384, SECOND_P384, SECOND_P384_NEXT, World, bad, good};
-use crate::test_key::P384;
-use crate::token_draft::Draft;
+use crate::tests::test_key::P384;
+use crate::tests::token_draft::Draft;
 
 pub(super) fn key_ids(world: &World) -> Vec<Case> {
     let not = |name, id: Value| bad(name, world.with_header("kid", id), "key", "has no key");

@@ -11,17 +11,15 @@ mod signatures;
 use std::collections::HashSet;
 use std::sync::LazyLock;
 
+use crate::{Algorithm, IssuerConfig, KeySet, Outcome, TokenRefused, VerifiedToken, check_token};
 use aws_lc_rs::rsa::KeySize;
 use aws_lc_rs::signature::RsaKeyPair;
-use flotilla_identity::{
-    Algorithm, IssuerConfig, KeySet, Outcome, TokenRefused, VerifiedToken, check_token,
-};
 use serde_json::{Value, json};
 
-use crate::arrangement::{Arrangement, config_of};
-use crate::issuer_server::{IssuerServer, document_of};
-use crate::test_key::{ED25519, P256, P384, RSA, TestKey};
-use crate::token_draft::{Draft, NOW, SCOPE};
+use crate::tests::arrangement::{Arrangement, config_of};
+use crate::tests::issuer_server::{IssuerServer, document_of};
+use crate::tests::test_key::{ED25519, P256, P384, RSA, TestKey};
+use crate::tests::token_draft::{Draft, NOW, SCOPE};
 
 const AUDIENCE_URI: &str = "https://flotilla.example/api";
 /// These keys are not trusted, but they have the ids of keys that are trusted.

@@ -4,8 +4,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use super::{Case, FOREIGN_P384, FOREIGN_RSA, SECOND_P384, World, bad, good};
-use crate::test_key::{ED25519, P256, P384, RSA, encoded};
-use crate::token_draft::{Draft, message_of};
+use crate::tests::test_key::{ED25519, P256, P384, RSA, encoded};
+use crate::tests::token_draft::{Draft, message_of};
 
 pub(super) fn signatures(world: &World) -> Vec<Case> {
     let draft = world.draft();
