@@ -39,6 +39,20 @@ INTEGRATION = $(TEST) --test integration --
 # One package at a time, so that the binary gets no feature that only tests or benchmarks need.
 BUILD_DIST = $(CARGO) build --locked --profile dist --package
 
+# Images and long runs with faults use the optimised binary. .ci/run sets NODE_PROFILE=dev, because that build takes longer
+# than all its stages.
+ifeq ($(NODE_PROFILE),dev)
+NODE_TARGET := dev
+NODE_DIRECTORY := $(DEV)
+BUILD_CHAOS = $(BUILD) --bin chaos
+CHAOS_RATE := --rate 1500
+else
+NODE_TARGET := build
+NODE_DIRECTORY := $(DIST)
+BUILD_CHAOS = $(BUILD_DIST) flotilla-chaos
+endif
+CHAOS = FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(NODE_DIRECTORY)/chaos
+
 # History, report and log of the last run.
 CHAOS_OUT := $(CACHE)/chaos
 
@@ -69,11 +83,9 @@ dev: deps ## Build the binary quickly and without optimisation, and print its pa
 	@.ci/timed "build" $(BUILD) --bin flotilla
 	@echo "built $(BINARY)"
 
-# .ci/run tests containers with IMAGE_PROFILE=dev, because the optimised build takes longer than all its stages.
-IMAGE_PROFILE ?= dist
 .PHONY: image
-image: $(if $(filter dev,$(IMAGE_PROFILE)),dev,build) ## Build the Docker image flotilla:latest (and its base image, if no registry is reachable)
-	@.ci/with-docker cluster/image $(if $(filter dev,$(IMAGE_PROFILE)),$(DEV),$(DIST))/flotilla
+image: $(NODE_TARGET) ## Build the Docker image flotilla:latest (and its base image, if no registry is reachable)
+	@.ci/with-docker cluster/image $(NODE_DIRECTORY)/flotilla
 
 .PHONY: package
 package: build ## Build a Debian package and a tarball
@@ -154,7 +166,7 @@ format: ## Check the formatting of all files
 .PHONY: lint
 lint: deps ## Run clippy with warnings as errors
 	@$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
-	@$(CARGO) clippy --locked --manifest-path tests/sim/Cargo.toml --all-targets -- -D warnings
+	@$(CARGO) clippy --release --locked --manifest-path tests/sim/Cargo.toml --all-targets -- -D warnings
 
 .PHONY: lint-scripts
 lint-scripts: ## Run the linters for Go, Python, shell, TypeScript and JavaScript
@@ -249,28 +261,28 @@ test-package: build ## Test installation, restart, upgrade and removal of the pa
 ##@ Faults
 
 .PHONY: kills
-kills: dev ## Write 10,000,000 records while 20 leaders are killed, and check that each is stored once (RECORDS=, KILLS=)
-	@FLOTILLA_KILLS_RECORDS=$(or $(RECORDS),10000000) FLOTILLA_KILLS=$(or $(KILLS),20) \
+kills: dev $(NODE_TARGET) ## Write 10,000,000 records while 20 leaders are killed, and check that each is stored once (RECORDS=, KILLS=)
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_KILLS_RECORDS=$(or $(RECORDS),10000000) FLOTILLA_KILLS=$(or $(KILLS),20) \
 		$(INTEGRATION) --nocapture leader_kills_lose_and_duplicate_no_records
 
 .PHONY: capture-kills
-capture-kills: dev ## Capture 1,000,000 changes while 20 nodes and databases are killed, and check that each is stored once (CHANGES=, KILLS=)
+capture-kills: dev $(NODE_TARGET) ## Capture 1,000,000 changes while 20 nodes and databases are killed, and check that each is stored once (CHANGES=, KILLS=)
 	@.ci/deps postgresql
-	@FLOTILLA_CAPTURE_CHANGES=$(or $(CHANGES),1000000) FLOTILLA_CAPTURE_KILLS=$(or $(KILLS),20) \
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_CAPTURE_CHANGES=$(or $(CHANGES),1000000) FLOTILLA_CAPTURE_KILLS=$(or $(KILLS),20) \
 		$(INTEGRATION) --ignored --nocapture node_kills_lose_no_change
 
 .PHONY: chaos
-chaos: deps ## Inject faults into a cluster for 10 minutes, and check the results of its clients (SECONDS=, CHAOS_ARGS="--seed 7"; power failures need root)
+chaos: $(NODE_TARGET) ## Inject faults into a cluster for 10 minutes, and check the results of its clients (SECONDS=, CHAOS_ARGS="--seed 7"; power failures need root)
 	@.ci/deps e2fsprogs xfsprogs libfaketime postgresql
-	@.ci/timed "build" $(BUILD) --bin flotilla --bin chaos
-	@FLOTILLA_BIN=$(BINARY) $(DEV)/chaos run --seconds $(or $(SECONDS),600) \
+	@.ci/timed "build of chaos" $(BUILD_CHAOS)
+	@$(CHAOS) run --seconds $(or $(SECONDS),600) \
 		--out $(CHAOS_OUT) $(CHAOS_ARGS)
 
 # Without the faults that take long to repair: damaged disks, lost nodes and membership changes.
 SHORT_FAULTS := kill,kill-leader,pause,power-cut,power-cut-all,pause-then-power-cut,cut-one-way,isolate,minority-leader,bridge,delay,client-cut,disk-full,rolling-restart
 .PHONY: chaos-short
 chaos-short: ## Run chaos for 3 minutes, with a fixed seed and short faults (needs root)
-	@$(MAKE) chaos SECONDS=180 CHAOS_ARGS="--seed 3 --faults $(SHORT_FAULTS)"
+	@$(MAKE) chaos SECONDS=180 CHAOS_ARGS="--seed 3 --faults $(SHORT_FAULTS) $(CHAOS_RATE)"
 
 KAFKA_FAULTS := kill,kill-leader,pause,cut-one-way,isolate,minority-leader,client-cut
 .PHONY: chaos-kafka
@@ -296,15 +308,16 @@ chaos-long: ## Run chaos 8 times for 15 minutes, with different seeds
 .PHONY: chaos-defects
 chaos-defects: deps ## Check that chaos detects 6 planted defects in real nodes, in 7 minutes (needs root)
 	@.ci/deps e2fsprogs xfsprogs postgresql
-	@.ci/timed "build with defects" $(BUILD) --bin flotilla --features flotilla/planted-defects
-	@mkdir -p $(CACHE)/chaos-defects && cp $(BINARY) $(CACHE)/chaos-defects/flotilla
-	@.ci/timed "build" $(BUILD) --bin flotilla --bin chaos
-	@jepsen/defects $(DEV)/chaos $(CACHE)/chaos-defects/flotilla $(CACHE)/chaos-defects
+	@.ci/timed "build with defects" $(BUILD_DIST) flotilla --features planted-defects
+	@mkdir -p $(CACHE)/chaos-defects && cp $(DIST)/flotilla $(CACHE)/chaos-defects/flotilla
+	@.ci/timed "build" $(BUILD_DIST) flotilla
+	@.ci/timed "build of chaos" $(BUILD_DIST) flotilla-chaos
+	@jepsen/defects $(DIST)/chaos $(CACHE)/chaos-defects/flotilla $(CACHE)/chaos-defects
 
 .PHONY: chaos-docker
 chaos-docker: image ## Inject faults into three containers for 3 minutes, and check the results of their clients (SECONDS=, CHAOS_ARGS=)
-	@.ci/timed "build" $(BUILD) --bin flotilla --bin chaos
-	@.ci/with-docker $(DEV)/chaos run --world containers --seconds $(or $(SECONDS),180) \
+	@.ci/timed "build of chaos" $(BUILD_CHAOS)
+	@.ci/with-docker $(NODE_DIRECTORY)/chaos run --world containers --seconds $(or $(SECONDS),180) \
 		--out $(CHAOS_OUT) $(CHAOS_ARGS)
 
 .PHONY: chaos-figures
@@ -354,6 +367,11 @@ compare: build ## Compare the performance with NATS JetStream and RabbitMQ, in a
 	@benches/peers
 	@.ci/timed "build of the comparison" $(BUILD_COMPARE)
 	@$(DIST)/flotilla-compare compare $(COMPARE_ARGS)
+
+.PHONY: test-compare
+test-compare: deps ## Run clippy and the unit tests of the comparison
+	@$(CARGO) clippy --locked --manifest-path benches/compare/Cargo.toml --all-targets -- -D warnings
+	@$(CARGO) test --locked --manifest-path benches/compare/Cargo.toml
 
 .PHONY: compare-services
 compare-services: build ## Compare request and reply between two services with NATS, in about 4 minutes

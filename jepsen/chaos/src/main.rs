@@ -174,7 +174,7 @@ async fn start_run(run: &Run) -> anyhow::Result<ExitCode> {
 
 fn broker() -> anyhow::Result<PathBuf> {
     find_binary().context(
-        "there is no broker to run: `make build` makes it, and FLOTILLA_BIN names another one",
+        "there is no broker to run: `make dev` builds it, and FLOTILLA_BIN names another one",
     )
 }
 

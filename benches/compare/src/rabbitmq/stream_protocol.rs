@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   frame     size:u32  key:u16  version:u16  rest
-//!   answer    size:u32  0x8000|key:u16  version:u16  correlation:u32  code:u16  rest
+//!   response  size:u32  0x8000|key:u16  version:u16  correlation:u32  code:u16  rest
 //! ```
 
 use anyhow::{Context, Result, bail, ensure};
@@ -11,7 +11,7 @@ use bytes::{Buf, BufMut, BytesMut};
 use super::wire::Wire;
 
 const VERSION: u16 = 1;
-const ANSWER: u16 = 0x8000;
+const RESPONSE: u16 = 0x8000;
 const OK: u16 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,17 +80,17 @@ impl Connection {
             body.put_u32(CORRELATION);
             put_body(body);
         });
-        let mut answer = self.next_frame(ANSWER | key as u16).await?;
+        let mut response = self.next_frame(RESPONSE | key as u16).await?;
         ensure!(
-            answer.try_get_u32()? == CORRELATION,
-            "the answer is another's"
+            response.try_get_u32()? == CORRELATION,
+            "the response is another's"
         );
         // The metadata response has a code per stream instead.
         if key != Key::Metadata {
-            let code = answer.try_get_u16()?;
+            let code = response.try_get_u16()?;
             ensure!(code == OK, "{key:?} was refused with code {code}");
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Appends a frame to the output.
@@ -174,25 +174,25 @@ pub(super) struct StreamLocation {
 }
 
 /// Parses the metadata response for one stream.
-pub(super) fn parse_metadata(mut answer: &[u8]) -> Result<StreamLocation> {
+pub(super) fn parse_metadata(mut response: &[u8]) -> Result<StreamLocation> {
     let mut nodes = Vec::new();
-    for _ in 0..answer.try_get_u32()? {
-        let reference = answer.try_get_u16()?;
-        skip_string(&mut answer)?;
-        nodes.push((reference, answer.try_get_u32()?));
+    for _ in 0..response.try_get_u32()? {
+        let reference = response.try_get_u16()?;
+        skip_string(&mut response)?;
+        nodes.push((reference, response.try_get_u32()?));
     }
-    if answer.try_get_u32()? != 1 {
+    if response.try_get_u32()? != 1 {
         bail!("not one stream was asked for");
     }
-    skip_string(&mut answer)?;
-    let code = answer.try_get_u16()?;
+    skip_string(&mut response)?;
+    let code = response.try_get_u16()?;
     ensure!(code == OK, "the stream cannot be used, for code {code}");
-    let leader = answer.try_get_u16()?;
+    let leader = response.try_get_u16()?;
     let leader = nodes.iter().find(|(reference, _)| *reference == leader);
     let (_, port) = leader.context("the stream has no leader yet")?;
     Ok(StreamLocation {
         leader_port: u16::try_from(*port)?,
-        replica_count: answer.try_get_u32()? as usize,
+        replica_count: response.try_get_u32()? as usize,
     })
 }
 
@@ -217,23 +217,23 @@ mod tests {
 
     #[test]
     fn metadata_names_the_leader() {
-        let mut answer = BytesMut::new();
-        answer.put_u32(2);
+        let mut response = BytesMut::new();
+        response.put_u32(2);
         for (reference, port) in [(0, 4_000), (1, 5_000)] {
-            answer.put_u16(reference);
-            put_string(&mut answer, "127.0.0.1");
-            answer.put_u32(port);
+            response.put_u16(reference);
+            put_string(&mut response, "127.0.0.1");
+            response.put_u32(port);
         }
-        answer.put_u32(1);
-        put_string(&mut answer, "log");
-        answer.put_u16(OK);
-        answer.put_u16(1);
-        answer.put_u32(2);
+        response.put_u32(1);
+        put_string(&mut response, "log");
+        response.put_u16(OK);
+        response.put_u16(1);
+        response.put_u32(2);
         let expected = StreamLocation {
             leader_port: 5_000,
             replica_count: 2,
         };
-        assert_eq!(parse_metadata(&answer).unwrap(), expected);
-        assert!(parse_metadata(&answer[..20]).is_err());
+        assert_eq!(parse_metadata(&response).unwrap(), expected);
+        assert!(parse_metadata(&response[..20]).is_err());
     }
 }

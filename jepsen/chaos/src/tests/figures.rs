@@ -16,7 +16,7 @@ async fn short_measurement_passes_and_is_stored() {
         seed: 5,
         rounds: Some(2),
         out: directory.path().to_owned(),
-        binary: find_binary().expect("`make build` makes the binary"),
+        binary: find_binary().expect("`make dev` builds the binary"),
     };
     let say = |what: &str| eprintln!("{what}");
     let measured = Figure::PowerCuts.measure(&options, &say).await.unwrap();

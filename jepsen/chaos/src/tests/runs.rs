@@ -12,16 +12,18 @@ use crate::{
 };
 
 const SEED: u64 = 11;
+/// Records per second. Two unoptimised clusters on two cores must keep up.
+const RATE: u32 = 600;
 
 async fn short_run() -> RunResult {
-    let binary = find_binary().expect("`make build` makes the binary");
+    let binary = find_binary().expect("`make dev` builds the binary");
     let world = FullWorld::on_directories(&binary, 3, SEED).await.unwrap();
     let options = RunOptions {
         seed: SEED,
         length: Duration::from_secs(12),
         faults: vec![FaultKind::KillLeader, FaultKind::Pause],
         workloads: Workload::ALL.to_vec(),
-        rate: 2_000,
+        rate: RATE,
     };
     let result = execute_run(&world, options, |what| eprintln!("{what}")).await;
     result.unwrap()
@@ -67,14 +69,14 @@ async fn power_cuts_and_broken_links_lose_nothing() {
         eprintln!("skipped: {reason}");
         return;
     }
-    let binary = find_binary().expect("`make build` makes the binary");
+    let binary = find_binary().expect("`make dev` builds the binary");
     let world = FullWorld::start(&binary, 3, SEED).await.unwrap();
     let options = RunOptions {
         seed: SEED,
         length: Duration::from_secs(20),
         faults: vec![FaultKind::PowerCut, FaultKind::Isolate],
         workloads: Workload::ALL.to_vec(),
-        rate: 2_000,
+        rate: RATE,
     };
     let result = execute_run(&world, options, |what| eprintln!("{what}")).await;
     let run = result.unwrap();
@@ -103,14 +105,14 @@ async fn power_cuts_and_broken_links_lose_nothing() {
 /// Goal: a node is gone with its disk, another one takes its place, and every replica has everything again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_node_is_replaced_and_nothing_is_lost() {
-    let binary = find_binary().expect("`make build` makes the binary");
+    let binary = find_binary().expect("`make dev` builds the binary");
     let world = FullWorld::on_directories(&binary, 3, SEED).await.unwrap();
     let options = RunOptions {
         seed: SEED,
         length: Duration::from_secs(8),
         faults: vec![FaultKind::NodeLost],
         workloads: vec![Workload::Assigned, Workload::Idempotent],
-        rate: 1_000,
+        rate: RATE,
     };
     let result = execute_run(&world, options, |what| eprintln!("{what}")).await;
     let run = result.unwrap();

@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const GIB: u64 = 1 << 30;
 
 fn binary() -> PathBuf {
-    find_binary().expect("`make build` makes the binary")
+    find_binary().expect("`make dev` builds the binary")
 }
 
 fn options(binary: PathBuf, directory: &TempDir, disks: DiskKind) -> ClusterOptions {

@@ -277,10 +277,15 @@ mod tests {
 
     #[test]
     fn nesting_depth_is_limited() {
-        assert!(Node::parse(&"- ".repeat(DEPTH_MAX - 1)).is_ok());
-        for deep in ["- ".repeat(100_000), "[".repeat(100_000)] {
-            assert!(Node::parse(&deep).is_err());
-        }
+        let parse = || {
+            assert!(Node::parse(&"- ".repeat(DEPTH_MAX - 1)).is_ok());
+            for deep in ["- ".repeat(100_000), "[".repeat(100_000)] {
+                assert!(Node::parse(&deep).is_err());
+            }
+        };
+        // Half of the stack of the main thread, which reads files.
+        let thread = std::thread::Builder::new().stack_size(4 << 20);
+        thread.spawn(parse).unwrap().join().unwrap();
     }
 
     #[test]

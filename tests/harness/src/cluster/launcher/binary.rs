@@ -14,11 +14,11 @@ pub fn find_binary() -> Option<PathBuf> {
 ///
 /// # Panics
 ///
-/// If the file does not exist. `make build` creates it.
+/// If the file does not exist. `make dev` builds it.
 pub fn flotilla_binary() -> PathBuf {
     find_binary().unwrap_or_else(|| {
         let path = expected_path().unwrap_or_default();
-        panic!("{} is missing: `make build` makes it", path.display())
+        panic!("{} is missing: `make dev` builds it", path.display())
     })
 }
 
