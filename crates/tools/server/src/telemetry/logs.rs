@@ -7,19 +7,11 @@ use tracing_subscriber::Layer;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 
+use super::renamed_targets::current_targets;
+
 /// The default filter for libraries. openraft logs a warning for each failed heartbeat in each group, and an error
 /// when a group stops. The crates of this workspace log the relevant events once.
 const QUIET: &str = "openraft=off";
-
-/// Log targets of earlier releases that filters may still name, with their current names.
-const RENAMED_TARGETS: [(&str, &str); 6] = [
-    ("flotilla_connector", "flotilla_cdc_config"),
-    ("flotilla_frontend", "flotilla_ingress"),
-    ("flotilla_gateway::http", "flotilla_http"),
-    ("flotilla_gateway::text", "flotilla_text"),
-    ("flotilla_schedule", "flotilla_scheduler"),
-    ("flotilla_spans", "flotilla_otlp"),
-];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LogConfig {
@@ -83,19 +75,6 @@ fn filter(level: &str) -> Targets {
     filter.with_targets(&written)
 }
 
-/// The current names of the renamed modules that `target` matched in earlier releases. A target matches by prefix.
-fn current_targets(target: &str) -> impl Iterator<Item = String> {
-    RENAMED_TARGETS
-        .iter()
-        .filter_map(move |(former, current)| match target.strip_prefix(former) {
-            Some(module) if module.starts_with("::") => Some(format!("{current}{module}")),
-            _ if former.starts_with(target) && !current.starts_with(target) => {
-                Some((*current).to_owned())
-            }
-            _ => None,
-        })
-}
-
 /// Writes panics to the log, because each panic is a defect.
 fn log_panic(panic: &panic::PanicHookInfo<'_>) {
     let payload = panic.payload();
@@ -138,9 +117,21 @@ mod tests {
     }
 
     #[test]
-    fn filters_accept_the_crate_names_of_earlier_releases() {
+    fn filters_accept_the_targets_of_earlier_releases() {
         let logs = |level: &str, target| filter(level).would_enable(target, &tracing::Level::DEBUG);
         for (former, target) in [
+            (
+                "flotilla_broker::audit",
+                "flotilla_broker::core::audit::log",
+            ),
+            (
+                "flotilla_broker::metadata",
+                "flotilla_broker::controllers::format_level",
+            ),
+            (
+                "flotilla_kafka::requests::fetch",
+                "flotilla_kafka::handlers::fetch",
+            ),
             ("flotilla_gateway", "flotilla_http::publish"),
             ("flotilla_gateway", "flotilla_text::session"),
             ("flotilla_gateway::text::session", "flotilla_text::session"),

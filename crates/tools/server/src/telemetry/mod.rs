@@ -3,6 +3,7 @@
 mod logs;
 mod metrics_recorder;
 mod process_metrics;
+mod renamed_targets;
 mod storage_metrics;
 
 pub(crate) use logs::{LogConfig, LogFormat, is_log_filter, start_logs};
