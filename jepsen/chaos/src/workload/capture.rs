@@ -86,7 +86,7 @@ pub(super) async fn start(
     ];
     let properties = properties.map(|(key, value)| (key.to_owned(), value));
     let name = WorkName::parse("capture")?;
-    let client = context.client()?;
+    let client = context.setup_client()?;
     let admin = client.admin();
     admin
         .create_connector(&name, properties.into(), false)

@@ -138,6 +138,13 @@ impl WorkloadContext {
         self.client_with(RequestTimeouts::Usual)
     }
 
+    /// A client with the default timeouts, to prepare a workload while others already load the cluster.
+    pub(super) fn setup_client(&self) -> anyhow::Result<Client> {
+        Ok(Client::unconnected(ClientConfig::new(
+            self.client_addresses(),
+        ))?)
+    }
+
     pub(super) fn client_with(&self, timeouts: RequestTimeouts) -> anyhow::Result<Client> {
         let deadline = match timeouts {
             RequestTimeouts::Usual => USUAL_DEADLINE,
@@ -198,7 +205,7 @@ impl WorkloadContext {
         let topic = config
             .iter()
             .fold(topic, |topic, (key, value)| topic.config(*key, *value));
-        self.client()?.admin().create_topic(topic).await?;
+        self.setup_client()?.admin().create_topic(topic).await?;
         let topic = LoadedTopic {
             name,
             partitions,

@@ -38,7 +38,7 @@ pub(super) async fn start(
     let topic = TopicName::parse(Workload::Scheduled.name())?;
     let new = NewTopic::new(topic.clone()).partitions(PARTITIONS);
     let new = new.config("scheduled_delay_min_ms", "0");
-    context.client()?.admin().create_topic(new).await?;
+    context.setup_client()?.admin().create_topic(new).await?;
     for _ in 0..PROCESSES {
         let log = context.process(ClientKind::Native);
         let scheduler = Scheduler {

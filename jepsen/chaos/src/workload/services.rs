@@ -92,7 +92,7 @@ pub(super) async fn start(
     // Longer than the maximum clock jump.
     let window = BTreeMap::from([("deduplication_window_ms".to_owned(), "86400000".to_owned())]);
     context
-        .client()?
+        .setup_client()?
         .admin()
         .alter_topic(&topic.name, window, Vec::new())
         .await?;

@@ -43,7 +43,7 @@ pub(super) async fn start(
     };
     // Messages are delivered until the end of the final reads.
     context.spawn_server(serve(listener, Arc::new(handler)));
-    create(&context.client()?, topic.name.clone(), &url).await?;
+    create(&context.setup_client()?, topic.name.clone(), &url).await?;
     let observer = OwnerObserver {
         log: context.process(ClientKind::Harness),
         known: None,
