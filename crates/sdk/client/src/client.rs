@@ -49,7 +49,7 @@ impl Client {
     }
 
     /// Returns a client that uses the same connections on behalf of another principal. Only a node in the same
-    /// process accepts this ([`NodeChannel::local`]). Other nodes use the identity of the connection.
+    /// process accepts this ([`NodeChannel::local`](crate::NodeChannel::local)). Other nodes use the identity of the connection.
     #[must_use]
     pub fn on_behalf_of(&self, principal: Principal) -> Self {
         self.acting_as(Caller::Principal(principal), self.core.config.clone())
