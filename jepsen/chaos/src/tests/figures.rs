@@ -2,11 +2,13 @@
 
 use flotilla_chaos_cluster::{Disk, find_binary};
 
+use super::MACHINE;
 use crate::{Figure, FigureOptions};
 
 /// Goal: a short form of a figure without limits on durations is reached, reports its values, and stores them.
 #[tokio::test(flavor = "multi_thread")]
 async fn short_measurement_passes_and_is_stored() {
+    let _machine = MACHINE.lock().await;
     if let Err(reason) = Disk::can_mount() {
         eprintln!("skipped: {reason}");
         return;

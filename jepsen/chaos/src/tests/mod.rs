@@ -3,3 +3,6 @@
 
 mod figures;
 mod runs;
+
+/// Held by each test that runs a cluster. Two of them overload two cores, and their nodes then miss the timeouts of a run.
+static MACHINE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());

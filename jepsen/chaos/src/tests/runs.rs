@@ -6,13 +6,14 @@ use flotilla_chaos_cluster::{Disk, find_binary};
 use flotilla_checker::history::{Action, Offset, Outcome, TopicPartition};
 use flotilla_checker::{History, Property, Unmet};
 
+use super::MACHINE;
 use crate::{
     CheckResult, FaultKind, FullWorld, RunOptions, RunResult, RunVerdict, Workload, execute_run,
     write_files,
 };
 
 const SEED: u64 = 11;
-/// Records per second. Two unoptimised clusters on two cores must keep up.
+/// Records per second. Unoptimised nodes on two cores must keep up.
 const RATE: u32 = 600;
 
 async fn short_run() -> RunResult {
@@ -65,6 +66,7 @@ fn hide_a_record(history: &mut History) -> (TopicPartition, Offset) {
 /// Goal: power goes out, on one node or on all at once, and links break; nothing that was acknowledged is lost.
 #[tokio::test(flavor = "multi_thread")]
 async fn power_cuts_and_broken_links_lose_nothing() {
+    let _machine = MACHINE.lock().await;
     if let Err(reason) = Disk::can_mount() {
         eprintln!("skipped: {reason}");
         return;
@@ -105,6 +107,7 @@ async fn power_cuts_and_broken_links_lose_nothing() {
 /// Goal: a node is gone with its disk, another one takes its place, and every replica has everything again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_node_is_replaced_and_nothing_is_lost() {
+    let _machine = MACHINE.lock().await;
     let binary = find_binary().expect("`make dev` builds the binary");
     let world = FullWorld::on_directories(&binary, 3, SEED).await.unwrap();
     let options = RunOptions {
@@ -138,6 +141,7 @@ async fn a_lost_node_is_replaced_and_nothing_is_lost() {
 /// the run says so. If one record were missing, it would say that.
 #[tokio::test(flavor = "multi_thread")]
 async fn short_run_passes_and_fails_once_a_record_is_hidden() {
+    let _machine = MACHINE.lock().await;
     let run = short_run().await;
     eprintln!("{}", run.judgement.line(SEED));
     let report = &run.judgement.report;
