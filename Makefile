@@ -369,7 +369,7 @@ compare: build ## Compare the performance with NATS JetStream and RabbitMQ, in a
 	@$(DIST)/flotilla-compare compare $(COMPARE_ARGS)
 
 .PHONY: test-compare
-test-compare: deps ## Run clippy and the unit tests of the comparison
+test-compare: deps ## Run clippy and the unit tests of the comparison (.ci/run does not, because of its build)
 	@$(CARGO) clippy --locked --manifest-path benches/compare/Cargo.toml --all-targets -- -D warnings
 	@$(CARGO) test --locked --manifest-path benches/compare/Cargo.toml
 
