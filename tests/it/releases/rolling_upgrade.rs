@@ -90,18 +90,18 @@ async fn create_by_profile(cluster: &Cluster, name: &str) {
     assert_eq!(applied.code, Some(0), "{}", applied.stderr);
 }
 
-/// Checks that the node that was upgraded first has held back a new setting, and that the format level was raised.
-async fn assert_level_1_had_to_wait(cluster: &Cluster, first: NodeId) {
+async fn wait_until_level_is_raised(cluster: &Cluster) {
     let uses_new_formats = |id| {
         let log = cluster.node(NodeId::new(id)).log();
-        log.contains("the cluster now uses its formats")
+        let mut lines = log.lines();
+        lines.any(|line| {
+            line.contains("the cluster now uses its formats") && line.contains("level=2")
+        })
     };
     until("the format level is raised", TIMEOUT, async || {
         (1..=3).any(uses_new_formats).then_some(())
     })
     .await;
-    let log = cluster.node(first).log();
-    assert!(log.contains("of the topic's profile is left out"));
 }
 
 /// Goal: nodes are upgraded one by one while clients write and a group reads. No acknowledged record is lost, the
@@ -127,8 +127,10 @@ async fn upgrade(order: [u64; 3]) {
         create_by_profile(&cluster, &id.to_string()).await;
     }
     phase("all nodes run this release");
+    wait_until_level_is_raised(&cluster).await;
     if released_format_level() == 0 {
-        assert_level_1_had_to_wait(&cluster, NodeId::new(order[0])).await;
+        let log = cluster.node(NodeId::new(order[0])).log();
+        assert!(log.contains("of the topic's profile is left out"));
     }
 
     let early = format!("topic:kbroker-{0}-{0}", order[0]);

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use crate::core::node::Node;
 
-/// The format level that supports all features in this module.
+/// The format level of the features that do not name their own.
 const LEVEL: FormatLevel = FormatLevel::new(1);
 /// Maximum time for a cluster to detect that all of its nodes support the same format level.
 const FINDING_TIMEOUT: Duration = Duration::from_secs(2);
@@ -20,16 +20,30 @@ const FINDING_TIMEOUT: Duration = Duration::from_secs(2);
 impl Node {
     /// The format level of the cluster. In a cluster that has just started, waits briefly until it is raised.
     pub(crate) async fn settled_format_level(&self) -> FormatLevel {
+        self.await_format_level(LEVEL).await
+    }
+
+    /// The format level of the cluster. If it is below `wanted`, waits briefly until it is raised.
+    pub(crate) async fn await_format_level(&self, wanted: FormatLevel) -> FormatLevel {
         let mut state = self.watch_state();
-        let raised = state.wait_for(|state| state.format_level() >= LEVEL);
+        let raised = state.wait_for(|state| state.format_level() >= wanted);
         // A node of an earlier release may remain in the cluster for a long time.
         let _ = timeout(FINDING_TIMEOUT, raised).await;
         self.state().format_level()
     }
 
-    /// Refuses a feature, such as "scheduled messages", while some nodes do not support it.
+    /// Refuses a feature of format level 1, such as "scheduled messages", while some nodes do not support it.
     pub(crate) async fn require_support(&self, feature: &str) -> Result<(), ApiError> {
-        if self.settled_format_level().await >= LEVEL {
+        self.require_level(LEVEL, feature).await
+    }
+
+    /// Refuses a feature until the cluster has the format level that it needs.
+    pub(crate) async fn require_level(
+        &self,
+        level: FormatLevel,
+        feature: &str,
+    ) -> Result<(), ApiError> {
+        if self.await_format_level(level).await >= level {
             return Ok(());
         }
         let message = format!(

@@ -11,12 +11,13 @@
 /// |---|---|
 /// | 0 | everything before format levels existed |
 /// | 1 | the founding ID of a cluster, initial offsets of groups, groups that are kept longer, clocks in pings, corrected clocks of partitions, references in schemas, groups of Kafka's clients |
+/// | 2 | nothing yet |
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FormatLevel(u32);
 
 impl FormatLevel {
     /// The format level of this release.
-    pub const CURRENT: Self = Self(1);
+    pub const CURRENT: Self = Self(2);
 
     pub const fn new(level: u32) -> Self {
         Self(level)
