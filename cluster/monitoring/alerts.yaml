@@ -139,6 +139,29 @@ groups:
           summary: 'Clients get {{ $value | humanize }} errors {{ $labels.code }} per second'
           description: 'docs/errors.md explains the code. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#errors'
+      - alert: FlotillaCertificateRefused
+        expr: flotilla_node_conditions{kind="certificate-refused"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.instance }} cannot use its new certificate'
+          description: 'It keeps the previous one, and would not start again. Correct the files. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#certificates'
+      - alert: FlotillaPeerNotTrusted
+        expr: flotilla_node_conditions{kind="peer-not-trusted"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'TLS between node {{ $labels.instance }} and another node fails'
+          description: 'They cannot replicate. Check their certificates and authorities. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#certificates'
+      - alert: FlotillaConnectionsExhausted
+        expr: flotilla_node_conditions{kind="connections-exhausted"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.instance }} refuses connections'
+          description: 'A port has reached its limit. The log names the client with the most connections. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#connections'
       - alert: FlotillaCertificateExpires
         expr: flotilla_tls_certificate_expires_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

@@ -138,6 +138,30 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaServerErrors"}', value: 1}]
+  - name: CertificateRefused
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="certificate-refused"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaCertificateRefused"}', value: 1}]
+  - name: PeerNotTrusted
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="peer-not-trusted"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaPeerNotTrusted"}', value: 1}]
+  - name: ConnectionsExhausted
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="connections-exhausted"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaConnectionsExhausted"}', value: 1}]
   - name: CertificateExpires
     interval: 1m
     input_series:

@@ -37,4 +37,4 @@ pub use crate::serving::{peer_server, public_server};
 pub use flotilla_identity::{
     Algorithm as TokenAlgorithm, ApiKey, IssuerConfig, IssuersError, ScramKey,
 };
-pub use flotilla_protocol::v1::NodeReport;
+pub use flotilla_protocol::v1::{NodeCondition, NodeReport};

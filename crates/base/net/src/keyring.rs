@@ -22,11 +22,15 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::sync::CancellationToken;
 
 use crate::certificate::{CertificateNames, NodeDomain};
+use crate::conditions::Conditions;
 
 const HTTP_1: &[u8] = b"http/1.1";
 pub(crate) const HTTP_2: &[u8] = b"h2";
 const EXPIRY: &str = "flotilla_tls_certificate_expires_timestamp_seconds";
 const FAILED: &str = "flotilla_tls_handshakes_failed_total";
+/// Files that are still unusable and unchanged after this time are not just being written.
+const WRITING_TIME: Duration = Duration::from_secs(1);
+const REFUSED: &str = "certificate-refused";
 
 /// The certificate files of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -171,40 +175,41 @@ impl Keyring {
         self: Arc<Self>,
         interval: Duration,
         look: Arc<Notify>,
+        conditions: Conditions,
         stop: CancellationToken,
     ) {
         // While files are being written, they may be incomplete.
         let mut unusable = None;
-        let mut has_complained = false;
+        let mut delay = interval;
         while stop
-            .run_until_cancelled(tokio::time::timeout(interval, look.notified()))
+            .run_until_cancelled(tokio::time::timeout(delay, look.notified()))
             .await
             .is_some()
         {
+            delay = interval;
             let keyring = self.clone();
             let reading = tokio::task::spawn_blocking(move || keyring.read_changed());
-            let Ok(Some((written, read))) = reading.await else {
-                continue;
-            };
-            match read {
-                Ok(loaded) => {
+            match reading.await {
+                // The files may have been put back.
+                Ok(None) => conditions.clear(REFUSED, ""),
+                Ok(Some((_, Ok(loaded)))) => {
                     loaded.report_expiry();
                     *self.current.write() = loaded;
-                    has_complained = false;
+                    conditions.clear(REFUSED, "");
                     tracing::info!("certificates reloaded: new connections use them");
                 }
-                Err(error) if unusable.as_ref() == Some(&written) && !has_complained => {
-                    let error = ErrorChain(&error).to_string();
-                    tracing::error!(
-                        error,
-                        "the changed certificates cannot be used: the previous ones stay in use"
+                Ok(Some((written, Err(error)))) if unusable.as_ref() == Some(&written) => {
+                    let message = format!(
+                        "the changed certificates cannot be used: the previous ones stay in use, and a restart would fail: {}",
+                        ErrorChain(&error)
                     );
-                    has_complained = true;
+                    conditions.raise(REFUSED, "", message);
                 }
-                Err(_) => {
-                    has_complained &= unusable.as_ref() == Some(&written);
+                Ok(Some((written, Err(_)))) => {
                     unusable = Some(written);
+                    delay = interval.min(WRITING_TIME);
                 }
+                Err(_) => {}
             }
         }
     }

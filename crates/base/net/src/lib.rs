@@ -1,4 +1,4 @@
-//! Network connections: connection limits, TLS, and certificates.
+//! Network connections: connection limits, TLS, certificates, and the [`Conditions`] with which a node reports its problems.
 //!
 //! ```text
 //!   files ──► Keyring ──► Security ──► Listener ──► Connection ──► RemoteCertificate
@@ -13,16 +13,19 @@
 
 mod authority;
 mod certificate;
+mod conditions;
 mod database;
 mod keyring;
 mod listener;
 mod outbound;
+mod port;
 mod stream;
 #[cfg(test)]
 mod tests;
 
 pub use authority::{DevAuthority, DevAuthorityError, IssuedFor};
 pub use certificate::{CertificateNames, NodeDomain, RemoteCertificate};
+pub use conditions::{Condition, Conditions};
 pub use database::{DatabaseTls, ServerCheck};
 pub use flotilla_dial::{ClientTls, ClientTlsFiles, KeyFiles, Source, TlsError, connect_tcp};
 pub use keyring::{ClientCertificates, Keyring, KeyringFiles, PortKind, Security};
@@ -31,3 +34,4 @@ pub use outbound::{
     AllowedNetworks, FoundAddresses, HostLookup, NamedPem, NetworkError, OutboundCertificates,
     OutboundClient, OutboundError, OutboundRequest, OutboundResponse, SystemLookup, check_url,
 };
+pub use port::Port;

@@ -2,7 +2,7 @@
 //! waiting, because the open ones may stay open indefinitely.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -10,13 +10,14 @@ use std::time::Duration;
 
 use metrics::{Counter, Gauge};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::certificate::RemoteCertificate;
 use crate::keyring::{HTTP_2, Security};
+use crate::port::{Holders, Port};
 use crate::stream::{HandshakeSettings, ServerStream};
 
 /// Pause after the operating system has failed to accept a connection. It lacks a resource, so an immediate
@@ -29,6 +30,8 @@ const REFUSALS_MAX: usize = 64;
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum amount of data that is read from a refused client, in bytes.
 const REFUSAL_BYTES_MAX: u64 = 64 << 10;
+/// Minimum time between two reports of refused connections. Each one searches the addresses of all connections.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The messages of a port to refused clients, in its protocol.
 #[derive(Clone, Debug)]
@@ -55,12 +58,14 @@ pub struct PortLimits {
 
 /// The listening socket of a port.
 pub struct Listener {
-    tcp: TcpListener,
+    port: Port,
     settings: HandshakeSettings,
     limits: PortLimits,
     slots: Arc<Semaphore>,
     refusal_slots: Arc<Semaphore>,
     refusing: JoinSet<()>,
+    holders: Arc<Holders>,
+    reported_at: Option<Instant>,
 }
 
 /// An accepted connection. It counts towards the limit until it is dropped.
@@ -73,10 +78,12 @@ pub struct Connection {
 struct Slot {
     _permit: OwnedSemaphorePermit,
     open: Gauge,
+    holder: IpAddr,
+    holders: Arc<Holders>,
 }
 
 impl Listener {
-    pub fn new(tcp: TcpListener, security: Security, limits: PortLimits) -> Self {
+    pub fn new(port: impl Into<Port>, security: Security, limits: PortLimits) -> Self {
         // Ports can share the gauge, so it is not set to 0.
         limits.open.increment(0.0);
         let settings = HandshakeSettings {
@@ -86,12 +93,14 @@ impl Listener {
             plaintext_refusal: limits.refusals.plaintext.clone(),
         };
         Self {
-            tcp,
+            port: port.into(),
             settings,
             slots: Arc::new(Semaphore::new(limits.connections_max)),
             limits,
             refusal_slots: Arc::new(Semaphore::new(REFUSALS_MAX)),
             refusing: JoinSet::new(),
+            holders: Arc::default(),
+            reported_at: None,
         }
     }
 
@@ -99,7 +108,7 @@ impl Listener {
     pub async fn accept(&mut self) -> Connection {
         loop {
             while self.refusing.try_join_next().is_some() {}
-            match self.tcp.accept().await {
+            match self.port.tcp.accept().await {
                 Ok((tcp, address)) => match Arc::clone(&self.slots).try_acquire_owned() {
                     Ok(slot) => return self.connection(tcp, address, slot),
                     Err(_) => self.refuse(tcp),
@@ -119,12 +128,15 @@ impl Listener {
         slot: OwnedSemaphorePermit,
     ) -> Connection {
         self.limits.open.increment(1.0);
+        self.holders.add(address.ip());
         Connection {
             stream: self.stream(tcp),
             address,
             _slot: Slot {
                 _permit: slot,
                 open: self.limits.open.clone(),
+                holder: address.ip(),
+                holders: Arc::clone(&self.holders),
             },
         }
     }
@@ -137,6 +149,14 @@ impl Listener {
 
     fn refuse(&mut self, tcp: TcpStream) {
         self.limits.refused.increment(1);
+        if self
+            .reported_at
+            .is_none_or(|at| at.elapsed() >= REPORT_INTERVAL)
+        {
+            self.reported_at = Some(Instant::now());
+            self.port
+                .report_exhaustion(self.limits.connections_max, &self.holders);
+        }
         let Ok(turn) = Arc::clone(&self.refusal_slots).try_acquire_owned() else {
             return;
         };
@@ -186,6 +206,7 @@ impl Connection {
 impl Drop for Slot {
     fn drop(&mut self) {
         self.open.decrement(1.0);
+        self.holders.remove(self.holder);
     }
 }
 

@@ -4,7 +4,7 @@ use flotilla_client::admin::{ClusterSurvey, NodeReport, Surveyor};
 use flotilla_client::{ClientError, Timestamp};
 
 use crate::findings::{Finding, Findings, Severity};
-use crate::{nodes, topics, work};
+use crate::{conditions, nodes, topics, work};
 
 #[derive(Debug)]
 pub struct Examination {
@@ -29,6 +29,10 @@ impl Examination {
     /// The worst first.
     pub fn findings(&self) -> Vec<Finding> {
         let (mut findings, survey) = (Findings::default(), &self.survey);
+        conditions::examine(
+            &mut findings,
+            survey.conditions.as_deref().unwrap_or_default(),
+        );
         nodes::examine(
             &mut findings,
             survey,
@@ -38,6 +42,7 @@ impl Examination {
         work::examine(&mut findings, survey);
         for (part, error) in [
             ("nodes", self.nodes.as_ref().err()),
+            ("conditions of the nodes", survey.conditions.as_ref().err()),
             ("consumer groups", survey.lags.as_ref().err()),
             ("subscriptions", survey.subscriptions.as_ref().err()),
             ("connectors", survey.connectors.as_ref().err()),

@@ -2,6 +2,7 @@
 //!
 //! It uses the public client, so it sees what its caller may see. It does not know how findings are shown.
 
+mod conditions;
 mod duration;
 mod examination;
 mod findings;
@@ -9,5 +10,6 @@ mod nodes;
 mod topics;
 mod work;
 
+pub use conditions::findings_of_failure;
 pub use examination::Examination;
 pub use findings::{Finding, Remedy, Severity, Subject};

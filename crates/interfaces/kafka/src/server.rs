@@ -6,11 +6,10 @@ use std::sync::Arc;
 
 use flotilla_ingress::{Callers, serve_connections};
 use flotilla_net::{
-    Connection, Listener, PortLimits, RefusalMessages, RemoteCertificate, Security,
+    Connection, Listener, Port, PortLimits, RefusalMessages, RemoteCertificate, Security,
 };
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::KafkaConfig;
@@ -40,10 +39,11 @@ impl KafkaServer {
     /// [`KafkaConfig::drain_limit`].
     pub fn serve(
         self,
-        listener: TcpListener,
+        listener: impl Into<Port>,
         security: Security,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
+        let listener = listener.into();
         let meters = Meters::new();
         let config = Arc::clone(&self.config);
         Box::pin(async move {

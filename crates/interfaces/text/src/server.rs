@@ -5,11 +5,10 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use flotilla_ingress::serve_connections;
 use flotilla_net::{
-    Connection, Listener, PortLimits, RefusalMessages, RemoteCertificate, Security,
+    Connection, Listener, Port, PortLimits, RefusalMessages, RemoteCertificate, Security,
 };
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::backend::TextBackend;
@@ -49,10 +48,11 @@ impl<B: TextBackend> TextServer<B> {
     /// commands in flight have a response or after [`TextConfig::drain_limit`].
     pub fn serve(
         self,
-        listener: TcpListener,
+        listener: impl Into<Port>,
         security: Security,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
+        let listener = listener.into();
         Box::pin(async move {
             let limits = PortLimits {
                 connections_max: self.config.connections_max,

@@ -334,9 +334,12 @@ async fn reload_accepts_only_valid_certificates() {
     let (address, mut listener) = listen(Security::of(&keyring, PortKind::Text), 8).await;
     let (of_first, of_second) = (client(&first, None), client(&second, None));
     let stop = CancellationToken::new();
-    let fresh = keyring
-        .clone()
-        .keep_fresh(Duration::from_millis(5), Arc::default(), stop.clone());
+    let fresh = keyring.clone().keep_fresh(
+        Duration::from_millis(5),
+        Arc::default(),
+        crate::Conditions::default(),
+        stop.clone(),
+    );
     let fresh = tokio::spawn(fresh);
 
     fs::write(&ours.node.certificate, "no certificate").unwrap();

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use axum::Router;
 use flotilla_client::ErrorCode;
-use flotilla_net::{Connection, Listener, PortLimits, RefusalMessages, Security};
+use flotilla_net::{Connection, Listener, Port, PortLimits, RefusalMessages, Security};
 use metrics::{counter, describe_counter, describe_gauge, gauge};
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -22,7 +21,7 @@ const REFUSED: &str = "flotilla_http_connections_refused_total";
 pub(crate) async fn serve(
     config: HttpConfig,
     routes: Router,
-    listener: TcpListener,
+    listener: Port,
     security: Security,
     stop: CancellationToken,
 ) {

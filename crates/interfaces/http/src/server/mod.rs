@@ -11,9 +11,8 @@ use std::sync::Arc;
 
 use axum::Router;
 use flotilla_ingress::Callers;
-use flotilla_net::Security;
+use flotilla_net::{Port, Security};
 use futures::future::BoxFuture;
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::HttpConfig;
@@ -61,14 +60,14 @@ impl HttpServer {
     /// have a response or after [`HttpConfig::drain_limit`].
     pub fn serve(
         self,
-        listener: TcpListener,
+        listener: impl Into<Port>,
         security: Security,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
         Box::pin(connections::serve(
             self.config,
             self.routes,
-            listener,
+            listener.into(),
             security,
             stop,
         ))

@@ -127,6 +127,11 @@ impl RaftNode {
         self.links.clocks.set_off(is_off);
     }
 
+    /// The problems of this node that need an operator. The broker raises its own here, too.
+    pub fn conditions(&self) -> &flotilla_net::Conditions {
+        &self.links.conditions
+    }
+
     /// The other nodes of the cluster, whether or not they are connected.
     pub fn known_peers(&self) -> Vec<NodeId> {
         self.peers_where(|_| true)

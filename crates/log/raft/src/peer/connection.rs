@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use flotilla_net::Conditions;
 use flotilla_protocol::Pieces;
 use flotilla_types::{ErrorChain, NodeId, RaftGroupId};
 use parking_lot::Mutex;
@@ -21,6 +22,7 @@ use super::connector::{ConnectError, Connector, Destination};
 use super::frame::{Frame, FrameKind, OutgoingFrame};
 use super::hello::{Credentials, Farewell, HelloError};
 use super::outage::{self, Outage};
+use super::trust;
 use super::wire::{self, Frames, Reader, SILENCE_MAX, SILENCE_USUAL, WireError, Writer};
 
 /// Maximum number of queued requests, in addition to the limit in bytes.
@@ -96,6 +98,7 @@ pub(crate) struct Dialer {
     pub(crate) peer: NodeId,
     pub(crate) kind: ConnectionKind,
     pub(crate) address: watch::Receiver<String>,
+    pub(crate) conditions: Conditions,
     pub(crate) connector: Arc<dyn Connector>,
     pub(crate) credentials: Arc<Credentials>,
 }
@@ -283,7 +286,14 @@ struct ErrorLog {
 impl ErrorLog {
     fn note(&mut self, dialer: &Dialer, error: &OpenError) {
         tracing::debug!(peer = %dialer.peer, connection = ?dialer.kind, %error, "cannot connect");
-        if error.needs_operator() {
+        if let Some(cause) = error.tls_failure() {
+            trust::note_failure(
+                &dialer.conditions,
+                dialer.peer,
+                &dialer.address.borrow(),
+                cause,
+            );
+        } else if matches!(error, OpenError::Hello(_)) {
             let reason = ErrorChain(error).to_string();
             if self.last.as_ref() != Some(&reason) {
                 tracing::error!(peer = %dialer.peer, reason, "cannot connect to a peer");
@@ -299,6 +309,7 @@ impl ErrorLog {
 
     fn end(&mut self, dialer: &Dialer) {
         self.last = None;
+        trust::note_success(&dialer.conditions, dialer.peer);
         self.outage.end(dialer.peer);
     }
 }
@@ -321,16 +332,14 @@ enum OpenError {
 }
 
 impl OpenError {
-    /// Whether the problem requires action by an operator: the peer is not the expected node, or could not prove
-    /// its identity.
-    fn needs_operator(&self) -> bool {
+    /// The error of TLS, if that is the cause. A peer that refuses the certificate of this node says so after the handshake.
+    fn tls_failure(&self) -> Option<&std::io::Error> {
         match self {
-            Self::Hello(_) => true,
-            Self::Connect(ConnectError::Dial { source, .. }) => {
-                source.kind() == std::io::ErrorKind::InvalidData
+            Self::Connect(ConnectError::Dial { source, .. })
+            | Self::Wire(WireError::Io(source)) => {
+                (source.kind() == std::io::ErrorKind::InvalidData).then_some(source)
             }
-            Self::Connect(_) | Self::Wire(_) | Self::Refused(_) => false,
-            Self::NoHello | Self::Silent => false,
+            _ => None,
         }
     }
 

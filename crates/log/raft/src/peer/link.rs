@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use flotilla_net::Conditions;
 use flotilla_types::{NodeId, RaftGroupId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -131,6 +132,7 @@ pub(crate) struct Links {
     credentials: Arc<Credentials>,
     connector: Arc<dyn Connector>,
     pub(crate) clocks: Arc<Clocks>,
+    pub(crate) conditions: Conditions,
     inner: Mutex<Inner>,
 }
 
@@ -147,6 +149,7 @@ impl Links {
             credentials,
             connector,
             clocks: Arc::default(),
+            conditions: Conditions::default(),
             inner: Mutex::default(),
         }
     }
@@ -172,6 +175,7 @@ impl Links {
             peer,
             kind,
             address: receiver.clone(),
+            conditions: self.conditions.clone(),
             connector: self.connector.clone(),
             credentials: self.credentials.clone(),
         };

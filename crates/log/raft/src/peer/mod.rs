@@ -23,6 +23,7 @@ mod message;
 mod network;
 mod outage;
 mod server;
+mod trust;
 mod wire;
 
 pub(crate) use clocks::Clocks;

@@ -40,7 +40,7 @@ pub use manifests::{
     AppliedManifest, ApplyOptions, ConnectorSpec, ExportedManifest, FieldChange, Manifest,
     SubscriptionSpec, TopicChange, TopicChangeKind, TopicSpec, WorkChange,
 };
-pub use nodes::NodeReport;
+pub use nodes::{NodeCondition, NodeReport};
 pub use offsets::{PartitionOffset, SizeDeletion};
 pub use placement::{
     DutyChange, MoveSubject, PlacementChange, PlacementGoal, PlacementMove, PlacementOptions,

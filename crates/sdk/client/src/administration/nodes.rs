@@ -32,7 +32,37 @@ pub struct NodeReport {
     pub metrics: String,
 }
 
+/// A problem that a node knows about itself, and that needs an operator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NodeCondition {
+    /// The node that reports it.
+    pub node: NodeId,
+    /// Such as `certificate-refused`, `connections-exhausted` or `peer-not-trusted`. Later releases add kinds.
+    pub kind: String,
+    /// Distinguishes the conditions of one kind, such as `listen.client` or `node 2`. It may be empty.
+    pub subject: String,
+    pub message: String,
+}
+
 impl Admin {
+    /// The conditions of the nodes that respond, sorted by node.
+    pub async fn list_node_conditions(&self) -> Result<Vec<NodeCondition>, ClientError> {
+        let reports = self
+            .ask_for_nodes(v1::DescribeNodesRequest::default())
+            .await?;
+        let conditions = reports.into_iter().flat_map(|report| {
+            let node = NodeId::new(report.node_id);
+            report.conditions.into_iter().map(move |one| NodeCondition {
+                node,
+                kind: one.kind,
+                subject: one.subject,
+                message: one.message,
+            })
+        });
+        Ok(conditions.collect())
+    }
+
     /// The reports of the nodes, sorted by id. Nodes that do not respond, and nodes of the first release, are absent.
     pub async fn describe_nodes(&self) -> Result<Vec<NodeReport>, ClientError> {
         self.node_reports(v1::DescribeNodesRequest {
@@ -47,20 +77,25 @@ impl Admin {
             .await
     }
 
-    async fn node_reports(
+    async fn ask_for_nodes(
         &self,
         request: v1::DescribeNodesRequest,
-    ) -> Result<Vec<NodeReport>, ClientError> {
+    ) -> Result<Vec<v1::NodeReport>, ClientError> {
         let send = |channel, timeout| async move {
             cluster_client(channel)
                 .describe_nodes(within(timeout, request))
                 .await
         };
+        Ok(self.core.call(Repeat::Always, send).await?.nodes)
+    }
+
+    async fn node_reports(
+        &self,
+        request: v1::DescribeNodesRequest,
+    ) -> Result<Vec<NodeReport>, ClientError> {
         let reports = self
-            .core
-            .call(Repeat::Always, send)
+            .ask_for_nodes(request)
             .await?
-            .nodes
             .into_iter()
             .map(|report| NodeReport {
                 node: NodeId::new(report.node_id),

@@ -11,8 +11,8 @@ use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{sleep, timeout};
 
 use crate::administration::{
-    Admin, ClusterDescription, ConnectorDescription, GroupDescription, PartitionDescription,
-    SubscriptionDescription,
+    Admin, ClusterDescription, ConnectorDescription, GroupDescription, NodeCondition,
+    PartitionDescription, SubscriptionDescription,
 };
 use crate::fetch::fetch;
 use crate::{ApiError, ClientError, FetchOptions, ServiceList, ServiceQuery, ServiceRegistry};
@@ -42,6 +42,8 @@ pub struct ClusterSurvey {
     pub subscriptions: Result<Vec<SubscriptionDescription>, ClientError>,
     pub connectors: Result<Vec<ConnectorDescription>, ClientError>,
     pub services: Result<ServiceList, ClientError>,
+    /// Of the nodes that respond.
+    pub conditions: Result<Vec<NodeCondition>, ClientError>,
 }
 
 /// Sums over the partitions of a topic. They are `None` if a partition has no leader.
@@ -101,11 +103,12 @@ impl Surveyor {
     pub async fn survey(&mut self, now: Timestamp) -> Result<ClusterSurvey, ClientError> {
         let (admin, all) = (&self.admin, ServiceQuery::default());
         let registry = ServiceRegistry::new(Arc::clone(admin.core()));
-        let (groups, subscriptions, connectors, services) = tokio::join!(
+        let (groups, subscriptions, connectors, services, conditions) = tokio::join!(
             in_time("consumer groups", groups(admin)),
             in_time("subscriptions", admin.list_subscriptions()),
             in_time("connectors", admin.list_connectors()),
             in_time("services", registry.list(&all)),
+            in_time("conditions", admin.list_node_conditions()),
         );
         // After the groups, so that no committed offset is above its high watermark.
         let cluster = admin.describe_cluster().await?;
@@ -167,6 +170,7 @@ impl Surveyor {
             subscriptions,
             connectors,
             services,
+            conditions,
         })
     }
 

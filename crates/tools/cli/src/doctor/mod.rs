@@ -5,7 +5,8 @@ mod render;
 
 use flotilla_client::admin::NodeReport;
 use flotilla_client::{Admin, ClientError};
-use flotilla_doctor::{Examination, Severity};
+use flotilla_doctor::{Examination, Severity, findings_of_failure};
+use flotilla_types::ErrorChain;
 
 use crate::context::Context;
 use crate::error::CommandError;
@@ -15,7 +16,16 @@ pub(crate) use bundle::{BundleArgs, write as write_bundle};
 
 pub(crate) async fn run(context: Context<'_>) -> Result<Exit, CommandError> {
     let Context { global, output, .. } = context;
-    let admin = global.admin().await?;
+    let admin = match global.admin().await {
+        Ok(admin) => admin,
+        Err(error) => {
+            let findings = findings_of_failure(&ErrorChain(&error).to_string());
+            if !findings.is_empty() {
+                render::list(&findings, global.output, output)?;
+            }
+            return Err(error);
+        }
+    };
     let examination = examine(&admin, admin.describe_nodes(), global).await?;
     let findings = examination.findings();
     render::findings(&findings, &examination.survey, global.output, output)?;

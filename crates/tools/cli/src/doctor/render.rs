@@ -9,9 +9,8 @@ use crate::Output;
 use crate::error::CommandError;
 use crate::output::{OutputFormat, one_line};
 
-pub(super) fn findings(
+pub(super) fn list(
     findings: &[Finding],
-    survey: &ClusterSurvey,
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), CommandError> {
@@ -27,6 +26,20 @@ pub(super) fn findings(
                 command => output.line(format_args!("{:10}{advice}:\n{:12}{command}", "", ""))?,
             }
         }
+    }
+    Ok(())
+}
+
+/// The list, and a summary.
+pub(super) fn findings(
+    findings: &[Finding],
+    survey: &ClusterSurvey,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    list(findings, format, output)?;
+    if format == OutputFormat::Json {
+        return Ok(());
     }
     let [critical, warnings, notes] =
         [Severity::Critical, Severity::Warning, Severity::Note].map(|severity| {

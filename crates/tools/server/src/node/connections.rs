@@ -6,12 +6,11 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use flotilla_net::{
-    Connection, Listener, PortLimits, RefusalMessages, RemoteCertificate, Security,
+    Connection, Listener, Port, PortLimits, RefusalMessages, RemoteCertificate, Security,
 };
 use futures::Stream;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
-use tokio::net::TcpListener;
 use tokio::time::{Sleep, sleep};
 use tonic::transport::server::Connected;
 
@@ -44,7 +43,7 @@ struct Handshake {
 /// Accepts connections while the stream is polled.
 pub(super) fn accept(
     port: &'static str,
-    listener: TcpListener,
+    listener: Port,
     security: Security,
     limits: ConnectionLimits,
 ) -> impl Stream<Item = io::Result<GrpcConnection>> {
@@ -202,7 +201,7 @@ mod tests {
 
     use futures::StreamExt;
     use tokio::io::AsyncWriteExt;
-    use tokio::net::TcpStream;
+    use tokio::net::{TcpListener, TcpStream};
     use tokio::time::timeout;
 
     use super::*;
@@ -216,7 +215,7 @@ mod tests {
             connections_max,
             handshake_limit,
         };
-        let accepted = accept("test", listener, Security::default(), limits);
+        let accepted = accept("test", listener.into(), Security::default(), limits);
         (address, Box::pin(accepted))
     }
 

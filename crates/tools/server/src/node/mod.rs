@@ -64,8 +64,8 @@ pub(crate) async fn run(
     warn_of_open_ports(config);
     let keyring = config.tls.load(config.node)?;
     let keyring = keyring.as_ref();
-    let ports = Ports::reserve(&config.listen).await?;
     let status = Arc::new(Status::new(config));
+    let ports = Ports::reserve(&config.listen, &status.own_conditions).await?;
     let tasks = TaskTracker::new();
     let last = CancellationToken::new();
     let authenticator = Arc::new(callers::BrokerAuthenticator::default());
@@ -83,7 +83,7 @@ pub(crate) async fn run(
     open_http_ports(servers, keyring, &tasks, &last)?;
     tasks.spawn(keep_metrics_small(recorder, last.clone()));
 
-    keep_certificates_fresh(config, keyring.cloned(), reload_signal, &tasks, &last);
+    keep_certificates_fresh(config, keyring, reload_signal, &status, &tasks, &last);
 
     let tracer = start_tracing(config, &tasks, &last)?;
     let mut node =
@@ -150,16 +150,18 @@ fn start_tracing(
 /// Reloads the certificates periodically, and at a signal.
 fn keep_certificates_fresh(
     config: &ServerConfig,
-    keyring: Option<Arc<Keyring>>,
+    keyring: Option<&Arc<Keyring>>,
     signal: ReloadSignal,
+    status: &Status,
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) {
-    let reload = keyring.map(|keyring| {
+    let reload = keyring.cloned().map(|keyring| {
         let reload_now = Arc::default();
         tasks.spawn(keyring.keep_fresh(
             config.tls.reload_interval,
             Arc::clone(&reload_now),
+            status.own_conditions.clone(),
             stop.clone(),
         ));
         reload_now

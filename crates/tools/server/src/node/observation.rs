@@ -1,14 +1,16 @@
 //! What operators see of this node: its metrics, those of the cluster, and its report.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_broker::{Broker, NodeReport};
+use flotilla_broker::{Broker, NodeCondition, NodeReport};
 use flotilla_client::{ApiError, Timestamp};
 use flotilla_http::{CheckOutcome, MetricsText, NodeStatus};
 use flotilla_monitor::{Monitor, MonitoredNode};
 use flotilla_net::Keyring;
 use metrics::{describe_gauge, gauge};
+use parking_lot::Mutex;
 
 use super::status::Status;
 use crate::config::{ServerConfig, to_texts};
@@ -16,6 +18,7 @@ use crate::telemetry::MetricsRecorder;
 
 const READY: &str = "flotilla_node_ready";
 const CHECK_FAILED: &str = "flotilla_node_check_failed";
+const CONDITIONS: &str = "flotilla_node_conditions";
 const PEER_UP: &str = "flotilla_node_peer_up";
 const DISK_BYTES: &str = "flotilla_storage_disk_bytes";
 
@@ -25,6 +28,8 @@ pub(super) struct Observation {
     status: Arc<Status>,
     recorded: MetricsText,
     data_dir: PathBuf,
+    /// The number of conditions of each kind that the node has ever had, so that a gauge returns to 0.
+    conditions: Arc<Mutex<BTreeMap<&'static str, u32>>>,
 }
 
 /// The broker, as the monitor needs it.
@@ -41,6 +46,10 @@ impl Observation {
             CHECK_FAILED,
             "1 if a check of /health is degraded or unhealthy"
         );
+        describe_gauge!(
+            CONDITIONS,
+            "Problems of the node that need an operator, by the code of their finding"
+        );
         describe_gauge!(PEER_UP, "1 if this node is connected to the other node");
         describe_gauge!(DISK_BYTES, "Size of the volume with the data directory");
         let (monitor, data_dir) = (
@@ -52,6 +61,7 @@ impl Observation {
             status,
             recorded: recorder.text(),
             data_dir,
+            conditions: Arc::default(),
         }
     }
 
@@ -79,7 +89,13 @@ impl Observation {
                 .checks
                 .into_iter()
                 .filter(|check| check.outcome != CheckOutcome::Healthy);
+            let conditions = status.conditions().into_iter().map(|one| NodeCondition {
+                kind: one.kind.to_owned(),
+                subject: one.subject,
+                message: one.message,
+            });
             NodeReport {
+                conditions: conditions.collect(),
                 version: report.version.to_owned(),
                 uptime_ms: report.uptime.as_millis() as u64,
                 disk_bytes,
@@ -110,6 +126,14 @@ impl Observation {
         }
         for (peer, is_up) in self.status.peers() {
             gauge!(PEER_UP, "peer" => peer.to_string()).set(u8::from(is_up));
+        }
+        let mut counts = self.conditions.lock();
+        counts.values_mut().for_each(|count| *count = 0);
+        for condition in self.status.conditions() {
+            *counts.entry(condition.kind).or_default() += 1;
+        }
+        for (kind, count) in counts.iter() {
+            gauge!(CONDITIONS, "kind" => *kind).set(*count);
         }
         gauge!(DISK_BYTES).set(disk_space(&self.data_dir).0 as f64);
     }

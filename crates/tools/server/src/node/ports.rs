@@ -4,7 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 
 use flotilla_kafka::KafkaListener;
-use tokio::net::{TcpListener, TcpSocket, lookup_host};
+use flotilla_net::{Conditions, Port};
+use tokio::net::{TcpSocket, lookup_host};
 
 use super::error::NodeError;
 use crate::config::{HostPort, ListenConfig};
@@ -25,6 +26,7 @@ pub(super) struct Ports {
 pub(super) struct ReservedPort {
     socket: TcpSocket,
     name: PortName,
+    conditions: Conditions,
 }
 
 /// The address of a port, with its setting and flag for error messages.
@@ -36,13 +38,17 @@ struct PortName {
 }
 
 impl Ports {
-    pub(super) async fn reserve(listen: &ListenConfig) -> Result<Self, NodeError> {
+    pub(super) async fn reserve(
+        listen: &ListenConfig,
+        conditions: &Conditions,
+    ) -> Result<Self, NodeError> {
         let reserve = |address: &HostPort, setting, flag| {
-            ReservedPort::new(PortName {
+            let name = PortName {
                 address: address.clone(),
                 setting,
                 flag,
-            })
+            };
+            ReservedPort::new(name, conditions.clone())
         };
         let mut ports = Self {
             client: reserve(&listen.client, "listen.client", "listen-client").await?,
@@ -72,21 +78,25 @@ impl Ports {
 }
 
 impl ReservedPort {
-    async fn new(name: PortName) -> Result<Self, NodeError> {
+    async fn new(name: PortName, conditions: Conditions) -> Result<Self, NodeError> {
         match bind(&name.address).await {
-            Ok(socket) => Ok(Self { socket, name }),
+            Ok(socket) => Ok(Self {
+                socket,
+                name,
+                conditions,
+            }),
             Err(error) => Err(name.refused(error)),
         }
     }
 
     /// Starts to accept connections.
-    pub(super) fn listen(self) -> Result<TcpListener, NodeError> {
+    pub(super) fn listen(self) -> Result<Port, NodeError> {
         let listener = self
             .socket
             .listen(BACKLOG)
             .map_err(|error| self.name.refused(error))?;
         tracing::info!(address = %self.name.address, port = self.name.setting, "listening");
-        Ok(listener)
+        Ok(Port::new(listener, self.name.setting, self.conditions))
     }
 }
 
@@ -128,6 +138,8 @@ async fn bind(address: &HostPort) -> io::Result<TcpSocket> {
 
 #[cfg(test)]
 mod tests {
+    use tokio::net::TcpListener;
+
     use super::*;
 
     fn listen(port: u16) -> PortName {
@@ -143,7 +155,7 @@ mod tests {
     async fn a_port_in_use_is_named_with_the_setting_and_the_flag() {
         let taken = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = taken.local_addr().unwrap().port();
-        let refused = ReservedPort::new(listen(port))
+        let refused = ReservedPort::new(listen(port), Conditions::default())
             .await
             .err()
             .unwrap()
@@ -158,7 +170,9 @@ mod tests {
 
     #[tokio::test]
     async fn reserved_port_refuses_connections() {
-        let reserved = ReservedPort::new(listen(0)).await.unwrap();
+        let reserved = ReservedPort::new(listen(0), Conditions::default())
+            .await
+            .unwrap();
         let address = reserved.socket.local_addr().unwrap();
         assert!(tokio::net::TcpStream::connect(address).await.is_err());
         let _listener = reserved.listen().unwrap();
@@ -172,7 +186,11 @@ mod tests {
             address,
             ..listen(1)
         };
-        let refused = ReservedPort::new(name).await.err().unwrap().to_string();
+        let refused = ReservedPort::new(name, Conditions::default())
+            .await
+            .err()
+            .unwrap()
+            .to_string();
         assert!(
             refused.contains("192.0.2.1:7400, the value of listen.client"),
             "{refused}"

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_http::{Check, CheckOutcome, NodeStatus, StatusReport};
+use flotilla_net::{Condition, Conditions};
 use flotilla_raft::RaftNode;
 use flotilla_storage::{SealingError, Storage, WritePressure};
 use flotilla_types::{ClusterId, NodeId, RaftGroupId, Timestamp};
@@ -25,6 +26,8 @@ pub(super) struct Status {
     cluster_name: String,
     started: Instant,
     phase: RwLock<Phase>,
+    /// Those of the ports and certificates.
+    pub(super) own_conditions: Conditions,
 }
 
 enum Phase {
@@ -50,6 +53,7 @@ impl Status {
             cluster_name: config.cluster.name.clone(),
             started: Instant::now(),
             phase: RwLock::new(Phase::Starting("reading settings")),
+            own_conditions: Conditions::default(),
         }
     }
 
@@ -80,6 +84,15 @@ impl Status {
             .collect()
     }
 
+    /// The conditions of all parts of the node.
+    pub(super) fn conditions(&self) -> Vec<Condition> {
+        let mut all = self.own_conditions.current();
+        if let Phase::Running(parts) = &*self.phase.read() {
+            all.extend(parts.raft.conditions().current());
+        }
+        all
+    }
+
     fn look(&self) -> (Vec<String>, Vec<Check>) {
         let parts = match &*self.phase.read() {
             Phase::Starting(step) => {
@@ -107,6 +120,7 @@ impl Status {
                 parts.raft.known_peers().len(),
             ),
             check_metadata(leader, self.node),
+            check_conditions(&self.conditions()),
         ];
         (not_ready, checks)
     }
@@ -243,6 +257,31 @@ fn check_metadata(leader: Option<NodeId>, own: NodeId) -> Check {
     };
     Check {
         name: "metadata",
+        outcome,
+        detail,
+    }
+}
+
+/// `/health` needs no credentials, so the messages, which have addresses and paths, are left out.
+fn check_conditions(conditions: &[Condition]) -> Check {
+    let names = conditions.iter().map(|one| match one.subject.as_str() {
+        "" => one.kind.to_owned(),
+        subject => format!("{} ({subject})", one.kind),
+    });
+    let (outcome, detail) = if conditions.is_empty() {
+        (
+            CheckOutcome::Healthy,
+            "nothing needs an operator".to_owned(),
+        )
+    } else {
+        let names = names.collect::<Vec<_>>().join(", ");
+        (
+            CheckOutcome::Degraded,
+            format!("{names}: see the log, or run `flotilla doctor`"),
+        )
+    };
+    Check {
+        name: "conditions",
         outcome,
         detail,
     }

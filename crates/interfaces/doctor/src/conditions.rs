@@ -1,0 +1,71 @@
+//! The problems that nodes report about themselves.
+
+use flotilla_client::admin::NodeCondition;
+
+use crate::findings::{Finding, Findings, Severity};
+
+/// How the conditions of one kind are shown.
+struct Kind {
+    /// The kind of the condition, and the code of the finding.
+    code: &'static str,
+    severity: Severity,
+    advice: &'static str,
+    command: &'static str,
+}
+
+const KINDS: &[Kind] = &[
+    Kind {
+        code: "certificate-refused",
+        severity: Severity::Warning,
+        advice: "correct the files before the node restarts, and let it read them",
+        command: "sudo systemctl reload flotilla",
+    },
+    CONNECTIONS_EXHAUSTED,
+    Kind {
+        code: "peer-not-trusted",
+        severity: Severity::Critical,
+        advice: "give both nodes valid certificates of an authority that both trust, and let them read the files",
+        command: "sudo systemctl reload flotilla",
+    },
+];
+
+const CONNECTIONS_EXHAUSTED: Kind = Kind {
+    code: "connections-exhausted",
+    severity: Severity::Warning,
+    advice: "stop the client that holds the connections, which the log of the node names, or raise the connections_max of that port",
+    command: "",
+};
+
+/// A kind of a later release.
+const UNKNOWN: Kind = Kind {
+    code: "node-condition",
+    severity: Severity::Warning,
+    advice: "see the log of the node",
+    command: "journalctl --unit flotilla",
+};
+
+pub(crate) fn examine(findings: &mut Findings, conditions: &[NodeCondition]) {
+    for condition in conditions {
+        let known = KINDS.iter().find(|kind| kind.code == condition.kind);
+        let kind = known.unwrap_or(&UNKNOWN);
+        let problem = format!("node {}: {}", condition.node, condition.message);
+        findings.about("node", condition.node, |findings| {
+            findings
+                .add(kind.severity, kind.code, problem)
+                .remedy(kind.advice, kind.command);
+        });
+    }
+}
+
+/// The findings that follow from an error, with its causes, that has prevented the examination. Empty if there are none.
+pub fn findings_of_failure(error: &str) -> Vec<Finding> {
+    let mut findings = Findings::default();
+    // A node refuses a connection before any call, so there is no error code.
+    if error.contains("connections, which is the limit") {
+        let kind = CONNECTIONS_EXHAUSTED;
+        findings
+            .add(Severity::Critical, kind.code, error.to_owned())
+            .remedy(kind.advice, kind.command);
+    }
+    findings.sorted()
+}
