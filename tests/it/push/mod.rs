@@ -3,6 +3,7 @@
 mod control;
 pub(crate) mod delivery;
 mod faults;
+mod filter_cost;
 mod policies;
 mod receiver;
 mod recovery;

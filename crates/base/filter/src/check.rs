@@ -1,7 +1,7 @@
-//! Checks the names in an expression and limits its cost.
+//! Checks the names, the functions and the depth of an expression.
 //!
-//! Evaluation must not take more time than the size of the expression times the size of the message. Functions on lists
-//! therefore see only one element at a time, and cannot build new lists.
+//! Functions on lists see only one element at a time, and cannot build new lists. The cost of a function must be at most
+//! proportional to the size of its arguments, because that is what `metering` charges for it.
 
 use cel::common::ast::{ComprehensionExpr, EntryExpr, Expr, IdedExpr};
 

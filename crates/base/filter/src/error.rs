@@ -1,4 +1,4 @@
-//! Why an expression is refused.
+//! Why an expression is refused, or its evaluation is stopped.
 
 use std::fmt;
 
@@ -8,6 +8,16 @@ pub struct FilterError {
     /// Line and column of the error, from 1.
     place: Option<(usize, usize)>,
     reason: String,
+}
+
+/// The evaluation was stopped, so it is not known whether the filter selects the message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum OverBudget {
+    #[error("the filter needs more than {steps_max} steps for this message")]
+    Steps { steps_max: u64 },
+    #[error("the filter needs more than {} MiB of memory for this message", .bytes_max >> 20)]
+    Memory { bytes_max: u64 },
 }
 
 impl FilterError {

@@ -40,6 +40,14 @@ pub struct Facts<'a> {
 }
 
 impl Facts<'_> {
+    /// The size of the key, the headers and the value.
+    pub(crate) fn bytes(&self) -> usize {
+        let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+        let headers = self.headers.iter();
+        let headers = headers.map(|header| 1 + header.key.len() + length(header.value.as_deref()));
+        length(self.key) + length(self.value) + headers.sum::<usize>()
+    }
+
     /// Adds the properties with these names to the variables of an expression.
     pub(crate) fn add_to(&self, context: &mut Context<'_, '_>, names: &[&'static str]) {
         for name in names {

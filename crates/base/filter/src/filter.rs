@@ -4,12 +4,15 @@ use std::fmt;
 use std::sync::{Arc, LazyLock};
 
 use cel::parser::ParseErrors;
-use cel::{Context, Env, IdedExpr, Value};
+use cel::{Context, Env};
 use flotilla_types::limits::FILTER_BYTES_MAX;
 
+use crate::budget::Budget;
 use crate::check::{check, too_deep};
-use crate::limits::FILTER_DEPTH_MAX;
-use crate::{Facts, FilterError};
+use crate::estimate::check_cost;
+use crate::limits::{FILTER_DEPTH_MAX, FILTER_STEPS_BASE, FILTER_STEPS_MAX, FILTER_STEPS_PER_BYTE};
+use crate::metering::MeteredExpression;
+use crate::{Facts, FilterError, OverBudget};
 
 static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
     let environment = Env::stdlib().with_optional_support(false);
@@ -20,11 +23,14 @@ static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
 const SYNTAX: &str = "Syntax error: ";
 /// Part of the message about an expression that is nested too deeply for the parser.
 const TOO_DEEP: &str = "Recursion limit";
+/// The largest message, in bytes, and the most steps of a brief evaluation. Each takes less than a millisecond.
+const BRIEF_BYTES: usize = 32 << 10;
+const BRIEF_STEPS: u64 = 4_000;
 
 /// Selects messages.
 pub struct Filter {
     text: String,
-    expression: IdedExpr,
+    expression: MeteredExpression,
     /// The properties of a message that the expression uses.
     names: Vec<&'static str>,
 }
@@ -42,7 +48,8 @@ impl Filter {
         let (expression, source) = parser
             .parse_with_source_info(text)
             .map_err(|errors| first_of(&errors))?;
-        let mut names = check(&expression).map_err(|(id, reason)| {
+        let checked = check(&expression).and_then(|names| check_cost(&expression).map(|()| names));
+        let mut names = checked.map_err(|(id, reason)| {
             let offset = source.offset_for(id).map_or(0, |(start, _)| start as usize);
             FilterError::at(text, offset, reason)
         })?;
@@ -50,7 +57,7 @@ impl Filter {
         names.dedup();
         Ok(Self {
             text: text.to_owned(),
-            expression,
+            expression: MeteredExpression::new(expression),
             names,
         })
     }
@@ -61,13 +68,25 @@ impl Filter {
     }
 
     /// Whether the expression is true for a message. An error counts as false, for example a missing field.
-    pub fn accepts(&self, facts: &Facts<'_>) -> bool {
+    ///
+    /// This can take seconds, so it must not run on a thread that serves requests.
+    pub fn evaluate(&self, facts: &Facts<'_>) -> Result<bool, OverBudget> {
+        let steps = FILTER_STEPS_BASE + FILTER_STEPS_PER_BYTE * facts.bytes() as u64;
+        self.evaluate_within(facts, steps.min(FILTER_STEPS_MAX))
+    }
+
+    /// The result of [`evaluate`](Self::evaluate), if it takes so little time that any thread can compute it.
+    pub fn evaluate_briefly(&self, facts: &Facts<'_>) -> Option<bool> {
+        if facts.bytes() > BRIEF_BYTES {
+            return None;
+        }
+        self.evaluate_within(facts, BRIEF_STEPS).ok()
+    }
+
+    fn evaluate_within(&self, facts: &Facts<'_>, steps_max: u64) -> Result<bool, OverBudget> {
         let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
         facts.add_to(&mut context, &self.names);
-        matches!(
-            Value::resolve(&self.expression, &context),
-            Ok(Value::Bool(true))
-        )
+        self.expression.evaluate(context, Budget::new(steps_max))
     }
 }
 
@@ -101,6 +120,10 @@ mod tests {
     use super::*;
 
     fn accepts(expression: &str, value: &str) -> bool {
+        with_facts(expression, value, Filter::evaluate).unwrap()
+    }
+
+    fn with_facts<T>(expression: &str, value: &str, run: fn(&Filter, &Facts<'_>) -> T) -> T {
         let headers = [("region", "eu"), ("x-kind", "order")].map(|(key, value)| Header {
             key: key.to_owned(),
             value: Some(value.as_bytes().to_vec().into()),
@@ -116,7 +139,7 @@ mod tests {
         };
         let filter = Filter::parse(expression);
         let filter = filter.unwrap_or_else(|error| panic!("{expression}: {error}"));
-        filter.accepts(&facts)
+        run(&filter, &facts)
     }
 
     fn refusal(expression: &str) -> String {
@@ -231,6 +254,90 @@ mod tests {
         // Half of the stack of the threads that serve requests.
         let thread = std::thread::Builder::new().stack_size(1 << 20);
         thread.spawn(parse_all).unwrap().join().unwrap();
+    }
+
+    fn numbers(count: usize) -> String {
+        format!("[{}]", vec!["1"; count].join(","))
+    }
+
+    /// `levels` loops, each with a variable that is the result of `operation` on the one before.
+    fn chain(first: &str, operation: &str, levels: usize) -> String {
+        let level = format!("[{operation}].all(x,");
+        let (open, close) = (level.repeat(levels), ")".repeat(levels));
+        format!("[{first}].all(x,{open}true{close})")
+    }
+
+    #[test]
+    fn expressions_that_are_expensive_for_any_message_are_refused() {
+        let nested = |range: &str| format!("{range}.all(x,").repeat(9) + "true" + &")".repeat(9);
+        for expression in [
+            nested(&numbers(10)),
+            nested("{1:1,2:2,3:3,4:4,5:5}"),
+            nested("([1,2,3]+[4,5,6])"),
+            nested("(true?[1,2,3,4,5,6]:[])"),
+            format!("key == 'a' && {}", nested(&numbers(10))),
+            chain("'text'", "x+x+x+x+x+x", 9),
+            chain("[1]", "[x,x,x,x,x,x]", 9),
+            chain("key", "x+x+x+x+x+x", 9),
+        ] {
+            let error = refusal(&expression);
+            assert!(error.contains("too expensive"), "{expression}: {error}");
+        }
+    }
+
+    #[test]
+    fn an_evaluation_stops_at_its_budget() {
+        let over = |expression: &str, value: &str| {
+            let result = with_facts(expression, value, Filter::evaluate);
+            result.expect_err(expression)
+        };
+        let hidden =
+            format!("[{}].all(l,l.all(x,", numbers(30)).repeat(6) + "true" + &")".repeat(12);
+        let wide = format!("{0}.all(a,{0}.all(b,true))", numbers(100));
+        for (expression, value) in [
+            (hidden.clone(), String::new()),
+            // Neither an operator nor a loop hides that the result is not known.
+            (format!("{hidden} || true"), String::new()),
+            (
+                format!("[1,2].exists(n, n == 2 || {hidden})"),
+                String::new(),
+            ),
+            (format!("message.all(m, {wide})"), numbers(100)),
+            (chain("message", "x+x+x+x", 6), numbers(1_000)),
+        ] {
+            let error = over(&expression, &value);
+            assert!(matches!(error, OverBudget::Steps { .. }), "{expression}");
+        }
+        let text = format!("\"{}\"", "x".repeat(1 << 20));
+        let error = over(&chain("message", "x+x+x+x", 6), &text);
+        assert!(matches!(error, OverBudget::Memory { .. }), "{error}");
+    }
+
+    #[test]
+    fn ordinary_expressions_stay_within_the_budget_for_large_messages() {
+        let item = r#"{"sku":"x","tags":["a","b"],"price":9}"#;
+        let order = format!(r#"{{"items":[{}]}}"#, vec![item; 25_000].join(","));
+        let listed = format!("message.items.all(i, !(i.price in {}))", numbers(300));
+        let keys = vec!["'items' in message"; 20].join("&&");
+        for expression in [
+            "message.items.all(i, i.tags.exists(t, t + '!' == 'b!') && i.price < 10)".to_owned(),
+            listed,
+            keys,
+        ] {
+            assert!(accepts(&expression, &order), "{expression}");
+        }
+        assert!(accepts("message.all(n, n < 2)", &numbers(500_000)));
+    }
+
+    #[test]
+    fn a_brief_evaluation_leaves_out_large_messages_and_long_loops() {
+        let brief = |count| {
+            let expression = "message.all(n, n == 1)";
+            with_facts(expression, &numbers(count), Filter::evaluate_briefly)
+        };
+        assert_eq!(brief(100), Some(true));
+        assert_eq!(brief(5_000), None);
+        assert_eq!(brief(50_000), None);
     }
 
     proptest! {

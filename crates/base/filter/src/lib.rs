@@ -1,15 +1,19 @@
 //! Expressions that select messages, in the Common Expression Language (CEL).
 //!
-//! An expression is checked when it is parsed: all names and functions must exist, and its cost is limited. Evaluation
-//! takes at most the size of the expression times the size of the message. This crate does no I/O, and depends neither on
-//! clocks nor on topics or connections. No other crate uses the library `cel`.
+//! An expression is checked when it is parsed: all names and functions must exist (`check`), and it must not be expensive
+//! whatever the message is (`estimate`). Each evaluation has a budget of steps and memory (`budget`), which is enforced by
+//! calls that are inserted into the expression (`metering`). This crate does no I/O, and depends neither on clocks nor on
+//! topics or connections. No other crate uses the library `cel`.
 
+mod budget;
 mod check;
 mod error;
+mod estimate;
 mod facts;
 mod filter;
 mod limits;
+mod metering;
 
-pub use error::FilterError;
+pub use error::{FilterError, OverBudget};
 pub use facts::Facts;
 pub use filter::Filter;

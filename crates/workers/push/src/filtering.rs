@@ -1,18 +1,28 @@
 //! Evaluates the filter of a subscription. Messages that it does not select are acknowledged without a request.
+//!
+//! Only brief evaluations run on the threads that serve requests. All others share a few background threads.
 
-use std::sync::Arc;
+use std::num::NonZero;
+use std::sync::{Arc, LazyLock};
+use std::thread::available_parallelism;
 
 use flotilla_client::ConsumerRecord;
-use flotilla_filter::{Facts, Filter};
+use flotilla_filter::{Facts, Filter, OverBudget};
+use tokio::sync::Semaphore;
+use tokio::task::coop::consume_budget;
 use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::backlog::{Backlog, Message, Operation};
 use crate::progress::MessagePlace;
 
-/// Messages from this size on, in bytes, are filtered on another thread, because they take long to parse.
-const LARGE_BYTES: usize = 64 << 10;
-/// Maximum number of large messages that are filtered concurrently.
+/// Maximum number of messages of one subscription that are filtered in the background, or wait for that.
 const FILTERING_MAX: usize = 4;
+
+/// One permit for each background evaluation of this process, so that filters leave CPU time for everything else.
+static THREADS: LazyLock<Semaphore> = LazyLock::new(|| {
+    let cores = available_parallelism().map_or(1, NonZero::get);
+    Semaphore::new((cores / 2).max(2))
+});
 
 #[derive(Default)]
 pub(crate) struct Filtering {
@@ -24,16 +34,17 @@ pub(crate) enum Check {
     Evaluated {
         is_selected: bool,
     },
-    /// The filter has selected this large message before.
+    /// The filter has selected this message in the background.
     SelectedEarlier,
-    /// The message is large. [`Filtering::next`] returns the result.
+    /// The evaluation takes long. [`Filtering::next`] returns the result.
     Pending,
 }
 
-/// A large message, and whether the filter selects it.
+/// The result of an evaluation in the background.
 pub(crate) struct Filtered {
     pub(crate) operation: Operation,
-    pub(crate) is_selected: bool,
+    pub(crate) message: Message,
+    pub(crate) is_selected: Result<bool, OverBudget>,
 }
 
 impl Filtering {
@@ -45,22 +56,20 @@ impl Filtering {
         message: &Message,
         backlog: &mut Backlog,
     ) -> Check {
-        let bytes = message.record.value.as_ref().map_or(0, bytes::Bytes::len);
-        if bytes < LARGE_BYTES {
-            let is_selected = accepts(filter, &message.record);
-            return Check::Evaluated { is_selected };
-        }
         if backlog.take_selected(place) {
             return Check::SelectedEarlier;
         }
+        if let Some(is_selected) = filter.evaluate_briefly(&facts(&message.record)) {
+            return Check::Evaluated { is_selected };
+        }
         let operation = backlog.begin(place);
-        let (filter, record) = (Arc::clone(filter), Arc::clone(&message.record));
+        let (filter, message) = (Arc::clone(filter), message.clone());
         self.tasks.spawn(async move {
-            let accepted = spawn_blocking(move || accepts(&filter, &record)).await;
+            let is_selected = in_background(filter, Arc::clone(&message.record)).await;
             Filtered {
                 operation,
-                // Delivering a message is better than losing it.
-                is_selected: accepted.unwrap_or(true),
+                message,
+                is_selected,
             }
         });
         Check::Pending
@@ -76,8 +85,34 @@ impl Filtering {
     }
 }
 
-pub(crate) fn accepts(filter: &Filter, record: &ConsumerRecord) -> bool {
-    filter.accepts(&Facts {
+/// Whether the filter selects a record. Lets other tasks run, even if it is called for many records in a row.
+pub(crate) async fn selects(
+    filter: &Arc<Filter>,
+    record: &ConsumerRecord,
+) -> Result<bool, OverBudget> {
+    consume_budget().await;
+    match filter.evaluate_briefly(&facts(record)) {
+        Some(is_selected) => Ok(is_selected),
+        None => in_background(Arc::clone(filter), Arc::new(record.clone())).await,
+    }
+}
+
+async fn in_background(
+    filter: Arc<Filter>,
+    record: Arc<ConsumerRecord>,
+) -> Result<bool, OverBudget> {
+    // The semaphore is never closed. The thread keeps the permit, because it goes on if this future is dropped.
+    let permit = THREADS.acquire().await;
+    let evaluated = spawn_blocking(move || {
+        let _permit = permit;
+        filter.evaluate(&facts(&record))
+    });
+    // Delivering a message is better than losing it.
+    evaluated.await.unwrap_or(Ok(true))
+}
+
+fn facts(record: &ConsumerRecord) -> Facts<'_> {
+    Facts {
         topic: record.topic.as_str(),
         partition: record.partition.get(),
         offset: record.offset.get(),
@@ -85,5 +120,5 @@ pub(crate) fn accepts(filter: &Filter, record: &ConsumerRecord) -> bool {
         key: record.key.as_deref(),
         headers: &record.headers,
         value: record.value.as_deref(),
-    })
+    }
 }

@@ -10,6 +10,7 @@ use flotilla_client::admin::{
 use flotilla_client::{
     ClientError, JobOwnership, NodeId, Offset, PartitionIndex, Timestamp, TopicName,
 };
+use flotilla_filter::OverBudget;
 use flotilla_types::WorkName;
 use flotilla_worker::Clock;
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
@@ -200,6 +201,11 @@ impl Report {
 
     pub(crate) fn note_filtered(&self) {
         self.gauges.filtered.increment(1);
+    }
+
+    pub(crate) fn note_over_budget(&self, place: MessagePlace, error: OverBudget) {
+        let (partition, offset) = (place.source.partition, place.offset);
+        tracing::warn!(subscription = %self.name, %partition, %offset, %error, "the filter is too expensive: the message becomes a dead letter");
     }
 
     /// Counts messages that expired before they were delivered.

@@ -17,6 +17,8 @@ pub(crate) struct Settings {
     recipients: Recipients,
     recipient: Arc<Recipient>,
     filter: Option<Arc<Filter>>,
+    /// A filter that another release has accepted, and why this one does not.
+    refused_filter: Option<(String, FilterError)>,
 }
 
 impl Settings {
@@ -39,6 +41,7 @@ impl Settings {
             recipients,
             recipient: Arc::new(recipient),
             filter: None,
+            refused_filter: None,
         }
     }
 
@@ -85,7 +88,9 @@ impl Settings {
                 report.clear_problem();
             }
             (Err(error), _) => report.note_problem(error.to_string()),
-            (Ok(_), Err(error)) => report.note_problem(format!("the filter is invalid: {error}")),
+            (Ok(_), Err(error)) => report.note_problem(format!(
+                "no message is delivered until the filter is changed or removed: {error}"
+            )),
         }
         filter.unwrap_or(false)
     }
@@ -93,10 +98,21 @@ impl Settings {
     /// Parses the filter if it is new, and returns whether it is.
     fn load_filter(&mut self) -> Result<bool, FilterError> {
         let wanted = self.subscription.config.filter.as_deref();
-        if self.filter.as_deref().map(Filter::text) == wanted {
+        let is_new = match &self.refused_filter {
+            Some((text, error)) if Some(text.as_str()) == wanted => return Err(error.clone()),
+            Some(_) => true,
+            None => self.filter.as_deref().map(Filter::text) != wanted,
+        };
+        if !is_new {
             return Ok(false);
         }
-        self.filter = wanted.map(Filter::parse).transpose()?.map(Arc::new);
+        // The previous filter must not decide which expiring messages are kept.
+        (self.filter, self.refused_filter) = (None, None);
+        if let Some(text) = wanted {
+            let parsed = Filter::parse(text)
+                .inspect_err(|error| self.refused_filter = Some((text.to_owned(), error.clone())));
+            self.filter = Some(Arc::new(parsed?));
+        }
         Ok(true)
     }
 }

@@ -38,6 +38,7 @@ pub(crate) fn parse_config(
     let entries = entries.iter();
     let entries = entries.map(|(key, value)| (key.as_str(), value.as_str()));
     let config = checked(SubscriptionConfig::parse(entries))?;
+    check_filter(&config)?;
     check_endpoint(&config)?;
     Ok(config)
 }
@@ -50,16 +51,19 @@ fn check_endpoint(config: &SubscriptionConfig) -> Result<(), ApiError> {
     })
 }
 
-/// Also checks the filter, which `SubscriptionConfig` contains as text.
+/// Only of a new filter, for the same reason. `SubscriptionConfig` contains it as text.
+fn check_filter(config: &SubscriptionConfig) -> Result<(), ApiError> {
+    let parsed = config.filter.as_deref().map(Filter::parse).transpose();
+    parsed.map(drop).map_err(|error| {
+        let message = format!("invalid filter: {error}");
+        ApiError::new(ErrorCode::ConfigInvalid, message)
+    })
+}
+
 fn checked(
     config: Result<SubscriptionConfig, SubscriptionConfigError>,
 ) -> Result<SubscriptionConfig, ApiError> {
-    let invalid = |message: String| ApiError::new(ErrorCode::ConfigInvalid, message);
-    let config = config.map_err(|error| invalid(error.to_string()))?;
-    if let Some(filter) = &config.filter {
-        Filter::parse(filter).map_err(|error| invalid(format!("invalid filter: {error}")))?;
-    }
-    Ok(config)
+    config.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.to_string()))
 }
 
 pub(crate) fn work_id(name: WorkName) -> WorkId {

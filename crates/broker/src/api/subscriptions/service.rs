@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::create::{create_subscription, delete_subscription};
 use super::rewind::check_rewind;
-use super::{check_endpoint, checked, messages, seal, trace, work_id};
+use super::{check_endpoint, check_filter, checked, messages, seal, trace, work_id};
 use crate::api::jobs::JobService;
 use crate::api::work::{
     CHANGE_TIMEOUT, finish_request, request_work, wait_for_work, wait_until_applied, work_states,
@@ -114,6 +114,9 @@ fn altered(
     let set = set.map(|(key, value)| (key.as_str(), value.as_str()));
     let reset = request.reset.iter().map(String::as_str);
     let config = checked(config.changed(set, reset))?;
+    if request.set.contains_key("filter") {
+        check_filter(&config)?;
+    }
     if request.set.contains_key("endpoint") {
         check_endpoint(&config)?;
     }

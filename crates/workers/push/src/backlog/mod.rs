@@ -23,7 +23,7 @@ pub(crate) struct Backlog {
     /// The number of the current operation of each busy message.
     busy: BTreeMap<MessagePlace, u64>,
     operation_count: u64,
-    /// Large messages that the filter has selected, and that are not attempted yet.
+    /// Messages that the filter has selected in the background, and that are not attempted yet.
     selected: BTreeSet<MessagePlace>,
 }
 
@@ -183,7 +183,7 @@ impl Backlog {
         self.busy.contains_key(&place)
     }
 
-    /// Records that the filter selects a large message, so that it is not evaluated again for the next attempt.
+    /// Records that the filter has selected a message in the background, so that it is not evaluated again for the next attempt.
     pub(crate) fn note_selected(&mut self, place: MessagePlace) {
         self.selected.insert(place);
     }
@@ -201,5 +201,6 @@ impl Backlog {
         self.queue.finish(place);
         self.messages.remove(place);
         self.busy.remove(&place);
+        self.selected.remove(&place);
     }
 }

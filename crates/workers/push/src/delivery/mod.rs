@@ -130,7 +130,7 @@ impl Delivery {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let exit = loop {
-            self.start_attempts();
+            self.start_attempts().await;
             let event = self.next_event(&stop, &mut ticks).await;
             if let ControlFlow::Break(exit) = self.apply(event) {
                 break exit;

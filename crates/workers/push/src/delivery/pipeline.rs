@@ -3,18 +3,24 @@
 use std::time::Duration;
 
 use flotilla_client::admin::AttemptOutcome;
+use flotilla_filter::OverBudget;
+use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use super::{Delivery, TICK};
 use crate::attempts::Attempted;
 use crate::backlog::Message;
 use crate::dead_letters::Written;
+use crate::endpoint::{Ended, Health, Verdict};
 use crate::expiry::Expiring;
 use crate::filtering::{Check, Filtered};
 use crate::pausing;
 use crate::progress::MessagePlace;
 use crate::reading::Read;
 use crate::retries::{self, NextStep};
+
+/// Number of messages that are filtered in a row before other tasks get the thread.
+const FILTERED_PER_TURN: u32 = 16;
 
 impl Delivery {
     pub(super) fn may_read(&self) -> bool {
@@ -28,8 +34,9 @@ impl Delivery {
     }
 
     /// Starts attempts for due messages until a limit is reached.
-    pub(super) fn start_attempts(&mut self) {
+    pub(super) async fn start_attempts(&mut self) {
         let now_ms = self.context.now().as_millis();
+        let mut filtered = 0;
         loop {
             let now = Instant::now();
             if self.is_full(now) || now < self.attempts.next_start() {
@@ -56,6 +63,11 @@ impl Delivery {
                 self.attempts
                     .start(operation, message, attempt, recipient, &mut self.window);
             }
+            filtered += u32::from(self.settings.filter().is_some());
+            if filtered == FILTERED_PER_TURN {
+                filtered = 0;
+                yield_now().await;
+            }
         }
         self.reading.start_refetches();
     }
@@ -80,11 +92,31 @@ impl Delivery {
             return;
         }
         let place = filtered.operation.place();
-        self.note_filtered(place, filtered.is_selected);
-        if filtered.is_selected {
+        let is_selected = match filtered.is_selected {
+            Ok(is_selected) => is_selected,
+            Err(error) => return self.on_over_budget(place, &filtered.message, error),
+        };
+        self.note_filtered(place, is_selected);
+        if is_selected {
             self.backlog.note_selected(place);
             self.reading.requeue(place, 0, &mut self.backlog);
         }
+    }
+
+    /// It is not known whether the endpoint wants the message, so it is neither sent nor dropped.
+    fn on_over_budget(&mut self, place: MessagePlace, message: &Message, error: OverBudget) {
+        let Some(open) = self.backlog.ledger().open(place) else {
+            return self.backlog.dequeue(place);
+        };
+        let ended = Ended {
+            verdict: Verdict::DeadLetter,
+            health: Health::Refuses,
+            status: None,
+            detail: format!("{error}: simplify the filter, then redrive the message"),
+        };
+        self.report.note_over_budget(place, error);
+        self.dead_letters
+            .write(self.backlog.begin(place), open, message, &ended);
     }
 
     pub(super) fn on_attempted(&mut self, attempted: &Attempted) {
@@ -137,8 +169,9 @@ impl Delivery {
             && !self.dead_letters.is_behind()
         {
             let is_stuck = self.is_paused() || self.window.is_open();
+            let filter = self.settings.filter();
             self.expiry
-                .start(survey, &self.backlog, &self.lag, is_stuck);
+                .start(survey, &self.backlog, &self.lag, filter, is_stuck);
         }
     }
 
@@ -162,7 +195,7 @@ impl Delivery {
             || self.backlog.progress().is_behind()
     }
 
-    /// Returns whether an attempt can start now. A large message is filtered first, and is due again afterwards.
+    /// Returns whether an attempt can start now. A message that is filtered in the background is due again afterwards.
     fn apply_filter(&mut self, place: MessagePlace, message: &Message) -> bool {
         let Some(filter) = self.settings.filter() else {
             return true;

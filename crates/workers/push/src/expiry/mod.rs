@@ -3,7 +3,7 @@
 
 mod marks;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_client::{ClientError, FetchedRecords, Offset, PartitionIndex};
@@ -15,7 +15,7 @@ use crate::backlog::{Backlog, Message};
 use crate::context::Context;
 use crate::dead_letters::DeadLetters;
 use crate::endpoint::{Ended, Health, Verdict};
-use crate::filtering::accepts;
+use crate::filtering::selects;
 use crate::progress::{Event, Ledger, MessagePlace, Origin, Progress, Source, SourceProgress};
 use crate::reading::Reading;
 use crate::report::Report;
@@ -36,6 +36,9 @@ pub(crate) struct Expiring {
     start: Offset,
     end: Offset,
     fetched: Result<FetchedRecords, ClientError>,
+    /// The filter at the time of the read, and the records that it does not select.
+    filter: Option<Arc<Filter>>,
+    unselected: BTreeSet<Offset>,
 }
 
 impl Expiry {
@@ -64,6 +67,7 @@ impl Expiry {
         survey: &Survey,
         backlog: &Backlog,
         lag: &LagMeter,
+        filter: Option<&Arc<Filter>>,
         is_stuck: bool,
     ) {
         if !self.tasks.is_empty() {
@@ -80,13 +84,20 @@ impl Expiry {
             .or_else(|| is_stuck.then(|| first_before(&survey.surplus))?);
         if let Some((source, start, end)) = first {
             let (client, topic) = self.context.read_from(Origin::Topic);
+            let filter = filter.cloned();
             self.tasks.spawn(async move {
                 let fetched = fetch_again(&client, topic, source.partition, start).await;
+                let unselected = match (&filter, &fetched) {
+                    (Some(filter), Ok(fetched)) => unselected(filter, fetched, end).await,
+                    _ => BTreeSet::new(),
+                };
                 Expiring {
                     source,
                     start,
                     end,
                     fetched,
+                    filter,
+                    unselected,
                 }
             });
         }
@@ -118,7 +129,12 @@ impl Expiring {
             start,
             end,
             fetched,
+            filter: applied,
+            unselected,
         } = self;
+        if applied.as_deref().map(Filter::text) != filter.map(|filter| filter.text()) {
+            return;
+        }
         let fetched = match fetched {
             // The partition was rewound in the meantime.
             _ if start > backlog.ledger().next(source) => return,
@@ -157,7 +173,7 @@ impl Expiring {
             let Some(open) = open.filter(|_| !backlog.is_busy(place)) else {
                 continue;
             };
-            if filter.is_none_or(|filter| accepts(filter, &record)) {
+            if !unselected.contains(&offset) {
                 let message = Message {
                     record: Arc::new(record),
                     redrives: 0,
@@ -170,6 +186,27 @@ impl Expiring {
         }
         reading.read_on(source, backlog.ledger());
     }
+}
+
+/// The offsets before `end` that the filter is known not to select.
+async fn unselected(
+    filter: &Arc<Filter>,
+    fetched: &FetchedRecords,
+    end: Offset,
+) -> BTreeSet<Offset> {
+    let mut offsets = BTreeSet::new();
+    for record in &fetched.records {
+        if record.offset >= end {
+            break;
+        }
+        match selects(filter, record).await {
+            Ok(true) => {}
+            Ok(false) => offsets.extend([record.offset]),
+            // Retention does not wait for such a filter, so the rest is kept as dead letters.
+            Err(_) => break,
+        }
+    }
+    offsets
 }
 
 /// Records the end offsets of the partitions at regular intervals.

@@ -10,11 +10,10 @@ use flotilla_client::{
     TopicName,
 };
 use flotilla_filter::Filter;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::context::Context;
-use crate::filtering::accepts;
+use crate::filtering::selects;
 use crate::progress::{Event, Ledger, Letters, Origin, Ranges, Redrive, Selection, Selections};
 use crate::topic::{fetch_again, offsets};
 
@@ -118,8 +117,8 @@ pub(crate) async fn redrive(
     let filter = match options.filter.as_deref().map(Filter::parse).transpose() {
         Ok(filter) => filter.map(Arc::new),
         Err(error) => {
-            // The node that took the request has a later release. Without the filter, it would deliver too much.
-            tracing::error!(%error, "this node does not understand the filter of a redrive: it ends without messages");
+            // The node that took the request has another release. Without the filter, it would deliver too much.
+            tracing::error!(%error, "this node does not accept the filter of a redrive: it ends without messages");
             return Ok(redrive);
         }
     };
@@ -200,12 +199,17 @@ async fn select_by_filter(
     Ok(selection)
 }
 
-/// The offsets of the records for which the filter is true. Evaluated on another thread, because it can take long.
+/// The offsets of the records for which the filter is true.
 async fn accepted(records: Vec<ConsumerRecord>, filter: &Arc<Filter>) -> Vec<Offset> {
-    let filter = Arc::clone(filter);
-    let accepted = spawn_blocking(move || {
-        let accepted = records.iter().filter(|record| accepts(&filter, record));
-        accepted.map(|record| record.offset).collect()
-    });
-    accepted.await.expect("invariant: filters do not panic")
+    let mut offsets = Vec::new();
+    for record in &records {
+        match selects(filter, record).await {
+            Ok(is_selected) => offsets.extend(is_selected.then_some(record.offset)),
+            Err(error) => {
+                let (topic, partition, offset) = (&record.topic, record.partition, record.offset);
+                tracing::warn!(%topic, %partition, %offset, %error, "the filter of a redrive is too expensive: the dead letter stays for a later redrive");
+            }
+        }
+    }
+    offsets
 }

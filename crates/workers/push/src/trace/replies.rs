@@ -18,7 +18,7 @@ use super::entry::Block;
 use super::log::{History, read};
 use super::recorder::Recorder;
 use super::state::StateQuestion;
-use crate::filtering::accepts;
+use crate::filtering::selects;
 use crate::progress::{MessagePlace, Origin, Source};
 
 const QUESTIONS_MAX: usize = 16;
@@ -131,8 +131,7 @@ impl Replies {
         let Some(record) = self.fetch(message).await else {
             return false;
         };
-        let accepted = tokio::task::spawn_blocking(move || accepts(&filter, &record));
-        accepted.await.is_ok_and(|is_accepted| !is_accepted)
+        selects(&filter, &record).await == Ok(false)
     }
 
     async fn fetch(&self, message: &MessagePosition) -> Option<ConsumerRecord> {

@@ -45,14 +45,14 @@ impl Conditions {
         })
     }
 
-    pub(super) fn select(&self, record: &ConsumerRecord) -> bool {
+    pub(super) fn select(&self, record: &ConsumerRecord) -> Result<bool, Problem> {
         let has_text = |text: &Finder<'_>| {
             let headers = record.headers.iter().map(|header| &header.value);
             let fields = [&record.key, &record.value].into_iter().chain(headers);
             fields.flatten().any(|field| text.find(field).is_some())
         };
         let passes = |filter: &Filter| {
-            filter.accepts(&Facts {
+            let evaluated = filter.evaluate(&Facts {
                 topic: record.topic.as_str(),
                 partition: record.partition.get(),
                 offset: record.offset.get(),
@@ -60,12 +60,19 @@ impl Conditions {
                 key: record.key.as_deref(),
                 headers: &record.headers,
                 value: record.value.as_deref(),
+            });
+            evaluated.map_err(|error| {
+                let (offset, partition) = (record.offset, record.partition);
+                Problem::invalid(format!(
+                    "filter: too expensive for offset {offset} of partition {partition}: {error}; \
+                     simplify it, or exclude that record"
+                ))
             })
         };
         let has_key = |key: &String| record.key.as_deref() == Some(key.as_bytes());
-        self.key.as_ref().is_none_or(has_key)
-            && self.text.as_ref().is_none_or(has_text)
-            && self.filter.as_ref().is_none_or(passes)
+        let is_candidate =
+            self.key.as_ref().is_none_or(has_key) && self.text.as_ref().is_none_or(has_text);
+        Ok(is_candidate && self.filter.as_ref().map_or(Ok(true), passes)?)
     }
 }
 

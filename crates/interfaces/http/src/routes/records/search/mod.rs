@@ -6,6 +6,7 @@
 mod conditions;
 mod merge;
 mod scan;
+mod selector;
 
 use std::sync::Arc;
 
@@ -17,6 +18,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use self::conditions::{Conditions, FoundRecordBody};
 use self::scan::{Order, Scan, Source};
+use self::selector::Selector;
 use super::positions::Positions;
 use crate::extract::{Caller, InPath, InQuery, read_time, topic_name};
 use crate::problem::{Problem, ProblemBody};
@@ -94,18 +96,19 @@ pub(crate) async fn search(
         let detail = format!("limit must be a number from 1 to {RECORDS_MAX}");
         return Err(Problem::invalid(detail));
     }
-    let source = Source {
-        client: caller.client.clone(),
-        topic: topic_name(&topic)?,
-        order: query.order,
-        conditions: Arc::new(Conditions::read(&query)?),
-        limit,
-    };
-    let mut scans = query.scans(&caller.client.admin(), &source.topic).await?;
+    let (topic, conditions) = (topic_name(&topic)?, Conditions::read(&query)?);
+    let mut scans = query.scans(&caller.client.admin(), &topic).await?;
     let remaining = |scans: &[Scan]| scans.iter().map(Scan::remaining).sum::<u64>();
     let before = remaining(&scans);
     // The semaphore is never closed.
-    let _permit = state.searches.acquire().await;
+    let permit = Arc::clone(&state.searches).acquire_owned().await;
+    let source = Source {
+        client: caller.client.clone(),
+        topic,
+        order: query.order,
+        selector: Selector::new(conditions, permit),
+        limit,
+    };
     let records = merge::find(&source, &mut scans).await?;
     let positions = scans.iter().map(|scan| (scan.partition, scan.position()));
     let remaining = remaining(&scans);

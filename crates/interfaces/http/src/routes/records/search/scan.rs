@@ -2,16 +2,16 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_client::{
     Client, ConsumerRecord, ErrorCode, FetchOptions, Offset, OffsetSpec, PartitionIndex, TopicName,
 };
 use serde::Deserialize;
-use tokio::task::spawn_blocking;
 use utoipa::ToSchema;
 
-use super::conditions::{Conditions, FoundRecordBody};
+use super::conditions::FoundRecordBody;
+use super::selector::Selector;
 use crate::problem::Problem;
 use crate::routes::records::all_partitions::record_bytes;
 
@@ -21,6 +21,8 @@ const WINDOW_MAX: u64 = 16_384;
 const WINDOW_GROWTH: u64 = 8;
 /// The size that a window should not exceed.
 const WINDOW_BYTES: usize = 4 << 20;
+/// The time that the conditions should not exceed for a window.
+const WINDOW_TIME: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
@@ -35,7 +37,7 @@ pub(super) struct Source {
     pub(super) client: Client,
     pub(super) topic: TopicName,
     pub(super) order: Order,
-    pub(super) conditions: Arc<Conditions>,
+    pub(super) selector: Selector,
     /// Maximum number of records in the response.
     pub(super) limit: usize,
 }
@@ -122,7 +124,7 @@ impl Scan {
             Order::Oldest => self.unread.start..self.unread.start + length,
         };
         let (mut hits, mut bytes, mut times) = (VecDeque::new(), 0, Vec::new());
-        let mut start = window.start;
+        let (mut start, mut spent) = (window.start, Duration::ZERO);
         while start < window.end {
             let (records, next) = self.read(source, start..window.end).await?;
             bytes += records.iter().map(record_bytes).sum::<usize>();
@@ -132,7 +134,9 @@ impl Scan {
                     .flatten()
                     .map(|one| one.timestamp.as_millis()),
             );
-            hits.extend(select(source, records, hits_max).await);
+            let (selected, time) = select(source, records, hits_max).await?;
+            hits.extend(selected);
+            spent += time;
             // The log can only be read forwards, so the newest records of the window come last.
             if self.order == Order::Newest {
                 hits.drain(..hits.len().saturating_sub(hits_max));
@@ -158,6 +162,8 @@ impl Scan {
             .or_else(|| times.last().copied());
         self.reached_ms = reached_ms.or(self.reached_ms);
         let fitting = length * WINDOW_BYTES as u64 / bytes.max(1) as u64;
+        let in_time = u128::from(length) * WINDOW_TIME.as_micros() / spent.as_micros().max(1);
+        let fitting = fitting.min(u64::try_from(in_time).unwrap_or(u64::MAX));
         self.window = fitting.clamp(1, WINDOW_MAX.min(self.window * WINDOW_GROWTH));
         self.hits = hits;
         Ok(())
@@ -191,29 +197,27 @@ impl Scan {
     }
 }
 
-/// The selected records that the search reaches first, in the order of their offsets.
-async fn select(source: &Source, mut records: Vec<ConsumerRecord>, hits_max: usize) -> Vec<Hit> {
-    let (conditions, order) = (Arc::clone(&source.conditions), source.order);
-    let selected = spawn_blocking(move || {
-        if order == Order::Newest {
-            records.reverse();
+/// The selected records that the search reaches first, in the order of their offsets, and the time that it took to select them.
+async fn select(
+    source: &Source,
+    mut records: Vec<ConsumerRecord>,
+    hits_max: usize,
+) -> Result<(Vec<Hit>, Duration), Problem> {
+    if source.order == Order::Newest {
+        records.reverse();
+    }
+    let (selected, spent) = source.selector.select(records, hits_max).await?;
+    let hits = selected.into_iter().map(|record| {
+        let (offset, timestamp_ms) = (record.offset.get(), record.timestamp.as_millis());
+        let (body, bytes) = FoundRecordBody::new(record);
+        Hit {
+            offset,
+            timestamp_ms,
+            bytes,
+            body,
         }
-        let selected = records
-            .into_iter()
-            .filter(|record| conditions.select(record));
-        let hits = selected.take(hits_max).map(|record| {
-            let (offset, timestamp_ms) = (record.offset.get(), record.timestamp.as_millis());
-            let (body, bytes) = FoundRecordBody::new(record);
-            Hit {
-                offset,
-                timestamp_ms,
-                bytes,
-                body,
-            }
-        });
-        let mut hits: Vec<_> = hits.collect();
-        hits.sort_by_key(|hit| hit.offset);
-        hits
     });
-    selected.await.expect("invariant: conditions do not panic")
+    let mut hits: Vec<_> = hits.collect();
+    hits.sort_by_key(|hit| hit.offset);
+    Ok((hits, spent))
 }
