@@ -53,6 +53,16 @@ groups:
           summary: '{{ $value }} partitions have a replica that is down or lags behind'
           description: 'One more failure can stop them. Find the node. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#node-down'
+      - alert: FlotillaInternalUnderReplicated
+        expr: >-
+          max without (instance) (flotilla_cluster_under_replicated_internal_groups) > 0
+          unless on (cluster) flotilla_cluster_under_replicated_partitions > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} of the groups that store the metadata and consumer groups lack a current replica'
+          description: 'One more failure can stop them. Find the node. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#node-down'
       - alert: FlotillaNodesDisconnected
         expr: >-
           min without (peer) (flotilla_node_peer_up) == 0

@@ -52,6 +52,15 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaUnderReplicated"}', value: 1}]
+  - name: InternalUnderReplicated
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_cluster_under_replicated_internal_groups', values: '1x60'}
+      - {series: 'flotilla_cluster_under_replicated_partitions', values: '0x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaInternalUnderReplicated"}', value: 1}]
   - name: NodesDisconnected
     interval: 1m
     input_series:

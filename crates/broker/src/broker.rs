@@ -1,12 +1,13 @@
 //! The handle to a node's broker: start, services, state and shutdown.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_identity::{IssuersError, ScramKey};
 use flotilla_protocol::{ApiError, HISTORY_PERIOD, history_topic, scheduled_topic};
 use flotilla_state::metadata::Topic;
 use flotilla_types::limits::RECORD_BYTES_MAX;
-use flotilla_types::{CallerCredentials, ErrorCode, Principal, Timestamp};
+use flotilla_types::{CallerCredentials, ErrorCode, NodeId, Principal, RaftGroupId, Timestamp};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -60,6 +61,7 @@ impl Broker {
         tasks.spawn(retention::run(node.clone(), api.jobs.clone()));
         tasks.spawn(compaction::run(node.clone()));
         tasks.spawn(leader_balance::run(node.clone()));
+        tasks.spawn(crate::controllers::lagging::run(node.clone()));
         tasks.spawn(moves::run(node.clone()));
         tasks.spawn(metadata_members::run(node.clone()));
         tasks.spawn(format_level::run(node.clone()));
@@ -119,6 +121,11 @@ impl Broker {
     /// opened its partitions. Until then it is not ready.
     pub fn joined(&self) -> watch::Receiver<bool> {
         self.node.joined.subscribe()
+    }
+
+    /// The replicas of the cluster that were not current a moment ago, by group and node. `None` until the node has joined.
+    pub fn lagging_replicas(&self) -> watch::Receiver<Option<BTreeSet<(RaftGroupId, NodeId)>>> {
+        self.node.lagging.subscribe()
     }
 
     /// The cluster time.

@@ -128,6 +128,7 @@ services! {
         fn add_partitions(v1::AddPartitionsRequest) -> v1::AddPartitionsResponse;
         fn delete_topic(v1::DeleteTopicRequest) -> v1::DeleteTopicResponse;
         fn delete_records(v1::DeleteRecordsRequest) -> v1::DeleteRecordsResponse;
+        fn find_record(v1::FindRecordRequest) -> v1::FindRecordResponse;
     }
 
     Metadata in MetadataServer for Clients, MetadataService = |api| api.metadata.clone() => {
@@ -159,6 +160,8 @@ services! {
     ClusterAdmin in ClusterAdminServer for Clients, ClusterService = |api| api.cluster.clone() => {
         fn describe_cluster(v1::DescribeClusterRequest) -> v1::DescribeClusterResponse;
         fn describe_nodes(v1::DescribeNodesRequest) -> v1::DescribeNodesResponse;
+        fn describe_replication(v1::DescribeReplicationRequest) -> v1::DescribeReplicationResponse;
+        fn list_lagging_replicas(v1::ListLaggingReplicasRequest) -> v1::ListLaggingReplicasResponse;
         fn transfer_leader(v1::TransferLeaderRequest) -> v1::TransferLeaderResponse;
         fn change_placement(v1::ChangePlacementRequest) -> v1::ChangePlacementResponse;
     }
@@ -244,6 +247,7 @@ services! {
     MetadataLink in MetadataLinkServer for Nodes, MetadataLinkService = |api| MetadataLinkService::new(api.node.clone()) => {
         fn propose(internal::ProposeRequest) -> internal::ProposeResponse;
         fn get_version(internal::GetVersionRequest) -> internal::GetVersionResponse;
+        fn report_replication(internal::ReportReplicationRequest) -> internal::ReportReplicationResponse;
     }
 }
 

@@ -19,6 +19,7 @@ use tokio::sync::Mutex;
 
 use crate::fault::{Fault, FaultKind};
 use crate::leaders::busiest_leader;
+use crate::stop_check::{STOP_CHECK_TIMEOUT, wait_until_stoppable};
 use crate::workload::Workload;
 use crate::world::{FaultNote, World};
 
@@ -126,8 +127,12 @@ impl Inner {
 
     /// Restarts the nodes that are not affected by other faults, one after the other.
     async fn restart_by_turns(&mut self) -> anyhow::Result<()> {
+        let addresses = self.containers.client_addresses();
+        let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
         for id in self.containers.ids() {
-            if self.wanted(id) == NodeTarget::default() {
+            if self.wanted(id) == NodeTarget::default()
+                && wait_until_stoppable(&addresses, id, STOP_CHECK_TIMEOUT).await?
+            {
                 self.containers.stop(id).await?;
                 self.containers.start_node(id).await?;
                 self.containers.wait_ready(id, READY_TIMEOUT).await?;

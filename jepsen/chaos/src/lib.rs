@@ -30,6 +30,7 @@ mod recorder;
 mod report;
 mod resumption;
 mod run;
+mod stop_check;
 #[cfg(test)]
 mod tests;
 mod workload;

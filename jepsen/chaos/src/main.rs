@@ -87,7 +87,8 @@ struct FigureRun {
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Number of times that the fault of a figure is injected; for one-way, slow-leader-disk and soak, the duration in
-    /// seconds; for `alerts`, the seconds without faults. Default: the number that the figure requires.
+    /// seconds; for `alerts`, the seconds without faults; for rolling-restart, the backlog in MiB.
+    /// Default: the number that the figure requires.
     #[arg(long)]
     rounds: Option<u32>,
     /// Directory for histories, node logs and figure.json, with one subdirectory per figure.

@@ -2,6 +2,6 @@
 
 mod bad_input;
 mod groups;
-mod protocol;
+pub(crate) mod protocol;
 mod requests;
 pub(crate) mod security;

@@ -2,6 +2,7 @@
 
 mod backup;
 mod command_line;
+mod health;
 mod monitoring;
 mod real_files;
 mod spans;

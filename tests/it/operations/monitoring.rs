@@ -18,6 +18,7 @@ use tempfile::TempDir;
 
 use crate::security::access::Guarded;
 use crate::services::fixtures::{TIMEOUT, kind};
+use crate::support::faketime::set_clock;
 use crate::support::topics::{FIRST, create, name};
 
 const TOPIC: &str = "integrations.weather.data";
@@ -26,7 +27,7 @@ const FAST: [(&str, &str); 2] = [
     ("FLOTILLA_MONITOR_HISTORY_STEP_MS", "500"),
 ];
 
-/// Ten records from ten minutes ago.
+/// Ten records with timestamps of ten minutes ago.
 async fn write_old_records(client: &Client) {
     create(client, &name(TOPIC), 1, 3).await;
     let old: Timestamp = (flotilla_client::ClientConfig::new([""]).clock)().minus_millis(600_000);
@@ -103,7 +104,7 @@ async fn cluster_metrics_and_history_survive_a_failover() {
         values(&cluster, "flotilla_group_lag_seconds{").await.pop()
     })
     .await;
-    assert!((600.0..700.0).contains(&seconds), "{seconds}");
+    assert!(seconds < 300.0, "the timestamps do not count: {seconds}");
     let history = async |cluster: &Cluster| {
         let node = cluster.nodes().iter().find(|node| node.is_running())?;
         let response = get(
@@ -181,7 +182,12 @@ async fn cluster_metrics_and_history_survive_a_failover() {
 /// Goal: `doctor` finds nothing in a healthy cluster. It lists problems worst first, and its commands remove them.
 #[tokio::test(flavor = "multi_thread")]
 async fn doctor_finds_problems_and_their_remedies() {
-    let mut cluster = Cluster::start(3).await;
+    // For `doctor`, the records were appended ten minutes ago.
+    let options = ClusterOptions {
+        node_count: 3,
+        settings: Vec::new(),
+    };
+    let mut cluster = Cluster::start_prepared(options, |node| set_clock(node, "-10m")).await;
     let (client, bootstrap) = (cluster.client().await, cluster.bootstrap_argument());
     write_old_records(&client).await;
     let doctor = async |expected: &[&str]| {
@@ -218,7 +224,7 @@ async fn doctor_finds_problems_and_their_remedies() {
         "group-stopped",
     ])
     .await;
-    third.set_environment(&[("FLOTILLA_KAFKA_CREATE_TOPICS", "off")]);
+    third.add_environment("FLOTILLA_KAFKA_CREATE_TOPICS", "off");
     third.start();
     let (code, findings) = doctor(&["service-down", "settings-differ", "group-stopped"]).await;
     assert_eq!(code, Some(1));

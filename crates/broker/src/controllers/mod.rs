@@ -8,6 +8,7 @@ pub(crate) mod coordinators;
 pub(crate) mod format_level;
 pub(crate) mod joining;
 pub(crate) mod kafka_address;
+pub(crate) mod lagging;
 pub(crate) mod leader_balance;
 mod led;
 pub(crate) mod metadata_members;

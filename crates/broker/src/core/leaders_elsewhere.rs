@@ -50,9 +50,13 @@ impl LeadersElsewhere {
                 // Directly after the start, no node has had time to respond.
                 nodes = raft.unheard_peers();
             }
-            let asking = nodes
-                .into_iter()
-                .map(|peer| timeout(ASK_TIMEOUT, ask_for_leaders(peers, peer, state)));
+            let asking = nodes.into_iter().map(|peer| async move {
+                tokio::select! {
+                    biased;
+                    leaders = timeout(ASK_TIMEOUT, ask_for_leaders(peers, peer, state)) => leaders.ok(),
+                    () = raft.until_silent(peer) => None,
+                }
+            });
             let responses = join_all(asking).await.into_iter().flatten();
             let mut leaders = BTreeMap::new();
             for (group, leadership) in responses.flatten() {

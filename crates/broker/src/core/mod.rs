@@ -18,6 +18,7 @@ pub(crate) mod origin;
 pub(crate) mod parts;
 pub(crate) mod peers;
 pub(crate) mod reconciled;
+pub(crate) mod replication;
 pub(crate) mod router;
 pub(crate) mod status_layer;
 pub(crate) mod unreadable;

@@ -1,6 +1,6 @@
 //! State that all services and background loops of a node share. The state of a single service is not here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_identity::IssuersError;
@@ -42,6 +42,8 @@ pub(crate) struct Node {
     pub(crate) registered: watch::Sender<bool>,
     /// Whether the node is registered and has applied the metadata as of that time.
     pub(crate) joined: watch::Sender<bool>,
+    /// The replicas of the cluster that were not current a moment ago. `None` until the node has joined and looked.
+    pub(crate) lagging: watch::Sender<Option<BTreeSet<(RaftGroupId, NodeId)>>>,
     leaders_elsewhere: LeadersElsewhere,
     /// Authenticates callers. `None` if authentication is off.
     pub(crate) authenticator: Option<Authenticator>,
@@ -76,6 +78,7 @@ impl Node {
             reconciled: watch::channel(Reconciled::default()).0,
             registered: watch::channel(false).0,
             joined: watch::channel(false).0,
+            lagging: watch::channel(None).0,
             leaders_elsewhere: LeadersElsewhere::default(),
             state: parts.metadata.watch(),
             failure: watch::channel(None).0,

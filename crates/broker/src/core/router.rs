@@ -172,6 +172,26 @@ impl Node {
         }
     }
 
+    /// Waits until a peer has been silent for a while, and another node leads the group. A node that hangs or has lost power
+    /// does not close its connections, so requests that were forwarded to it would wait until their deadline.
+    pub(crate) fn until_replaced(&self, peer: NodeId, group: RaftGroupId) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            loop {
+                self.raft.until_silent(peer).await;
+                let leadership = match self.raft.partition(group) {
+                    Some(partition) => Some(partition.leadership()),
+                    None => self.leaders_elsewhere().await.get(&group).copied(),
+                };
+                if leadership
+                    .and_then(|now| now.leader)
+                    .is_some_and(|leader| leader != peer)
+                {
+                    return self.peers.forget(peer);
+                }
+            }
+        })
+    }
+
     /// The partition with its current replicas.
     fn located_now(&self, located: &Located) -> Located {
         let state = self.state();

@@ -21,7 +21,7 @@ mod subscriptions;
 mod traces;
 
 pub use access::{AccessAnswerBody, ChangedRulesBody, KeysBody};
-pub use cluster::{ClusterFindingBody, ReplicaBody};
+pub use cluster::{ClusterFindingBody, ReplicaBody, StopCheckBody};
 pub use connectors::{ConnectorBody, DiagnosisBody, connector_phase, finding_level};
 pub use groups::GroupLine;
 pub use scheduled::{ScheduledBody, ScheduledListBody};

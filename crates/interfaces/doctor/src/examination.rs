@@ -39,6 +39,7 @@ impl Examination {
             self.nodes.as_deref().unwrap_or_default(),
         );
         topics::examine(&mut findings, survey);
+        crate::replication::examine(&mut findings, &survey.replication);
         work::examine(&mut findings, survey);
         for (part, error) in [
             ("nodes", self.nodes.as_ref().err()),

@@ -27,7 +27,7 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
             "flotilla cluster status",
         );
     }
-    if let Some(partitions) = described(cluster.under_replicated()) {
+    if let Some(partitions) = described(survey.replication.under_replicated(cluster)) {
         let finding = findings.add(
             Severity::Warning,
             "under-replicated",

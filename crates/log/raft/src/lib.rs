@@ -46,8 +46,9 @@ mod type_config;
 
 pub use codec::DecodeError;
 pub use config::{RaftConfig, RaftConfigError};
-pub use group::{Leadership, ProposeError, ReplicaProgress};
+pub use group::{Lag, Leadership, ProposeError, ReplicaProgress};
 pub use node::{GroupKind, GroupSpec, OpenGroupError, Opened, RaftNode};
+pub use node::{LedGroup, ReplicaState};
 pub use partition::{
     AppendError, Appended, CompactionError, CompactionPlan, Fenced, Partition, Submitted, Ticket,
 };

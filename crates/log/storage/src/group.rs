@@ -223,6 +223,17 @@ impl GroupLog {
         self.engine.journal.group_bytes(self.id()) + self.sealed.bytes()
     }
 
+    /// Estimated size of those entries of `range` that are not purged. It reads nothing from the disk.
+    pub fn bytes_in(&self, range: Range<LogIndex>) -> u64 {
+        let unsealed = self
+            .sealed
+            .last_sealed()
+            .map_or(range.start, |last| last.next().max(range.start));
+        let before = |end| self.engine.journal.bytes_before(self.id(), end);
+        let in_journal = before(range.end).saturating_sub(before(unsealed));
+        in_journal + self.sealed.bytes_in(range.start..unsealed.min(range.end))
+    }
+
     #[cfg(test)]
     pub(crate) fn life(&self) -> crate::life::Life {
         self.sealed.life()

@@ -11,6 +11,7 @@
 //! state which entries may be sealed, and reports them again.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use flotilla_types::{LogId, LogIndex, RaftGroupId};
 use parking_lot::Mutex;
@@ -184,6 +185,21 @@ impl SealedLog {
             .iter()
             .map(|piece| piece.bytes)
             .sum()
+    }
+
+    /// The size of these entries, if all entries of a piece had the same size.
+    pub(crate) fn bytes_in(&self, range: Range<LogIndex>) -> u64 {
+        let state = self.state.lock();
+        let pieces = state.pieces.iter().rev();
+        let overlapping = pieces.take_while(|piece| piece.last >= range.start);
+        let shares = overlapping.map(|piece| {
+            let (start, end) = (piece.first.get(), piece.last.next().get());
+            let shared = end
+                .min(range.end.get())
+                .saturating_sub(start.max(range.start.get()));
+            piece.bytes.saturating_mul(shared) / (end - start)
+        });
+        shares.sum()
     }
 
     pub(crate) fn add_to(&self, usage: &mut Usage) {

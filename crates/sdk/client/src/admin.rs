@@ -4,7 +4,6 @@
 //! Any node handles these calls. Read-only calls are retried on other nodes until the deadline. Calls that make
 //! changes are retried only after errors that are definite (the request was not applied).
 
-pub use crate::administration::NodeCondition;
 pub use crate::administration::{
     AccessAnswer, AccessQuestion, Admin, AppliedManifest, ApplyOptions, ChangeCounts, ChangedRules,
     CheckedSchema, ClusterDescription, CompactionDescription, ConnectorChange,
@@ -19,6 +18,10 @@ pub use crate::administration::{
     SubscriptionState, SubscriptionsView, TableCopy, TestResult, TokenExplanation, TokenFinding,
     TopicChange, TopicChangeKind, TopicDescription, TopicPartition, TopicSpec, TopicSummary,
     WorkChange,
+};
+pub use crate::administration::{
+    FirstRecord, GroupReplication, NodeCondition, ReplicaLag, ReplicaState, ReplicatedGroup,
+    Replication, StopCheck, StopObstacle, StopObstacleKind,
 };
 #[doc(hidden)]
 pub use crate::administration::{KafkaNode, TopicSettings};

@@ -1,6 +1,7 @@
 //! A survey in the text format of Prometheus. A value that is unknown has no series.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_client::admin::{ClusterSurvey, ConnectorPhase, SubscriptionPhase, integration_of};
@@ -32,6 +33,7 @@ pub(crate) fn of_monitor(age: Option<Duration>, leader_changes: u64) -> String {
 pub(crate) fn of_cluster(survey: &ClusterSurvey) -> String {
     let text = Exposition::default();
     add_partitions(&text, survey);
+    add_replication(&text, survey);
     add_topics(&text, survey);
     add_lags(&text, survey);
     add_work(&text, survey);
@@ -59,7 +61,14 @@ pub(crate) fn of_cluster(survey: &ClusterSurvey) -> String {
     text.finish()
 }
 
-fn add_partitions(text: &Exposition, ClusterSurvey { cluster, .. }: &ClusterSurvey) {
+fn add_partitions(
+    text: &Exposition,
+    ClusterSurvey {
+        cluster,
+        replication,
+        ..
+    }: &ClusterSurvey,
+) {
     text.single(
         "cluster_partitions",
         "Partitions, including those of internal topics",
@@ -74,7 +83,7 @@ fn add_partitions(text: &Exposition, ClusterSurvey { cluster, .. }: &ClusterSurv
     text.single(
         "cluster_under_replicated_partitions",
         help,
-        number(cluster.under_replicated().count()),
+        number(replication.under_replicated(cluster).count()),
     );
     text.single(
         "cluster_moving_partitions",
@@ -93,6 +102,43 @@ fn add_partitions(text: &Exposition, ClusterSurvey { cluster, .. }: &ClusterSurv
         "1 if the leader of the metadata receives messages from the node",
         ["node"],
         up,
+    );
+}
+
+fn add_replication(text: &Exposition, ClusterSurvey { replication, .. }: &ClusterSurvey) {
+    let unhealthy = replication
+        .internal_groups()
+        .filter(|group| !group.is_healthy());
+    text.single(
+        "cluster_under_replicated_internal_groups",
+        "Coordinators, and the metadata, without a leader or with a replica that is unavailable or lags behind",
+        number(unhealthy.count()),
+    );
+    let mut nodes: BTreeMap<String, (u64, Duration)> = BTreeMap::new();
+    let replicas = replication
+        .groups
+        .values()
+        .flat_map(|group| &group.replicas);
+    for replica in replicas.filter(|replica| !replica.is_additional) {
+        let (bytes, time) = nodes.entry(replica.node.to_string()).or_default();
+        *bytes += replica.bytes.unwrap_or(0);
+        *time = replica.time.unwrap_or_default().max(*time);
+    }
+    text.gauges(
+        "cluster_replica_lag_bytes",
+        "Committed bytes that the replicas of a node are known to lack",
+        ["node"],
+        nodes
+            .iter()
+            .map(|(node, (bytes, _))| ([node.as_str()], count(Some(*bytes)))),
+    );
+    text.gauges(
+        "cluster_replica_lag_seconds",
+        "Age of the oldest committed entry that a replica of a node is known to lack",
+        ["node"],
+        nodes
+            .iter()
+            .map(|(node, (_, time))| ([node.as_str()], seconds(Some(*time)))),
     );
 }
 
@@ -168,14 +214,14 @@ fn add_lags(text: &Exposition, survey: &ClusterSurvey) {
         })
     };
     let labels = ["group", "topic", "integration"];
-    let help = "Records above the committed offsets";
+    let help = "Records above the committed offsets that can still be read";
     text.gauges(
         "group_lag_records",
         help,
         labels,
         pairs().map(|(names, lag)| (names, count(lag.records))),
     );
-    let help = "Age of the oldest record above the committed offsets";
+    let help = "Time since the oldest record above the committed offsets was appended";
     text.gauges(
         "group_lag_seconds",
         help,

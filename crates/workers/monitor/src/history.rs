@@ -18,7 +18,7 @@ pub(crate) fn values(before: &ClusterSurvey, now: &ClusterSurvey) -> HistoryValu
         ("leaderless_partitions", cluster.leaderless().count()),
         (
             "under_replicated_partitions",
-            cluster.under_replicated().count(),
+            now.replication.under_replicated(cluster).count(),
         ),
     ] {
         values.insert(metric, series([(String::new(), number(value))]));

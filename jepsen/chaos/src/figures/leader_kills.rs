@@ -1,6 +1,6 @@
 //! **leader-kills.** Kills a node that leads a partition 100 times, while idempotent producers send. No record may
-//! be lost, stored twice or out of order, and other nodes must soon lead. Every fourth time, the machine of the
-//! node fails as well, so that its connections are not closed.
+//! be lost, stored twice or out of order, and other nodes must soon lead. Every second time, the connections
+//! of the node are not closed: its process hangs first, or its machine fails as well.
 
 use std::fs;
 use std::time::Duration;
@@ -31,8 +31,8 @@ const CALM: Duration = Duration::from_millis(500);
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
 const P50_MAX: Duration = Duration::from_millis(1_500);
 const WORST_MAX: Duration = Duration::from_secs(3);
-/// The limit if the machine fails as well. It is higher because the other nodes must detect the failure by themselves.
-const SILENT_WORST_MAX: Duration = Duration::from_secs(5);
+/// The limit if the connections stay open. The other nodes must detect the failure by themselves.
+const SILENT_WORST_MAX: Duration = Duration::from_millis(2_500);
 
 struct Kill {
     at: Nanos,
@@ -119,7 +119,7 @@ fn of_outages(kills: &[Kill], sent: &Acknowledged) -> Vec<Measure> {
         Measure::reported("p90", shown(reported.percentile(90))),
     ];
     if silent.worst().is_some() {
-        let what = "the same where the machine went with it, p50";
+        let what = "the same where it hung or its machine failed, p50";
         measures.push(Measure::reported(what, shown(silent.percentile(50))));
         measures.push(Measure::below("worst", silent.worst(), SILENT_WORST_MAX));
     }
@@ -142,14 +142,14 @@ async fn kill_leaders(
         let led: Vec<_> = of_node.map(|(partition, _)| *partition).collect();
         let id = node_of(leader)?;
         let at = testbed.now();
-        let is_silent = number % 4 == 3;
-        if is_silent {
-            testbed.kill_with_machine(id)?
-        } else {
-            testbed.kill(id)?
+        let (is_silent, hangs) = (number % 2 == 1, number % 4 == 1);
+        match (is_silent, hangs) {
+            (_, true) => testbed.cluster.pause(id)?,
+            (true, false) => testbed.kill_with_machine(id)?,
+            (false, false) => testbed.kill(id)?,
         }
         testbed.note_fault("leader-killed");
-        let is_at_once = number % 2 == 0;
+        let is_at_once = number % 4 == 0;
         if is_at_once {
             testbed.start_again(id).await?;
         }
@@ -164,6 +164,9 @@ async fn kill_leaders(
                 reported,
             )?;
             testbed.wait_acknowledged(&led, at, OUTAGE_TIMEOUT).await?;
+        }
+        if hangs {
+            testbed.kill(id)?;
         }
         if !is_at_once {
             testbed.start_again(id).await?;

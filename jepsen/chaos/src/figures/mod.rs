@@ -22,6 +22,7 @@ mod planned_move;
 mod power_cuts;
 mod prometheus;
 mod repair;
+mod rolling_restart;
 mod slow_leader_disk;
 mod soak;
 
@@ -45,6 +46,7 @@ pub enum Figure {
     Alerts,
     PowerCuts,
     LeaderKills,
+    RollingRestart,
     CorruptionLive,
     CorruptionSingle,
     CorruptionOffline,
@@ -57,7 +59,8 @@ pub struct FigureOptions {
     /// Seed of all random decisions.
     pub seed: u64,
     /// Number of times that the fault is injected; for `one-way`, `slow-leader-disk` and `soak`, the duration in
-    /// seconds; for `alerts`, the seconds without faults. `None`: the number that the figure requires.
+    /// seconds; for `alerts`, the seconds without faults; for `rolling-restart`, the backlog in MiB.
+    /// `None`: the number that the figure requires.
     pub rounds: Option<u32>,
     /// Directory for the history, the node logs and `figure.json`, with one subdirectory per figure.
     pub out: PathBuf,
@@ -72,13 +75,14 @@ pub struct UnknownFigureError {
 }
 
 impl Figure {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::PlannedMove,
         Self::OneWay,
         Self::SlowLeaderDisk,
         Self::Alerts,
         Self::PowerCuts,
         Self::LeaderKills,
+        Self::RollingRestart,
         Self::CorruptionLive,
         Self::CorruptionSingle,
         Self::CorruptionOffline,
@@ -94,6 +98,7 @@ impl Figure {
             Self::Alerts => "alerts",
             Self::PowerCuts => "power-cuts",
             Self::LeaderKills => "leader-kills",
+            Self::RollingRestart => "rolling-restart",
             Self::CorruptionLive => "corruption-live",
             Self::CorruptionSingle => "corruption-single",
             Self::CorruptionOffline => "corruption-offline",
@@ -121,6 +126,7 @@ impl Figure {
             Self::Alerts => Box::pin(alerts::measure(&options, say)).await,
             Self::PowerCuts => Box::pin(power_cuts::measure(&options, say)).await,
             Self::LeaderKills => Box::pin(leader_kills::measure(&options, say)).await,
+            Self::RollingRestart => Box::pin(rolling_restart::measure(&options, say)).await,
             Self::CorruptionLive => Box::pin(corruption_live::measure(&options, say)).await,
             Self::CorruptionSingle => Box::pin(corruption_single::measure(&options, say)).await,
             Self::CorruptionOffline => Box::pin(corruption_offline::measure(&options, say)).await,

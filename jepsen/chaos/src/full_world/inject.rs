@@ -15,6 +15,7 @@ use super::operator::{NodeRepair, Way, admin};
 use super::site::{Site, names};
 use super::{READY_TIMEOUT, addresses};
 use crate::fault::Fault;
+use crate::stop_check::{STOP_CHECK_TIMEOUT, wait_until_stoppable};
 
 /// Time for which the remaining nodes accept writes before one of them loses power.
 const HEAD_START: Duration = Duration::from_secs(2);
@@ -225,6 +226,14 @@ impl Site {
         for id in self.cluster.ids() {
             // A node that was started a moment ago may not be ready yet.
             if self.cluster.node_mut(id)?.status() == Status::Up && self.is_ready(id).await? {
+                // Another fault may forbid it for as long as this one lasts.
+                if !wait_until_stoppable(&addresses(self)?.client, id, STOP_CHECK_TIMEOUT).await? {
+                    let what = format!(
+                        "restarted one node after the other, until {} could not be stopped",
+                        id.name()
+                    );
+                    return Ok((Vec::new(), what));
+                }
                 self.stop(id).await?;
                 self.cluster.start_node(id)?;
                 self.is_ready(id).await?;

@@ -52,6 +52,11 @@ impl Node {
             .collect();
     }
 
+    /// Adds a variable to the environment of the next starts.
+    pub fn add_environment(&mut self, name: &'static str, value: &str) {
+        self.environment.extend([(name, value.to_owned())]);
+    }
+
     /// Sets the binary for the next starts, for example one of another release.
     pub fn use_binary(&mut self, binary: PathBuf) {
         self.binary = Some(binary);
@@ -140,6 +145,11 @@ impl Node {
     /// Kills the process and waits until it has ended. Does nothing if the node is not running.
     pub fn kill(&mut self) {
         self.process.kill();
+    }
+
+    /// Sends SIGSTOP: the process hangs, and its connections stay open.
+    pub fn pause(&mut self) {
+        or_panic(self.process.pause());
     }
 
     /// Sends SIGTERM, and waits until the process has ended.

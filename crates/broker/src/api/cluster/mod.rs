@@ -3,6 +3,7 @@
 mod messages;
 mod nodes;
 mod placement;
+mod replication;
 mod service;
 mod status;
 

@@ -231,6 +231,22 @@ async fn transfer_here(
     to: NodeId,
     deadline: Instant,
 ) -> Result<v1::PartitionLeader, ApiError> {
+    // Writes would wait for a successor that is behind.
+    let is_behind = || {
+        partition
+            .progress()
+            .iter()
+            .any(|one| one.node == to && !(one.is_voter && one.has_caught_up()))
+    };
+    while partition.leadership().leader != Some(to) && is_behind() {
+        if Instant::now() + TRANSFER_TIMEOUT / 2 >= deadline {
+            let message = format!(
+                "the replica on node {to} has not caught up, so the leader stays: try again when `flotilla cluster status` no longer lists it"
+            );
+            return Err(ApiError::new(ErrorCode::Timeout, message));
+        }
+        sleep(RETRY_DELAY).await;
+    }
     let timeout = deadline.saturating_duration_since(Instant::now());
     let leads = partition.leadership().leader == Some(to);
     if leads || partition.transfer_leader(to, timeout).await {

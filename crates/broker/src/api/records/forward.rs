@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::{ErrorCode, NodeId};
+use flotilla_types::{ErrorCode, NodeId, RaftGroupId};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
@@ -44,6 +44,23 @@ impl Forward {
     pub(crate) async fn open(
         node: &Arc<Node>,
         peer: NodeId,
+        group: RaftGroupId,
+        origin: &Origin,
+    ) -> Result<Self, ApiError> {
+        tokio::select! {
+            biased;
+            opened = Self::connect(node, peer, group, origin) => opened,
+            () = node.until_replaced(peer, group) => {
+                let message = format!("node {peer} does not answer, and no longer leads: retry the request");
+                Err(ApiError::new(ErrorCode::LeaderNotAvailable, message))
+            }
+        }
+    }
+
+    async fn connect(
+        node: &Arc<Node>,
+        peer: NodeId,
+        group: RaftGroupId,
         origin: &Origin,
     ) -> Result<Self, ApiError> {
         let channel = node.peers.channel(peer).await?;
@@ -63,6 +80,7 @@ impl Forward {
         node.tasks.spawn(read_responses(
             node.clone(),
             peer,
+            group,
             responses,
             waiting.clone(),
         ));
@@ -122,11 +140,18 @@ impl Forward {
 async fn read_responses(
     node: Arc<Node>,
     peer: NodeId,
+    group: RaftGroupId,
     mut responses: Streaming<v1::ProduceResponse>,
     waiting: Arc<Waiting>,
 ) {
+    let mut replaced = node.until_replaced(peer, group);
     loop {
-        match responses.message().await {
+        let received = tokio::select! {
+            biased;
+            received = responses.message() => received,
+            () = &mut replaced => break,
+        };
+        match received {
             Ok(Some(response)) => {
                 if says_stopping(&response) {
                     waiting.stopping.store(true, Ordering::Relaxed);

@@ -248,7 +248,7 @@ impl Pipeline {
             LeaderLocation::Here(partition) => {
                 self.start_here(arrival, &located, partition).await?
             }
-            LeaderLocation::At(leader) => self.start_at(arrival, leader).await?,
+            LeaderLocation::At(leader) => self.start_at(arrival, &located, leader).await?,
         };
         Ok(Started::InFlight(in_flight))
     }
@@ -327,7 +327,12 @@ impl Pipeline {
         Ok(outcome.boxed())
     }
 
-    async fn start_at(&mut self, arrival: &Arrival, leader: NodeId) -> Result<InFlight, Outcome> {
+    async fn start_at(
+        &mut self,
+        arrival: &Arrival,
+        located: &Located,
+        leader: NodeId,
+    ) -> Result<InFlight, Outcome> {
         let reusable = self
             .forward
             .as_ref()
@@ -336,7 +341,7 @@ impl Pipeline {
             self.forward = None;
             let opened = timeout_at(
                 arrival.deadline,
-                Forward::open(&self.node, leader, &self.origin),
+                Forward::open(&self.node, leader, located.group, &self.origin),
             );
             let opened = opened.await.map_err(|_| {
                 Outcome::Elsewhere(errors::no_leader(&self.key.name, self.key.index))

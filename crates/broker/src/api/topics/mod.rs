@@ -5,6 +5,7 @@
 
 mod delete_records;
 
+mod find_record;
 mod service;
 
 pub(crate) use service::TopicService;

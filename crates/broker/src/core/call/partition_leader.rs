@@ -69,9 +69,14 @@ async fn call_leader<C: LeaderCall>(
             LeaderLocation::Here(partition) => {
                 handle_here(node, &partition, call.clone(), deadline).await
             }
-            LeaderLocation::At(leader) => {
-                forward(node, leader, call.clone(), origin, deadline).await
-            }
+            LeaderLocation::At(leader) => tokio::select! {
+                biased;
+                result = forward(node, leader, call.clone(), origin, deadline) => result,
+                () = node.until_replaced(leader, located.group) => Err(ApiError::new(
+                    ErrorCode::ResultUnknown,
+                    format!("node {leader} does not answer, and no longer leads"),
+                )),
+            },
         };
         match result {
             Err(error) if may_retry(&error, origin) && Instant::now() + RETRY_DELAY < deadline => {

@@ -140,6 +140,7 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(connectors::diagnose))
         .routes(routes!(cluster::examine))
         .routes(routes!(cluster::partitions))
+        .routes(routes!(cluster::stop_check::can_stop))
         .routes(routes!(history::read))
         .routes(routes!(access::list_rules, access::change_rules))
         .routes(routes!(access::list_keys))

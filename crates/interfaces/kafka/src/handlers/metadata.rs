@@ -1,7 +1,9 @@
 //! Metadata and DescribeTopicPartitions: the nodes, and the leaders of the partitions.
 
+use std::collections::BTreeSet;
+
 use flotilla_client::admin::{TopicDescription, TopicPartition};
-use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, TopicName};
+use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, NodeId, PartitionName, TopicName};
 
 use super::cluster::{Brokers, NO_NODE, NO_RACK, NOT_ASKED, number, write_broker};
 use super::{Call, Handled};
@@ -18,6 +20,9 @@ struct Wanted {
     id: u128,
     name: Option<String>,
 }
+
+/// The replicas that are not current.
+type Lagging = BTreeSet<(PartitionName, NodeId)>;
 
 struct Found {
     wanted: Wanted,
@@ -36,6 +41,7 @@ pub(super) async fn handle(
     let wanted = wanted.filter(|wanted| version > 0 || !wanted.is_empty());
     let may_create = version < 4 || request.bool()?;
     let (brokers, topics) = find(call, client, wanted, may_create).await?;
+    let lagging = client.admin().list_lagging_replicas().await?;
     if version >= 3 {
         response.throttle_time();
     }
@@ -54,7 +60,7 @@ pub(super) async fn handle(
         response.i32(number(call.session.config.node));
     }
     response.array(&topics, |response, found| {
-        write_topic(response, found, &brokers, version);
+        write_topic(response, found, &brokers, &lagging, version);
     });
     if (8..=10).contains(&version) {
         response.i32(NOT_ASKED);
@@ -85,6 +91,7 @@ pub(super) async fn describe_partitions(
     });
     let wanted = (named.len() > 0).then(|| named.collect());
     let (brokers, mut topics) = find(call, client, wanted, false).await?;
+    let lagging = client.admin().list_lagging_replicas().await?;
     topics.retain(|found| found.wanted.name.as_ref() >= Some(&first_topic));
     topics.sort_by(|one, other| one.wanted.name.cmp(&other.wanted.name));
     let mut count = 0;
@@ -112,7 +119,13 @@ pub(super) async fn describe_partitions(
         };
         let partitions = topic.map_or(&[][..], |topic| &topic.partitions);
         response.array(partitions.iter().skip(skipped), |response, partition| {
-            let offline = write_partition(response, partition, &brokers, LEADER_EPOCH_SINCE);
+            let offline = write_partition(
+                response,
+                partition,
+                &brokers,
+                &behind(found, partition, &lagging),
+                LEADER_EPOCH_SINCE,
+            );
             response.empty_array(); // eligible leader replicas
             response.empty_array(); // the last known ones
             response.array(offline, Writer::i32);
@@ -215,7 +228,13 @@ async fn create(client: &Client, name: TopicName) -> Result<TopicDescription, Cl
     }
 }
 
-fn write_topic(response: &mut Writer, found: &Found, brokers: &Brokers, version: i16) {
+fn write_topic(
+    response: &mut Writer,
+    found: &Found,
+    brokers: &Brokers,
+    lagging: &Lagging,
+    version: i16,
+) {
     let topic = found.topic.as_ref();
     let error = topic.err().copied();
     response.i16(error.unwrap_or(KafkaError::NONE).0);
@@ -237,7 +256,13 @@ fn write_topic(response: &mut Writer, found: &Found, brokers: &Brokers, version:
     }
     let partitions = topic.map_or(&[][..], |topic| &topic.partitions);
     response.array(partitions, |response, partition| {
-        let offline = write_partition(response, partition, brokers, version);
+        let offline = write_partition(
+            response,
+            partition,
+            brokers,
+            &behind(found, partition, lagging),
+            version,
+        );
         if version >= 5 {
             response.array(offline, Writer::i32);
         }
@@ -249,11 +274,30 @@ fn write_topic(response: &mut Writer, found: &Found, brokers: &Brokers, version:
     response.end();
 }
 
+/// The followers that are not current. Kafka's list of the replicas that keep up leaves them out.
+fn behind(found: &Found, partition: &TopicPartition, lagging: &Lagging) -> Vec<i32> {
+    let Some(topic) = found.topic.as_ref().ok().filter(|_| !lagging.is_empty()) else {
+        return Vec::new();
+    };
+    let name = PartitionName::new(topic.name.clone(), partition.index);
+    let leader = partition.leader.map(|leader| leader.node);
+    let followers = partition
+        .replicas
+        .iter()
+        .copied()
+        .filter(|node| Some(*node) != leader);
+    followers
+        .filter(|node| lagging.contains(&(name.clone(), *node)))
+        .map(number)
+        .collect()
+}
+
 /// Writes the fields that both responses begin with, and returns the replicas that are offline.
 fn write_partition(
     response: &mut Writer,
     partition: &TopicPartition,
     brokers: &Brokers,
+    behind: &[i32],
     version: i16,
 ) -> Vec<i32> {
     let leader = partition
@@ -270,9 +314,10 @@ fn write_partition(
         response.i32(leader.map_or(-1, |leader| leader.epoch.get() as i32));
     }
     let replicas: Vec<_> = partition.replicas.iter().copied().map(number).collect();
-    let (alive, offline): (Vec<_>, Vec<_>) =
+    let (mut current, offline): (Vec<_>, Vec<_>) =
         replicas.iter().partition(|replica| brokers.has(**replica));
+    current.retain(|replica: &i32| !behind.contains(replica));
     response.array(replicas, Writer::i32);
-    response.array(alive, Writer::i32);
+    response.array(current, Writer::i32);
     offline
 }

@@ -2,12 +2,12 @@
 
 mod exclusion;
 mod leaving;
+mod progress;
 mod quiescence;
 
 #[cfg(test)]
 mod quiescence_test;
 
-use std::collections::BTreeSet;
 use std::io;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -25,41 +25,22 @@ use tokio::sync::{oneshot, watch};
 pub(crate) use self::exclusion::Exclusion;
 use self::leaving::Leaving;
 pub(crate) use self::leaving::RemovalProgress;
+pub use self::progress::{Lag, ReplicaProgress};
 use self::quiescence::Quiescence;
 pub(crate) use self::quiescence::{QuietClaim, UNCONFIRMED_MAX};
 use crate::limits::GROUP_COMMAND_BYTES_MAX;
+use crate::log_store::AppendTimes;
 use crate::machine::Raft;
 use crate::opaque::Opaque;
 use crate::type_config::{
     Callback, Command, CommittedLeaderId, Reply, StoredMembership, TypeConfig, Vote,
 };
 
-/// A replica that lacks no more entries than this can become a voter. It catches up during the change.
-pub(crate) const ENTRIES_BEHIND_MAX: u64 = 64;
-
 /// The leader of a group, as known to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leadership {
     pub leader: Option<NodeId>,
     pub epoch: LeaderEpoch,
-}
-
-/// The replication progress of a follower, as known to the leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReplicaProgress {
-    pub node: NodeId,
-    /// False while the replica is being rebuilt.
-    pub is_voter: bool,
-    /// Number of entries that the follower has not acknowledged. `None` if it has never responded.
-    pub entries_behind: Option<u64>,
-}
-
-impl ReplicaProgress {
-    /// Whether the replica has almost all entries.
-    pub fn has_caught_up(&self) -> bool {
-        self.entries_behind
-            .is_some_and(|entries| entries <= ENTRIES_BEHIND_MAX)
-    }
 }
 
 /// Why a proposal was not applied.
@@ -99,6 +80,7 @@ pub(crate) struct GroupParts {
     pub(crate) node: NodeId,
     pub(crate) raft: Raft,
     pub(crate) log: GroupLog,
+    pub(crate) append_times: Arc<AppendTimes>,
     pub(crate) quiescence: Arc<Quiescence>,
     /// The replicas that have asked to leave a group that this node leads.
     pub(crate) leaving: Arc<Leaving>,
@@ -348,19 +330,7 @@ impl Group {
     pub(crate) fn progress(&self) -> Vec<ReplicaProgress> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let last = metrics.last_log_index.unwrap_or(0);
-        let Some(replication) = &metrics.replication else {
-            return Vec::new();
-        };
-        let voters: BTreeSet<u64> = metrics.membership_config.voter_ids().collect();
-        replication
-            .iter()
-            .map(|(node, matched)| ReplicaProgress {
-                node: NodeId::new(*node),
-                is_voter: voters.contains(node),
-                entries_behind: matched.as_ref().map(|id| last.saturating_sub(id.index)),
-            })
-            .collect()
+        progress::of_followers(&metrics, &self.log, &self.append_times)
     }
 
     /// Whether a follower has responded within `timeout`, if this node leads. Followers of an idle group receive no

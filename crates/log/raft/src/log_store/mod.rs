@@ -3,6 +3,7 @@
 //! An operation completes here only when storage reports that it is durable. Entries can be read as soon as they
 //! are appended, before they are durable: replication to followers runs in parallel with the sync on this node.
 
+mod append_times;
 mod pace;
 
 #[cfg(test)]
@@ -11,6 +12,7 @@ mod conformance_test;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds, RangeInclusive};
+use std::sync::Arc;
 
 use flotilla_storage::{GroupLog, LogEntry, StorageError};
 use flotilla_types::{Defect, LogIndex};
@@ -19,6 +21,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, RaftLogReader};
 use tokio::sync::oneshot;
 
+pub(crate) use self::append_times::AppendTimes;
 pub(crate) use self::pace::Pace;
 use crate::blocking::blocking;
 use crate::codec::{decode_vote, encode_vote, from_log_id, from_stored, to_log_id, to_stored};
@@ -39,6 +42,7 @@ pub(crate) struct LogStore {
     /// Rate limit for entries that are not in memory and are read for followers.
     catch_up: Pace,
     gaps: Gaps,
+    pub(crate) append_times: Arc<AppendTimes>,
 }
 
 /// Whether a log may begin at another index than the one after its purged part. In production this never happens,
@@ -56,6 +60,7 @@ impl LogStore {
             log,
             catch_up,
             gaps: Gaps::Refused,
+            append_times: Arc::default(),
         }
     }
 
@@ -65,6 +70,7 @@ impl LogStore {
             log,
             catch_up: Pace::new(0),
             gaps: Gaps::Allowed,
+            append_times: Arc::default(),
         }
     }
 
@@ -299,6 +305,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let entries: Vec<_> = entries.into_iter().map(|entry| to_stored(&entry)).collect();
         let bytes = entries.iter().map(|entry| entry.payload.len()).sum();
         self.catch_up.note_intake(bytes);
+        if let Some(first) = entries.first() {
+            self.append_times
+                .note(first.id.index.get(), tokio::time::Instant::now());
+        }
         if Defect::SealUncommitted.is_planted()
             && let Some(last) = self.log.bounds().last
         {

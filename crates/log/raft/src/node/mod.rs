@@ -7,6 +7,8 @@ mod maintenance;
 mod peers;
 mod quiesce;
 mod rebuild;
+mod replication;
+mod silence;
 mod strained_disk;
 mod wrong_clock;
 
@@ -27,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::peers::most_advanced;
 use self::rebuild::{Parked, Stage};
+pub use self::replication::{LedGroup, ReplicaState};
 use crate::blocking::blocking;
 use crate::config::{RaftConfig, RaftConfigError};
 use crate::group::{Exclusion, Group, GroupParts};
@@ -149,6 +152,8 @@ impl RaftNode {
         node.watch_damage();
         node.stop_on_rejection();
         node.start_quiescing();
+        let replacing = silence::replace_silent_leaders(Arc::downgrade(&node), node.config.clone());
+        node.tasks.lock().spawn(replacing);
         node.start_maintenance();
         node
     }
@@ -383,11 +388,13 @@ impl RaftNode {
             self.credentials.clone(),
             &self.config,
         );
+        let store = LogStore::new(log.clone(), self.catch_up.clone());
+        let append_times = store.append_times.clone();
         let raft = Raft::new(
             self.node.get(),
             Arc::new(config),
             network,
-            LogStore::new(log.clone(), self.catch_up.clone()),
+            store,
             StateMachine::new(machine),
         );
         let raft = raft.await.map_err(|error| OpenGroupError::Recovery {
@@ -399,6 +406,7 @@ impl RaftNode {
             node: self.node,
             raft,
             log,
+            append_times,
             quiescence: Arc::default(),
             leaving: Arc::default(),
             exclusion: Arc::new(Exclusion::new(excluded_by)),

@@ -137,6 +137,16 @@ impl RaftNode {
         self.peers_where(|_| true)
     }
 
+    /// Waits until a peer that has responded to pings has been silent for so long that its leaderships are replaced.
+    pub fn until_silent(&self, peer: NodeId) -> BoxFuture<'_, ()> {
+        Box::pin(super::silence::until_silent(self, peer))
+    }
+
+    /// The groups that this node leads, with the state of their replicas on the other nodes.
+    pub fn led_groups(&self) -> Vec<super::LedGroup> {
+        super::replication::led_groups(self)
+    }
+
     /// The peers that are connected.
     pub fn connected_peers(&self) -> Vec<NodeId> {
         self.peers_where(PeerLink::is_up)

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use flotilla_types::NodeId;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 
 use super::RaftNode;
 use super::peers::most_advanced;
@@ -47,13 +47,15 @@ impl RaftNode {
     }
 
     /// Transfers each leadership that an able peer with all entries can take over. Returns the number of transfers.
-    pub(super) async fn transfer_to_healthy_peers(&self) -> usize {
-        let able = self.able_peers();
-        let successor = |group: &Group| {
-            let successor = most_advanced(group, &able);
-            successor.filter(|successor| group.has_caught_up(*successor))
-        };
-        self.transfer_leaderships(successor, HANDOVER_TIMEOUT).await
+    pub fn transfer_to_healthy_peers(&self) -> BoxFuture<'_, usize> {
+        Box::pin(async move {
+            let able = self.able_peers();
+            let successor = |group: &Group| {
+                let successor = most_advanced(group, &able);
+                successor.filter(|successor| group.has_caught_up(*successor))
+            };
+            self.transfer_leaderships(successor, HANDOVER_TIMEOUT).await
+        })
     }
 
     /// Transfers each leadership for which `successor` returns a node. Returns the number of transfers.

@@ -3,8 +3,10 @@
 use flotilla_config::TopicConfig;
 use flotilla_state::partition::{Outcome, PartitionCommand, PartitionState, RetentionStep};
 use flotilla_types::{Offset, Timestamp};
+use futures::future::BoxFuture;
 
 use super::{AppendError, Partition};
+use crate::positions::{self, ReadError};
 
 impl Partition {
     /// Proposes the next retention step, if one is due. Returns whether it proposed one.
@@ -30,6 +32,18 @@ impl Partition {
     /// The log start offset as the log has it, without regard to the age of records.
     pub fn first_offset(&self) -> Offset {
         self.cell.with_state(PartitionState::log_start)
+    }
+
+    /// The first record that is left from `offset` on, and when it was appended.
+    pub fn first_record(
+        &self,
+        offset: Offset,
+    ) -> BoxFuture<'_, Result<Option<(Offset, Timestamp)>, ReadError>> {
+        Box::pin(async move {
+            let found = positions::first_record(&self.group.log, &self.cell, offset).await;
+            self.require_complete()?;
+            found
+        })
     }
 
     /// Moves the log start offset to `before`, unless it is already there or beyond. Returns the log start offset.

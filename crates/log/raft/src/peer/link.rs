@@ -24,6 +24,9 @@ use crate::group::{QuietClaim, RemovalProgress};
 /// After a peer has reported a slow or full disk, no leadership is transferred to it for this long.
 const STRAIN_MEMORY: Duration = Duration::from_secs(10);
 
+/// A peer that has not responded to pings for this long has been away.
+const ABSENCE_MIN: Duration = Duration::from_secs(1);
+
 /// The connections to one peer.
 pub(crate) struct PeerLink {
     pub(crate) peer: NodeId,
@@ -33,6 +36,8 @@ pub(crate) struct PeerLink {
     dialer: Dialer,
     /// When the process of the peer last responded to a ping.
     heard_at: Mutex<Option<Instant>>,
+    /// When it first responded after its last absence.
+    returned_at: Mutex<Option<Instant>>,
     /// When the peer last reported that its disk is slow or full.
     strained_at: Mutex<Option<Instant>>,
 }
@@ -53,6 +58,18 @@ impl PeerLink {
         self.heard_at.lock().is_some()
     }
 
+    /// The time since the last response. `None` if there was none.
+    pub(crate) fn silent_for(&self) -> Option<Duration> {
+        self.heard_at.lock().map(|at| at.elapsed())
+    }
+
+    /// The time since the peer came back after its last absence.
+    pub(crate) fn responding_for(&self) -> Duration {
+        self.returned_at
+            .lock()
+            .map_or(Duration::ZERO, |at| at.elapsed())
+    }
+
     /// Sends a ping with the time of this node, and waits for the response.
     pub(crate) async fn ping(
         &self,
@@ -65,6 +82,12 @@ impl PeerLink {
         let now = Some(Instant::now());
         if let Ok(Reply::HereAndStrained) = reply {
             *self.strained_at.lock() = now;
+        }
+        if self
+            .silent_for()
+            .is_none_or(|silence| silence >= ABSENCE_MIN)
+        {
+            *self.returned_at.lock() = now;
         }
         *self.heard_at.lock() = now;
         Ok(())
@@ -191,6 +214,7 @@ impl Links {
             address: sender,
             dialer,
             heard_at: Mutex::new(None),
+            returned_at: Mutex::new(None),
             strained_at: Mutex::new(None),
         };
         let link = Arc::new(link);

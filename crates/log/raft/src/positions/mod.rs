@@ -5,6 +5,7 @@
 //! consumer that continues to read keeps a [`Cursor`] and needs no lookup.
 
 mod compacted;
+mod first_record;
 mod scan;
 
 use std::io;
@@ -17,6 +18,7 @@ use flotilla_types::{LogIndex, Offset, Timestamp};
 
 pub(crate) use self::compacted::batches_at;
 use self::compacted::first_kept;
+pub(crate) use self::first_record::first_record;
 use self::scan::Scan;
 pub(crate) use self::scan::batch_of;
 use crate::blocking::blocking;

@@ -20,7 +20,6 @@ use openraft::ChangeMembers;
 use super::Replica;
 use super::coordinator::Coordinator;
 use super::metadata::Metadata;
-use crate::group::ENTRIES_BEHIND_MAX;
 use crate::partition::Partition;
 use crate::type_config::StoredMembership;
 
@@ -183,12 +182,12 @@ impl Replica {
             return MoveStep::CHANGED;
         }
         if !is_joint {
-            let new = wanted
+            let mut new = wanted
                 .voters
                 .iter()
                 .filter(|node| !lasting.contains(&node.get()));
-            let entries_behind = self.entries_behind(new.copied());
-            if entries_behind.is_none_or(|entries| entries > ENTRIES_BEHIND_MAX) {
+            let entries_behind = self.entries_behind(new.clone().copied());
+            if entries_behind.is_none() || !new.all(|node| self.group().has_caught_up(*node)) {
                 return MoveStep::Moving { entries_behind };
             }
         }

@@ -45,7 +45,7 @@ impl ClusterDescription {
     }
 
     /// The replicas that are unavailable or lag behind. The leader itself never does, and a replica that is still being
-    /// copied to a new node does not count.
+    /// copied to a new node does not count. A few entries can be many bytes: [`Admin::describe_replication`] measures those.
     pub fn lagging_replicas<'a>(
         &'a self,
         partition: &'a PartitionDescription,
@@ -56,6 +56,7 @@ impl ClusterDescription {
             let is_copied =
                 partition.moving_to.contains(&replica.node) && replica.is_voter == Some(false);
             let keeps_up = self.is_alive(replica.node)
+                && replica.is_voter != Some(false)
                 && replica
                     .lag_entries
                     .is_some_and(|lag| lag <= lag_entries_max);
@@ -69,7 +70,8 @@ impl ClusterDescription {
             .filter(|partition| partition.leader.is_none())
     }
 
-    /// The partitions with a leader and a replica that lags behind.
+    /// The partitions with a leader and a replica that lags behind by entries. Prefer
+    /// [`Replication::under_replicated`](super::Replication::under_replicated).
     pub fn under_replicated(&self) -> impl Iterator<Item = &PartitionDescription> {
         let led = self
             .partitions

@@ -1,16 +1,15 @@
 //! Lag of consumer groups.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::OffsetSpec;
 use flotilla_types::{GroupId, MemberId, Offset, PartitionIndex, Timestamp, TopicName};
-use tokio::time::{Instant, timeout_at};
+use futures::{StreamExt, stream};
+use tokio::time::sleep;
 
 use super::{Admin, GroupDescription};
-use crate::PartitionName;
-use crate::{ClientError, Consumer, ConsumerConfig, OutOfRange, Until};
+use crate::{ClientError, PartitionName};
 
 /// Number of partitions whose oldest unprocessed record is read concurrently.
 const READ_TOGETHER: usize = 64;
@@ -29,9 +28,10 @@ pub struct PartitionLag {
     pub log_start: Option<Offset>,
     /// `None` if the leader could not be reached.
     pub high_watermark: Option<Offset>,
-    /// High watermark minus committed offset. `None` if either is unknown.
+    /// The offsets from the oldest unprocessed record that can still be read up to the high watermark. Gaps that compaction has
+    /// left after that record count. `None` without a committed offset or a high watermark.
     pub records: Option<u64>,
-    /// Age of the oldest unprocessed record, or zero if there is none. `None` if it could not be read.
+    /// The time since that record was appended, or zero if there is none. `None` if it could not be read.
     pub time: Option<Duration>,
 }
 
@@ -61,7 +61,7 @@ impl Admin {
             }
         }
         let mut lags: Vec<_> = lags.into_values().collect();
-        self.read_times(&mut lags).await?;
+        self.read_times(&mut lags).await;
         Ok(lags)
     }
 
@@ -82,36 +82,29 @@ impl Admin {
             .collect()
     }
 
-    /// Reads the first unprocessed record of each partition that has one.
-    async fn read_times(&self, lags: &mut [PartitionLag]) -> Result<(), ClientError> {
-        let deadline = Instant::now() + READ_TIMEOUT.min(self.core.config.deadline);
-        let mut waiting: Vec<_> = (lags.iter_mut())
-            .filter(|lag| lag.records.is_some_and(|records| records > 0))
-            .collect();
-        for part in waiting.chunks_mut(READ_TOGETHER) {
-            let mut consumer = Consumer::start(Arc::clone(&self.core), one_batch_each())?;
-            let mut unread = HashMap::new();
-            for lag in part {
+    /// Looks up the first unprocessed record of each partition that has one. A partition that fails has no time.
+    async fn read_times(&self, lags: &mut [PartitionLag]) {
+        let waiting = lags
+            .iter_mut()
+            .filter(|lag| lag.records.is_some_and(|records| records > 0));
+        let reads: Vec<_> = waiting
+            .map(|lag| async move {
                 let start = lag.committed.max(lag.log_start).unwrap_or(Offset::ZERO);
                 let PartitionName { topic, partition } = &lag.name;
-                consumer.assign(topic, *partition, OffsetSpec::Offset(start));
-                unread.insert(lag.name.clone(), &mut lag.time);
-            }
-            let now = (self.core.config.clock)();
-            while let Ok(polled) = timeout_at(deadline, consumer.poll(1)).await {
-                // A partition that fails has no time. The others are not affected.
-                let Ok(records) = polled else { continue };
-                let Some(record) = records.into_iter().next() else {
-                    break;
+                let Ok(first) = self.first_record(topic, *partition, start).await else {
+                    return;
                 };
-                let name = PartitionName::new(record.topic, record.partition);
-                consumer.unassign(&name.topic, name.partition);
-                if let Some(time) = unread.remove(&name) {
-                    *time = Some(age(record.timestamp, now));
-                }
-            }
-        }
-        Ok(())
+                let now = (self.core.config.clock)();
+                let unread = first.zip(lag.high_watermark);
+                lag.records = Some(unread.map_or(0, |(first, end)| {
+                    end.get().saturating_sub(first.offset.get())
+                }));
+                lag.time = Some(first.map_or(Duration::ZERO, |first| age(first.appended_at, now)));
+            })
+            .collect();
+        let timeout = sleep(READ_TIMEOUT.min(self.core.config.deadline));
+        let reads = stream::iter(reads).buffer_unordered(READ_TOGETHER);
+        reads.take_until(timeout).collect::<()>().await;
     }
 }
 
@@ -132,7 +125,8 @@ impl PartitionLag {
         self.log_start = log_start.copied();
         self.high_watermark = high_watermark.copied();
         if let (Some(committed), Some(end)) = (self.committed, self.high_watermark) {
-            let records = end.get().saturating_sub(committed.get());
+            let start = committed.max(self.log_start.unwrap_or(Offset::ZERO));
+            let records = end.get().saturating_sub(start.get());
             self.records = Some(records);
             self.time = (records == 0).then_some(Duration::ZERO);
         }
@@ -159,17 +153,6 @@ fn lag_in<'a>(
 ) -> &'a mut PartitionLag {
     let lag = lags.entry(name.clone());
     lag.or_insert_with(|| PartitionLag::of(name.clone()))
-}
-
-/// Requests the smallest possible responses, because only one record of each partition is needed.
-fn one_batch_each() -> ConsumerConfig {
-    ConsumerConfig {
-        until: Until::HighWatermark,
-        out_of_range: OutOfRange::Earliest,
-        fetch_bytes: 1,
-        retry_timeout: READ_TIMEOUT,
-        ..ConsumerConfig::default()
-    }
 }
 
 fn age(timestamp: Timestamp, now: Timestamp) -> Duration {

@@ -5,13 +5,16 @@ mod cluster;
 mod compaction;
 mod connector_state;
 mod connectors;
+mod first_record;
 mod group_lag;
 mod groups;
 mod manifests;
 mod nodes;
 mod offsets;
 mod placement;
+mod replication;
 mod schemas;
+mod stop_check;
 mod subscription_results;
 mod subscription_state;
 mod subscriptions;
@@ -34,6 +37,7 @@ pub use connectors::{
     ConnectorChange, ConnectorDescription, ConnectorFinding, ConnectorRequest, ConnectorsView,
     FindingLevel,
 };
+pub use first_record::FirstRecord;
 pub use group_lag::PartitionLag;
 pub use groups::{GroupDescription, GroupMember, GroupSummary};
 pub use manifests::{
@@ -45,7 +49,9 @@ pub use offsets::{PartitionOffset, SizeDeletion};
 pub use placement::{
     DutyChange, MoveSubject, PlacementChange, PlacementGoal, PlacementMove, PlacementOptions,
 };
+pub use replication::{GroupReplication, ReplicaLag, ReplicaState, ReplicatedGroup, Replication};
 pub use schemas::{CheckedSchema, RegisteredSchema, SchemaVersion};
+pub use stop_check::{StopCheck, StopObstacle, StopObstacleKind};
 pub use subscription_results::{SubscriptionAnswer, SubscriptionResult, TestResult};
 pub use subscription_state::{DeliveryAttempt, SubscriptionPhase, SubscriptionState};
 pub(crate) use subscriptions::subscriptions_client;

@@ -4,30 +4,31 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::services::{service_of_dead_letters, service_of_group, service_of_inbox};
-use flotilla_protocol::{OffsetSpec, dead_letter_topic, schedule_dead_letter_topic};
+use flotilla_protocol::services::{
+    INSTANCES_PARTITION, service_of_dead_letters, service_of_group, service_of_inbox,
+};
+use flotilla_protocol::{dead_letter_topic, schedule_dead_letter_topic};
 use flotilla_types::{ErrorCode, GroupId, Offset, RaftGroupId, Timestamp, TopicName};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{sleep, timeout};
 
 use crate::administration::{
-    Admin, ClusterDescription, ConnectorDescription, GroupDescription, NodeCondition,
-    PartitionDescription, SubscriptionDescription,
+    Admin, ClusterDescription, ConnectorDescription, FirstRecord, GroupDescription, NodeCondition,
+    PartitionDescription, Replication, SubscriptionDescription,
 };
-use crate::fetch::fetch;
-use crate::{ApiError, ClientError, FetchOptions, ServiceList, ServiceQuery, ServiceRegistry};
+use crate::{ApiError, ClientError, ServiceList, ServiceQuery, ServiceRegistry};
 
 const CONCURRENT_MAX: usize = 16;
 /// Timeout for each list, so that one without a leader does not delay the others.
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout for reading timestamps. Those that are missing then are read by a later survey.
+/// Timeout for reading append times. Those that are missing then are read by a later survey.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Takes surveys. It remembers the timestamps of records between them, so that only positions that have moved are read.
+/// Takes surveys. It remembers the first record at each position between them, so that only positions that have moved are read.
 #[derive(Debug)]
 pub struct Surveyor {
     admin: Admin,
-    timestamps: HashMap<(RaftGroupId, Offset), Timestamp>,
+    first_records: HashMap<(RaftGroupId, Offset), Option<FirstRecord>>,
 }
 
 /// A part that could not be found out is an error or `None`.
@@ -36,6 +37,7 @@ pub struct Surveyor {
 pub struct ClusterSurvey {
     pub taken_at: Timestamp,
     pub cluster: ClusterDescription,
+    pub replication: Replication,
     pub topics: BTreeMap<TopicName, TopicSurvey>,
     /// Sorted by group and topic. The groups with which nodes track their own work are left out.
     pub lags: Result<Vec<GroupLag>, ClientError>,
@@ -56,7 +58,7 @@ pub struct TopicSurvey {
     pub appended: Option<u64>,
     /// On the leaders.
     pub stored_bytes: Option<u64>,
-    /// Of the oldest record; zero if there is none.
+    /// The time since the oldest record was appended; zero if there is none.
     pub age: Option<Duration>,
 }
 
@@ -68,8 +70,9 @@ pub struct GroupLag {
     pub topic: TopicName,
     /// Of the whole group.
     pub members: usize,
+    /// The offsets from the oldest unprocessed record that can still be read. Gaps that compaction has left after it count.
     pub records: Option<u64>,
-    /// The age of the oldest record that is not processed; zero if there is none.
+    /// The time since that record was appended; zero if there is none.
     pub time: Option<Duration>,
 }
 
@@ -89,17 +92,27 @@ pub struct DeadLetters<'a> {
 /// A partition, and an offset in it.
 type Position<'a> = (&'a PartitionDescription, Offset);
 
+/// A group that reads a topic.
+struct Reader<'a> {
+    group: GroupId,
+    members: usize,
+    topic: &'a TopicName,
+    positions: Vec<Position<'a>>,
+}
+
+type Topics<'a> = BTreeMap<&'a TopicName, &'a [PartitionDescription]>;
+
 impl Admin {
     pub fn surveyor(&self) -> Surveyor {
         Surveyor {
             admin: self.clone(),
-            timestamps: HashMap::new(),
+            first_records: HashMap::new(),
         }
     }
 }
 
 impl Surveyor {
-    /// Ages are relative to `now`. The caller must be allowed to describe the cluster, and gets ages of the topics that it may read.
+    /// Ages are relative to `now`. The caller must be allowed to describe the cluster, and gets ages of the topics that it may describe.
     pub async fn survey(&mut self, now: Timestamp) -> Result<ClusterSurvey, ClientError> {
         let (admin, all) = (&self.admin, ServiceQuery::default());
         let registry = ServiceRegistry::new(Arc::clone(admin.core()));
@@ -112,33 +125,24 @@ impl Surveyor {
         );
         // After the groups, so that no committed offset is above its high watermark.
         let cluster = admin.describe_cluster().await?;
+        let replication = admin.describe_replication(&cluster).await?;
         let topics: BTreeMap<_, _> = (cluster
             .partitions
             .chunk_by(|one, next| one.topic == next.topic))
         .map(|partitions| (&partitions[0].topic, partitions))
         .collect();
-        let readers: Vec<_> = groups
-            .iter()
-            .flatten()
-            .flat_map(|group| positions(group, &topics))
-            .collect();
+        let readers = readers(groups.as_deref().unwrap_or_default(), &topics);
         let starts: Vec<_> = topics
             .iter()
             .map(|(topic, partitions)| (*topic, starts(partitions)))
             .collect();
         let wanted = readers
             .iter()
-            .map(|(.., positions)| positions)
+            .map(|reader| &reader.positions)
             .chain(starts.iter().map(|(_, starts)| starts));
-        self.read_timestamps(wanted.flatten().copied().collect())
+        self.read_first_records(wanted.flatten().copied().collect())
             .await;
-        let lags = readers.iter().map(|(group, topic, positions)| GroupLag {
-            group: group.group.clone(),
-            topic: (*topic).clone(),
-            members: group.members.len(),
-            records: above(positions),
-            time: self.age(positions, now),
-        });
+        let lags = readers.iter().map(|reader| self.lag(reader, now));
         let lags = groups
             .as_ref()
             .map(|_| lags.collect())
@@ -165,6 +169,7 @@ impl Surveyor {
         Ok(ClusterSurvey {
             taken_at: now,
             cluster,
+            replication,
             topics,
             lags,
             subscriptions,
@@ -174,39 +179,23 @@ impl Surveyor {
         })
     }
 
-    async fn read_timestamps(&mut self, positions: Vec<Position<'_>>) {
-        let known = std::mem::take(&mut self.timestamps);
-        let mut missing = Vec::new();
-        let records = positions
-            .into_iter()
-            .filter_map(|(partition, offset)| first_record(partition, offset));
-        for (partition, offset) in records {
+    async fn read_first_records(&mut self, positions: Vec<Position<'_>>) {
+        let known = std::mem::take(&mut self.first_records);
+        let mut missing = HashMap::new();
+        for (partition, offset) in positions.into_iter().filter_map(readable) {
             let key = (partition.raft_group, offset);
-            let options = FetchOptions::new(
-                partition.topic.clone(),
-                partition.index,
-                OffsetSpec::Offset(offset),
-            );
             match known.get(&key) {
-                Some(timestamp) => drop(self.timestamps.insert(key, *timestamp)),
-                None => missing.push((
-                    key,
-                    FetchOptions {
-                        records_max: 1,
-                        bytes_max: 1,
-                        ..options
-                    },
-                )),
+                Some(Some(first)) => drop(self.first_records.insert(key, Some(*first))),
+                // A record may have been appended since there was none.
+                Some(None) | None => drop(missing.insert(key, partition)),
             }
         }
-        let core = self.admin.core();
+        let admin = &self.admin;
         let reads: Vec<_> = missing
             .into_iter()
-            .map(|(key, options)| async move {
-                Some((
-                    key,
-                    fetch(core, options).await.ok()?.records.first()?.timestamp,
-                ))
+            .map(|(key, partition)| async move {
+                let first = admin.first_record(&partition.topic, partition.index, key.1);
+                Some((key, first.await.ok()?))
             })
             .collect();
         let read: Vec<_> = stream::iter(reads)
@@ -214,18 +203,33 @@ impl Surveyor {
             .take_until(sleep(READ_TIMEOUT))
             .collect()
             .await;
-        self.timestamps.extend(read.into_iter().flatten());
+        self.first_records.extend(read.into_iter().flatten());
     }
 
-    /// The age of the oldest record at these positions.
+    fn lag(&self, reader: &Reader<'_>, now: Timestamp) -> GroupLag {
+        let unread = reader.positions.iter().filter_map(|position| {
+            let (partition, offset) = readable(*position)?;
+            match self.first_records.get(&(partition.raft_group, offset)) {
+                Some(first) => Some((partition, (*first)?.offset)),
+                None => Some((partition, offset)),
+            }
+        });
+        GroupLag {
+            group: reader.group.clone(),
+            topic: reader.topic.clone(),
+            members: reader.members,
+            records: above(&reader.positions).and(above(&unread.collect::<Vec<_>>())),
+            time: self.age(&reader.positions, now),
+        }
+    }
+
+    /// The time since the oldest record at these positions was appended.
     fn age(&self, positions: &[Position<'_>], now: Timestamp) -> Option<Duration> {
         above(positions)?;
-        let mut records = positions
-            .iter()
-            .copied()
-            .filter_map(|(partition, offset)| first_record(partition, offset));
+        let mut records = positions.iter().copied().filter_map(readable);
         let oldest = records.try_fold(now, |oldest, (partition, offset)| {
-            Some(oldest.min(*self.timestamps.get(&(partition.raft_group, offset))?))
+            let first = self.first_records.get(&(partition.raft_group, offset))?;
+            Some(first.map_or(oldest, |first| oldest.min(first.appended_at)))
         })?;
         Some(Duration::from_millis(
             now.as_millis().abs_diff(oldest.as_millis()),
@@ -329,11 +333,50 @@ async fn groups(admin: &Admin) -> Result<Vec<GroupDescription>, ClientError> {
     Ok(groups.into_iter().flatten().collect())
 }
 
+/// Sorted by group and topic. The messages in an inbox wait even if its group has never committed an offset.
+fn readers<'a>(groups: &[GroupDescription], topics: &Topics<'a>) -> Vec<Reader<'a>> {
+    let mut readers: Vec<_> = groups
+        .iter()
+        .flat_map(|group| positions(group, topics))
+        .collect();
+    for (topic, partitions) in topics {
+        // The group of an inbox has the name of its topic.
+        let Some(group) =
+            service_of_inbox(topic.as_str()).and_then(|_| GroupId::parse(topic.as_str()).ok())
+        else {
+            continue;
+        };
+        let known = readers
+            .iter()
+            .position(|one| one.group == group && one.topic == *topic);
+        let mut positions =
+            known.map_or_else(Vec::new, |known| readers.swap_remove(known).positions);
+        for (partition, start) in starts(partitions) {
+            if partition.index != INSTANCES_PARTITION
+                && positions
+                    .iter()
+                    .all(|(other, _)| other.index != partition.index)
+            {
+                positions.push((partition, start));
+            }
+        }
+        let members = groups
+            .iter()
+            .find(|one| one.group == group)
+            .map_or(0, |one| one.members.len());
+        readers.push(Reader {
+            group,
+            members,
+            topic,
+            positions,
+        });
+    }
+    readers.sort_by(|one, other| (&one.group, one.topic).cmp(&(&other.group, other.topic)));
+    readers
+}
+
 /// The committed offsets of a group, by topic.
-fn positions<'a>(
-    group: &'a GroupDescription,
-    topics: &BTreeMap<&'a TopicName, &'a [PartitionDescription]>,
-) -> Vec<(&'a GroupDescription, &'a TopicName, Vec<Position<'a>>)> {
+fn positions<'a>(group: &GroupDescription, topics: &Topics<'a>) -> Vec<Reader<'a>> {
     let by_topic = group
         .offsets
         .chunk_by(|one, next| one.name.topic == next.name.topic)
@@ -345,7 +388,12 @@ fn positions<'a>(
                     one.offset,
                 ))
             });
-            Some((group, *topic, positions.collect()))
+            Some(Reader {
+                group: group.group.clone(),
+                members: group.members.len(),
+                topic,
+                positions: positions.collect(),
+            })
         });
     by_topic.collect()
 }
@@ -367,8 +415,9 @@ fn above(positions: &[Position<'_>]) -> Option<u64> {
         .sum()
 }
 
-/// The first record at or after a position, if there is one.
-fn first_record(partition: &PartitionDescription, offset: Offset) -> Option<Position<'_>> {
+/// The position, moved past deleted records. `None` at the end of the log.
+fn readable(position: Position<'_>) -> Option<Position<'_>> {
+    let (partition, offset) = position;
     let offset = offset.max(partition.log_start?);
     (offset < partition.high_watermark?).then_some((partition, offset))
 }

@@ -4,7 +4,7 @@
 //! response fail with the reason, and the link cannot be used any more.
 //!
 //! A node that loses power does not close its connections. If responses are overdue, the client therefore asks
-//! other nodes. Once they report that this node leads no partitions any more, the link is closed.
+//! other nodes. Once they report another leader for a partition that waits, the link is closed.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -23,6 +23,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::NodeChannel;
 use crate::channels::{is_unconnected, read_status};
+use crate::cluster_view::ClusterView;
 use crate::core::Core;
 use crate::metadata::RequestTarget;
 
@@ -36,9 +37,12 @@ const GRACE_MAX: Duration = Duration::from_secs(2);
 /// Interval at which an idle link checks for overdue responses.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 /// Time without a response after which other nodes are asked about the node.
-const DOUBT: Duration = Duration::from_secs(1);
-/// Interval at which other nodes are asked. It increases while they report that the node still leads.
-const DOUBT_INTERVAL_MIN: Duration = Duration::from_millis(250);
+const DOUBT: Duration = Duration::from_millis(700);
+/// By this time, the nodes have replaced a leader that is silent.
+const ELECTION_TIME: Duration = Duration::from_secs(3);
+/// Interval at which other nodes are asked. After the time of an election, it increases while they report that the node still
+/// leads.
+const DOUBT_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const DOUBT_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
 pub(super) type AppendResult = Result<StoredBatch, ApiError>;
@@ -120,6 +124,8 @@ enum Pending {
 struct Waiter {
     outcome: oneshot::Sender<AppendResult>,
     deadline: Instant,
+    topic: String,
+    partition: Option<u32>,
 }
 
 impl Link {
@@ -143,7 +149,7 @@ impl Link {
                     ),
                     () = superseded(&address, &core, &pending), if route.no_forward => ApiError::new(
                         ErrorCode::ResultUnknown,
-                        format!("node {address} does not answer, and no longer leads any partition"),
+                        format!("node {address} does not answer, and another node leads now"),
                     ),
                 };
                 pending.lock().break_with(&error);
@@ -169,7 +175,12 @@ impl Link {
         let (outcome, receiver) = oneshot::channel();
         let timeout = Duration::from_millis(request.timeout_ms.into());
         let deadline = Instant::now() + timeout + (timeout / 4).clamp(GRACE_MIN, GRACE_MAX);
-        let waiter = Waiter { outcome, deadline };
+        let waiter = Waiter {
+            outcome,
+            deadline,
+            topic: request.topic.clone(),
+            partition: request.partition,
+        };
         request.correlation_id = self.pending.lock().register(waiter)?;
         // If the stream has ended meanwhile, the reader completes the request with an error.
         let _ = self.requests.send(request).await;
@@ -229,16 +240,29 @@ impl Pending {
         }
     }
 
-    /// Whether responses are due and none has arrived for a while.
-    fn is_doubtful(&self) -> bool {
+    /// For how long responses have been due while none has arrived.
+    fn silence(&self) -> Duration {
         match self {
             Self::Open {
                 waiters,
                 silent_since,
                 ..
-            } => !waiters.is_empty() && silent_since.elapsed() >= DOUBT,
-            Self::Broken(_) => false,
+            } if !waiters.is_empty() => silent_since.elapsed(),
+            Self::Open { .. } | Self::Broken(_) => Duration::ZERO,
         }
+    }
+
+    /// Whether a request waits for a partition whose leader is known to be at another address.
+    fn awaits_former_leader(&self, view: &ClusterView, address: &str) -> bool {
+        let Self::Open { waiters, .. } = self else {
+            return false;
+        };
+        let mut leaders = waiters.values().filter_map(|waiter| {
+            let topic = TopicName::parse(&waiter.topic).ok()?;
+            view.leader_address(&topic, PartitionIndex::new(waiter.partition?))
+                .ok()?
+        });
+        leaders.any(|leader| leader != address)
     }
 
     fn earliest_deadline(&self) -> Option<Instant> {
@@ -288,20 +312,31 @@ fn stream_error(address: &str, status: &tonic::Status) -> ApiError {
     }
 }
 
-/// Returns when the node does not respond and other nodes report that it leads no partitions any more.
+/// Returns when the node does not respond, and other nodes report that it has been replaced. It may still be named as the leader
+/// of partitions without a majority, which must not hold up the others.
 async fn superseded(address: &str, core: &Core, pending: &Mutex<Pending>) {
     let mut pause = DOUBT_INTERVAL_MIN;
     loop {
-        sleep(pause).await;
-        if !pending.lock().is_doubtful() {
+        let silence = pending.lock().silence();
+        if silence < DOUBT {
             pause = DOUBT_INTERVAL_MIN;
+            sleep(DOUBT.saturating_sub(silence)).await;
             continue;
         }
         let deadline = Instant::now() + core.config.attempt_timeout;
-        if !core.metadata.still_leads(address, deadline).await {
+        let leads = core.metadata.still_leads(address, deadline).await;
+        let is_replaced = !leads
+            || pending
+                .lock()
+                .awaits_former_leader(&core.metadata.view(), address);
+        // The node may have responded in the meantime.
+        if is_replaced && pending.lock().silence() >= DOUBT {
             return;
         }
-        pause = (2 * pause).min(DOUBT_INTERVAL_MAX);
+        if silence >= ELECTION_TIME {
+            pause = (2 * pause).min(DOUBT_INTERVAL_MAX);
+        }
+        sleep(pause).await;
     }
 }
 

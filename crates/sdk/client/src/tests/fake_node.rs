@@ -421,6 +421,15 @@ impl TopicAdmin for FakeNode {
         Err(Status::unimplemented("the fake keeps its records"))
     }
 
+    async fn find_record(
+        &self,
+        _request: Request<v1::FindRecordRequest>,
+    ) -> Result<Response<v1::FindRecordResponse>, Status> {
+        Err(Status::unimplemented(
+            "the fake has no append times, like an earlier release",
+        ))
+    }
+
     async fn delete_topic(
         &self,
         request: Request<v1::DeleteTopicRequest>,

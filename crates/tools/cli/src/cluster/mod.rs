@@ -1,5 +1,6 @@
 //! `cluster`: status, leadership transfer, and the placement of replicas.
 
+mod can_stop;
 mod placement;
 mod render;
 mod status;
@@ -19,6 +20,11 @@ use status::Status;
 pub enum ClusterCommand {
     /// Show nodes, leaders, and partitions that need attention
     Status(StatusArgs),
+    /// Check whether a node can be stopped now without a pause of writes
+    ///
+    /// The exit code is 0 only if every partition, every coordinator and the metadata keep a majority of connected and current
+    /// replicas without the node.
+    CanStop(can_stop::CanStopArgs),
     /// Transfer the leadership of a partition to another replica
     TransferLeader(TransferLeaderArgs),
     /// Move a share of all replicas and leaders to a new node
@@ -33,10 +39,10 @@ pub enum ClusterCommand {
 
 #[derive(Args, Clone, Debug)]
 pub struct StatusArgs {
-    /// Maximum lag of a healthy replica behind its leader, in log entries
-    #[arg(long, value_name = "N", default_value_t = flotilla_client::ClusterDescription::LAG_ENTRIES_MAX)]
-    lag_max: u64,
-    /// Exit with code 1 unless all nodes are alive, all partitions have leaders and all replicas are healthy
+    /// Maximum lag of a healthy replica, in log entries. Up to 1000, the limits in bytes and time apply too
+    #[arg(long, value_name = "N")]
+    lag_max: Option<u64>,
+    /// Exit with code 1 unless there are active nodes, all nodes are alive, all groups have leaders and all replicas are healthy
     #[arg(long)]
     check: bool,
 }
@@ -68,6 +74,9 @@ pub(crate) async fn run(
     let (goal, change) = match command {
         ClusterCommand::Status(args) => {
             return status(args, &client, global.output, output).await;
+        }
+        ClusterCommand::CanStop(args) => {
+            return can_stop::run(args, &client.admin(), global.output, output).await;
         }
         ClusterCommand::TransferLeader(args) => {
             return transfer_leader(args, &client, global.output, output).await;
@@ -103,11 +112,16 @@ async fn status(
 ) -> Result<Exit, CommandError> {
     let cluster = client.admin().describe_cluster().await;
     let cluster = cluster.map_err(CommandError::cluster("describe the cluster"))?;
-    let status = Status::of(&cluster, args.lag_max);
+    let replication = client.admin().describe_replication(&cluster).await;
+    let replication = replication.map_err(CommandError::cluster("describe the replicas"))?;
+    let status = Status::of(&cluster, replication, args.lag_max);
     render::status(&status, format, output)?;
     if args.check && !status.is_well() {
         return Err(CommandError::Check {
-            message: "the cluster is not healthy".to_owned(),
+            message: format!(
+                "the cluster is not healthy: {}",
+                status.problems().join("; ")
+            ),
         });
     }
     Ok(Exit::Done)

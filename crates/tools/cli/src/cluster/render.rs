@@ -1,11 +1,12 @@
 //! The cluster's status as tables and as JSON.
 
 use flotilla_api_json::ReplicaBody;
+use flotilla_client::admin::{ReplicaLag, Replication};
 use flotilla_client::{NodeDescription, NodeHoldings, NodeId, PartitionDescription};
 use serde::Serialize;
 
 use super::placement::{MoveJson, move_json};
-use super::status::{Behind, NodeLoad, Status, UnderReplicated};
+use super::status::{NodeLoad, Status, UnderReplicated};
 use crate::Output;
 use crate::error::CommandError;
 use crate::output::{OutputFormat, Table};
@@ -20,6 +21,8 @@ struct StatusJson<'a> {
     partitions: Vec<PartitionJson<'a>>,
     partitions_without_leader: Vec<PartitionNameJson<'a>>,
     under_replicated: Vec<UnderReplicatedJson<'a>>,
+    under_replicated_internal: Vec<InternalJson>,
+    unregistered_nodes: Vec<u64>,
     moves: Vec<MoveJson>,
     removed_nodes: Vec<u64>,
 }
@@ -64,6 +67,14 @@ struct UnderReplicatedJson<'a> {
     behind: Vec<ReplicaBody>,
 }
 
+/// A coordinator, or the metadata.
+#[derive(Serialize)]
+struct InternalJson {
+    group: String,
+    leader: Option<u64>,
+    behind: Vec<ReplicaBody>,
+}
+
 pub(super) fn status(
     status: &Status<'_>,
     format: OutputFormat,
@@ -105,6 +116,9 @@ fn write_tables(status: &Status<'_>, output: &mut Output) -> Result<(), CommandE
             removed.join(", ")
         ))?;
     }
+    for node in &status.replication.unregistered_nodes {
+        output.line(format_args!("node {node} has never joined"))?;
+    }
     let mut nodes = Table::new([
         "NODE", "ALIVE", "DUTY", "LEADERS", "REPLICAS", "MOVING", "ADDRESS",
     ]);
@@ -124,6 +138,10 @@ fn write_tables(status: &Status<'_>, output: &mut Output) -> Result<(), CommandE
         ]);
     }
     output.line(nodes)?;
+    write_unhealthy(status, output)
+}
+
+fn write_unhealthy(status: &Status<'_>, output: &mut Output) -> Result<(), CommandError> {
     let mut unhealthy = Table::new(["PARTITION", "LEADER", "REPLICAS BEHIND"]);
     for partition in &status.leaderless {
         let name = format!("{}/{}", partition.topic, partition.index);
@@ -132,8 +150,14 @@ fn write_tables(status: &Status<'_>, output: &mut Output) -> Result<(), CommandE
     for UnderReplicated { partition, behind } in &status.under_replicated {
         let name = format!("{}/{}", partition.topic, partition.index);
         let leader = partition.leader.map(|leader| leader.node.to_string());
-        let behind: Vec<_> = behind.iter().map(describe_behind).collect();
-        unhealthy.row([name, leader.unwrap_or_default(), behind.join(", ")]);
+        unhealthy.row([name, leader.unwrap_or_default(), describe_behind(behind)]);
+    }
+    for (group, behind) in &status.internal {
+        let (leader, behind) = match group.leader {
+            Some(leader) => (leader.to_string(), describe_behind(behind)),
+            None => ("none".to_owned(), "-".to_owned()),
+        };
+        unhealthy.row([format!("({})", group.subject), leader, behind]);
     }
     if unhealthy.is_empty() {
         return Ok(());
@@ -152,12 +176,9 @@ fn describe_moving(holdings: &NodeHoldings) -> String {
     }
 }
 
-fn describe_behind(behind: &Behind) -> String {
-    match behind.lag_entries {
-        _ if !behind.is_alive => format!("node {} is down", behind.node),
-        Some(lag) => format!("node {} by {lag} entries", behind.node),
-        None => format!("node {} by an unknown number of entries", behind.node),
-    }
+fn describe_behind(behind: &[ReplicaLag]) -> String {
+    let behind: Vec<_> = behind.iter().map(ToString::to_string).collect();
+    behind.join(", ")
 }
 
 fn status_json<'a>(status: &Status<'a>) -> StatusJson<'a> {
@@ -165,13 +186,23 @@ fn status_json<'a>(status: &Status<'a>) -> StatusJson<'a> {
     let nodes = cluster.nodes.iter().zip(&status.nodes);
     let leaderless = status.leaderless.iter();
     let under_replicated = status.under_replicated.iter();
+    let internal = status.internal.iter().map(|(group, behind)| InternalJson {
+        group: group.subject.to_string(),
+        leader: group.leader.map(NodeId::get),
+        behind: behind.iter().map(ReplicaBody::from).collect(),
+    });
+    let unregistered = status.replication.unregistered_nodes.iter();
     StatusJson {
         cluster_id: cluster.cluster_id.to_string(),
         answered_by: cluster.answered_by.get(),
         is_well: status.is_well(),
         metadata_leader: cluster.metadata_leader.map(|leader| leader.node.get()),
         nodes: nodes.map(|(node, load)| node_json(node, load)).collect(),
-        partitions: cluster.partitions.iter().map(partition_json).collect(),
+        partitions: cluster
+            .partitions
+            .iter()
+            .map(|one| partition_json(one, &status.replication))
+            .collect(),
         partitions_without_leader: leaderless
             .map(|partition| PartitionNameJson {
                 topic: partition.topic.as_str(),
@@ -179,6 +210,8 @@ fn status_json<'a>(status: &Status<'a>) -> StatusJson<'a> {
             })
             .collect(),
         under_replicated: under_replicated.map(under_replicated_json).collect(),
+        under_replicated_internal: internal.collect(),
+        unregistered_nodes: unregistered.map(|node| node.get()).collect(),
         moves: cluster.moves.iter().map(move_json).collect(),
         removed_nodes: cluster
             .removed_nodes
@@ -202,8 +235,10 @@ fn node_json<'a>(node: &'a NodeDescription, load: &NodeLoad) -> NodeJson<'a> {
     }
 }
 
-fn partition_json(partition: &PartitionDescription) -> PartitionJson<'_> {
-    let replicas = partition.replicas.iter();
+fn partition_json<'a>(
+    partition: &'a PartitionDescription,
+    replication: &Replication,
+) -> PartitionJson<'a> {
     PartitionJson {
         topic: partition.topic.as_str(),
         partition: partition.index.get(),
@@ -212,7 +247,7 @@ fn partition_json(partition: &PartitionDescription) -> PartitionJson<'_> {
         log_start: partition.log_start.map(|offset| offset.get()),
         high_watermark: partition.high_watermark.map(|offset| offset.get()),
         stored_bytes: partition.stored_bytes,
-        replicas: replicas.map(ReplicaBody::from).collect(),
+        replicas: ReplicaBody::all_of(partition, replication),
         moving_to: partition.moving_to.iter().map(|node| node.get()).collect(),
     }
 }
@@ -222,18 +257,13 @@ fn under_replicated_json<'a>(unhealthy: &UnderReplicated<'a>) -> UnderReplicated
     UnderReplicatedJson {
         topic: unhealthy.partition.topic.as_str(),
         partition: unhealthy.partition.index.get(),
-        behind: behind
-            .map(|behind| ReplicaBody {
-                node: behind.node.get(),
-                lag_entries: behind.lag_entries,
-            })
-            .collect(),
+        behind: behind.map(ReplicaBody::from).collect(),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::status::tests::cluster;
+    use super::super::status::tests::{cluster, status_of};
     use super::*;
     use crate::output::Captured;
 
@@ -246,7 +276,7 @@ mod tests {
         cluster.nodes[1].holdings.arriving = 3;
         cluster.nodes[2].is_drained = true;
         let (mut output, captured) = Captured::new();
-        status(&Status::of(&cluster, 10), OutputFormat::Table, &mut output).unwrap();
+        status(&status_of(&cluster, 10), OutputFormat::Table, &mut output).unwrap();
         assert_eq!(
             captured.data(),
             "cluster 07070707070707070707070707070707: 2 partitions, 1 without a leader, \
@@ -267,7 +297,7 @@ mod tests {
     fn unknown_values_are_null_in_json() {
         let cluster = cluster(&[], &[(None, [None; 3])]);
         let (mut output, captured) = Captured::new();
-        status(&Status::of(&cluster, 10), OutputFormat::Json, &mut output).unwrap();
+        status(&status_of(&cluster, 10), OutputFormat::Json, &mut output).unwrap();
         let printed: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
         assert_eq!(printed["is_well"], false);
         assert_eq!(printed["partitions"][0]["leader"], serde_json::Value::Null);

@@ -1,13 +1,17 @@
 //! The status of a cluster, computed from its description.
 
-use flotilla_client::{ClusterDescription, NodeId, PartitionDescription};
+use flotilla_client::admin::{GroupReplication, ReplicaLag, ReplicaState, Replication};
+use flotilla_client::{ClusterDescription, NodeDuty, NodeId, PartitionDescription};
 
 /// The load of all nodes, and the partitions that need attention.
 pub(super) struct Status<'a> {
     pub(super) cluster: &'a ClusterDescription,
+    pub(super) replication: Replication,
     pub(super) nodes: Vec<NodeLoad>,
     pub(super) leaderless: Vec<&'a PartitionDescription>,
     pub(super) under_replicated: Vec<UnderReplicated<'a>>,
+    /// The coordinators and the metadata, if they have no leader or replicas that lag.
+    pub(super) internal: Vec<(GroupReplication, Vec<ReplicaLag>)>,
 }
 
 /// The load of one node. The order is that of the nodes in the description.
@@ -19,28 +23,30 @@ pub(super) struct NodeLoad {
 /// A partition that has a leader, but replicas that are unavailable or lag behind.
 pub(super) struct UnderReplicated<'a> {
     pub(super) partition: &'a PartitionDescription,
-    pub(super) behind: Vec<Behind>,
-}
-
-/// A replica that is unavailable or lags behind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Behind {
-    pub(super) node: NodeId,
-    pub(super) is_alive: bool,
-    /// `None` if the leader does not know.
-    pub(super) lag_entries: Option<u64>,
+    pub(super) behind: Vec<ReplicaLag>,
 }
 
 impl<'a> Status<'a> {
-    pub(super) fn of(cluster: &'a ClusterDescription, lag_entries_max: u64) -> Self {
+    pub(super) fn of(
+        cluster: &'a ClusterDescription,
+        replication: Replication,
+        lag_entries_max: Option<u64>,
+    ) -> Self {
         let partitions = &cluster.partitions;
         let (led, leaderless): (Vec<_>, Vec<_>) = partitions
             .iter()
             .partition(|partition| partition.leader.is_some());
         let under_replicated = led.into_iter().filter_map(|partition| {
-            let behind: Vec<_> = behind(cluster, partition, lag_entries_max).collect();
+            let group = replication.groups.get(&partition.raft_group)?;
+            let behind = behind(group, lag_entries_max);
             (!behind.is_empty()).then_some(UnderReplicated { partition, behind })
         });
+        let under_replicated = under_replicated.collect();
+        let internal = replication.internal_groups().filter_map(|group| {
+            let behind = behind(group, lag_entries_max);
+            (group.leader.is_none() || !behind.is_empty()).then(|| (group.clone(), behind))
+        });
+        let internal = internal.collect();
         Self {
             cluster,
             nodes: cluster
@@ -49,19 +55,44 @@ impl<'a> Status<'a> {
                 .map(|node| load(cluster, node.id))
                 .collect(),
             leaderless,
-            under_replicated: under_replicated.collect(),
+            under_replicated,
+            internal,
+            replication,
         }
     }
 
     pub(super) fn is_well(&self) -> bool {
-        self.leaderless.is_empty()
-            && self.under_replicated.is_empty()
-            && self.cluster.metadata_leader.is_some()
-            && self
-                .cluster
-                .nodes
-                .iter()
-                .all(|node| node.alive || node.is_drained)
+        self.problems().is_empty()
+    }
+
+    /// Why the cluster is not healthy.
+    pub(super) fn problems(&self) -> Vec<String> {
+        let nodes = &self.cluster.nodes;
+        let mut problems = Vec::new();
+        if nodes.iter().all(|node| node.duty != NodeDuty::Active) {
+            problems.push("there is no active node".to_owned());
+        }
+        if self.cluster.metadata_leader.is_none() {
+            problems.push("the metadata has no leader".to_owned());
+        }
+        let down = nodes.iter().filter(|node| !node.alive && !node.is_drained);
+        problems.extend(down.map(|node| format!("node {} is down", node.id)));
+        let unregistered = self.replication.unregistered_nodes.iter();
+        problems.extend(unregistered.map(|node| format!("node {node} has never joined")));
+        let counts = [
+            (self.leaderless.len(), "partitions have no leader"),
+            (
+                self.under_replicated.len(),
+                "partitions are under-replicated",
+            ),
+            (
+                self.internal.len(),
+                "internal groups lack a leader or a replica",
+            ),
+        ];
+        let counts = counts.into_iter().filter(|(count, _)| *count > 0);
+        problems.extend(counts.map(|(count, what)| format!("{count} {what}")));
+        problems
     }
 }
 
@@ -81,29 +112,35 @@ fn load(cluster: &ClusterDescription, node: NodeId) -> NodeLoad {
     }
 }
 
-fn behind<'a>(
-    cluster: &'a ClusterDescription,
-    partition: &'a PartitionDescription,
-    lag_entries_max: u64,
-) -> impl Iterator<Item = Behind> {
-    cluster
-        .lagging_replicas(partition, lag_entries_max)
-        .map(|replica| Behind {
-            node: replica.node,
-            is_alive: cluster.is_alive(replica.node),
-            lag_entries: replica.lag_entries,
-        })
+/// The replicas that are unavailable or lag behind. A limit above the former default says that a large lag is tolerated.
+fn behind(group: &GroupReplication, lag_entries_max: Option<u64>) -> Vec<ReplicaLag> {
+    let is_tolerant = lag_entries_max > Some(ClusterDescription::LAG_ENTRIES_MAX);
+    let is_healthy = |replica: &ReplicaLag| {
+        let fits = Some(replica.node) == group.leader
+            || lag_entries_max.is_none_or(|max| replica.entries <= Some(max));
+        match replica.state {
+            ReplicaState::Current => fits,
+            ReplicaState::Behind => fits && is_tolerant,
+            _ => false,
+        }
+    };
+    let needed = group.replicas.iter().filter(|one| !one.is_additional);
+    needed.filter(|one| !is_healthy(one)).copied().collect()
 }
 
 #[cfg(test)]
 pub(super) mod tests {
     use flotilla_client::{
-        NodeDescription, NodeDuty, NodeHoldings, PartitionIndex, PartitionLeader,
-        ReplicaDescription, TopicName,
+        NodeDescription, NodeHoldings, PartitionIndex, PartitionLeader, ReplicaDescription,
+        TopicName,
     };
     use flotilla_types::{ClusterId, LeaderEpoch, NodeAddresses, RaftGroupId};
 
     use super::*;
+
+    pub(in crate::cluster) fn status_of(cluster: &ClusterDescription, lag_max: u64) -> Status<'_> {
+        Status::of(cluster, Replication::by_entries(cluster), Some(lag_max))
+    }
 
     /// Three nodes, of which `dead` do not respond; `orders` with partitions of three replicas each.
     pub(in crate::cluster) fn cluster(
@@ -156,8 +193,8 @@ pub(super) mod tests {
 
     #[test]
     fn healthy_cluster_passes_the_check() {
-        let cluster = cluster(&[], &[(Some(1), [None, Some(0), Some(1_000)])]);
-        let status = Status::of(&cluster, 1_000);
+        let cluster = cluster(&[], &[(Some(1), [None, Some(0), Some(10)])]);
+        let status = status_of(&cluster, 1_000);
         assert!(status.is_well());
         let loads = status
             .nodes
@@ -169,16 +206,16 @@ pub(super) mod tests {
     #[test]
     fn a_replica_is_behind_if_it_lags_is_unknown_or_its_node_is_dead() {
         let lagging = cluster(&[], &[(Some(1), [Some(0), Some(1_001), None])]);
-        let status = Status::of(&lagging, 1_000);
+        let status = status_of(&lagging, 1_000);
         let nodes: Vec<_> = status.under_replicated[0]
             .behind
             .iter()
-            .map(|behind| (behind.node.get(), behind.lag_entries))
+            .map(|behind| (behind.node.get(), behind.entries))
             .collect();
         assert_eq!(nodes, [(2, Some(1_001)), (3, None)]);
 
         let dead = cluster(&[2], &[(Some(1), [Some(0), Some(0), Some(0)])]);
-        let status = Status::of(&dead, 1_000);
+        let status = status_of(&dead, 1_000);
         assert_eq!(status.under_replicated[0].behind.len(), 1);
         assert!(!status.is_well());
     }
@@ -190,15 +227,32 @@ pub(super) mod tests {
         let partition = &mut cluster.partitions[0];
         partition.replicas.pop();
         partition.replicas[1].is_voter = Some(false);
-        assert!(!Status::of(&cluster, 1_000).is_well());
+        assert!(!status_of(&cluster, 1_000).is_well());
         cluster.partitions[0].moving_to = vec![NodeId::new(1), NodeId::new(2)];
-        assert!(Status::of(&cluster, 1_000).is_well());
+        assert!(status_of(&cluster, 1_000).is_well());
+    }
+
+    #[test]
+    fn only_a_high_limit_of_entries_tolerates_a_replica_that_is_behind() {
+        let cluster = cluster(&[], &[(Some(1), [Some(0), Some(0), Some(900)])]);
+        assert!(!status_of(&cluster, 1_000).is_well());
+        assert!(status_of(&cluster, 5_000).is_well());
+    }
+
+    #[test]
+    fn cluster_without_active_nodes_fails_the_check() {
+        let mut cluster = cluster(&[], &[]);
+        cluster.nodes.clear();
+        assert_eq!(
+            status_of(&cluster, 0).problems(),
+            ["there is no active node"]
+        );
     }
 
     #[test]
     fn leaderless_partition_is_not_also_under_replicated() {
         let cluster = cluster(&[], &[(None, [None; 3]), (Some(2), [Some(0); 3])]);
-        let status = Status::of(&cluster, 1_000);
+        let status = status_of(&cluster, 1_000);
         assert_eq!(status.leaderless.len(), 1);
         assert!(status.under_replicated.is_empty());
         assert!(!status.is_well());

@@ -76,7 +76,6 @@ fn node(report: &NodeReport) -> Value {
 
 fn partitions(survey: &ClusterSurvey) -> Vec<Value> {
     let partitions = survey.cluster.partitions.iter().map(|partition| {
-        let replicas = partition.replicas.iter().map(ReplicaBody::from);
         json!({
             "topic": partition.topic.as_str(),
             "partition": partition.index.get(),
@@ -86,7 +85,7 @@ fn partitions(survey: &ClusterSurvey) -> Vec<Value> {
             "log_start": partition.log_start.map(|offset| offset.get()),
             "high_watermark": partition.high_watermark.map(|offset| offset.get()),
             "stored_bytes": partition.stored_bytes,
-            "replicas": replicas.collect::<Vec<_>>(),
+            "replicas": ReplicaBody::all_of(partition, &survey.replication),
         })
     });
     partitions.collect()

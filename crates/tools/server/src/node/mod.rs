@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   start   HTTP ─ directory ─ identity ─ raft ─ metadata ─ broker ─ peer port ─ client port ─ text port
-//!   stop    not ready ─ text port, client port ─ requests in progress ─ leaderships ─ peer port ─ storage ─ HTTP
+//!   stop    not ready ─ leaderships ─ text port, client port ─ requests in progress ─ last leaderships ─ peer port ─ storage ─ HTTP
 //! ```
 //!
 //! The HTTP port is opened first and closed last, so that monitoring sees the state of the node all the time. The port of
@@ -40,7 +40,6 @@ use flotilla_otlp::{Exporter, Tracer};
 use flotilla_push::PushConfig;
 use flotilla_scheduler::ScheduleConfig;
 use flotilla_text::{ClientBackend, TextServer};
-use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -105,25 +104,29 @@ pub(crate) async fn run(
     open_kafka_ports(config, ports.kafka, &callers, keyring, &tasks, &serving)?;
     // All ports must accept connections before the node is reported as ready.
     status.running(node.parts());
-    let (joined, audience) = (node.joined(), stop_signals.audience());
+    let (broker, audience) = (node.broker(), stop_signals.audience());
     tasks.spawn(
         last.clone()
-            .run_until_cancelled_owned(announce_ready(joined, audience)),
+            .run_until_cancelled_owned(announce_ready(broker, audience)),
     );
     tokio::select! {
         () = stop_signals.stop() => {}
         reason = node.failure() => return Err(NodeError::Failed { reason }),
     }
     status.stopping();
-    callers.close();
-    serving.cancel();
+    let stop_serving = || {
+        callers.close();
+        serving.cancel();
+    };
     tokio::select! {
         () = async {
+            node.hand_over().await;
+            stop_serving();
             // Deliveries save their progress through the broker.
             let _ = delivering.await;
             node.stop(config.stop).await;
         } => {}
-        () = stop_signals.stop_at_once() => {}
+        () = stop_signals.stop_at_once() => stop_serving(),
     }
     last.cancel();
     tasks.close();
@@ -277,8 +280,10 @@ fn warn_of_open_ports(config: &ServerConfig) {
     }
 }
 
-async fn announce_ready(mut joined: watch::Receiver<bool>, audience: Audience) {
-    if joined.wait_for(|joined| *joined).await.is_ok() {
+async fn announce_ready(broker: Broker, audience: Audience) {
+    // The node has joined, and knows whether its replicas are behind.
+    let mut lagging = broker.lagging_replicas();
+    if lagging.wait_for(Option::is_some).await.is_ok() {
         audience.announce_ready();
     }
 }

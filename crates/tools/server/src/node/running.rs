@@ -137,6 +137,7 @@ impl RunningNode {
             storage: self.storage.clone(),
             raft: self.raft.clone(),
             joined: self.joined(),
+            lagging: self.broker.lagging_replicas(),
             clock: Box::new(self.broker.clock()),
         }
     }
@@ -154,6 +155,11 @@ impl RunningNode {
             reason = self.client_port.failure() => reason,
             reason = self.peer_port.failure() => reason,
         }
+    }
+
+    /// Transfers the leaderships that other nodes can take at once. The node still serves, so writes wait only for the transfers.
+    pub(super) async fn hand_over(&self) {
+        self.raft.transfer_to_healthy_peers().await;
     }
 
     /// Stops all parts in order. Each step has a timeout, after which the next one starts.

@@ -1,5 +1,6 @@
 //! The status of the node for `/readyz` and `/health`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -42,6 +43,7 @@ pub(super) struct Parts {
     pub(super) storage: Storage,
     pub(super) raft: Arc<RaftNode>,
     pub(super) joined: watch::Receiver<bool>,
+    pub(super) lagging: watch::Receiver<Option<BTreeSet<(RaftGroupId, NodeId)>>>,
     pub(super) clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
 }
 
@@ -104,7 +106,8 @@ impl Status {
         let leader = parts.raft.confirmed_leadership(RaftGroupId::METADATA);
         let leader = leader.and_then(|leadership| leadership.leader);
         let mut not_ready = Vec::new();
-        if !*parts.joined.borrow() {
+        let lagging = parts.lagging.borrow().clone();
+        if !*parts.joined.borrow() || lagging.is_none() {
             not_ready.push("the node has not joined the cluster yet".to_owned());
         }
         if leader.is_none() {
@@ -115,6 +118,7 @@ impl Status {
             check_sealing(parts.storage.sealing_trouble()),
             check_journal(parts.storage.stalled_for(), parts.storage.slow_for()),
             check_replicas(&parts.raft.parked_replicas()),
+            check_replication(&lagging.unwrap_or_default(), &parts.raft, self.node),
             check_peers(
                 parts.raft.connected_peers().len(),
                 parts.raft.known_peers().len(),
@@ -225,6 +229,32 @@ fn check_replicas(parked: &[RaftGroupId]) -> Check {
     };
     Check {
         name: "replicas",
+        outcome,
+        detail,
+    }
+}
+
+/// Only the groups with a replica on this node count.
+fn check_replication(
+    lagging: &BTreeSet<(RaftGroupId, NodeId)>,
+    raft: &RaftNode,
+    node: NodeId,
+) -> Check {
+    let own = lagging.iter().filter(|(_, host)| *host == node).count();
+    let others = lagging
+        .iter()
+        .filter(|(group, host)| *host != node && raft.has_opened(*group));
+    let (outcome, detail) = match (own, others.count()) {
+        (0, 0) => (CheckOutcome::Healthy, "no replica is behind".to_owned()),
+        (own, others) => (
+            CheckOutcome::Degraded,
+            format!(
+                "{own} replicas on this node, and {others} of its groups on other nodes, are behind or unavailable"
+            ),
+        ),
+    };
+    Check {
+        name: "replication",
         outcome,
         detail,
     }

@@ -3,17 +3,20 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use flotilla_client::admin::FirstRecord;
 use flotilla_client::{
-    Client, ClientError, FetchOptions, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicName,
+    Client, ClientError, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicName,
 };
-use tokio::time::Instant;
+use futures::{StreamExt, stream};
+use tokio::time::{Instant, sleep};
 
 use crate::progress::{Ledger, Origin, SourceProgress};
 
 /// Number of recent samples used to estimate the catch-up time.
 const SAMPLES_MAX: usize = 10;
-/// Maximum number of partitions whose oldest message is looked up in one measurement.
-const LOOKED_UP_MAX: usize = 16;
+/// Number of partitions whose oldest message is looked up concurrently, and the timeout for all of them.
+const LOOKUPS_MAX: usize = 16;
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lag at one point in time.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -131,8 +134,7 @@ pub(crate) async fn measure(
         .await?;
     let mut lag = Lag::default();
     let mut high_watermarks = BTreeMap::new();
-    let mut unfinished_ends = BTreeMap::new();
-    let mut looked_up = 0;
+    let mut behind = Vec::new();
     for end in ends {
         let known = unfinished.get(&end.partition).copied();
         let known = known.unwrap_or(Unfinished {
@@ -146,39 +148,30 @@ pub(crate) async fn measure(
             continue;
         };
         high_watermarks.insert(end.partition, high_watermark);
-        let messages = high_watermark.get().saturating_sub(known.next.get()) + known.open;
-        if messages == 0 {
-            continue;
+        if high_watermark > known.next || known.open > 0 {
+            behind.push((end.partition, known, high_watermark));
         }
-        if looked_up == LOOKED_UP_MAX {
-            lag.messages += messages;
-            unfinished_ends.insert(end.partition, high_watermark);
-            continue;
-        }
-        looked_up += 1;
-        let options = FetchOptions {
-            records_max: 1,
-            ..FetchOptions::new(
-                topic.clone(),
-                end.partition,
-                OffsetSpec::Offset(known.first),
-            )
-        };
-        let fetched = client.fetch(options).await.ok();
-        let first = fetched.as_ref().map(|fetched| fetched.records.first());
-        if let (Some(None), Some(fetched)) = (first, &fetched)
-            && fetched.next >= high_watermark
-        {
+    }
+    let oldest = look_up_oldest(&client, &topic, &behind).await;
+    let mut unfinished_ends = BTreeMap::new();
+    for (partition, known, high_watermark) in behind {
+        let from = |offset: Offset| high_watermark.get().saturating_sub(offset.get());
+        let mut messages = from(known.next) + known.open;
+        match oldest.get(&partition) {
             // Retention or compaction has removed all of them.
-            continue;
+            Some(None) => continue,
+            Some(Some(first)) => {
+                messages = messages.min(from(first.offset));
+                let age_ms = now
+                    .as_millis()
+                    .saturating_sub(first.appended_at.as_millis());
+                let age = Duration::from_millis(u64::try_from(age_ms).unwrap_or_default());
+                lag.age = lag.age.max(age);
+            }
+            None => {}
         }
         lag.messages += messages;
-        unfinished_ends.insert(end.partition, high_watermark);
-        if let Some(Some(record)) = first {
-            let age_ms = now.as_millis().saturating_sub(record.timestamp.as_millis());
-            let age = Duration::from_millis(u64::try_from(age_ms).unwrap_or_default());
-            lag.age = lag.age.max(age);
-        }
+        unfinished_ends.insert(partition, high_watermark);
     }
     Ok(Measured {
         lag,
@@ -186,6 +179,25 @@ pub(crate) async fn measure(
         ends: unfinished_ends,
         high_watermarks,
     })
+}
+
+/// The oldest unfinished message that each partition still has. Partitions that do not respond in time are missing.
+async fn look_up_oldest(
+    client: &Client,
+    topic: &TopicName,
+    behind: &[(PartitionIndex, Unfinished, Offset)],
+) -> BTreeMap<PartitionIndex, Option<FirstRecord>> {
+    let admin = &client.admin();
+    let lookups: Vec<_> = behind
+        .iter()
+        .map(|&(partition, known, _)| async move {
+            let first = admin.first_record(topic, partition, known.first).await;
+            Some((partition, first.ok()?))
+        })
+        .collect();
+    let found = stream::iter(lookups).buffer_unordered(LOOKUPS_MAX);
+    let found: Vec<_> = found.take_until(sleep(LOOKUP_TIMEOUT)).collect().await;
+    found.into_iter().flatten().collect()
 }
 
 #[cfg(test)]

@@ -81,7 +81,7 @@ pub(crate) struct GroupLagBody {
     pub(crate) topic: String,
     pub(crate) members: usize,
     pub(crate) records: Option<u64>,
-    /// The age of the oldest record that is not processed.
+    /// The time since the oldest record that is not processed was appended.
     pub(crate) lag_ms: Option<u64>,
 }
 

@@ -1,11 +1,14 @@
 //! `/v1/cluster`: the state of the whole cluster and its problems.
 
 mod bodies;
+pub(super) mod stop_check;
 
 use axum::Json;
 use axum::extract::State;
 use flotilla_api_json::{ClusterFindingBody, ReplicaBody};
-use flotilla_client::admin::{ClusterDescription, NodeDescription, PartitionDescription};
+use flotilla_client::admin::{
+    ClusterDescription, NodeDescription, PartitionDescription, Replication,
+};
 use flotilla_client::{ErrorCode, NodeId, Offset};
 use flotilla_doctor::Examination;
 use serde::Deserialize;
@@ -97,7 +100,7 @@ pub(crate) async fn examine(
             .map(ClusterFindingBody::from)
             .collect(),
         nodes: nodes.map(|one| node(one, &examination)).collect(),
-        partitions: counts(cluster),
+        partitions: counts(cluster, &survey.replication),
         topics: topics.collect(),
         lags: lags.collect(),
         dead_letters: dead_letters.collect(),
@@ -122,7 +125,9 @@ pub(crate) async fn partitions(
     Caller(caller): Caller,
     InQuery(query): InQuery<PartitionsQuery>,
 ) -> Result<Json<PartitionsBody>, Problem> {
-    let cluster = caller.client.admin().describe_cluster().await?;
+    let admin = caller.client.admin();
+    let cluster = admin.describe_cluster().await?;
+    let replication = admin.describe_replication(&cluster).await?;
     let selected = cluster.partitions.iter().filter(|partition| {
         let mut nodes = partition.replicas.iter().map(|replica| replica.node.get());
         query
@@ -133,7 +138,7 @@ pub(crate) async fn partitions(
                 .node
                 .is_none_or(|wanted| nodes.any(|node| node == wanted))
     });
-    let partitions = selected.map(|one| partition(one, &cluster)).collect();
+    let partitions = selected.map(|one| partition(one, &replication)).collect();
     Ok(Json(PartitionsBody { partitions }))
 }
 
@@ -162,22 +167,17 @@ fn node(node: &NodeDescription, examination: &Examination) -> NodeBody {
     }
 }
 
-fn counts(cluster: &ClusterDescription) -> PartitionCountsBody {
+fn counts(cluster: &ClusterDescription, replication: &Replication) -> PartitionCountsBody {
     let all = cluster.partitions.iter();
     PartitionCountsBody {
         total: all.len(),
         leaderless: cluster.leaderless().count(),
-        under_replicated: cluster.under_replicated().count(),
+        under_replicated: replication.under_replicated(cluster).count(),
         moving: all.filter(|one| !one.moving_to.is_empty()).count(),
     }
 }
 
-fn partition(
-    partition: &PartitionDescription,
-    cluster: &ClusterDescription,
-) -> PartitionStatusBody {
-    let mut lagging = cluster.lagging_replicas(partition, ClusterDescription::LAG_ENTRIES_MAX);
-    let replicas = partition.replicas.iter().map(ReplicaBody::from);
+fn partition(partition: &PartitionDescription, replication: &Replication) -> PartitionStatusBody {
     PartitionStatusBody {
         topic: partition.topic.to_string(),
         partition: partition.index.get(),
@@ -185,8 +185,8 @@ fn partition(
         log_start_offset: partition.log_start.map(Offset::get),
         high_watermark: partition.high_watermark.map(Offset::get),
         stored_bytes: partition.stored_bytes,
-        under_replicated: partition.leader.is_some() && lagging.next().is_some(),
-        replicas: replicas.collect(),
+        under_replicated: replication.is_under_replicated(partition),
+        replicas: ReplicaBody::all_of(partition, replication),
         moving_to: partition
             .moving_to
             .iter()

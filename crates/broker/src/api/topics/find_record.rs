@@ -1,0 +1,106 @@
+//! Finds the oldest record that a consumer has not read, and the time at which it was appended.
+
+use std::time::Duration;
+
+use flotilla_protocol::v1::topic_admin_client::TopicAdminClient;
+use flotilla_protocol::{ApiError, v1};
+use flotilla_state::access::{AccessAction, Resource};
+use flotilla_types::{ErrorCode, NodeId, Offset, PartitionIndex, TopicName};
+use tokio::time::{Instant, timeout_at};
+use tonic::Code;
+
+use super::TopicService;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+use crate::core::router::{Forwarding, LeaderLocation, Located};
+
+/// Less than the time in which a client tries another node.
+const TIMEOUT: Duration = Duration::from_millis(1_500);
+
+impl Call for v1::FindRecordRequest {
+    type Service = TopicService;
+    type Response = v1::FindRecordResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Topic(&self.topic))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+
+    fn validate(&self, node: &Node) -> Result<(), ApiError> {
+        node.refuse_when_stopping()?;
+        TopicName::parse(&self.topic)?;
+        Ok(())
+    }
+}
+
+impl LocalCall for v1::FindRecordRequest {
+    async fn handle(
+        self,
+        service: &TopicService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let (node, name) = (service.node(), TopicName::parse(&self.topic)?);
+        let located = node
+            .locate(&name, PartitionIndex::new(self.partition))
+            .await?;
+        let deadline = Instant::now() + TIMEOUT;
+        let found = timeout_at(deadline, find(node, &located, self, &origin, deadline)).await;
+        found.unwrap_or_else(|_| Err(errors::no_leader(&located.name, located.index)))
+    }
+}
+
+async fn find(
+    node: &Node,
+    located: &Located,
+    request: v1::FindRecordRequest,
+    origin: &Origin,
+    deadline: Instant,
+) -> Result<v1::FindRecordResponse, ApiError> {
+    let partition = match node
+        .route_to_leader(located, Forwarding::of(origin, false), deadline)
+        .await?
+    {
+        LeaderLocation::Here(partition) => partition,
+        LeaderLocation::At(leader) => return forward(node, leader, request, origin).await,
+    };
+    let settled = partition.wait_settled().await;
+    settled.map_err(|error| errors::from_append(&error))?;
+    let start = node.log_start(&partition, located.topic).await?;
+    let found = partition
+        .first_record(start.max(Offset::new(request.offset)))
+        .await;
+    let record = found
+        .map_err(errors::from_read)?
+        .map(|(offset, appended_at)| v1::FoundRecord {
+            offset: offset.get(),
+            append_time_ms: appended_at.as_millis(),
+        });
+    Ok(v1::FindRecordResponse { record })
+}
+
+async fn forward(
+    node: &Node,
+    leader: NodeId,
+    request: v1::FindRecordRequest,
+    origin: &Origin,
+) -> Result<v1::FindRecordResponse, ApiError> {
+    let mut client = TopicAdminClient::new(node.peers.channel(leader).await?);
+    // The timeout of this node ends first. One of the transport would close the connection, which other calls share.
+    let request = origin.forward(request, node.peers.cluster(), 2 * TIMEOUT);
+    match client.find_record(request).await {
+        Ok(response) => Ok(response.into_inner()),
+        Err(status) if status.code() == Code::Unimplemented => Err(ApiError::new(
+            ErrorCode::InvalidArgument,
+            format!(
+                "node {leader}, which leads the partition, runs an earlier release: upgrade it"
+            ),
+        )),
+        Err(status) => Err(node.peers.failed_to_read(leader, &status)),
+    }
+}

@@ -1,0 +1,45 @@
+//! Keeps the list of the replicas that are not current, for `/health` and for Kafka's clients. They ask too often to wait for
+//! other nodes each time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_protocol::internal::v1::ReportReplicationRequest;
+use tokio::time::sleep;
+
+use crate::core::node::Node;
+use crate::core::replication::{Replicas, Reports};
+
+/// The interval between two looks begins with the minimum whenever the result has changed, and doubles.
+const INTERVAL_MIN: Duration = Duration::from_millis(250);
+const INTERVAL_MAX: Duration = Duration::from_secs(2);
+
+/// Runs until the node stops.
+pub(crate) async fn run(node: Arc<Node>) {
+    node.stop.run_until_cancelled(keep_looking(&node)).await;
+}
+
+async fn keep_looking(node: &Node) {
+    // The sender lives in the node.
+    let _ = node.joined.subscribe().wait_for(|joined| *joined).await;
+    let (mut before, mut interval) = (None::<Replicas>, INTERVAL_MIN);
+    loop {
+        let request = ReportReplicationRequest { lagging_only: true };
+        let seen = Reports::collect(node, request).await.lagging(node);
+        // After an election or the creation of a topic, a replica is unknown for a moment, so it must be seen twice. The own
+        // replicas of a node that has just started get no such credit.
+        let confirmed = seen.iter().filter(|replica| match &before {
+            Some(before) => before.contains(replica),
+            None => replica.1 == node.id,
+        });
+        node.lagging
+            .send_replace(Some(confirmed.copied().collect()));
+        interval = if before.as_ref() == Some(&seen) {
+            INTERVAL_MAX.min(2 * interval)
+        } else {
+            INTERVAL_MIN
+        };
+        before = Some(seen);
+        sleep(interval).await;
+    }
+}

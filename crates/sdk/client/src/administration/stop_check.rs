@@ -1,0 +1,195 @@
+//! Decides whether a node can be stopped without a pause of writes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use flotilla_protocol::ApiError;
+use flotilla_types::{ErrorCode, NodeId};
+
+use super::{Admin, GroupReplication, ReplicaLag, ReplicaState, Replication};
+use crate::ClientError;
+
+/// After the stop, writes wait until the remaining voters have caught up. So they may lag less than a healthy replica.
+const LAG_MAX: Duration = Duration::from_secs(1);
+/// With fewer replicas, a majority needs all of them.
+const REPLICAS_MIN: usize = 3;
+
+/// The result of [`Admin::check_stop`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StopCheck {
+    pub node: NodeId,
+    /// Empty if the node can be stopped. Those that waiting does not remove come first.
+    pub obstacles: Vec<StopObstacle>,
+}
+
+/// A reason not to stop a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StopObstacle {
+    pub kind: StopObstacleKind,
+    pub reason: String,
+    /// The partitions and other groups that it concerns, such as `orders/0`, `coordinator 3` or `metadata`.
+    pub groups: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum StopObstacleKind {
+    /// A node of an earlier release does not report the groups that it leads.
+    EarlierRelease,
+    /// A group has one or two replicas, so it stops with any of them.
+    TooFewReplicas,
+    NoLeader,
+    ChangingVoters,
+    /// The other voters that are connected and current are no majority.
+    NoMajority,
+}
+
+impl Admin {
+    /// Checks whether every group in which the node votes keeps a majority of connected and current voters without it. What is
+    /// unknown is an obstacle. The result holds for now, and for one node at a time.
+    pub async fn check_stop(&self, node: NodeId) -> Result<StopCheck, ClientError> {
+        let cluster = self.describe_cluster().await?;
+        let replication = self.describe_replication(&cluster).await?;
+        let mut check = StopCheck::of(node, &replication);
+        if cluster.metadata_leader.is_none() {
+            check.obstacles.push(StopObstacle {
+                kind: StopObstacleKind::NoLeader,
+                reason: format!(
+                    "node {} does not have the latest metadata, so it may not know all replicas",
+                    cluster.answered_by
+                ),
+                groups: Vec::new(),
+            });
+            return Ok(check);
+        }
+        let known = cluster.nodes.iter().map(|known| &known.id);
+        let mut known = known
+            .chain(&cluster.removed_nodes)
+            .chain(&replication.unregistered_nodes);
+        if !known.any(|id| *id == node) {
+            let message =
+                format!("there is no node {node}: `flotilla cluster status` lists the nodes");
+            return Err(ApiError::new(ErrorCode::UnknownNode, message).into());
+        }
+        Ok(check)
+    }
+}
+
+impl StopCheck {
+    pub fn can_stop(&self) -> bool {
+        self.obstacles.is_empty()
+    }
+
+    /// Accepts that groups with one or two replicas are unavailable while the node is stopped.
+    #[must_use]
+    pub fn allowing_unreplicated(mut self) -> Self {
+        self.obstacles
+            .retain(|one| one.kind != StopObstacleKind::TooFewReplicas);
+        self
+    }
+
+    fn of(node: NodeId, replication: &Replication) -> Self {
+        let mut found: BTreeMap<_, Vec<String>> = BTreeMap::new();
+        for earlier in &replication.earlier_release_nodes {
+            let reason = format!(
+                "node {earlier} runs an earlier release, which does not report all replicas: until it is upgraded, wait for \
+                 `flotilla cluster status --check` instead"
+            );
+            found.insert((StopObstacleKind::EarlierRelease, reason), Vec::new());
+        }
+        for group in replication.groups.values() {
+            if let Some(obstacle) = obstacle(node, group) {
+                found
+                    .entry(obstacle)
+                    .or_default()
+                    .push(group.subject.to_string());
+            }
+        }
+        let obstacles = found
+            .into_iter()
+            .map(|((kind, reason), groups)| StopObstacle {
+                kind,
+                reason,
+                groups,
+            });
+        Self {
+            node,
+            obstacles: obstacles.collect(),
+        }
+    }
+}
+
+impl StopObstacleKind {
+    /// Whether it stays until an operator acts.
+    pub const fn is_lasting(self) -> bool {
+        matches!(self, Self::EarlierRelease | Self::TooFewReplicas)
+    }
+
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::EarlierRelease => "earlier-release",
+            Self::TooFewReplicas => "too-few-replicas",
+            Self::NoLeader => "no-leader",
+            Self::ChangingVoters => "changing-voters",
+            Self::NoMajority => "no-majority",
+        }
+    }
+}
+
+fn obstacle(node: NodeId, group: &GroupReplication) -> Option<(StopObstacleKind, String)> {
+    let own = group.replicas.iter().find(|one| one.node == node)?;
+    // Without a leader, nobody knows whether a new replica votes already.
+    if !own.is_voter && group.leader.is_some() {
+        return None;
+    }
+    let voters = || group.replicas.iter().filter(|one| one.is_voter);
+    let is_ready = |one: &&ReplicaLag| {
+        one.state == ReplicaState::Current && one.time.is_none_or(|time| time <= LAG_MAX)
+    };
+    let ready = voters()
+        .filter(|one| one.node != node)
+        .filter(is_ready)
+        .count();
+    let needed = || group.replicas.iter().filter(|one| !one.is_additional);
+    let (kind, reason) = if needed().count() < REPLICAS_MIN {
+        let reason =
+            "with fewer than three replicas, these are unavailable while the node is stopped";
+        (StopObstacleKind::TooFewReplicas, reason.to_owned())
+    } else if group.leader.is_none() {
+        (
+            StopObstacleKind::NoLeader,
+            "these have no leader, so the state of their replicas is unknown".to_owned(),
+        )
+    } else if group.is_changing_voters {
+        (
+            StopObstacleKind::ChangingVoters,
+            "these are changing their voters".to_owned(),
+        )
+    } else if 2 * ready <= voters().count() {
+        let lacking = needed().filter(|one| one.node != node && !is_ready(one));
+        let causes: Vec<_> = lacking.map(cause).collect();
+        (
+            StopObstacleKind::NoMajority,
+            format!(
+                "these would lose their majority, because {}",
+                causes.join(" and ")
+            ),
+        )
+    } else {
+        return None;
+    };
+    Some((kind, reason))
+}
+
+fn cause(replica: &ReplicaLag) -> String {
+    let state = match replica.state {
+        ReplicaState::Current | ReplicaState::Behind => "is behind",
+        ReplicaState::Learner => "is being rebuilt",
+        ReplicaState::NotServing => "is damaged or not open yet",
+        ReplicaState::Down => "is down",
+        ReplicaState::Unknown => "has not responded to the leader yet",
+    };
+    format!("the replica on node {} {state}", replica.node)
+}
