@@ -19,8 +19,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'No node of cluster {{ $labels.cluster }} can serve requests'
-          description: 'Start the nodes that are down, or repair the network between them. Run `flotilla doctor`.'
-          runbook_url: 'docs/runbooks.md#node-down'
+          description: 'Start the nodes that are down, or repair the network between them. Run `flotilla doctor`. If the disks of a majority are lost, follow the runbook.'
+          runbook_url: 'docs/runbooks.md#lost-majority'
       - alert: FlotillaPartitionsWithoutLeader
         expr: max without (instance) (flotilla_cluster_leaderless_partitions) > 0
         for: 45s

@@ -16,6 +16,7 @@ use flotilla_protocol::v1::jobs_server::{Jobs, JobsServer};
 use flotilla_protocol::v1::manifests_server::{Manifests, ManifestsServer};
 use flotilla_protocol::v1::metadata_server::{Metadata, MetadataServer};
 use flotilla_protocol::v1::produce_server::{Produce, ProduceServer};
+use flotilla_protocol::v1::recoveries_server::{Recoveries, RecoveriesServer};
 use flotilla_protocol::v1::scheduled_messages_server::{
     ScheduledMessages, ScheduledMessagesServer,
 };
@@ -39,6 +40,7 @@ use crate::api::metadata::{MetadataLinkService, MetadataService};
 use crate::api::records::{
     FetchResponses, FetchRoute, FetchService, ProduceResponses, ProduceService,
 };
+use crate::api::recoveries::RecoveryService;
 use crate::api::scheduled::ScheduledService;
 use crate::api::schemas::SchemaService;
 use crate::api::services::{MessageService, RegistryService};
@@ -170,6 +172,10 @@ services! {
         fn register_schema(v1::RegisterSchemaRequest) -> v1::RegisterSchemaResponse;
         fn list_schemas(v1::ListSchemasRequest) -> v1::ListSchemasResponse;
         fn check_schema(v1::CheckSchemaRequest) -> v1::CheckSchemaResponse;
+    }
+
+    Recoveries in RecoveriesServer for Clients, RecoveryService = |api| RecoveryService::new(api.node.clone()) => {
+        fn list_recoveries(v1::ListRecoveriesRequest) -> v1::ListRecoveriesResponse;
     }
 
     Manifests in ManifestsServer for Clients, ManifestService = |api| ManifestService::new(api.node.clone(), api.jobs.clone()) => {

@@ -4,5 +4,6 @@ mod graceful_stop;
 mod large_restart;
 mod majority_lost;
 mod membership;
+mod recover;
 mod same_name;
 mod wiped_node;

@@ -87,6 +87,10 @@ const SECTIONS: &[(&str, &str)] = &[
         "CHECKPOINT_INTERVAL_BYTES OFFSET_INDEX_INTERVAL_BYTES OFFSET_INDEX_INTERVAL_ENTRIES \
          METADATA_COMMAND_BYTES_MAX",
     ),
+    (
+        "Recovery from a lost majority",
+        "RECOVERIES_MAX RECOVERY_MOVED_OFFSETS_MAX",
+    ),
 ];
 
 pub(super) fn page(workspace: &Workspace) -> String {

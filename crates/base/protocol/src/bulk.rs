@@ -17,6 +17,7 @@ pub struct FetchResponse {
     pub next_offset: u64,
     pub start_offset: u64,
     pub records: Vec<FetchedRecord>,
+    pub last_recovery: u64,
     pub batches: Pieces,
 }
 
@@ -43,6 +44,7 @@ impl Message for FetchResponse {
             3 => &mut self.high_watermark,
             4 => &mut self.next_offset,
             5 => &mut self.start_offset,
+            10 => &mut self.last_recovery,
             RECORDS => {
                 let records = &mut self.records;
                 return encoding::message::merge_repeated(wire_type, records, input, context);
@@ -91,12 +93,13 @@ impl FetchResponse {
         }
     }
 
-    const fn numbers(&self) -> [(u32, u64); 4] {
+    const fn numbers(&self) -> [(u32, u64); 5] {
         [
             (2, self.log_start),
             (3, self.high_watermark),
             (4, self.next_offset),
             (5, self.start_offset),
+            (10, self.last_recovery),
         ]
     }
 }
@@ -135,6 +138,7 @@ mod tests {
             high_watermark: 1 << 40,
             next_offset: 300,
             start_offset: 17,
+            last_recovery: 0,
             records: vec![FetchedRecord {
                 offset: 17,
                 key: Some(Bytes::from_static(b"k")),
@@ -186,6 +190,7 @@ mod tests {
                 ("next_offset", 4),
                 ("start_offset", 5),
                 ("records", 6),
+                ("last_recovery", 10),
                 ("batches", 15),
             ]
         );

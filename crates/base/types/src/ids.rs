@@ -146,6 +146,18 @@ impl Term {
 }
 
 impl LeaderEpoch {
+    const RECOVERY_SHIFT: u32 = 24;
+
+    /// The first epoch after the `number`-th recovery from a lost majority, from 1. No lost node has reached it.
+    pub const fn after_recovery(number: u32) -> Self {
+        Self((number as u64) << Self::RECOVERY_SHIFT)
+    }
+
+    /// The number of the last recovery before this epoch, or 0.
+    pub const fn recovery(self) -> u32 {
+        (self.0 >> Self::RECOVERY_SHIFT) as u32
+    }
+
     pub const fn to_term(self) -> Term {
         Term::new(self.0)
     }

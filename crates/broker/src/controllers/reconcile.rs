@@ -28,6 +28,7 @@ pub(crate) async fn run(node: Arc<Node>) {
     let mut reconciler = Reconciler {
         present: node.raft.stored_groups().into_iter().collect(),
         known_peers: BTreeMap::new(),
+        lost_peers: BTreeSet::new(),
         last_left: None,
         node: node.clone(),
     };
@@ -68,6 +69,8 @@ struct Reconciler {
     present: BTreeSet<RaftGroupId>,
     /// The node addresses that were applied last.
     known_peers: BTreeMap<NodeId, metadata::Node>,
+    /// The nodes that a recovery has left out, and that were disconnected. The settings may still list them.
+    lost_peers: BTreeSet<NodeId>,
     /// The replica whose deletion was tried last.
     last_left: Option<RaftGroupId>,
 }
@@ -84,6 +87,11 @@ impl Reconciler {
     }
 
     fn update_peers(&mut self, state: &MetadataState) {
+        for peer in state.lost_nodes() {
+            if self.lost_peers.insert(peer) {
+                self.node.raft.disconnect_peer(peer);
+            }
+        }
         for peer in state.nodes() {
             if peer.id == self.node.id || self.known_peers.get(&peer.id) == Some(peer) {
                 continue;

@@ -4,7 +4,7 @@ use flotilla_client::admin::{ClusterSurvey, NodeReport, Surveyor};
 use flotilla_client::{ClientError, Timestamp};
 
 use crate::findings::{Finding, Findings, Severity};
-use crate::{conditions, nodes, topics, work};
+use crate::{conditions, nodes, recoveries, topics, work};
 
 #[derive(Debug)]
 pub struct Examination {
@@ -41,6 +41,8 @@ impl Examination {
         topics::examine(&mut findings, survey);
         crate::replication::examine(&mut findings, &survey.replication);
         work::examine(&mut findings, survey);
+        let recoveries = survey.recoveries.as_deref();
+        recoveries::examine(&mut findings, survey, recoveries.unwrap_or_default());
         for (part, error) in [
             ("nodes", self.nodes.as_ref().err()),
             ("conditions of the nodes", survey.conditions.as_ref().err()),
@@ -48,6 +50,7 @@ impl Examination {
             ("subscriptions", survey.subscriptions.as_ref().err()),
             ("connectors", survey.connectors.as_ref().err()),
             ("services", survey.services.as_ref().err()),
+            ("recoveries", recoveries.err()),
         ] {
             if let Some(error) = error {
                 let problem = format!(

@@ -8,6 +8,7 @@ use flotilla_client::admin::{ClusterSurvey, NodeDescription, NodeReport};
 
 use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
+use crate::recoveries;
 
 /// The nodes act on a difference of 10 seconds.
 const CLOCK_DIFFERENCE_MS: u64 = 2_000;
@@ -38,11 +39,13 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey, reports: 
             .remedy(
                 "start the nodes that are down, or repair the network between them",
                 "",
-            );
+            )
+            .remedy(recoveries::ADVICE, recoveries::COMMAND);
     }
+    let has_majority = cluster.metadata_leader.is_some();
     for node in &cluster.nodes {
         findings.about("node", node.id, |findings| {
-            examine_membership(findings, node, reports)
+            examine_membership(findings, node, reports, has_majority)
         });
     }
     for report in reports {
@@ -54,10 +57,15 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey, reports: 
     compare(findings, reports);
 }
 
-fn examine_membership(findings: &mut Findings, node: &NodeDescription, reports: &[NodeReport]) {
+fn examine_membership(
+    findings: &mut Findings,
+    node: &NodeDescription,
+    reports: &[NodeReport],
+    has_majority: bool,
+) {
     let id = node.id;
     if !node.alive && !node.is_drained {
-        findings
+        let finding = findings
             .add(
                 Severity::Critical,
                 "node-down",
@@ -66,11 +74,14 @@ fn examine_membership(findings: &mut Findings, node: &NodeDescription, reports: 
             .remedy(
                 "start it on its machine; it catches up by itself",
                 "sudo systemctl start flotilla",
-            )
-            .remedy(
+            );
+        // A replacement needs a majority.
+        if has_majority {
+            finding.remedy(
                 "only if its disk is lost, start a new node and let it take over",
                 format!("flotilla cluster replace {id} --with NEW_ID --wait"),
             );
+        }
     } else if node.duty == NodeDuty::Spare {
         let problem = format!("node {id} has joined, but has no replicas");
         findings.add(Severity::Note, "node-spare", problem).remedy(

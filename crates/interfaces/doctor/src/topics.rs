@@ -8,6 +8,7 @@ use flotilla_client::admin::{ClusterSurvey, GroupLag};
 
 use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
+use crate::recoveries;
 
 /// A group without members is reported after this time, and one with members after `LAG_MAX`.
 const STOPPED_AFTER: Duration = Duration::from_secs(60);
@@ -26,6 +27,7 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
             "start the nodes with their replicas, which this shows",
             "flotilla cluster status",
         );
+        finding.remedy(recoveries::ADVICE, recoveries::COMMAND);
     }
     if let Some(partitions) = described(survey.replication.under_replicated(cluster)) {
         let finding = findings.add(

@@ -136,7 +136,7 @@ impl Reader {
         Ok(StoredMembership::new(log_id, self.membership()?))
     }
 
-    fn node_ids(&mut self, what: &'static str) -> Result<BTreeSet<u64>, DecodeError> {
+    pub(crate) fn node_ids(&mut self, what: &'static str) -> Result<BTreeSet<u64>, DecodeError> {
         let count = self.u32(what)? as usize;
         // The number of stored items is not limited here, only by the bytes that are present.
         self.need(count.saturating_mul(size_of::<u64>()), what)?;

@@ -13,6 +13,7 @@
 //!
 //! | Folder | Contents |
 //! |---|---|
+//! | `recovery` | makes the stopped survivors of a lost majority a new cluster |
 //! | `node` | opens, bootstraps, rebuilds and deletes the groups of this node, and maintains them |
 //! | `peer` | the connections between nodes, and their protocol |
 //! | `replica` | the replicas of all three kinds, and changes of their membership |
@@ -40,6 +41,7 @@ mod opaque;
 mod partition;
 mod peer;
 mod positions;
+pub mod recovery;
 mod replica;
 mod rows;
 mod type_config;

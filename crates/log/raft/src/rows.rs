@@ -11,19 +11,23 @@
 //! | parked or new replica | `p` group u64, under the metadata group | its stage | when a replica is found damaged, or is opened after its group; rewritten | when it is rebuilt, dropped or removed |
 //! | exclusion | `e` group u64, under the metadata group | log id of the membership that does without this node | when a replica is emptied or dropped; rewritten | when it knows a younger membership, or the group is removed |
 //! | address | `n` node u64, under the metadata group | where that node listens for its peers | when this node learns of it; rewritten | when that node is removed |
+//! | recovery | `r`, under the metadata group | the survivors of the latest recovery, and its stage | by that recovery; rewritten | never |
+//! | inventory | `s` founding ID u64, node u64, under the metadata group | what that survivor had before the recovery | by that recovery | those of other nodes at its end, all by the next one |
 //!
 //! Integers are big-endian, so that rows are sorted by position. The letters must never change.
 
 use std::ops::Range;
 
 use bytes::{BufMut, Bytes};
-use flotilla_types::{LogIndex, NodeId, Offset, RaftGroupId, Timestamp};
+use flotilla_types::{FoundingId, LogIndex, NodeId, Offset, RaftGroupId, Timestamp};
 
 use crate::codec::{DecodeError, FORMAT, Reader, Writer};
 use crate::type_config::{RaftLogId, StoredMembership};
 
 pub(crate) const APPLIED: &[u8] = b"a";
 pub(crate) const INSTALLED: &[u8] = b"l";
+pub(crate) const RECOVERY: &[u8] = b"r";
+const INVENTORY: u8 = b's';
 const CHECKPOINT: u8 = b'c';
 const OFFSET_INDEX: u8 = b'i';
 const REJECTED: u8 = b'x';
@@ -79,6 +83,17 @@ pub(crate) fn address_key(node: NodeId) -> Vec<u8> {
 
 pub(crate) fn all_address_keys() -> Range<Vec<u8>> {
     vec![ADDRESS]..vec![ADDRESS + 1]
+}
+
+/// `founding` is that of the cluster that the survivors form.
+pub(crate) fn inventory_key(founding: FoundingId, node: NodeId) -> Vec<u8> {
+    let mut key = positioned(INVENTORY, founding.get());
+    key.put_u64(node.get());
+    key
+}
+
+pub(crate) fn all_inventory_keys() -> Range<Vec<u8>> {
+    vec![INVENTORY]..vec![INVENTORY + 1]
 }
 
 pub(crate) fn all_offset_index_keys() -> Range<Vec<u8>> {

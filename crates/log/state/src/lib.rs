@@ -14,6 +14,7 @@ pub mod groups;
 pub mod limits;
 pub mod metadata;
 pub mod partition;
+pub mod recovery;
 mod wire;
 
 pub use decode_error::DecodeError;

@@ -67,3 +67,9 @@ pub const WORK_CONFIG_BYTES_MAX: usize = 64 << 10;
 pub const WORK_REQUESTS_MAX: usize = 16;
 
 const _: () = assert!(OFFSET_INDEX_INTERVAL_BYTES < CHECKPOINT_INTERVAL_BYTES);
+
+/// Maximum number of recoveries of a cluster from a lost majority. Leader epochs have 31 bits in Kafka's protocol.
+pub const RECOVERIES_MAX: u32 = 127;
+
+/// Maximum number of moved offsets that the metadata stores for a recovery. The logs of the survivors name all of them.
+pub const RECOVERY_MOVED_OFFSETS_MAX: usize = 1_000;

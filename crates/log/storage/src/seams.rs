@@ -6,10 +6,10 @@ use std::hash::{BuildHasher, Hasher};
 use std::sync::Arc;
 
 use crate::clock::{MonotonicClock, RealClock};
-use crate::disk::{Disk, RealDisk};
+use crate::disk::{Disk, ReadOnlyDisk, RealDisk};
 use crate::tables::OpenTables;
 use crate::tables::memory::MemoryTables;
-use crate::tables::rocks::RocksTablesFactory;
+use crate::tables::rocks::{ReadOnlyTablesFactory, RocksTablesFactory};
 
 /// Everything that [`Storage`](crate::Storage) needs from its environment.
 #[derive(Clone, Debug)]
@@ -62,6 +62,16 @@ impl Seams {
             threads: Threads::Spawned,
             // Each `RandomState` has random keys, so the hash of an empty input is a random number.
             journal_salt: RandomState::new().build_hasher().finish(),
+        }
+    }
+
+    /// The real directory, in which no file changes. Changes of the store never complete.
+    pub(crate) fn read_only() -> Self {
+        Self {
+            disk: Arc::new(ReadOnlyDisk::default()),
+            tables: TablesFactory(Arc::new(ReadOnlyTablesFactory)),
+            threads: Threads::Stepped,
+            ..Self::real()
         }
     }
 }

@@ -42,6 +42,16 @@ impl Storage {
         })
     }
 
+    /// Locks the directory and reads it, without changing or creating a file. Returns `None` if it contains no store.
+    /// Changes through the returned store are discarded, and complete only when it is closed.
+    pub fn open_read_only(config: StorageConfig) -> Result<Option<Self>, OpenError> {
+        // Other errors are reported by the attempt to open it.
+        if matches!(config.data_dir.join("tables").try_exists(), Ok(false)) {
+            return Ok(None);
+        }
+        Self::open(config, Seams::read_only()).map(Some)
+    }
+
     /// The owner of the directory, or `None` if the directory is new.
     pub fn identity(&self) -> Option<Identity> {
         self.engine.identity.lock().clone()

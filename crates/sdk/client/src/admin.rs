@@ -25,6 +25,9 @@ pub use crate::administration::{
 };
 #[doc(hidden)]
 pub use crate::administration::{KafkaNode, TopicSettings};
+pub use crate::administration::{
+    MovedOffset, RecordLoss, RecoveredPartition, Recovery, TopicRecoveries,
+};
 #[doc(hidden)]
 pub use crate::dead_letter::{
     DEAD_LETTER_ATTEMPTS_HEADER, DEAD_LETTER_OFFSET_HEADER, DEAD_LETTER_PARTITION_HEADER,

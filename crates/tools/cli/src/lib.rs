@@ -52,4 +52,4 @@ pub use global::GlobalOptions;
 pub use interrupt::Interrupt;
 pub use io::Io;
 pub use manifests::read_yaml;
-pub use output::{Output, OutputFormat};
+pub use output::{Output, OutputFormat, Table};

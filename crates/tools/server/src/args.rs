@@ -56,6 +56,14 @@ pub(crate) enum Command {
     /// directory. When all nodes are ready, the command prints one line with their addresses to stdout.
     #[command(after_help = ServerExit::HELP)]
     Dev(DevArgs),
+    /// Make the survivors of a lost majority a new cluster
+    ///
+    /// Use it only if the disks of a majority are lost for good. Stop all surviving nodes, run the command on
+    /// each with its usual settings and the same --survivors, and start them. Records that only the lost nodes
+    /// had are gone, their offsets are assigned again, and the lost nodes can never return with their data.
+    /// Begin with --dry-run. docs/runbooks.md#lost-majority has all steps.
+    #[command(after_help = RecoverArgs::EXIT_HELP)]
+    Recover(Box<RecoverArgs>),
     /// Print a shell completion script, or write man pages
     Completions(CompletionsArgs),
     #[command(flatten)]
@@ -122,6 +130,33 @@ pub(crate) struct ServerArgs {
     /// Print "ready" to stdout when the node is ready, and stop when stdin ends
     #[arg(long, hide = true)]
     pub(crate) supervised: bool,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct RecoverArgs {
+    /// IDs of all nodes whose disks have survived, including this one
+    #[arg(long, value_name = "ID,..", value_delimiter = ',', required = true, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) survivors: Vec<u64>,
+    /// Show what this node has and what may be lost, and change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(long)]
+    pub(crate) yes: bool,
+    /// Continue even if this node sees no lost majority, or an unknown process listens at the address of a node
+    #[arg(long)]
+    pub(crate) force: bool,
+    #[command(flatten)]
+    pub(crate) server: ServerArgs,
+}
+
+impl RecoverArgs {
+    const EXIT_HELP: &'static str = "\
+Exit codes:
+  0    success, or the directory was recovered before
+  1    failure; repeat the command when the cause is removed
+  2    invalid settings or arguments, or no confirmation
+  5    refused; nothing was changed";
 }
 
 #[derive(Args, Clone, Debug)]

@@ -7,6 +7,7 @@ mod dev;
 mod exit;
 mod limits;
 mod node;
+mod recover;
 mod server_command;
 mod telemetry;
 
@@ -21,6 +22,7 @@ fn main() -> ExitCode {
     let arguments = Arguments::of_this_process();
     match arguments.command {
         Command::Server(args) => server_command::run(&args, arguments.global.output).into(),
+        Command::Recover(args) => recover::run(&args, &arguments.global),
         Command::Dev(args) => dev::run(args).into(),
         Command::Completions(args) => client_command::completions(&args).into(),
         Command::Client(command) => client_command::run(command, arguments.global).into(),

@@ -72,7 +72,7 @@ fn build_runtime(config: &ServerConfig) -> io::Result<Runtime> {
         .build()
 }
 
-fn sources(args: &ServerArgs) -> Result<Sources, ConfigError> {
+pub(crate) fn sources(args: &ServerArgs) -> Result<Sources, ConfigError> {
     let mut flags = Vec::new();
     for pair in &args.set {
         let (key, value) = pair.split_once('=').ok_or_else(|| ConfigError::SetSyntax {
@@ -133,7 +133,7 @@ fn checked(warnings: &[String], format: OutputFormat) -> String {
     }
 }
 
-fn complain(error: ConfigError, format: OutputFormat) -> ServerExit {
+pub(crate) fn complain(error: ConfigError, format: OutputFormat) -> ServerExit {
     let message = format!("{:#}", anyhow::Error::new(error));
     match format {
         OutputFormat::Table => note(&format!("error: {message}")),
@@ -167,6 +167,6 @@ fn print(text: &str) -> ServerExit {
     clippy::print_stderr,
     reason = "there is no log before the settings are known"
 )]
-fn note(text: &str) {
+pub(crate) fn note(text: &str) {
     eprintln!("{text}");
 }

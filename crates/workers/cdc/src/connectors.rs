@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::capture::{Capture, Ended, StartOptions, needs_restart};
+use crate::capture::{Capture, Ended, StartOptions, needs_restart, note_lost_changes};
 use crate::context::Context;
 use crate::copy::Delivered;
 use crate::error::CaptureError;
@@ -120,8 +120,9 @@ impl Connectors {
             incarnation: Incarnation(connector.created_at),
         };
         let owner = assignment.ownership.producer_owner();
-        let (journal, progress) =
+        let (mut journal, mut progress) =
             Journal::<Progress>::take_over(self.client.clone(), place, owner.clone()).await?;
+        note_lost_changes(&self.client, &mut journal, &mut progress).await?;
         report.note_slot(progress.own_slot());
         let creator =
             Principal::parse(&connector.creator).unwrap_or_else(|_| Principal::anonymous());

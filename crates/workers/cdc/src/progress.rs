@@ -56,6 +56,9 @@ pub(crate) struct Progress {
     #[n(12)]
     #[cbor(default)]
     pub(crate) is_creating: bool,
+    /// Set if records of this slot may have been lost with a majority of the nodes.
+    #[n(13)]
+    pub(crate) may_lack_changes: Option<bool>,
 }
 
 /// The progress of the copy of one table.
@@ -311,6 +314,7 @@ impl flotilla_worker::Progress for Progress {
                     self.has_hashed_names = *has_hashed_names;
                 }
                 self.slot += 1;
+                self.may_lack_changes = None;
                 self.system.clone_from(system);
                 (self.has_slot, self.is_creating) = (false, false);
                 self.copies.clear();

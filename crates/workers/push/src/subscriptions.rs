@@ -138,7 +138,8 @@ impl Push {
             partition: PartitionIndex::new(0),
             incarnation: Incarnation(subscription.created_at),
         };
-        let progress = Progress::take_over(self.client.clone(), place, owner).await?;
+        let progress =
+            Progress::take_over(self.client.clone(), place, owner, &subscription).await?;
         let report = Report::new(
             Arc::clone(&assignment.ownership),
             self.config.node,

@@ -15,6 +15,7 @@ mod context;
 mod copies;
 mod dispatcher;
 mod index;
+mod lost_messages;
 mod payloads;
 mod position;
 mod progress;

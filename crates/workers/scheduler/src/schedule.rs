@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::context::Context;
 use crate::dispatcher::Dispatcher;
-use crate::report;
+use crate::{lost_messages, report};
 
 /// Delay before a job that has failed starts again.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -70,7 +70,11 @@ impl Schedule {
             incarnation: Incarnation(Timestamp::from_millis(0)),
         };
         let owner = assignment.ownership.producer_owner();
-        let (journal, index) = Journal::take_over(self.client.clone(), progress, owner).await?;
+        let (mut journal, mut index) =
+            Journal::take_over(self.client.clone(), progress, owner).await?;
+        if let Some(missed) = journal.missed_recoveries().await? {
+            lost_messages::forget(&self.client, partition, missed, &mut index).await?;
+        }
         let context = Context {
             client: self.client.clone(),
             clock: Arc::clone(&self.config.clock),

@@ -59,6 +59,17 @@ pub struct JournalPlace {
     pub incarnation: Incarnation,
 }
 
+/// The recoveries from a lost majority since a state was saved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MissedRecoveries {
+    /// The number of the latest recovery before the state was saved, or 0.
+    pub known: u32,
+    /// The number of the latest recovery.
+    pub last: u32,
+    /// Whether the journal itself may have lost its end.
+    pub may_lack_events: bool,
+}
+
 /// The stored progress of one job. Only one append is in progress at a time. Each append contains all
 /// events since the previous one.
 pub struct Journal<P: Progress> {
@@ -71,6 +82,8 @@ pub struct Journal<P: Progress> {
     noted: u64,
     saved: u64,
     size: Size,
+    /// The offset of the last entry with events or a snapshot, as of the takeover.
+    last_restored: Option<Offset>,
     needs_snapshot: bool,
     /// Why the latest append failed.
     failure: Option<String>,
@@ -115,7 +128,7 @@ impl<P: Progress> Journal<P> {
         })?;
         let entry = Entry::<P>::TakeOver(place.incarnation);
         let (end, _) = append(producer.clone(), place.clone(), entry).await?;
-        let (state, size) = read(&client, &place, end).await?;
+        let (state, size, last_restored) = read(&client, &place, end).await?;
         let journal = Self {
             client,
             place,
@@ -125,6 +138,7 @@ impl<P: Progress> Journal<P> {
             noted: 0,
             saved: 0,
             size,
+            last_restored,
             needs_snapshot: false,
             failure: None,
             append_after: Instant::now(),
@@ -132,6 +146,27 @@ impl<P: Progress> Journal<P> {
             deletion: None,
         };
         Ok((journal, state))
+    }
+
+    /// If the cluster was recovered from a lost majority after the restored state was saved, returns which recoveries the
+    /// state does not know. It may then be ahead of the surviving records, or behind its own effects. The caller must correct
+    /// it before the first event. The next append is a snapshot, so that a successor does not correct it again.
+    pub async fn missed_recoveries(&mut self) -> Result<Option<MissedRecoveries>, ClientError> {
+        let JournalPlace {
+            topic, partition, ..
+        } = &self.place;
+        let recoveries = self.client.admin().topic_recoveries(topic).await?;
+        let last = self.last_restored;
+        let known = last.map_or(0, |last| recoveries.before(*partition, last));
+        if !recoveries.existed_since(*partition, known) {
+            return Ok(None);
+        }
+        self.needs_snapshot = true;
+        Ok(Some(MissedRecoveries {
+            known,
+            last: recoveries.last(),
+            may_lack_events: recoveries.may_have_lost_since(*partition, known),
+        }))
     }
 
     /// Queues an event to be appended, and returns its number. It must already be applied to the state.
@@ -266,14 +301,14 @@ async fn append<P: Progress>(
 }
 
 /// Reads the state up to `end`. Ignores entries of an earlier incarnation: a node that did not know yet that the
-/// configuration was recreated may have written them.
+/// configuration was recreated may have written them. Also returns the offset of the last entry of the state.
 async fn read<P: Progress>(
     client: &Client,
     place: &JournalPlace,
     end: Offset,
-) -> Result<(P, Size), ClientError> {
+) -> Result<(P, Size, Option<Offset>), ClientError> {
     let (mut state, mut size) = (P::default(), Size::default());
-    let mut is_ours = false;
+    let (mut is_ours, mut last) = (false, None);
     let mut start = OffsetSpec::Earliest;
     loop {
         let options = FetchOptions::new(place.topic.clone(), place.partition, start);
@@ -282,13 +317,14 @@ async fn read<P: Progress>(
             let value = record.value.as_deref().unwrap_or_default();
             match P::decode(value) {
                 Some(Entry::Events(events)) if is_ours => {
+                    last = Some(record.offset);
                     size.events += value.len();
                     events.iter().for_each(|event| state.apply(event));
                 }
                 Some(Entry::Snapshot(of, snapshot)) => {
                     is_ours = of == place.incarnation;
                     if is_ours {
-                        state = snapshot;
+                        (state, last) = (snapshot, Some(record.offset));
                         size = Size {
                             snapshot: value.len(),
                             events: 0,
@@ -304,7 +340,7 @@ async fn read<P: Progress>(
             }
         }
         if fetched.next >= end {
-            return Ok((state, size));
+            return Ok((state, size, last));
         }
         start = OffsetSpec::Offset(fetched.next);
     }

@@ -22,6 +22,6 @@ mod rank;
 mod supervisor;
 
 pub use clock::Clock;
-pub use journal::{Entry, Incarnation, Journal, JournalPlace, Progress};
+pub use journal::{Entry, Incarnation, Journal, JournalPlace, MissedRecoveries, Progress};
 pub use questions::receive_questions;
 pub use supervisor::{Assignment, Configured, Supervisor, Work};

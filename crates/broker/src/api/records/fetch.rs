@@ -20,6 +20,7 @@ use tonic::{Status, Streaming};
 
 use super::fetch_request::FetchOptions;
 use super::list_offsets::{list_offsets, offset_at_leader};
+use super::lost_position;
 use super::plain_responses::PlainResponses;
 use super::reader::{Reader, Span};
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
@@ -56,6 +57,7 @@ impl FetchService {
         let topic = Resource::Topic(options.name.as_str());
         self.node.allow(origin, AccessAction::Consume, topic)?;
         let located = self.locate(options).await?;
+        lost_position::refuse(&self.node.state(), &located, options)?;
         if !self.node.has_replica(&located) {
             return self.forward(request, &located, options, origin).await;
         }

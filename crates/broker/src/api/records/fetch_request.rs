@@ -32,6 +32,8 @@ pub(crate) struct FetchOptions {
     pub(crate) no_forward: bool,
     pub(crate) plain_records: bool,
     pub(crate) accepts_gaps: bool,
+    /// The latest recovery from a lost majority before the client got its start offset.
+    pub(crate) last_recovery: Option<u64>,
 }
 
 impl FetchOptions {
@@ -68,6 +70,7 @@ impl FetchOptions {
             plain_records: request.plain_records,
             // This node converts batches to plain records itself.
             accepts_gaps: request.accepts_gaps || request.plain_records,
+            last_recovery: request.last_recovery,
         })
     }
 }

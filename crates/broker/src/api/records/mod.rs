@@ -18,6 +18,7 @@ mod forward;
 mod gaps;
 mod intake;
 mod list_offsets;
+mod lost_position;
 mod own_records;
 mod payload;
 mod pipeline;

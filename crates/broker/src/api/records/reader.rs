@@ -81,6 +81,8 @@ pub(crate) struct Reader {
     accepts_gaps: bool,
     /// The rest of a response that was divided for a client that does not accept gaps.
     divided: VecDeque<v1::FetchResponse>,
+    /// It cannot change while a node runs.
+    last_recovery: u64,
 }
 
 /// Data that is read in advance.
@@ -100,6 +102,7 @@ impl Reader {
         span: Span,
     ) -> Self {
         Self {
+            last_recovery: node.state().last_recovery().into(),
             node,
             partition,
             located,
@@ -166,6 +169,7 @@ impl Reader {
             high_watermark: self.partition.high_watermark().max(self.log_end).get(),
             next_offset: self.position.get(),
             records: Vec::new(),
+            last_recovery: self.last_recovery,
             batches,
         };
         if self.accepts_gaps || !is_compacted {

@@ -36,6 +36,9 @@ pub(crate) fn to_create(
     let source = state
         .topic_named(source)
         .ok_or_else(|| errors::unknown_topic(source))?;
+    // After a lost majority, the topic can have a greater factor than there are nodes.
+    let node_count = u32::try_from(state.active_nodes().count()).unwrap_or(u32::MAX);
+    let source_factor = source.replication_factor.min(node_count.max(1));
     let mut commands = Vec::new();
     let dead_letters = dead_letter_topic(name);
     if let Some(present) = state.topic_named(&dead_letters) {
@@ -44,7 +47,7 @@ pub(crate) fn to_create(
         commands.push(MetadataCommand::CreateTopic {
             name: dead_letters,
             partitions: 1,
-            replication_factor: source.replication_factor,
+            replication_factor: source_factor,
             config: dead_letter_config(),
             is_internal: false,
         });
@@ -57,7 +60,7 @@ pub(crate) fn to_create(
     commands.push(MetadataCommand::CreateTopic {
         name: progress,
         partitions: 1,
-        replication_factor: default_replication_factor.max(source.replication_factor),
+        replication_factor: default_replication_factor.max(source_factor),
         config: vec![
             ("retention_ms".to_owned(), "-1".to_owned()),
             ("max_record_bytes".to_owned(), RECORD_BYTES_MAX.to_string()),

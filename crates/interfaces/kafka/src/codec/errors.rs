@@ -45,6 +45,7 @@ impl KafkaError {
     pub(crate) const UNKNOWN_PRODUCER_ID: Self = Self(59);
     pub(crate) const NON_EMPTY_GROUP: Self = Self(68);
     pub(crate) const GROUP_ID_NOT_FOUND: Self = Self(69);
+    pub(crate) const FENCED_LEADER_EPOCH: Self = Self(74);
     pub(crate) const UNSUPPORTED_COMPRESSION_TYPE: Self = Self(76);
     pub(crate) const MEMBER_ID_REQUIRED: Self = Self(79);
     pub(crate) const GROUP_MAX_SIZE_REACHED: Self = Self(81);

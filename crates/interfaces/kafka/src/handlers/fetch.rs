@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flotilla_batch::empty_batch;
 use flotilla_client::{
-    BatchQuery, BatchReader, Client, ClientError, Offset, PartitionIndex, StoredBatches,
+    BatchQuery, BatchReader, Client, ClientError, Offset, PartitionIndex, StoredBatches, TopicName,
 };
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
@@ -31,6 +31,8 @@ type Topic = (TopicKey, Vec<Partition>);
 /// A partition as the request names it.
 struct PartitionRequest {
     index: i32,
+    /// Negative if the client knows none.
+    leader_epoch: i32,
     start: i64,
     bytes_max: usize,
 }
@@ -73,31 +75,21 @@ pub(super) async fn handle(
     let mut named = HashSet::new();
     for (key, wanted) in wanted.unwrap_or_default() {
         let name = key.name(call, client, KafkaError::of_read).await;
-        let partitions = wanted.into_iter().map(
-            |PartitionRequest {
-                 index,
-                 start,
-                 bytes_max,
-             }| {
-                let query = name.clone().and_then(|topic| {
-                    if !named.insert((topic.clone(), index)) {
-                        return Err(KafkaError::INVALID_REQUEST);
-                    }
-                    Ok(BatchQuery {
-                        topic,
-                        partition: PartitionIndex::new(index as u32),
-                        start: Offset::new(
-                            u64::try_from(start).map_err(|_| KafkaError::OFFSET_OUT_OF_RANGE)?,
-                        ),
-                        bytes_max,
-                    })
-                });
-                // This remains if the node stops before the partition is read.
-                let read = Err(KafkaError::NOT_LEADER_OR_FOLLOWER);
-                Partition { index, query, read }
-            },
-        );
-        topics.push((key, partitions.collect()));
+        let mut partitions = Vec::with_capacity(wanted.len());
+        for wanted in wanted {
+            let index = wanted.index;
+            let query = match &name {
+                Ok(topic) if named.insert((topic.clone(), index)) => {
+                    wanted.into_query(call, client, topic).await
+                }
+                Ok(_) => Err(KafkaError::INVALID_REQUEST),
+                Err(error) => Err(*error),
+            };
+            // This remains if the node stops before the partition is read.
+            let read = Err(KafkaError::NOT_LEADER_OR_FOLLOWER);
+            partitions.push(Partition { index, query, read });
+        }
+        topics.push((key, partitions));
     }
     let partitions = topics.iter_mut().flat_map(|(_, partitions)| partitions);
     let reading = read_all(client, partitions.collect(), &limits);
@@ -111,9 +103,7 @@ pub(super) async fn handle(
 
 fn read_partition(request: &mut Reader, version: i16) -> Read<PartitionRequest> {
     let index = request.i32()?;
-    if version >= 9 {
-        let _leader_epoch = request.i32()?;
-    }
+    let leader_epoch = if version >= 9 { request.i32()? } else { -1 };
     let start = request.i64()?;
     if version >= 12 {
         let _last_epoch = request.i32()?;
@@ -125,9 +115,30 @@ fn read_partition(request: &mut Reader, version: i16) -> Read<PartitionRequest> 
     request.end()?;
     Ok(PartitionRequest {
         index,
+        leader_epoch,
         start,
         bytes_max: bytes_max.min(PARTITION_BYTES_MAX),
     })
+}
+
+impl PartitionRequest {
+    async fn into_query(
+        self,
+        call: &Call,
+        client: &Client,
+        topic: &TopicName,
+    ) -> Result<BatchQuery, KafkaError> {
+        let (partition, epoch) = (PartitionIndex::new(self.index as u32), self.leader_epoch);
+        let recoveries = &call.session.recoveries;
+        recoveries.check(client, topic, partition, epoch).await?;
+        let start = u64::try_from(self.start).map_err(|_| KafkaError::OFFSET_OUT_OF_RANGE)?;
+        Ok(BatchQuery {
+            topic: topic.clone(),
+            partition,
+            start: Offset::new(start),
+            bytes_max: self.bytes_max,
+        })
+    }
 }
 
 async fn read_all(client: &Client, partitions: Vec<&mut Partition>, limits: &Limits) {

@@ -8,6 +8,7 @@ use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
+use crate::session::recoveries::recovery_of;
 
 /// Special timestamps.
 const LATEST: i64 = -1;
@@ -126,7 +127,7 @@ async fn offset_of(
 }
 
 /// Clients ask where the records of an earlier leader end, to find out whether some of those that they have read were
-/// removed. That never happens here, so the response is the end of the log.
+/// removed.
 pub(super) async fn of_epochs(
     call: &Call,
     client: &Client,
@@ -146,7 +147,11 @@ pub(super) async fn of_epochs(
     for (name, partitions) in topics {
         let mut ends = Vec::with_capacity(partitions.len());
         for (index, epoch) in partitions {
-            ends.push((index, epoch, look_up(client, &name, index, LATEST).await));
+            ends.push((
+                index,
+                epoch,
+                end_of_epoch(client, &name, index, epoch).await,
+            ));
         }
         found.push((name, ends));
     }
@@ -157,13 +162,29 @@ pub(super) async fn of_epochs(
             response.i16(found.err().unwrap_or(KafkaError::NONE).0);
             response.i32(index);
             response.i32(epoch);
-            response.i64(found.map_or(NONE, |(end, _)| end));
+            response.i64(found.unwrap_or(NONE));
             response.end();
         });
         response.end();
     });
     response.end();
     Ok(())
+}
+
+/// Only a recovery from a lost majority removes records. Without one since the epoch, the response is the end of the log.
+async fn end_of_epoch(
+    client: &Client,
+    name: &str,
+    index: i32,
+    epoch: i32,
+) -> Result<i64, KafkaError> {
+    let (end, _) = look_up(client, name, index, LATEST).await?;
+    let (topic, partition) = place(name, index)?;
+    let recoveries = client.admin().topic_recoveries(&topic).await;
+    let recoveries = recoveries.map_err(|error| KafkaError::of_read(&error))?;
+    let survived =
+        recovery_of(epoch).and_then(|known| recoveries.surviving_end_since(partition, known));
+    Ok(survived.map_or(end, |survived| survived.get() as i64))
 }
 
 fn read_epoch(request: &mut Reader) -> Read<(i32, i32)> {

@@ -1,6 +1,7 @@
 //! The state of one connection: who the client is, and its access to the node.
 
 pub(crate) mod member_ids;
+pub(crate) mod recoveries;
 pub(crate) mod sasl;
 pub(crate) mod topic_ids;
 
@@ -17,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::KafkaConfig;
 use crate::session::member_ids::MemberIds;
+use crate::session::recoveries::KnownRecoveries;
 use crate::session::sasl::Expected;
 use crate::session::topic_ids::TopicNames;
 
@@ -26,6 +28,7 @@ const REAUTHENTICATION_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct Session {
     pub(crate) config: Arc<KafkaConfig>,
     pub(crate) topic_names: TopicNames,
+    pub(crate) recoveries: KnownRecoveries,
     pub(crate) member_ids: Arc<MemberIds>,
     /// The address of the client.
     pub(crate) address: SocketAddr,
@@ -72,6 +75,7 @@ impl Session {
         Self {
             config,
             topic_names: TopicNames::default(),
+            recoveries: KnownRecoveries::default(),
             member_ids,
             address,
             callers,

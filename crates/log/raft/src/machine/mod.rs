@@ -7,6 +7,7 @@
 mod applied;
 mod opening;
 mod partition;
+mod replay;
 mod small;
 
 use std::io;
@@ -19,6 +20,8 @@ use openraft::entry::RaftPayload;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 
 pub(crate) use partition::{IndexBound, OldestKept, PartitionCell, Place, Published};
+pub use replay::StoredRecords;
+pub(crate) use replay::{Replayed, replay_partition, replay_small};
 pub(crate) use small::{CoordinatorCell, MetadataCell};
 
 use crate::blocking::blocking;

@@ -157,6 +157,11 @@ impl PartitionCell {
         *self.published.borrow()
     }
 
+    /// What readers would see if the applied entries were published now.
+    pub(super) fn unpublished(&self) -> Published {
+        self.inner.read().published()
+    }
+
     pub(crate) fn applied(&self) -> (Option<RaftLogId>, StoredMembership) {
         let inner = self.inner.read();
         (inner.applied, inner.membership.clone())

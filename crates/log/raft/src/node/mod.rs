@@ -28,7 +28,8 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use self::peers::most_advanced;
-use self::rebuild::{Parked, Stage};
+use self::rebuild::Parked;
+pub(crate) use self::rebuild::{Stage, decode_stage};
 pub use self::replication::{LedGroup, ReplicaState};
 use crate::blocking::blocking;
 use crate::config::{RaftConfig, RaftConfigError};

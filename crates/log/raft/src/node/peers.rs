@@ -77,6 +77,11 @@ impl RaftNode {
     /// Disconnects from a node that was removed from the cluster. It is told the reason if it connects again.
     pub fn forget_peer(&self, peer: NodeId) {
         self.credentials.mark_removed(peer);
+        self.disconnect_peer(peer);
+    }
+
+    /// Stops connecting to a node that does not belong to the cluster now. It may join later.
+    pub fn disconnect_peer(&self, peer: NodeId) {
         self.links.remove(peer);
         on_silent(peer, &self.groups);
         self.noted_addresses.lock().remove(&peer);

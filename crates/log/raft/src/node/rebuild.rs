@@ -443,7 +443,7 @@ fn encode_stage(stage: Stage) -> Bytes {
     Bytes::copy_from_slice(&[FORMAT, number])
 }
 
-fn decode_stage(row: Bytes) -> Result<Stage, DecodeError> {
+pub(crate) fn decode_stage(row: Bytes) -> Result<Stage, DecodeError> {
     let mut reader = Reader::new(row);
     reader.version()?;
     let stage = match reader.u8("the stage of a parked replica")? {

@@ -44,6 +44,8 @@ pub(crate) enum FrameKind {
     SnapshotEnd = 15,
     /// An append without entries, which contains only the commit position.
     Commit = 16,
+    /// Sent instead of a greeting, by a survivor of a lost majority. Its response is the last frame.
+    Inquiry = 32,
 }
 
 impl FrameKind {
@@ -70,6 +72,7 @@ impl FrameKind {
             14 => Self::SnapshotPiece,
             15 => Self::SnapshotEnd,
             16 => Self::Commit,
+            32 => Self::Inquiry,
             _ => {
                 return Err(DecodeError::Unknown {
                     what: "the type of a frame",

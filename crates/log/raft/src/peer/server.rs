@@ -20,6 +20,7 @@ use super::connection::{WRITE_DELAY, WriteBatcher};
 use super::frame::{Frame, FrameKind, OutgoingFrame};
 use super::hello::{Credentials, Farewell};
 use super::incoming_snapshot::IncomingSnapshot;
+use super::inquiry;
 use super::link::Links;
 use super::message::{
     Reply, RequestError, decode_append, decode_claims, decode_snapshot_head, decode_transfer,
@@ -151,6 +152,17 @@ impl PeerServer {
             return Ok(None);
         }
         let greeting = reader.greeting().await?;
+        if let Some(first) = greeting
+            .as_ref()
+            .filter(|one| one.kind == FrameKind::Inquiry)
+        {
+            let founding = match self.groups.get(RaftGroupId::METADATA) {
+                Some(Replica::Metadata(metadata)) => metadata.watch().borrow().founding(),
+                _ => None,
+            };
+            inquiry::respond(&self.storage, founding, first, writer).await?;
+            return Ok(None);
+        }
         let Some(greeting) = greeting.filter(|first| first.kind == FrameKind::Hello) else {
             return Ok(None);
         };
@@ -274,6 +286,7 @@ impl Connection {
             | FrameKind::Quiesce
             | FrameKind::Reply
             | FrameKind::Hello
+            | FrameKind::Inquiry
             | FrameKind::Farewell => Err(DecodeError::Unknown {
                 what: "the kind of a request",
                 value: frame.kind as u64,

@@ -30,6 +30,7 @@ mod image;
 mod jobs;
 pub mod kafka;
 mod outcome;
+mod recovery;
 pub mod services;
 mod settling;
 mod state;

@@ -17,6 +17,7 @@ use super::topic::is_same_set;
 use super::work::WorkImage;
 use super::{FormatLevel, MetadataState, Node, NodeDuty, Partition, SchemaVersion, Topic};
 use crate::limits::{COORDINATORS, SCHEMA_VERSIONS_MAX};
+use crate::recovery::RecoveryImage;
 use crate::{DecodeError, wire};
 
 const FORMAT: u8 = 1;
@@ -53,6 +54,9 @@ struct StateImage {
     founding: Option<u64>,
     #[n(12)]
     work: Option<WorkImage>,
+    /// `None` if there are none. From format level 2 on.
+    #[n(13)]
+    recoveries: Option<Vec<RecoveryImage>>,
 }
 
 #[derive(Encode, Decode)]
@@ -131,6 +135,7 @@ struct PartitionImage {
 impl MetadataState {
     /// Equal states have equal encodings.
     pub fn encode(&self) -> Vec<u8> {
+        let recoveries = self.recoveries.iter().map(|one| RecoveryImage::new(one));
         let image = StateImage {
             version: self.version,
             nodes: self.nodes.values().map(node_image).collect(),
@@ -145,6 +150,7 @@ impl MetadataState {
             format_level: Some(self.format_level.get()).filter(|level| *level > 0),
             founding: self.founding.map(FoundingId::get),
             work: WorkImage::unless_untouched(&self.work),
+            recoveries: (!self.recoveries.is_empty()).then(|| recoveries.collect()),
         };
         wire::encode(FORMAT, &image)
     }
@@ -178,6 +184,11 @@ impl MetadataState {
         }
         if let Some(work) = image.work {
             state.work = work.restore()?.into();
+        }
+        for recovery in image.recoveries.into_iter().flatten() {
+            let recovery = recovery.read();
+            ensure(recovery.is_some(), "a recovery names an invalid group")?;
+            state.recoveries.extend(recovery.map(Into::into));
         }
         Ok(state)
     }

@@ -11,6 +11,7 @@ use flotilla_types::{
 use super::{FormatLevel, Node, NodeDuty, Partition, Topic, WorkTable};
 use crate::access::{AccessKeys, AccessRules};
 use crate::limits::COORDINATORS;
+use crate::recovery::Recovery;
 
 /// The metadata of the cluster. All nodes have the same state after the same entries. Initially it is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +34,7 @@ pub struct MetadataState {
     pub(super) access_rules: Arc<AccessRules>,
     pub(super) access_keys: Arc<AccessKeys>,
     pub(super) work: Arc<WorkTable>,
+    pub(super) recoveries: Vec<Arc<Recovery>>,
     /// Derived from `topics`, as is `partition_of_group`.
     pub(super) topic_by_name: BTreeMap<TopicName, TopicId>,
     pub(super) partition_of_group: BTreeMap<RaftGroupId, PartitionId>,
@@ -62,6 +64,7 @@ impl MetadataState {
             access_rules: Arc::default(),
             access_keys: Arc::default(),
             work: Arc::default(),
+            recoveries: Vec::new(),
             topic_by_name: BTreeMap::new(),
             partition_of_group: BTreeMap::new(),
         }

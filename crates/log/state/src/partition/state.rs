@@ -133,6 +133,12 @@ impl PartitionState {
         self.next_offset
     }
 
+    /// When the last batch was appended, if there is one.
+    pub fn appended_at(&self) -> Option<Timestamp> {
+        let closed = self.checkpoints.back().map(|last| last.appended_at);
+        self.open.map(|open| open.appended_at).or(closed)
+    }
+
     /// The log start offset.
     pub fn log_start(&self) -> Offset {
         self.log_start

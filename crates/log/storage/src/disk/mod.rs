@@ -4,6 +4,7 @@
 //! on demand. Callers may rely only on these guarantees: data is durable after [`DiskFile::sync_data`], and file
 //! names are durable after [`Disk::sync_dir`].
 
+mod read_only;
 mod real;
 mod sim;
 
@@ -12,6 +13,7 @@ use std::io::{self, IoSlice};
 use std::path::Path;
 use std::sync::Arc;
 
+pub(crate) use read_only::ReadOnlyDisk;
 pub use real::RealDisk;
 pub use sim::{CrashStyle, Fault, SimDisk};
 

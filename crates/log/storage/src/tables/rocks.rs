@@ -10,8 +10,8 @@ use std::sync::Arc;
 use flotilla_types::{LogIndex, RaftGroupId};
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
 use rocksdb::{
-    ColumnFamily, ColumnFamilyDescriptor, DB, Direction, IngestExternalFileOptions, IteratorMode,
-    LiveFile, Options, ReadOptions, WriteBatch, WriteOptions,
+    ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, Direction, IngestExternalFileOptions,
+    IteratorMode, LiveFile, Options, ReadOptions, WriteBatch, WriteOptions,
 };
 
 use crate::config::StorageConfig;
@@ -33,11 +33,21 @@ impl OpenTables for RocksTablesFactory {
     }
 }
 
+/// Opens existing tables without changing a file. What opening a store writes is discarded.
+pub(crate) struct ReadOnlyTablesFactory;
+
+impl OpenTables for ReadOnlyTablesFactory {
+    fn open(&self, dir: &Path, config: &StorageConfig) -> Result<Arc<dyn Tables>, OpenTablesError> {
+        Ok(Arc::new(RocksTables::open_read_only(dir, config)?))
+    }
+}
+
 pub(crate) struct RocksTables {
     /// `None` after the tables were closed. A call in progress keeps the database open.
     opened: RwLock<Option<Opened>>,
     segment_options: Options,
     sealing_dir: PathBuf,
+    is_read_only: bool,
 }
 
 /// The fields are dropped in this order: the database closes its files before the directory is unlocked.
@@ -70,6 +80,29 @@ impl RocksTables {
             opened: RwLock::new(Some(Opened { db, _lock: lock })),
             segment_options: options::family(Family::Segments, &cache),
             sealing_dir,
+            is_read_only: false,
+        })
+    }
+
+    fn open_read_only(dir: &Path, config: &StorageConfig) -> Result<Self, OpenTablesError> {
+        let lock = lock(dir)?;
+        let tables_dir = dir.join("tables");
+        let mut database = options::database(config);
+        // An incomplete last write and a damaged segment cannot be removed here, so they are tolerated.
+        database.set_paranoid_checks(false);
+        database.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
+        refuse_newer_families(&database, &tables_dir)?;
+        let cache = options::block_cache(config);
+        let families = Family::ALL.into_iter().map(|family| {
+            ColumnFamilyDescriptor::new(family.name(), options::family(family, &cache))
+        });
+        let db = DB::open_cf_descriptors_read_only(&database, &tables_dir, families, false)
+            .map_err(failure)?;
+        Ok(Self {
+            opened: RwLock::new(Some(Opened { db, _lock: lock })),
+            segment_options: options::family(Family::Segments, &cache),
+            sealing_dir: dir.join("sealing"),
+            is_read_only: true,
         })
     }
 
@@ -164,6 +197,9 @@ impl Tables for RocksTables {
     }
 
     fn drop_segments(&self, group: RaftGroupId, last: LogIndex) -> Result<(), TablesError> {
+        if self.is_read_only {
+            return Ok(());
+        }
         let from = EntryKey::new(group, LogIndex::new(0)).encode();
         let to = EntryKey::new(group, last).encode();
         let opened = self.opened()?;
@@ -228,6 +264,9 @@ impl Tables for RocksTables {
     }
 
     fn write(&self, changes: &[Change], durability: Durability) -> Result<(), TablesError> {
+        if self.is_read_only {
+            return Ok(());
+        }
         let opened = self.opened()?;
         if changes.is_empty() {
             return match durability {
@@ -300,6 +339,9 @@ impl Tables for RocksTables {
         let Some(opened) = self.opened.write().take() else {
             return Ok(());
         };
+        if self.is_read_only {
+            return Ok(());
+        }
         let synced = opened.db.flush_wal(true).map_err(failure);
         opened.db.cancel_all_background_work(true);
         synced

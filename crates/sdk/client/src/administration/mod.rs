@@ -12,6 +12,7 @@ mod manifests;
 mod nodes;
 mod offsets;
 mod placement;
+mod recoveries;
 mod replication;
 mod schemas;
 mod stop_check;
@@ -49,6 +50,7 @@ pub use offsets::{PartitionOffset, SizeDeletion};
 pub use placement::{
     DutyChange, MoveSubject, PlacementChange, PlacementGoal, PlacementMove, PlacementOptions,
 };
+pub use recoveries::{MovedOffset, RecordLoss, RecoveredPartition, Recovery, TopicRecoveries};
 pub use replication::{GroupReplication, ReplicaLag, ReplicaState, ReplicatedGroup, Replication};
 pub use schemas::{CheckedSchema, RegisteredSchema, SchemaVersion};
 pub use stop_check::{StopCheck, StopObstacle, StopObstacleKind};

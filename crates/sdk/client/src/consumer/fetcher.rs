@@ -40,6 +40,8 @@ pub(super) struct Fetcher {
     pub(super) topic_id: Option<TopicId>,
     /// The position at which to continue.
     pub(super) position: OffsetSpec,
+    /// The latest recovery of the cluster from a lost majority, as of the last response.
+    pub(super) last_recovery: Option<u64>,
     /// The offset that the start position resolved to, as reported to the consumer.
     pub(super) located: Option<Offset>,
     /// The node that was used last.
@@ -184,6 +186,7 @@ impl Fetcher {
             no_forward,
             plain_records: false,
             accepts_gaps: true,
+            last_recovery: self.last_recovery,
         }
     }
 
@@ -211,6 +214,7 @@ impl Fetcher {
     async fn on_response(&mut self, response: v1::FetchResponse) -> Result<(), Break> {
         self.failing_since = None;
         self.backoff.reset();
+        self.last_recovery = Some(response.last_recovery);
         if self.config.until == Until::HighWatermark && self.end.is_none() {
             self.end = Some(Offset::new(response.high_watermark));
         }

@@ -248,6 +248,7 @@ impl Consumer {
             assignment,
             topic_id,
             position: start,
+            last_recovery: None,
             located: None,
             node: None,
             end: None,

@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::administration::{
     Admin, ClusterDescription, ConnectorDescription, FirstRecord, GroupDescription, NodeCondition,
-    PartitionDescription, Replication, SubscriptionDescription,
+    PartitionDescription, Recovery, Replication, SubscriptionDescription,
 };
 use crate::{ApiError, ClientError, ServiceList, ServiceQuery, ServiceRegistry};
 
@@ -46,6 +46,7 @@ pub struct ClusterSurvey {
     pub services: Result<ServiceList, ClientError>,
     /// Of the nodes that respond.
     pub conditions: Result<Vec<NodeCondition>, ClientError>,
+    pub recoveries: Result<Vec<Recovery>, ClientError>,
 }
 
 /// Sums over the partitions of a topic. They are `None` if a partition has no leader.
@@ -116,12 +117,13 @@ impl Surveyor {
     pub async fn survey(&mut self, now: Timestamp) -> Result<ClusterSurvey, ClientError> {
         let (admin, all) = (&self.admin, ServiceQuery::default());
         let registry = ServiceRegistry::new(Arc::clone(admin.core()));
-        let (groups, subscriptions, connectors, services, conditions) = tokio::join!(
+        let (groups, subscriptions, connectors, services, conditions, recoveries) = tokio::join!(
             in_time("consumer groups", groups(admin)),
             in_time("subscriptions", admin.list_subscriptions()),
             in_time("connectors", admin.list_connectors()),
             in_time("services", registry.list(&all)),
             in_time("conditions", admin.list_node_conditions()),
+            in_time("recoveries", admin.list_recoveries()),
         );
         // After the groups, so that no committed offset is above its high watermark.
         let cluster = admin.describe_cluster().await?;
@@ -176,6 +178,7 @@ impl Surveyor {
             connectors,
             services,
             conditions,
+            recoveries,
         })
     }
 

@@ -80,11 +80,17 @@ pub struct FoundTraces {
 }
 
 impl MessagePosition {
-    /// Reads `TOPIC/PARTITION/OFFSET`. `None` if the text has another form.
+    /// Reads `TOPIC/PARTITION/OFFSET`, with or without the `/eEPOCH` of a recovered cluster. `None` if the text has another form.
     pub fn parse(text: &str) -> Option<Self> {
         let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         let mut parts = text.split('/');
         let (topic, partition, offset) = (parts.next()?, parts.next()?, parts.next()?);
+        let mut parts = parts.peekable();
+        parts.next_if(|epoch| {
+            epoch
+                .strip_prefix('e')
+                .is_some_and(|epoch| epoch.parse::<u64>().is_ok())
+        });
         if parts.next().is_some() || !is_number(partition) || !is_number(offset) {
             return None;
         }

@@ -337,6 +337,7 @@ impl FetchSession {
             next_offset: next,
             start_offset,
             records: Vec::new(),
+            last_recovery: 0,
             batches: batches.into(),
         }))
     }

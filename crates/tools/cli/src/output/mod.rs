@@ -16,7 +16,8 @@ use crate::error::CommandError;
 
 #[cfg(test)]
 pub(crate) use captured::Captured;
-pub(crate) use table::{Table, one_line, or_dash};
+pub use table::Table;
+pub(crate) use table::{one_line, or_dash};
 pub(crate) use time::time_text_in_seconds;
 
 /// The format of results.

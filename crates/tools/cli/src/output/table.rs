@@ -13,18 +13,18 @@ pub(crate) fn one_line(text: &str) -> String {
 }
 
 /// Rows with a heading. Numeric columns are aligned right, others left.
-pub(crate) struct Table<const COLUMNS: usize> {
+pub struct Table<const COLUMNS: usize> {
     heading: [&'static str; COLUMNS],
     rows: Vec<[String; COLUMNS]>,
 }
 
 impl<const COLUMNS: usize> Table<COLUMNS> {
-    pub(crate) fn new(heading: [&'static str; COLUMNS]) -> Self {
+    pub fn new(heading: [&'static str; COLUMNS]) -> Self {
         let rows = Vec::new();
         Self { heading, rows }
     }
 
-    pub(crate) fn row(&mut self, cells: [String; COLUMNS]) {
+    pub fn row(&mut self, cells: [String; COLUMNS]) {
         self.rows.push(cells);
     }
 

@@ -58,6 +58,10 @@ pub(crate) enum NodeError {
     Auth(#[from] flotilla_broker::IssuersError),
     #[error(transparent)]
     OpenGroup(#[from] OpenGroupError),
+    #[error("cannot complete the recovery from a lost majority")]
+    Recovery(#[from] flotilla_raft::recovery::RecoveryError),
+    #[error("stopped before the recovery was complete; it continues at the next start")]
+    StoppedInRecovery,
     /// A failure while the node was running.
     #[error("{reason}")]
     Failed { reason: String },

@@ -22,10 +22,13 @@ mod reload_signal;
 mod running;
 mod status;
 mod stop_signals;
+mod survivors;
 
 pub(crate) use error::NodeError;
+pub(crate) use open_files::raise_limit as raise_open_file_limit;
 pub(crate) use reload_signal::ReloadSignal;
 pub(crate) use stop_signals::StopSignals;
+pub(crate) use survivors::{peer_addresses, peer_connector};
 
 use std::sync::Arc;
 
@@ -85,8 +88,8 @@ pub(crate) async fn run(
     keep_certificates_fresh(config, keyring, reload_signal, &status, &tasks, &last);
 
     let tracer = start_tracing(config, &tasks, &last)?;
-    let mut node =
-        RunningNode::start(config, ports.client, ports.peer, keyring, tracer, &status).await?;
+    let (grpc_ports, stop) = ((ports.client, ports.peer), stop_signals.stop());
+    let mut node = RunningNode::start(config, grpc_ports, keyring, tracer, &status, stop).await?;
     authenticator.begin(node.broker());
     observation.report_to(&node.broker(), config, keyring.cloned());
     let serving = CancellationToken::new();

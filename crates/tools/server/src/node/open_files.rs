@@ -7,7 +7,7 @@ const WORTH_A_WARNING: u64 = 4_096;
 
 /// Raises the soft limit to the hard limit. Shells set a low soft limit for programs that cannot handle large file
 /// descriptors.
-pub(super) fn raise_limit() {
+pub(crate) fn raise_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     if let Err(error) = setrlimit(Resource::Nofile, limit) {

@@ -89,6 +89,11 @@ impl ReservedPort {
         }
     }
 
+    /// Reserves the same port when it is awaited. This one must be closed by then.
+    pub(super) fn reserve_again(&self) -> impl Future<Output = Result<Self, NodeError>> + use<> {
+        Self::new(self.name.clone(), self.conditions.clone())
+    }
+
     /// Starts to accept connections.
     pub(super) fn listen(self) -> Result<Port, NodeError> {
         let listener = self

@@ -9,7 +9,7 @@ use flotilla_broker::{
 };
 use flotilla_net::{Keyring, OutboundClient, PortKind, Security, Source};
 use flotilla_otlp::Tracer;
-use flotilla_raft::{RaftNode, TcpConnector};
+use flotilla_raft::{RaftNode, TcpConnector, recovery};
 use flotilla_storage::{Storage, WritePressure};
 use flotilla_types::NodeId;
 use tokio::sync::watch;
@@ -20,6 +20,7 @@ use super::error::NodeError;
 use super::grpc_port::GrpcPort;
 use super::ports::ReservedPort;
 use super::status::{Parts, Status};
+use super::survivors::complete_recovery;
 use super::{connections, data_directory, peer_links};
 use crate::config::{ServerConfig, StopConfig};
 
@@ -27,7 +28,7 @@ use crate::config::{ServerConfig, StopConfig};
 const PORT_CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 
 const CLIENT_PORT: &str = "listen.client";
-const PEER_PORT: &str = "listen.peer";
+pub(super) const PEER_PORT: &str = "listen.peer";
 
 pub(super) struct RunningNode {
     storage: Storage,
@@ -40,18 +41,22 @@ pub(super) struct RunningNode {
 }
 
 impl RunningNode {
-    /// Starts everything.
+    /// Starts everything. `stop` ends the wait for other survivors of a lost majority.
     pub(super) async fn start(
         config: &ServerConfig,
-        client_port: ReservedPort,
-        peer_port: ReservedPort,
+        (client_port, mut peer_port): (ReservedPort, ReservedPort),
         keyring: Option<&Arc<Keyring>>,
         tracer: Option<Tracer>,
         status: &Status,
+        stop: impl Future<Output = ()>,
     ) -> Result<Self, NodeError> {
         let outbound = OutboundClient::new(config.outbound_networks.clone())?;
         status.starting("opening the data directory");
         let (storage, identity) = data_directory::open(config).await?;
+        if recovery::is_pending(&storage).await? {
+            status.starting("waiting for the other survivors of the recovery");
+            peer_port = complete_recovery(config, &storage, peer_port, keyring, stop).await?;
+        }
         status.starting("opening the metadata group");
         let raft = RaftNode::start(
             config.raft.clone(),
@@ -186,7 +191,7 @@ fn first_voters(config: &ServerConfig) -> Vec<NodeId> {
 }
 
 /// The source address of connections to other nodes. It is the listen address, so that firewall rules can contain it.
-fn peer_source(config: &ServerConfig) -> Source {
+pub(super) fn peer_source(config: &ServerConfig) -> Source {
     let host = config
         .listen
         .peer

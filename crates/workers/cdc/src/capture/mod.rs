@@ -15,6 +15,7 @@
 
 mod changes;
 mod copier;
+mod lost_changes;
 mod new_tables;
 mod opening;
 mod outbox_cleaner;
@@ -41,6 +42,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::copier::Copier;
+pub(crate) use self::lost_changes::note_lost_changes;
 use self::outbox_cleaner::OutboxCleaner;
 use self::progress_log::ProgressLog;
 use self::requests::Requests;

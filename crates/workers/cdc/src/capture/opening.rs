@@ -185,6 +185,12 @@ fn loss(
     has_publication: bool,
     system: &str,
 ) -> Option<String> {
+    if progress.may_lack_changes == Some(true) {
+        return Some(
+            "the cluster was recovered from a lost majority, and the database does not send confirmed changes again"
+                .to_owned(),
+        );
+    }
     if !progress.has_slot {
         return None;
     }

@@ -9,6 +9,7 @@ mod recipients;
 mod secret;
 mod signature;
 
+pub(crate) use self::attributes::add_epoch;
 pub(crate) use self::attributes::rfc_3339;
 pub(crate) use self::outcome::{Ended, Health, Verdict};
 pub(crate) use self::recipient::Recipient;

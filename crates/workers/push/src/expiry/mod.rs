@@ -11,7 +11,7 @@ use flotilla_filter::Filter;
 use tokio::task::JoinSet;
 
 use self::marks::{expiring, expiring_by_timestamp, needs_mark};
-use crate::backlog::{Backlog, Message};
+use crate::backlog::Backlog;
 use crate::context::Context;
 use crate::dead_letters::DeadLetters;
 use crate::endpoint::{Ended, Health, Verdict};
@@ -174,10 +174,7 @@ impl Expiring {
                 continue;
             };
             if !unselected.contains(&offset) {
-                let message = Message {
-                    record: Arc::new(record),
-                    redrives: 0,
-                };
+                let message = reading.message(record, source.origin);
                 dead_letters.write(backlog.begin(place), open, &message, &ended);
             } else {
                 report.note_filtered();

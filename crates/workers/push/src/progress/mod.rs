@@ -5,8 +5,10 @@ mod catch_up;
 mod failing;
 mod ledger;
 mod letters;
+mod lost_messages;
 mod redrive_body;
 
+use flotilla_client::admin::SubscriptionDescription;
 use flotilla_client::{Client, ClientError, ProducerOwner};
 use flotilla_worker::{Journal, JournalPlace};
 
@@ -32,8 +34,12 @@ impl Progress {
         client: Client,
         place: JournalPlace,
         owner: ProducerOwner,
+        subscription: &SubscriptionDescription,
     ) -> Result<Self, ClientError> {
-        let (journal, ledger) = Journal::take_over(client, place, owner).await?;
+        let (mut journal, mut ledger) = Journal::take_over(client.clone(), place, owner).await?;
+        if let Some(missed) = journal.missed_recoveries().await? {
+            lost_messages::forget(&client, subscription, missed.known, &mut ledger).await?;
+        }
         Ok(Self {
             ledger,
             journal,

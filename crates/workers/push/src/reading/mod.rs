@@ -10,6 +10,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_client::admin::TopicRecoveries;
 use flotilla_client::{
     ClientError, ConsumerRecord, DeliveryOrder, FetchedRecords, PartitionIndex, SubscriptionConfig,
 };
@@ -20,6 +21,7 @@ use self::sorting::{Found, Sorted, Sorting};
 use crate::backlog::{Backlog, Group, Message};
 use crate::context::Context;
 use crate::dead_letters::dead_letter;
+use crate::endpoint::add_epoch;
 use crate::limits::SUBSCRIPTION_OPEN_MAX;
 use crate::progress::{Event, Ledger, MessagePlace, Origin, Source};
 use crate::report::Report;
@@ -44,6 +46,7 @@ pub(crate) struct Reading {
     partitions: Option<u32>,
     /// Whether compaction removes messages from the topic.
     has_gaps: bool,
+    recoveries: Arc<TopicRecoveries>,
 }
 
 /// The result of a read, for [`Reading::on_read`].
@@ -69,6 +72,7 @@ impl Reading {
             max_redrives: config.max_redrives,
             partitions: None,
             has_gaps: false,
+            recoveries: Arc::default(),
         })
     }
 
@@ -80,6 +84,22 @@ impl Reading {
     pub(crate) fn note_survey(&mut self, survey: &Survey) {
         self.partitions = Some(survey.partitions);
         self.has_gaps = survey.has_gaps;
+        self.recoveries = Arc::clone(&survey.recoveries);
+    }
+
+    /// The message that a record stands for.
+    pub(crate) fn message(&self, mut record: ConsumerRecord, origin: Origin) -> Message {
+        let (record, redrives) = match origin {
+            Origin::Topic => {
+                add_epoch(&mut record, &self.recoveries);
+                (record, 0)
+            }
+            Origin::DeadLetters => dead_letter::read(record),
+        };
+        Message {
+            record: Arc::new(record),
+            redrives,
+        }
     }
 
     /// Whether the read-ahead limits permit more messages, if `window` attempts can be in flight.
@@ -295,7 +315,7 @@ impl Reading {
         }
         self.skip_to(source, offset, backlog, report);
         backlog.progress_mut().note_read(place);
-        let message = message(record, source.origin);
+        let message = self.message(record, source.origin);
         if self.is_redriven_too_often(&message, backlog.ledger()) {
             return backlog.progress_mut().change(Event::Hold(place));
         }
@@ -321,9 +341,9 @@ impl Reading {
             }
             if self.refetches.take(place) {
                 found_count += 1;
-                backlog.restore_due(place, message(record, source.origin));
+                backlog.restore_due(place, self.message(record, source.origin));
             } else if backlog.message(place).is_none() {
-                backlog.restore_waiting(place, message(record, source.origin));
+                backlog.restore_waiting(place, self.message(record, source.origin));
             }
         }
         if found_count == 0 {
@@ -406,16 +426,5 @@ impl Reading {
             DeliveryOrder::Partition => Some(Group::Partition(source.partition)),
             DeliveryOrder::Key => message?.record.key.clone().map(Group::Key),
         }
-    }
-}
-
-fn message(record: ConsumerRecord, origin: Origin) -> Message {
-    let (record, redrives) = match origin {
-        Origin::Topic => (record, 0),
-        Origin::DeadLetters => dead_letter::read(record),
-    };
-    Message {
-        record: Arc::new(record),
-        redrives,
     }
 }

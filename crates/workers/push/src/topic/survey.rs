@@ -1,9 +1,10 @@
 //! Queries the properties of a subscription's topics that can change.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_client::admin::SizeDeletion;
+use flotilla_client::admin::{SizeDeletion, TopicRecoveries};
 use flotilla_client::{
     Client, ClientError, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicId, TopicName,
 };
@@ -13,6 +14,7 @@ use flotilla_config::CleanupPolicy;
 pub(crate) struct Survey {
     pub(crate) topic: TopicId,
     pub(crate) partitions: u32,
+    pub(crate) recoveries: Arc<TopicRecoveries>,
     /// Compaction removes messages, also those that the subscription has not read yet.
     pub(crate) has_gaps: bool,
     /// `None` if messages are kept forever.
@@ -49,6 +51,8 @@ pub(crate) struct Kept {
 pub(crate) struct Questions {
     pub(crate) dead_letters: Option<TopicName>,
     pub(crate) expiring: Option<TimestampsOfExpiry>,
+    /// From the previous survey. They are requested again only for another topic.
+    pub(crate) recoveries: Option<(TopicId, Arc<TopicRecoveries>)>,
 }
 
 /// Messages with timestamps in this range expire soon. If a partition has older messages, which should have been
@@ -72,6 +76,10 @@ pub(crate) async fn survey(
     questions: Questions,
 ) -> Result<Survey, ClientError> {
     let described = client.admin().describe_topic(&topic).await?;
+    let recoveries = match questions.recoveries {
+        Some((id, recoveries)) if id == described.id => recoveries,
+        _ => Arc::new(client.admin().topic_recoveries(&topic).await?),
+    };
     // Compaction alone keeps the newest messages whatever their age and size.
     let policy = CleanupPolicy::of(&described.config);
     let is_deleted = policy != CleanupPolicy::Compact;
@@ -101,6 +109,7 @@ pub(crate) async fn survey(
         forced = ends(SizeDeletion::InAnyCase).await?;
     }
     Ok(Survey {
+        recoveries,
         expiring,
         surplus,
         forced,

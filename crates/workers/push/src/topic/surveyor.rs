@@ -44,6 +44,8 @@ impl Surveyor {
         let questions = Questions {
             dead_letters: is_redriving.then(|| context.dead_letters.clone()),
             expiring,
+            recoveries: (self.latest())
+                .map(|latest| (latest.topic, Arc::clone(&latest.recoveries))),
         };
         let (client, topic) = (context.node_client.clone(), context.topic.clone());
         self.tasks.spawn(survey(client, topic, questions));

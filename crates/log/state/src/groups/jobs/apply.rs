@@ -4,6 +4,7 @@ use flotilla_types::{Defect, JobName, MemberId, Timestamp};
 
 use super::{Job, JobCommand, JobOutcome, JobOwner, JobRejection, Jobs};
 use crate::limits::COORDINATOR_JOBS_MAX;
+use crate::recovery::jump;
 
 /// The information that an owner sends about itself.
 struct Introduction<'a> {
@@ -43,6 +44,14 @@ impl Jobs {
             }
             JobCommand::ExpireOwner { job, acquired, now } => self.end(job, Some(*acquired), *now),
             JobCommand::ExpireJobs { now, idle_ms } => self.expire(*now, *idle_ms),
+        }
+    }
+
+    /// After a lost majority, partitions and other systems may know later tokens than this state.
+    pub(in crate::groups) fn recover(&mut self, recovery: u32) {
+        jump(&mut self.acquisitions, recovery);
+        for job in self.jobs.values_mut() {
+            job.owner = None;
         }
     }
 

@@ -6,6 +6,7 @@ use flotilla_types::{ServiceType, Timestamp};
 
 use super::{Instance, InstanceKey, ServiceCommand, ServiceRejection, Services};
 use crate::limits::{COORDINATOR_INSTANCES_MAX, COORDINATOR_SERVICES_MAX};
+use crate::recovery::jump;
 
 impl Services {
     pub(in crate::groups) fn apply(
@@ -75,6 +76,14 @@ impl Services {
             ServiceCommand::Delete => self.delete(service)?,
         }
         Ok(())
+    }
+
+    /// After a lost majority, watchers may know later revisions than this state.
+    pub(in crate::groups) fn recover(&mut self, recovery: u32) {
+        jump(&mut self.revision, recovery);
+        for service in self.services.values_mut() {
+            service.revision = self.revision;
+        }
     }
 
     /// The instance, if it has not registered again after this revision.

@@ -1,0 +1,185 @@
+//! The recoveries of a cluster from a lost majority.
+
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
+use flotilla_protocol::v1::recoveries_client::RecoveriesClient;
+use flotilla_protocol::{ApiError, v1};
+use flotilla_types::{GroupId, NodeId, Offset, PartitionIndex, Timestamp, TopicName};
+use tonic::{Code, Response};
+
+use super::Admin;
+use crate::ClientError;
+use crate::core::{Repeat, within};
+
+/// One recovery: `flotilla recover` has made the surviving nodes a new cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Recovery {
+    /// From 1. Later recoveries have greater numbers.
+    pub number: u32,
+    pub recovered_at: Timestamp,
+    pub survivors: Vec<NodeId>,
+    pub lost_nodes: Vec<NodeId>,
+    /// The partitions that existed then and still exist, sorted by topic and index.
+    pub partitions: Vec<RecoveredPartition>,
+    /// Number of coordinators of which no replica survived. Their groups have lost their committed offsets.
+    pub lost_coordinators: u32,
+    /// At most 1,000 of them.
+    pub moved_offsets: Vec<MovedOffset>,
+    pub moved_offset_count: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RecoveredPartition {
+    pub topic: TopicName,
+    pub partition: PartitionIndex,
+    /// The end of the log that survived. Offsets from here on may have been assigned before.
+    pub end: Offset,
+    pub loss: RecordLoss,
+}
+
+/// The acknowledged records that a partition may have lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RecordLoss {
+    Nothing,
+    /// Those after the end of the surviving log, if there were any.
+    Tail,
+    /// No survivor had a usable replica.
+    Everything,
+}
+
+/// A committed offset that was ahead of the surviving log, and was moved back to its end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MovedOffset {
+    pub group: GroupId,
+    pub topic: TopicName,
+    pub partition: PartitionIndex,
+    pub from: Offset,
+    pub to: Offset,
+}
+
+/// The recoveries of a cluster, with the partitions of one topic. It tells which stored offsets are still valid.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TopicRecoveries(Vec<Recovery>);
+
+impl Admin {
+    /// The recoveries from a lost majority, oldest first, with the topics and groups that the caller may describe.
+    pub async fn list_recoveries(&self) -> Result<Vec<Recovery>, ClientError> {
+        self.recoveries(None).await
+    }
+
+    /// What the recoveries from a lost majority mean for one topic.
+    pub async fn topic_recoveries(
+        &self,
+        topic: &TopicName,
+    ) -> Result<TopicRecoveries, ClientError> {
+        self.recoveries(Some(topic)).await.map(TopicRecoveries)
+    }
+
+    async fn recoveries(&self, topic: Option<&TopicName>) -> Result<Vec<Recovery>, ClientError> {
+        let send = |channel, timeout| async move {
+            let topic = topic.map(ToString::to_string);
+            let request = within(timeout, v1::ListRecoveriesRequest { topic });
+            let client = RecoveriesClient::new(channel);
+            let mut client = client.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
+            match client.list_recoveries(request).await {
+                // A cluster with nodes of an earlier release was never recovered.
+                Err(status) if status.code() == Code::Unimplemented => {
+                    Ok(Response::new(v1::ListRecoveriesResponse::default()))
+                }
+                response => response,
+            }
+        };
+        let response = self.core.call(Repeat::Always, send).await?;
+        let recoveries = response.recoveries.into_iter().map(read_recovery);
+        Ok(recoveries.collect::<Result<_, _>>()?)
+    }
+}
+
+impl TopicRecoveries {
+    /// The number of the latest recovery, or 0.
+    pub fn last(&self) -> u32 {
+        self.0.last().map_or(0, |last| last.number)
+    }
+
+    /// The number of the latest recovery before the present record at this offset was appended, or 0.
+    pub fn before(&self, partition: PartitionIndex, offset: Offset) -> u32 {
+        let mut recoveries = self.0.iter().rev();
+        let found = recoveries.find(|recovery| end_of(recovery, partition) <= offset);
+        found.map_or(0, |found| found.number)
+    }
+
+    /// The greatest position that is still valid if it was stored when `known` was the latest recovery. `None` if there has
+    /// been none since.
+    pub fn end_since(&self, partition: PartitionIndex, known: u32) -> Option<Offset> {
+        self.since(known).map(|one| end_of(one, partition)).min()
+    }
+
+    /// Like [`end_since`](Self::end_since), without the recoveries before the partition was created.
+    pub fn surviving_end_since(&self, partition: PartitionIndex, known: u32) -> Option<Offset> {
+        let found = self.since(known).filter_map(|one| find(one, partition));
+        found.map(|found| found.end).min()
+    }
+
+    /// Whether the partition existed at one of the recoveries after `known`.
+    pub fn existed_since(&self, partition: PartitionIndex, known: u32) -> bool {
+        self.since(known).any(|one| find(one, partition).is_some())
+    }
+
+    /// Whether a recovery after `known` may have lost records that the partition had before.
+    pub fn may_have_lost_since(&self, partition: PartitionIndex, known: u32) -> bool {
+        let mut found = self.since(known).map(|one| find(one, partition));
+        found.any(|found| found.is_none_or(|found| found.loss != RecordLoss::Nothing))
+    }
+
+    fn since(&self, known: u32) -> impl Iterator<Item = &Recovery> {
+        self.0.iter().filter(move |one| one.number > known)
+    }
+}
+
+/// The recovery has the partitions of one topic, without gaps.
+fn find(recovery: &Recovery, partition: PartitionIndex) -> Option<&RecoveredPartition> {
+    recovery.partitions.get(partition.get() as usize)
+}
+
+/// A partition that did not exist had no records.
+fn end_of(recovery: &Recovery, partition: PartitionIndex) -> Offset {
+    find(recovery, partition).map_or(Offset::ZERO, |found| found.end)
+}
+
+fn read_recovery(recovery: v1::Recovery) -> Result<Recovery, ApiError> {
+    let partitions = recovery.partitions.iter().map(|one| {
+        Ok(RecoveredPartition {
+            topic: TopicName::parse(&one.topic)?,
+            partition: PartitionIndex::new(one.partition),
+            end: Offset::new(one.end_offset),
+            loss: match one.loss() {
+                v1::RecordLoss::Nothing => RecordLoss::Nothing,
+                v1::RecordLoss::Tail | v1::RecordLoss::Unspecified => RecordLoss::Tail,
+                v1::RecordLoss::Everything => RecordLoss::Everything,
+            },
+        })
+    });
+    let moved = recovery.moved_offsets.iter().map(|one| {
+        Ok(MovedOffset {
+            group: GroupId::parse(&one.group)?,
+            topic: TopicName::parse(&one.topic)?,
+            partition: PartitionIndex::new(one.partition),
+            from: Offset::new(one.old_offset),
+            to: Offset::new(one.new_offset),
+        })
+    });
+    let nodes = |ids: &[u64]| ids.iter().copied().map(NodeId::new).collect();
+    Ok(Recovery {
+        number: recovery.number,
+        recovered_at: Timestamp::from_millis(recovery.recovered_at_ms),
+        survivors: nodes(&recovery.survivors),
+        lost_nodes: nodes(&recovery.lost_nodes),
+        partitions: partitions.collect::<Result<_, ApiError>>()?,
+        lost_coordinators: recovery.lost_coordinators,
+        moved_offsets: moved.collect::<Result<_, ApiError>>()?,
+        moved_offset_count: recovery.moved_offset_count,
+    })
+}
