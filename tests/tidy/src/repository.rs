@@ -182,7 +182,9 @@ const LAYERED_DIRECTORIES: &[&str] = &[
 
 fn manifests() -> Vec<Manifest> {
     let files = Workspace::here().files(&["Cargo.toml"]).into_iter();
-    let files = files.filter(|file| file.path.starts_with("crates/"));
+    // The crate that compiles openraft has the dependencies and the lints of openraft.
+    let is_ours = |path: &str| path.starts_with("crates/") && !path.contains("/openraft/");
+    let files = files.filter(|file| is_ours(&file.path));
     files.map(|file| Manifest::parse(&file).unwrap()).collect()
 }
 

@@ -44,6 +44,7 @@ mod positions;
 pub mod recovery;
 mod replica;
 mod rows;
+mod runtime;
 mod type_config;
 
 pub use codec::DecodeError;

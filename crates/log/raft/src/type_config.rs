@@ -8,7 +8,8 @@ use flotilla_state::{groups, metadata, partition};
 use openraft::impls::{BoxedErrorSource, InlineBatch};
 use openraft::raft::responder::Responder;
 use openraft::{EntryPayload, RaftTypeConfig};
-use openraft_rt_tokio::TokioRuntime;
+
+use crate::runtime::Runtime;
 
 /// Uses the *standard* leader IDs of openraft, with which a term has at most one leader. The term can therefore
 /// serve as the leader epoch.
@@ -37,7 +38,7 @@ impl RaftTypeConfig for TypeConfig {
     type Vote = Vote;
     type Payload = Payload;
     type Entry = Entry;
-    type AsyncRuntime = TokioRuntime;
+    type AsyncRuntime = Runtime;
     type Responder<T>
         = Callback<T>
     where
