@@ -4,6 +4,7 @@ mod graceful_stop;
 mod large_restart;
 mod majority_lost;
 mod membership;
+mod overload;
 mod recover;
 mod same_name;
 mod wiped_node;

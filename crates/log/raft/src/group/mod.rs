@@ -1,5 +1,6 @@
 //! One Raft group on this node: the functions that partitions, coordinators and the metadata group share.
 
+mod activity;
 mod exclusion;
 mod leaving;
 mod progress;
@@ -22,6 +23,7 @@ use openraft::errors::{ClientWriteError, ForwardReason};
 use openraft::raft::{ClientWriteResult, ReadPolicy, TransferLeaderRequest};
 use tokio::sync::{oneshot, watch};
 
+pub(crate) use self::activity::{Activated, Activity};
 pub(crate) use self::exclusion::Exclusion;
 use self::leaving::Leaving;
 pub(crate) use self::leaving::RemovalProgress;
@@ -35,6 +37,9 @@ use crate::opaque::Opaque;
 use crate::type_config::{
     Callback, Command, CommittedLeaderId, Reply, StoredMembership, TypeConfig, Vote,
 };
+
+/// An election that takes longer than this has probably failed.
+pub(crate) const ELECTION_USUAL: Duration = Duration::from_millis(400);
 
 /// The leader of a group, as known to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,6 +87,7 @@ pub(crate) struct GroupParts {
     pub(crate) log: GroupLog,
     pub(crate) append_times: Arc<AppendTimes>,
     pub(crate) quiescence: Arc<Quiescence>,
+    pub(crate) activity: Activity,
     /// The replicas that have asked to leave a group that this node leads.
     pub(crate) leaving: Arc<Leaving>,
     pub(crate) exclusion: Arc<Exclusion>,
@@ -276,6 +282,7 @@ impl Group {
 
     /// Stops waiting for a leader whose process has ended. One of the other replicas stands for election
     /// immediately. The group number determines which one, so that votes do not split and leaders are distributed.
+    /// On that replica, the call returns after the election, so that the caller can limit their number.
     pub(crate) async fn replace_leader(&self, gone: NodeId) {
         let (vote, followed) = {
             let metrics = self.raft.server_metrics();
@@ -297,6 +304,8 @@ impl Group {
         // The other replicas resume when they receive the vote request.
         if *successor == self.node {
             self.wake();
+            let elected = self.wait_leadership(|now| now.leader.is_some_and(|node| node != gone));
+            let _ = tokio::time::timeout(ELECTION_USUAL, elected).await;
         }
     }
 

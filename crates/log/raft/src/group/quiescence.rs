@@ -155,20 +155,18 @@ impl Group {
     fn quiesce(&self) {
         let mut confirmed_at = self.quiescence.confirmed_at.lock();
         *confirmed_at = Instant::now();
-        if !self.quiescence.is_quiet.swap(true, Ordering::SeqCst) {
-            self.raft.runtime_config().tick(false);
-        }
+        self.quiescence.is_quiet.store(true, Ordering::SeqCst);
     }
 
     /// Restarts the timers of this replica. A follower that has heard nothing for a long time stands for election
-    /// immediately.
+    /// as soon as it has its turn.
     pub(crate) fn wake(&self) {
         if !self.is_quiet() {
             return;
         }
         let _changing = self.quiescence.confirmed_at.lock();
         if self.quiescence.is_quiet.swap(false, Ordering::SeqCst) {
-            self.raft.runtime_config().tick(true);
+            self.start_timers();
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use flotilla_types::NodeId;
+use futures::future::BoxFuture;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use openraft::errors::{InitializeError, NotAllowed, RaftError};
@@ -12,9 +13,9 @@ use openraft::metrics::WaitError;
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use tokio::time::sleep;
 
-use super::RaftNode;
+use super::{GroupSpec, RaftNode};
 use crate::codec::from_log_id;
-use crate::group::Group;
+use crate::group::{ELECTION_USUAL, Group};
 use crate::type_config::{CommittedLeaderId, Entry, Membership, RaftLogId, TypeConfig, Vote};
 
 /// Interval between two checks of the connected nodes.
@@ -35,6 +36,26 @@ impl RaftNode {
             begin(&group, &voters, is_preferred, timeout).await;
             leave_lost_term(&group, timeout).await;
         });
+    }
+
+    /// Waits a moment for the first leader of a group that was just opened. With this, a caller that opens thousands of new
+    /// groups can limit the number of elections in progress.
+    pub fn wait_first_leader<'a>(&'a self, spec: &'a GroupSpec) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let can_lead = |node: &NodeId| {
+                *node == self.node
+                    || self
+                        .links
+                        .is_responding(*node, self.config.silence_timeout())
+            };
+            let is_due = !spec.is_new_member && spec.replicas.first().is_some_and(can_lead);
+            if let Some(replica) = self.groups.get(spec.id).filter(|_| is_due) {
+                let elected = replica
+                    .group()
+                    .wait_leadership(|now| now.leader.is_some() && now.epoch.get() > 0);
+                let _ = tokio::time::timeout(ELECTION_USUAL, elected).await;
+            }
+        })
     }
 
     /// Initializes the metadata group, and thereby forms the cluster. One of the founding nodes may already belong

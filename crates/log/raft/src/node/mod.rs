@@ -1,5 +1,6 @@
 //! All Raft groups of one node, its connections to other nodes, and periodic maintenance.
 
+mod allowance;
 mod bootstrap;
 mod departure;
 mod exclusion_rows;
@@ -10,6 +11,7 @@ mod rebuild;
 mod replication;
 mod silence;
 mod strained_disk;
+mod timers;
 mod wrong_clock;
 
 use std::collections::BTreeMap;
@@ -33,7 +35,7 @@ pub(crate) use self::rebuild::{Stage, decode_stage};
 pub use self::replication::{LedGroup, ReplicaState};
 use crate::blocking::blocking;
 use crate::config::{RaftConfig, RaftConfigError};
-use crate::group::{Exclusion, Group, GroupParts};
+use crate::group::{Activated, Activity, Exclusion, Group, GroupParts};
 use crate::log_store::{LogStore, Pace};
 use crate::machine::{CoordinatorCell, Machine, MetadataCell, PartitionCell, Raft, StateMachine};
 use crate::membership::MembershipLookup;
@@ -99,6 +101,7 @@ pub struct RaftNode {
     config: RaftConfig,
     storage: Storage,
     groups: Arc<GroupTable>,
+    activated: Arc<Activated>,
     links: Arc<Links>,
     credentials: Arc<Credentials>,
     tasks: Mutex<JoinSet<()>>,
@@ -138,6 +141,7 @@ impl RaftNode {
             catch_up: Pace::new(config.catch_up_bytes_per_second),
             config,
             groups: Arc::default(),
+            activated: Arc::default(),
             links: Arc::new(Links::new(credentials.clone(), connector)),
             credentials,
             tasks: Mutex::default(),
@@ -152,6 +156,7 @@ impl RaftNode {
         node.watch_storage();
         node.watch_damage();
         node.stop_on_rejection();
+        node.start_timers();
         node.start_quiescing();
         let replacing = silence::replace_silent_leaders(Arc::downgrade(&node), node.config.clone());
         node.tasks.lock().spawn(replacing);
@@ -381,6 +386,7 @@ impl RaftNode {
         let excluded_by = self.stored_exclusion(id).await?;
         let config = openraft::Config {
             enable_elect: excluded_by.is_none(),
+            enable_tick: id == RaftGroupId::METADATA,
             ..self.config.to_openraft(&format!("raft group {id}"))?
         };
         let network = NetworkFactory::new(
@@ -409,6 +415,7 @@ impl RaftNode {
             log,
             append_times,
             quiescence: Arc::default(),
+            activity: Activity::new(self.activated.clone()),
             leaving: Arc::default(),
             exclusion: Arc::new(Exclusion::new(excluded_by)),
         };

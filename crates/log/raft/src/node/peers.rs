@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_storage::Row;
 use flotilla_types::{Incarnation, NodeId, RaftGroupId};
+use futures::StreamExt;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -17,8 +18,11 @@ use crate::blocking::blocking;
 use crate::config::RaftConfig;
 use crate::group::{Group, Leadership, UNCONFIRMED_MAX};
 use crate::peer::{Clocks, ConnectError, LinkState, PeerLink, WallClock};
-use crate::replica::GroupTable;
+use crate::replica::{GroupTable, Replica};
 use crate::rows::{address_key, all_address_keys, position_of};
+
+/// Number of groups whose leader is replaced at the same time. With thousands, the votes would arrive too late.
+pub(super) const HANDOVERS_MAX: usize = 64;
 
 /// More nodes than any cluster has.
 const STORED_PEERS_MAX: usize = 10_000;
@@ -259,9 +263,10 @@ async fn on_gone(peer: NodeId, groups: &GroupTable) {
         .all()
         .into_iter()
         .partition(|replica| replica.group().is_quiet());
-    for replica in busy.iter().chain(&quiet) {
-        replica.group().replace_leader(peer).await;
-    }
+    let replacing = |replica: Replica| async move { replica.group().replace_leader(peer).await };
+    futures::stream::iter(busy.into_iter().chain(quiet))
+        .for_each_concurrent(HANDOVERS_MAX, replacing)
+        .await;
 }
 
 /// Called when a peer does not respond. It may have lost its leaderships, so its idle groups check this themselves.

@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use flotilla_types::{NodeId, RaftGroupId};
 use futures::StreamExt;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::RaftNode;
 use crate::group::{Group, QuietClaim, UNCONFIRMED_MAX};
 
 /// Interval at which a node checks its groups.
 const ROUND: Duration = Duration::from_millis(250);
-/// Number of rounds after which the claim that a group is idle is repeated.
-const ROUNDS_BETWEEN_CLAIMS: u32 = 8;
+/// Interval at which the claim that a group is idle is repeated.
+const CLAIM_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum number of claims in one message.
 const CLAIMS_PER_MESSAGE: usize = 4_096;
 /// Timeout for the response to a message with claims.
@@ -38,7 +38,7 @@ async fn run(node: Weak<RaftNode>, idle_timeout: Duration) {
     let mut watch = Watch {
         idle_timeout,
         idle_since: BTreeMap::new(),
-        round: 0,
+        claimed_at: Instant::now(),
     };
     loop {
         rounds.tick().await;
@@ -52,7 +52,8 @@ struct Watch {
     idle_timeout: Duration,
     /// The last entry of each idle group that this node leads, and the time since which it has been the last.
     idle_since: BTreeMap<RaftGroupId, (u64, Instant)>,
-    round: u32,
+    /// When the claims of all idle groups were last repeated.
+    claimed_at: Instant,
 }
 
 /// A claim that is being sent.
@@ -66,9 +67,9 @@ struct Pending {
 
 impl Watch {
     async fn check_groups(&mut self, node: &RaftNode) {
-        self.round = self.round.wrapping_add(1);
-        let claims_anew = self.round.is_multiple_of(ROUNDS_BETWEEN_CLAIMS);
+        let claims_anew = self.claimed_at.elapsed() + ROUND / 2 >= CLAIM_INTERVAL;
         if claims_anew {
+            self.claimed_at = Instant::now();
             let groups = &node.groups;
             self.idle_since.retain(|id, _| groups.get(*id).is_some());
         }
@@ -106,7 +107,8 @@ impl Watch {
             }
         }
         waking.extend(claim_all(node, pending).await);
-        wake_leaders(waking).await;
+        // The next claims must not wait, because only they reduce the load. A later round finds the remaining groups again.
+        let _ = timeout(ROUND, wake_leaders(waking)).await;
     }
 
     fn has_been_idle(&mut self, claim: &QuietClaim) -> bool {
@@ -136,40 +138,52 @@ async fn claim_all(node: &RaftNode, pending: Vec<Pending>) -> Vec<Group> {
     }
     let asking = by_peer
         .iter()
-        .map(|(peer, claims)| refused_by(node, *peer, claims));
-    let refused: BTreeSet<_> = futures::future::join_all(asking)
-        .await
-        .concat()
-        .into_iter()
-        .collect();
+        .map(|(peer, claims)| send_claims(node, *peer, claims));
+    let (mut refused, mut unconfirmed) = (BTreeSet::new(), BTreeSet::new());
+    for objections in futures::future::join_all(asking).await {
+        refused.extend(objections.refused);
+        unconfirmed.extend(objections.unconfirmed);
+    }
     let mut disputed = Vec::new();
     for one in pending {
-        if !refused.contains(&one.group.id) {
+        if refused.contains(&one.group.id) {
+            disputed.extend(Some(one.group).filter(Group::is_quiet));
+        } else if !unconfirmed.contains(&one.group.id) {
             one.group.quiesce_as_leader(one.proposals);
-        } else if one.group.is_quiet() {
-            disputed.push(one.group);
         }
     }
     disputed
 }
 
-/// The groups for which a peer does not agree to the claim. If it does not respond, these are all groups.
-async fn refused_by(node: &RaftNode, peer: NodeId, claims: &[QuietClaim]) -> Vec<RaftGroupId> {
-    let all = |claims: &[QuietClaim]| claims.iter().map(|claim| claim.group).collect::<Vec<_>>();
+/// The groups for which a peer has not agreed to the claim.
+#[derive(Default)]
+struct Objections {
+    refused: Vec<RaftGroupId>,
+    /// The peer has not responded. These groups stay as they are: it may be overloaded, and thousands of active groups
+    /// would make that worse. The pings show whether it is down.
+    unconfirmed: Vec<RaftGroupId>,
+}
+
+async fn send_claims(node: &RaftNode, peer: NodeId, claims: &[QuietClaim]) -> Objections {
+    let mut objections = Objections::default();
     let Some(link) = node.links.get(peer) else {
-        return all(claims);
+        objections
+            .refused
+            .extend(claims.iter().map(|claim| claim.group));
+        return objections;
     };
-    let mut refused = Vec::new();
     for claims in claims.chunks(CLAIMS_PER_MESSAGE) {
         match link.claim_quiet(claims, RESPONSE_TIMEOUT).await {
-            Ok(groups) => refused.extend(groups),
+            Ok(groups) => objections.refused.extend(groups),
             Err(error) => {
                 tracing::debug!(%peer, %error, "a node did not respond to the claims about idle groups");
-                refused.extend(all(claims));
+                objections
+                    .unconfirmed
+                    .extend(claims.iter().map(|claim| claim.group));
             }
         }
     }
-    refused
+    objections
 }
 
 pub(super) async fn wake_leaders(groups: Vec<Group>) {

@@ -18,6 +18,8 @@ use crate::group::Group;
 
 /// Number of candidates that stand one after the other. The first may lack entries that others have.
 const TURNS: u32 = 3;
+/// Maximum number of groups in which this node stands at once. Active groups come first. The timers pace the others.
+const CANDIDACIES_MAX: usize = 128;
 
 pub(super) async fn until_silent(node: &RaftNode, peer: NodeId) {
     let timeout = suspicion_timeout(&node.config);
@@ -65,8 +67,11 @@ pub(super) async fn replace_silent_leaders(node: Weak<RaftNode>, config: RaftCon
                 begin <= silence && silence < begin + elapsed
             };
             if let Some(number) = (0..TURNS).rfind(has_begun) {
-                for replica in node.groups.all() {
-                    stand_if_next(replica.group(), link.peer, number).await;
+                let mut next = node.groups.all();
+                next.retain(|replica| is_next(replica.group(), link.peer, number));
+                next.sort_by_key(|replica| replica.group().is_quiet());
+                for replica in next.iter().take(CANDIDACIES_MAX) {
+                    stand(replica.group()).await;
                 }
             }
         }
@@ -74,17 +79,19 @@ pub(super) async fn replace_silent_leaders(node: Weak<RaftNode>, config: RaftCon
 }
 
 /// The group number determines the order of the candidates, so that the new leaders are distributed.
-async fn stand_if_next(group: &Group, silent: NodeId, turn: u32) {
+fn is_next(group: &Group, silent: NodeId, turn: u32) -> bool {
     if group.leadership().leader != Some(silent) || group.exclusion.holds() {
-        return;
+        return false;
     }
     let mut candidates = group.voters();
     candidates.retain(|voter| *voter != silent);
     let rank = (group.id.get() as usize + turn as usize) % candidates.len().max(1);
-    if candidates.get(rank) == Some(&group.node) {
-        group.wake();
-        let with_pre_vote = true;
-        // An error means that the group has stopped.
-        let _ = group.raft.trigger().elect(with_pre_vote).await;
-    }
+    candidates.get(rank) == Some(&group.node)
+}
+
+async fn stand(group: &Group) {
+    group.wake();
+    let with_pre_vote = true;
+    // An error means that the group has stopped.
+    let _ = group.raft.trigger().elect(with_pre_vote).await;
 }

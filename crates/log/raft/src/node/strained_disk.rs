@@ -9,10 +9,12 @@
 use std::time::Duration;
 
 use flotilla_types::NodeId;
-use futures::future::{BoxFuture, join_all};
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
 
 use super::RaftNode;
-use super::peers::most_advanced;
+use super::peers::{HANDOVERS_MAX, most_advanced};
 use crate::disk_strain::strained_for;
 use crate::group::Group;
 
@@ -64,13 +66,25 @@ impl RaftNode {
         successor: impl Fn(&Group) -> Option<NodeId>,
         timeout: Duration,
     ) -> usize {
-        let replicas = self.groups.all();
-        let handovers = replicas.iter().filter_map(|replica| {
-            let group = replica.group();
-            group.leading_term()?;
-            Some(group.transfer_leader(successor(group)?, timeout))
-        });
-        let moved = join_all(handovers).await;
-        moved.into_iter().filter(|has_moved| *has_moved).count()
+        let mut replicas = self.groups.all().into_iter();
+        let mut transfers = FuturesUnordered::new();
+        let (mut moved, mut failed) = (0, 0);
+        // After so many failures, the others would probably wait for their timeouts, too.
+        while failed < HANDOVERS_MAX {
+            while transfers.len() < HANDOVERS_MAX
+                && let Some(replica) = replicas.next()
+            {
+                let group = replica.group().clone();
+                if let Some(to) = group.leading_term().and_then(|_| successor(&group)) {
+                    transfers.push(async move { group.transfer_leader(to, timeout).await });
+                }
+            }
+            match transfers.next().await {
+                Some(true) => moved += 1,
+                Some(false) => failed += 1,
+                None => break,
+            }
+        }
+        moved
     }
 }

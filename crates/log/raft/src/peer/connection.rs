@@ -15,19 +15,18 @@ use flotilla_net::Conditions;
 use flotilla_protocol::Pieces;
 use flotilla_types::{ErrorChain, NodeId, RaftGroupId};
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep};
 
 use super::connector::{ConnectError, Connector, Destination};
 use super::frame::{Frame, FrameKind, OutgoingFrame};
 use super::hello::{Credentials, Farewell, HelloError};
 use super::outage::{self, Outage};
+use super::queue::{self, FrameQueue, FrameSender, has_priority};
 use super::trust;
 use super::wire::{self, Frames, Reader, SILENCE_MAX, SILENCE_USUAL, WireError, Writer};
 
-/// Maximum number of queued requests, in addition to the limit in bytes.
-const QUEUE_FRAMES_MAX: usize = 4_096;
-/// Maximum bytes of pending requests to one peer.
+/// Maximum bytes of the pending requests of each priority to one peer.
 const IN_FLIGHT_BYTES_MAX: usize = 64 << 20;
 /// Frames are written when they reach this size together, or when the queue is empty.
 const WRITE_BYTES: usize = 256 << 10;
@@ -76,9 +75,10 @@ pub(crate) enum ConnectionError {
 /// The sending side of a connection. The task of the connection ends when it is dropped.
 pub(crate) struct PeerConnection {
     peer: NodeId,
-    queue: mpsc::Sender<OutgoingFrame>,
+    queue: FrameSender,
     shared: Arc<Shared>,
     room: Arc<Semaphore>,
+    priority_room: Arc<Semaphore>,
 }
 
 struct Shared {
@@ -114,7 +114,7 @@ pub(crate) struct PendingResponse {
 impl PeerConnection {
     /// Returns the connection and the task that serves it. The caller must spawn the task.
     pub(crate) fn new(dialer: Dialer) -> (Self, impl Future<Output = ()> + Send) {
-        let (queue, queued) = mpsc::channel(QUEUE_FRAMES_MAX);
+        let (queue, queued) = queue::channel();
         let (state, _) = watch::channel(LinkState::Down);
         let shared = Arc::new(Shared {
             next_request: AtomicU64::new(1),
@@ -126,6 +126,7 @@ impl PeerConnection {
             queue,
             shared: shared.clone(),
             room: Arc::new(Semaphore::new(IN_FLIGHT_BYTES_MAX)),
+            priority_room: Arc::new(Semaphore::new(IN_FLIGHT_BYTES_MAX)),
         };
         (connection, run(dialer, queued, shared))
     }
@@ -154,8 +155,12 @@ impl PeerConnection {
         }
         let body = body.into();
         let bytes = body.len().clamp(1, IN_FLIGHT_BYTES_MAX) as u32;
-        let room = self
-            .room
+        let room = if has_priority(group) {
+            &self.priority_room
+        } else {
+            &self.room
+        };
+        let room = room
             .clone()
             .acquire_many_owned(bytes)
             .await
@@ -226,7 +231,7 @@ impl Shared {
 }
 
 /// Connects, serves the connection and reconnects, until the connection is dropped.
-async fn run(mut dialer: Dialer, mut queued: mpsc::Receiver<OutgoingFrame>, shared: Arc<Shared>) {
+async fn run(mut dialer: Dialer, mut queued: FrameQueue, shared: Arc<Shared>) {
     let mut attempt = 0;
     let mut error_log = ErrorLog::default();
     while !queued.is_closed() {
@@ -415,7 +420,7 @@ async fn serve(
 
 /// Collects frames that are written together.
 pub(crate) struct WriteBatcher<'q> {
-    queued: &'q mut mpsc::Receiver<OutgoingFrame>,
+    queued: &'q mut FrameQueue,
     delay: Duration,
     /// Frames that are not urgent are not written alone before this time. On a connection that was quiet, it has
     /// passed, and they are sent at once.
@@ -423,7 +428,7 @@ pub(crate) struct WriteBatcher<'q> {
 }
 
 impl<'q> WriteBatcher<'q> {
-    pub(crate) fn new(queued: &'q mut mpsc::Receiver<OutgoingFrame>, delay: Duration) -> Self {
+    pub(crate) fn new(queued: &'q mut FrameQueue, delay: Duration) -> Self {
         Self {
             queued,
             delay,

@@ -1,24 +1,23 @@
 //! Accepts and serves the connections of other nodes.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_state::limits::NODE_REPLICAS_MAX;
 use flotilla_storage::Storage;
 use flotilla_types::{NodeId, RaftGroupId};
-use futures::StreamExt;
 use futures::future::BoxFuture;
-use openraft::raft::{AppendEntriesRequest, VoteResponse};
-use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use openraft::raft::{VoteRequest, VoteResponse};
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::connection::{WRITE_DELAY, WriteBatcher};
-use super::frame::{Frame, FrameKind, OutgoingFrame};
+use super::frame::{Frame, FrameKind};
 use super::hello::{Credentials, Farewell};
+use super::incoming_appends::{IncomingAppends, note_leader};
 use super::incoming_snapshot::IncomingSnapshot;
 use super::inquiry;
 use super::link::Links;
@@ -26,20 +25,20 @@ use super::message::{
     Reply, RequestError, decode_append, decode_claims, decode_snapshot_head, decode_transfer,
     decode_vote_request, heartbeat_reply, verify_batches,
 };
+use super::queue::{self, FrameSender, has_priority};
 use super::wire::{self, PREFACE, PeerStream, Reader, SILENCE_MAX, Stream, WireError, Writer};
 use crate::codec::DecodeError;
 use crate::disk_strain::has_strained_disk;
 use crate::group::{Group, UNCONFIRMED_MAX};
 use crate::replica::{GroupTable, Replica};
-use crate::type_config::TypeConfig;
+use crate::type_config::{RaftLogId, TypeConfig};
 
-/// Maximum number of responses that wait to be sent on one connection.
-const RESPONSES_MAX: usize = 4_096;
-/// Maximum number of waiting appends of one group. It is greater than the window of a sender, so the queue is never
-/// full.
-const APPENDS_WAITING_MAX: usize = 64;
-/// Maximum number of requests in progress on one connection, without the appends of the groups.
-const TASKS_MAX: usize = NODE_REPLICAS_MAX as usize + RESPONSES_MAX;
+/// With this many requests in progress on the control connection, further heartbeats and pre-votes are refused. Their
+/// responses would be too late, and the peer repeats them anyway.
+const BACKLOG_MAX: usize = 1_024;
+/// Maximum number of tasks of one connection: a run of appends for each group, and other requests. With more, the
+/// connection is not read.
+const TASKS_MAX: usize = NODE_REPLICAS_MAX as usize + 4_096;
 /// Maximum size of a received snapshot in bytes.
 const SNAPSHOT_BYTES_MAX: usize = 256 << 20;
 /// After a leadership transfer, how long the idle replicas of a group wait for the new leader.
@@ -110,7 +109,7 @@ impl PeerServer {
         reader: Reader,
         mut writer: Writer,
     ) -> Result<(), WireError> {
-        let (responses, mut queued) = mpsc::channel(RESPONSES_MAX);
+        let (responses, mut queued) = queue::channel();
         let connection = Connection {
             peer,
             groups: self.groups.clone(),
@@ -121,7 +120,6 @@ impl PeerServer {
             appends: HashMap::new(),
             snapshot: None,
             tasks: JoinSet::new(),
-            has_warned: false,
         };
         let mut queued = WriteBatcher::new(&mut queued, WRITE_DELAY);
         let responding = async {
@@ -187,25 +185,30 @@ struct Connection {
     links: Arc<Links>,
     storage: Storage,
     silence_timeout: Duration,
-    responses: mpsc::Sender<OutgoingFrame>,
-    appends: HashMap<RaftGroupId, AppendStream>,
+    responses: FrameSender,
+    appends: HashMap<RaftGroupId, IncomingAppends>,
     snapshot: Option<IncomingSnapshot>,
     /// The requests in progress. They end with the connection.
     tasks: JoinSet<()>,
-    /// It was already logged that the peer does not read its responses.
-    has_warned: bool,
 }
 
 fn refuse_vote(group: &Group) -> VoteResponse<TypeConfig> {
     VoteResponse::new(group.vote(), None, false)
 }
 
-/// The current run of appends of one group.
-struct AppendStream {
-    id: u64,
-    requests: mpsc::Sender<AppendEntriesRequest<TypeConfig>>,
-    /// The frames that the group has not responded to yet, in order.
-    pending: Arc<Mutex<VecDeque<Frame>>>,
+async fn vote(group: &Group, request: VoteRequest<TypeConfig>) -> Reply {
+    if !group.exclusion.admits(request.last_log_id) {
+        return Reply::Vote(refuse_vote(group));
+    }
+    let response = group.raft.vote(request).await;
+    if response
+        .as_ref()
+        .is_ok_and(|response| response.vote_granted)
+    {
+        group.activity.note_heard();
+    }
+    group.wake();
+    response.map_or(Reply::Refused(RequestError::Stopped), Reply::Vote)
 }
 
 impl Connection {
@@ -236,35 +239,33 @@ impl Connection {
             FrameKind::Quiesce => return self.on_claims(&frame),
             _ => {}
         }
-        let Some(replica) = self.groups.get(frame.group) else {
-            self.refuse(&frame, RequestError::NoReplica);
+        let is_repeated = matches!(frame.kind, FrameKind::Heartbeat | FrameKind::PreVote);
+        if is_repeated && !has_priority(frame.group) && self.tasks.len() >= BACKLOG_MAX {
+            self.refuse(&frame, RequestError::Stopped);
             return Ok(());
+        }
+        let Some(replica) = self.groups.get(frame.group) else {
+            return self.on_unknown_group(frame);
         };
         let group = replica.group().clone();
         match frame.kind {
-            FrameKind::Append | FrameKind::Commit => self.on_append(frame, group),
+            FrameKind::Append | FrameKind::Commit => self.on_append(&frame),
             FrameKind::Heartbeat => {
                 let request = decode_append(frame.body.clone())?;
                 self.spawn_response(frame, async move {
                     let previous = request.prev_log_id;
-                    match group.raft.append_entries(request).await {
+                    let reply = match group.raft.append_entries(request).await {
                         Ok(response) => heartbeat_reply(previous, response),
                         Err(_) => Reply::Refused(RequestError::Stopped),
-                    }
+                    };
+                    note_leader(&group, &reply);
+                    reply
                 });
                 Ok(())
             }
             FrameKind::Vote => {
                 let request = decode_vote_request(frame.body.clone())?;
-                if !group.exclusion.admits(request.last_log_id) {
-                    self.respond(&frame, &Reply::Vote(refuse_vote(&group)));
-                    return Ok(());
-                }
-                self.spawn_response(frame, async move {
-                    let response = group.raft.vote(request).await;
-                    group.wake();
-                    response.map_or(Reply::Refused(RequestError::Stopped), Reply::Vote)
-                });
+                self.spawn_response(frame, async move { vote(&group, request).await });
                 Ok(())
             }
             FrameKind::PreVote => self.on_pre_vote(frame, group),
@@ -292,6 +293,34 @@ impl Connection {
                 value: frame.kind as u64,
             }),
         }
+    }
+
+    /// The first requests of a new group wait for its replica. All others are refused.
+    fn on_unknown_group(&mut self, frame: Frame) -> Result<(), DecodeError> {
+        let is_new = |last: Option<RaftLogId>| last.is_none_or(|id| id.index <= 1);
+        match frame.kind {
+            FrameKind::Append | FrameKind::Commit
+                if is_new(decode_append(frame.body.clone())?.prev_log_id) =>
+            {
+                return self.on_append(&frame);
+            }
+            FrameKind::Vote => {
+                let request = decode_vote_request(frame.body.clone())?;
+                if is_new(request.last_log_id) {
+                    let (groups, id) = (self.groups.clone(), frame.group);
+                    self.spawn_response(frame, async move {
+                        match groups.wait_for_new(id).await {
+                            Some(replica) => vote(replica.group(), request).await,
+                            None => Reply::Refused(RequestError::NoReplica),
+                        }
+                    });
+                    return Ok(());
+                }
+            }
+            _ => {}
+        }
+        self.refuse(&frame, RequestError::NoReplica);
+        Ok(())
     }
 
     /// Compares the claims of a peer about idle groups with the state of the groups on this node.
@@ -405,81 +434,34 @@ impl Connection {
         });
     }
 
-    fn on_append(&mut self, frame: Frame, group: Group) -> Result<(), DecodeError> {
+    fn on_append(&mut self, frame: &Frame) -> Result<(), DecodeError> {
         let request = decode_append(frame.body.clone())?;
         if let Err(refusal) = verify_batches(frame.group, &request) {
             tracing::error!(group = %frame.group, "refused entries from a peer: wrong checksum");
-            self.refuse(&frame, refusal);
+            self.refuse(frame, refusal);
             return Ok(());
         }
         let current = self.appends.get(&frame.group);
         if current.is_none_or(|current| current.id < frame.append_stream) {
-            self.start_appends(&frame, group);
+            self.start_appends(frame);
         }
-        let Some(current) = self.appends.get(&frame.group) else {
-            return Ok(());
-        };
-        if current.id != frame.append_stream {
-            self.refuse(&frame, RequestError::StreamEnded);
-            return Ok(());
-        }
-        let mut pending = current.pending.lock();
-        // The body is decoded. Only the address of the response is needed.
-        pending.push_back(frame.address());
-        if current.requests.try_send(request).is_err() {
-            let frame = pending.pop_back();
-            drop(pending);
-            if let Some(frame) = frame {
-                self.refuse(&frame, RequestError::StreamEnded);
-            }
+        let current = self.appends.get(&frame.group);
+        if !current.is_some_and(|run| run.id == frame.append_stream && run.push(frame, request)) {
+            self.refuse(frame, RequestError::StreamEnded);
         }
         Ok(())
     }
 
-    /// Starts a run of appends. The previous run ends because its sender is dropped.
-    fn start_appends(&mut self, frame: &Frame, group: Group) {
-        let (requests, input) = mpsc::channel(APPENDS_WAITING_MAX);
-        let pending: Arc<Mutex<VecDeque<Frame>>> = Arc::default();
-        let run = AppendStream {
-            id: frame.append_stream,
-            requests,
-            pending: pending.clone(),
-        };
+    /// Starts a run of appends, and ends the previous one.
+    fn start_appends(&mut self, frame: &Frame) {
+        if self.appends.len() > TASKS_MAX {
+            // Most of them belong to deleted groups.
+            self.appends.retain(|_, run| !run.has_ended());
+        }
+        let (run, serving) =
+            IncomingAppends::start(frame, self.groups.clone(), self.responses.clone());
         self.appends.insert(frame.group, run);
-        let responses = self.responses.clone();
-        self.tasks.spawn(async move {
-            let input = tokio_stream::wrappers::ReceiverStream::new(input);
-            let results = group.raft.stream_append(input);
-            let mut results = std::pin::pin!(results.take_until(group.stopped()));
-            while let Some(result) = results.next().await {
-                group.wake();
-                let reply = match result {
-                    Ok(result) => Reply::from(result),
-                    Err(_) => Reply::Refused(RequestError::Stopped),
-                };
-                let Some(frame) = pending.lock().pop_front() else {
-                    return;
-                };
-                if responses
-                    .send(frame.reply_to(reply.encode()))
-                    .await
-                    .is_err()
-                {
-                    return;
-                }
-            }
-            let rest = std::mem::take(&mut *pending.lock());
-            for frame in rest {
-                let reply = Reply::Refused(RequestError::StreamEnded);
-                if responses
-                    .send(frame.reply_to(reply.encode()))
-                    .await
-                    .is_err()
-                {
-                    return;
-                }
-            }
-        });
+        self.tasks.spawn(serving);
     }
 
     fn spawn_response(
@@ -501,10 +483,11 @@ impl Connection {
 
     fn respond(&mut self, frame: &Frame, reply: &Reply) {
         let reply = frame.reply_to(reply.encode());
-        let is_taken = self.responses.try_send(reply).is_ok();
-        // One slow peer would otherwise cause a message for each of its groups.
-        if !is_taken && !std::mem::replace(&mut self.has_warned, true) {
-            tracing::warn!(peer = %self.peer, "a peer does not read its responses; dropping some of them");
+        if let Err(TrySendError::Full(reply)) = self.responses.try_send(reply) {
+            let responses = self.responses.clone();
+            self.tasks.spawn(async move {
+                let _ = responses.send(reply).await;
+            });
         }
     }
 }

@@ -9,15 +9,18 @@ mod removal;
 mod moving_test;
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 
 use flotilla_types::RaftGroupId;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::Notify;
+use tokio::time::timeout;
 
 pub use self::coordinator::Coordinator;
 pub use self::metadata::Metadata;
 pub use self::moving::MoveStep;
 pub(crate) use self::removal::VOTERS_MIN;
-use crate::group::Group;
+use crate::group::{ELECTION_USUAL, Group};
 use crate::partition::Partition;
 use crate::type_config::StoredMembership;
 
@@ -65,11 +68,39 @@ impl Replica {
 #[derive(Default)]
 pub(crate) struct GroupTable {
     replicas: RwLock<BTreeMap<RaftGroupId, Replica>>,
+    /// The groups for which requests wait.
+    awaited: Mutex<BTreeMap<RaftGroupId, Weak<Notify>>>,
 }
 
 impl GroupTable {
     pub(crate) fn insert(&self, id: RaftGroupId, replica: Replica) {
+        let group = replica.group().clone();
         self.replicas.write().insert(id, replica);
+        group.start_timers();
+        let awaited = self.awaited.lock().remove(&id);
+        if let Some(opened) = awaited.and_then(|opened| opened.upgrade()) {
+            opened.notify_waiters();
+        }
+    }
+
+    /// Like [`Self::get`], but waits a moment for the replica. The nodes open a new group at slightly different times. If its
+    /// first messages were refused, they would be repeated only after a timeout.
+    pub(crate) async fn wait_for_new(&self, id: RaftGroupId) -> Option<Replica> {
+        if let Some(replica) = self.get(id) {
+            return Some(replica);
+        }
+        let opened = {
+            let mut awaited = self.awaited.lock();
+            awaited.retain(|_, opened| opened.strong_count() > 0);
+            let opened = awaited.get(&id).and_then(Weak::upgrade).unwrap_or_default();
+            awaited.insert(id, Arc::downgrade(&opened));
+            opened
+        };
+        let notified = opened.notified_owned();
+        if self.get(id).is_none() {
+            let _ = Box::pin(timeout(ELECTION_USUAL, notified)).await;
+        }
+        self.get(id)
     }
 
     pub(crate) fn remove(&self, id: RaftGroupId) -> Option<Replica> {
