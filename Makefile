@@ -224,6 +224,10 @@ test-upgrade: dev ## Test rolling upgrades from the last release, under load (RE
 	@released=$$($(WITH_LIBRARIES) .ci/released-binary build) && FLOTILLA_RELEASED_BIN=$$released \
 		FLOTILLA_RELEASED_LEVEL=$$(.ci/released-binary level) $(INTEGRATION) --ignored --nocapture --test-threads 1 rolling_upgrade
 
+.PHONY: test-overload
+test-overload: dev ## Restart nodes that have 1,200 partitions and one core together, in about a minute (PARTITIONS=)
+	@FLOTILLA_OVERLOAD_PARTITIONS=$(or $(PARTITIONS),1200) $(INTEGRATION) --ignored --nocapture overloaded_nodes
+
 .PHONY: test-clients
 test-clients: dev ## Build the examples in Go, Java, Node.js and Python, and run them with a node
 	@examples/languages/test $(BINARY)
@@ -378,6 +382,11 @@ compare-services: build ## Compare request and reply between two services with N
 	@.ci/servers nats-server
 	@.ci/timed "build of the comparison" $(BUILD_COMPARE)
 	@$(DIST)/flotilla-compare service-calls
+
+.PHONY: compare-topics
+compare-topics: build ## Compare the creation of 100 topics with Apache Kafka, and measure the cost of 1,000 topics, in about 3 minutes
+	@.ci/languages kcat
+	@benches/kafka/topics $(DIST)/flotilla
 
 .PHONY: compare-kafka
 compare-kafka: build ## Compare the performance with Apache Kafka, with Kafka's clients on both sides, in about 18 minutes

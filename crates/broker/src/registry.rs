@@ -181,6 +181,7 @@ services! {
     Manifests in ManifestsServer for Clients, ManifestService = |api| ManifestService::new(api.node.clone(), api.jobs.clone()) => {
         fn export_manifest(v1::ExportManifestRequest) -> v1::ExportManifestResponse;
         fn apply_manifest(v1::ApplyManifestRequest) -> v1::ApplyManifestResponse;
+        fn apply_manifest_in_parts(Streaming<v1::ManifestPart>) -> v1::ApplyManifestResponse;
     }
 
     Access in AccessServer for Clients, AccessService = |api| AccessService::new(api.node.clone()) => {

@@ -17,7 +17,7 @@ const SECTIONS: &[(&str, &str)] = &[
     (
         "Topics and partitions",
         "NAME_BYTES_MAX TOPIC_PARTITIONS_MAX REPLICATION_FACTOR_DEFAULT REPLICATION_FACTOR_MAX NODE_REPLICAS_MAX \
-         TOPICS_PER_REQUEST_MAX MANIFEST_TOPICS_MAX TOPICS_FILE_BYTES_MAX",
+         TOPICS_PER_REQUEST_MAX MANIFEST_TOPICS_MAX MANIFEST_BYTES_MAX TOPICS_FILE_BYTES_MAX",
     ),
     (
         "Records and batches",
@@ -85,7 +85,7 @@ const SECTIONS: &[(&str, &str)] = &[
     (
         "Replicated log",
         "CHECKPOINT_INTERVAL_BYTES OFFSET_INDEX_INTERVAL_BYTES OFFSET_INDEX_INTERVAL_ENTRIES \
-         METADATA_COMMAND_BYTES_MAX",
+         METADATA_COMMAND_BYTES_MAX TRANSACTION_PARTS_MAX",
     ),
     (
         "Recovery from a lost majority",

@@ -3,4 +3,5 @@
 mod admin;
 mod files;
 mod manifests;
+mod many_topics;
 mod schemas;

@@ -17,6 +17,7 @@ mod grpc_timeout;
 mod hello;
 mod history;
 pub mod limits;
+mod manifest_parts;
 mod methods;
 mod offset_spec;
 mod pieces;

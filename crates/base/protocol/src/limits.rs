@@ -5,6 +5,9 @@ use flotilla_batch::limits::BATCH_BYTES_MAX;
 /// Maximum number of topics in one list, describe or metadata request.
 pub const TOPICS_PER_REQUEST_MAX: usize = 1_000;
 
+/// Maximum size of a manifest, in bytes. Each topic, subscription and connector counts 128 bytes more, and each setting 64.
+pub const MANIFEST_BYTES_MAX: usize = 128 << 20;
+
 /// Maximum size of a batch that is built from individually sent records, in bytes. A batch with a single record
 /// can be larger. Every gRPC client can receive a batch of this size.
 pub const PACKED_BATCH_BYTES_MAX: usize = 1 << 20;

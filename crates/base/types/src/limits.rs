@@ -52,7 +52,7 @@ pub const SESSION_TIMEOUT_MS_MIN: u32 = 1_000;
 pub const SESSION_TIMEOUT_MS_MAX: u32 = 1_800_000;
 
 /// Maximum number of topics in one manifest.
-pub const MANIFEST_TOPICS_MAX: usize = 1_000;
+pub const MANIFEST_TOPICS_MAX: usize = 200_000;
 
 /// Maximum length of a filter expression, in bytes.
 pub const FILTER_BYTES_MAX: usize = 2_000;

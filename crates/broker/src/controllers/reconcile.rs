@@ -12,11 +12,17 @@ use flotilla_raft::{GroupKind, GroupSpec};
 use flotilla_state::metadata::{self, MetadataState, NodeDuty};
 use flotilla_types::{ErrorChain, NodeId, RaftGroupId};
 use futures::StreamExt;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 use crate::core::node::Node;
 
 /// Number of partitions that are opened concurrently. Each may have to read its state from disk.
 const OPENING_MAX: usize = 16;
+/// Number of new partitions that elect their first leader concurrently. With thousands, the votes would arrive too late.
+const ELECTING_MAX: usize = 96;
+/// Within this time after a pass over all partitions, the next passes look only at those that have changed.
+const FULL_PASS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Number of replicas that are deleted concurrently. Other nodes must agree to each.
 const DROPPING_MAX: usize = 16;
@@ -30,6 +36,8 @@ pub(crate) async fn run(node: Arc<Node>) {
         known_peers: BTreeMap::new(),
         lost_peers: BTreeSet::new(),
         last_left: None,
+        done: Arc::default(),
+        full_pass_at: Instant::now(),
         node: node.clone(),
     };
     let mut state = node.watch_state();
@@ -37,6 +45,7 @@ pub(crate) async fn run(node: Arc<Node>) {
     let mut joined = node.joined.subscribe();
     loop {
         let current = state.borrow_and_update().clone();
+        reconciler.begin_pass();
         reconciler.update_peers(&current);
         let may_open = *registered.borrow_and_update();
         if may_open {
@@ -48,6 +57,8 @@ pub(crate) async fn run(node: Arc<Node>) {
         let Some(has_dropped) = node.stop.run_until_cancelled(dropping).await else {
             return;
         };
+        let is_done = may_open && may_drop && has_dropped;
+        reconciler.done = if is_done { current } else { Arc::default() };
         tokio::select! {
             () = node.stop.cancelled() => return,
             changed = state.changed() => {
@@ -73,9 +84,18 @@ struct Reconciler {
     lost_peers: BTreeSet<NodeId>,
     /// The replica whose deletion was tried last.
     last_left: Option<RaftGroupId>,
+    /// Metadata that was applied completely. A pass looks only at the differences from it.
+    done: Arc<MetadataState>,
+    full_pass_at: Instant,
 }
 
 impl Reconciler {
+    fn begin_pass(&mut self) {
+        if self.full_pass_at.elapsed() >= FULL_PASS_INTERVAL {
+            (self.done, self.full_pass_at) = (Arc::default(), Instant::now());
+        }
+    }
+
     async fn apply(&mut self, state: &MetadataState) {
         self.remove_deleted(state).await;
         if self.open_placed(state).await {
@@ -108,6 +128,9 @@ impl Reconciler {
     }
 
     async fn remove_deleted(&mut self, state: &MetadataState) {
+        if state.removed_group_count() == self.done.removed_group_count() {
+            return;
+        }
         let deleted = self
             .present
             .extract_if(.., |group| state.is_removed(*group));
@@ -123,12 +146,14 @@ impl Reconciler {
             return true;
         }
         let node = &self.node;
-        let leaving = self.present.iter().filter_map(|group| {
-            let placed = state.placement(*group)?;
-            let others: Vec<_> = placed.hosts().collect();
-            (!placed.is_hosted_by(node.id)).then_some((*group, others))
-        });
-        let mut leaving: Vec<_> = leaving.collect();
+        let mut leaving: Vec<(_, Vec<_>)> = state
+            .placements_changed_since(&self.done)
+            .filter(|placed| {
+                !placed.is_hosted_by(node.id) && self.present.contains(&placed.raft_group)
+            })
+            .map(|placed| (placed.raft_group, placed.hosts().collect()))
+            .collect();
+        leaving.sort_unstable();
         let leaving_count = leaving.len();
         // Replicas whose deletion is not confirmed yet must not delay the others.
         let tried = leaving.partition_point(|(group, _)| Some(*group) <= self.last_left);
@@ -156,33 +181,45 @@ impl Reconciler {
     /// Returns false if the node is stopping or has failed.
     async fn open_placed(&mut self, state: &MetadataState) -> bool {
         let node = &self.node;
-        let partitions = state
-            .partitions_on(node.id)
-            .map(|(_, placed)| (GroupKind::Partition, placed));
-        let coordinators = state
-            .coordinators_on(node.id)
-            .map(|placed| (GroupKind::Coordinator, placed));
-        let missing = partitions.chain(coordinators).filter(|(_, placed)| {
+        let changed = state.placements_changed_since(&self.done);
+        let missing = changed.filter(|placed| {
             let group = placed.raft_group;
-            !node.raft.has_opened(group) && !node.raft.is_parked(group)
+            placed.is_hosted_by(node.id)
+                && !node.raft.has_opened(group)
+                && !node.raft.is_parked(group)
         });
         let specs: Vec<_> = missing
-            .map(|(kind, placed)| GroupSpec {
+            .map(|placed| GroupSpec {
                 id: placed.raft_group,
-                kind,
+                kind: if state.is_coordinator(placed.raft_group) {
+                    GroupKind::Coordinator
+                } else {
+                    GroupKind::Partition
+                },
                 replicas: placed.replicas.clone(),
                 is_new_member: !placed.replicas.contains(&node.id),
             })
             .collect();
         self.present.extend(specs.iter().map(|spec| spec.id));
+        // Before the node has joined, it opens groups that have their leaders already.
+        let are_new = *node.joined.borrow();
+        let turns = &Semaphore::new(OPENING_MAX);
         let mut opening = futures::stream::iter(specs)
-            .map(|spec| open(node, spec))
-            .buffer_unordered(OPENING_MAX);
+            .map(|spec| async move {
+                let turn = turns.acquire().await;
+                let opened = open(node, spec.clone()).await;
+                drop(turn);
+                node.reconciled.send_modify(|now| now.opened += 1);
+                if opened && are_new {
+                    node.raft.wait_first_leader(&spec).await;
+                }
+                opened
+            })
+            .buffer_unordered(ELECTING_MAX);
         while let Some(opened) = opening.next().await {
             if !opened || node.stop.is_cancelled() {
                 return false;
             }
-            node.reconciled.send_modify(|now| now.opened += 1);
         }
         true
     }

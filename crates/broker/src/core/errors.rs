@@ -147,6 +147,7 @@ pub(crate) fn from_metadata_rejection(rejection: &MetadataRejection) -> ApiError
         MetadataRejection::PlacementChanged { .. }
         | MetadataRejection::SchemaChanged { .. }
         | MetadataRejection::WorkChanged { .. }
+        | MetadataRejection::TransactionInterrupted
         | MetadataRejection::TopicsChanged { .. } => "look at it again, and repeat the change",
         MetadataRejection::TopicExists { .. } => "choose another name, or delete that topic first",
         MetadataRejection::UnknownKey { .. } => "look which keys there are",

@@ -12,7 +12,7 @@ use flotilla_protocol::v1;
 use flotilla_protocol::v1::metadata_client::MetadataClient;
 use flotilla_raft::{Leadership, RaftNode};
 use flotilla_state::metadata::MetadataState;
-use flotilla_types::{LeaderEpoch, NodeId, PartitionIndex, RaftGroupId, TopicId};
+use flotilla_types::{LeaderEpoch, NodeId, PartitionIndex, RaftGroupId, TopicId, TopicName};
 use futures::future::{BoxFuture, join_all};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -50,36 +50,77 @@ impl LeadersElsewhere {
                 // Directly after the start, no node has had time to respond.
                 nodes = raft.unheard_peers();
             }
-            let asking = nodes.into_iter().map(|peer| async move {
-                tokio::select! {
-                    biased;
-                    leaders = timeout(ASK_TIMEOUT, ask_for_leaders(peers, peer, state)) => leaders.ok(),
-                    () = raft.until_silent(peer) => None,
-                }
-            });
-            let responses = join_all(asking).await.into_iter().flatten();
-            let mut leaders = BTreeMap::new();
-            for (group, leadership) in responses.flatten() {
-                let known = leaders.entry(group).or_insert(leadership);
-                if known.epoch < leadership.epoch {
-                    *known = leadership;
-                }
-            }
+            let leaders = ask_all(raft, peers, nodes, None, state).await;
             *cached = Some((Instant::now(), leaders.clone()));
             leaders
         })
+    }
+
+    /// Asks these nodes for the leaders of one topic, and adds them to the last result.
+    pub(crate) fn refresh<'a>(
+        &'a self,
+        topic: &'a TopicName,
+        nodes: Vec<NodeId>,
+        raft: &'a RaftNode,
+        peers: &'a Peers,
+        state: &'a watch::Receiver<Arc<MetadataState>>,
+    ) -> BoxFuture<'a, BTreeMap<RaftGroupId, Leadership>> {
+        Box::pin(async move {
+            let leaders = ask_all(raft, peers, nodes, Some(topic), state).await;
+            if let Some((_, known)) = &mut *self.cached.lock().await {
+                add_newer(known, leaders.clone());
+            }
+            leaders
+        })
+    }
+}
+
+/// Without a topic, asks for all.
+async fn ask_all(
+    raft: &RaftNode,
+    peers: &Peers,
+    nodes: Vec<NodeId>,
+    topic: Option<&TopicName>,
+    state: &watch::Receiver<Arc<MetadataState>>,
+) -> BTreeMap<RaftGroupId, Leadership> {
+    let asking = nodes.into_iter().map(|peer| async move {
+        tokio::select! {
+            biased;
+            leaders = timeout(ASK_TIMEOUT, ask_for_leaders(peers, peer, topic, state)) => leaders.ok(),
+            () = raft.until_silent(peer) => None,
+        }
+    });
+    let responses = join_all(asking).await.into_iter().flatten();
+    let mut leaders = BTreeMap::new();
+    add_newer(&mut leaders, responses.flatten());
+    leaders
+}
+
+fn add_newer(
+    leaders: &mut BTreeMap<RaftGroupId, Leadership>,
+    more: impl IntoIterator<Item = (RaftGroupId, Leadership)>,
+) {
+    for (group, leadership) in more {
+        let known = leaders.entry(group).or_insert(leadership);
+        if known.epoch < leadership.epoch {
+            *known = leadership;
+        }
     }
 }
 
 async fn ask_for_leaders(
     peers: &Peers,
     peer: NodeId,
+    topic: Option<&TopicName>,
     state: &watch::Receiver<Arc<MetadataState>>,
 ) -> Vec<(RaftGroupId, Leadership)> {
     let Ok(channel) = peers.channel(peer).await else {
         return Vec::new();
     };
-    let request = v1::GetMetadataRequest::default();
+    let request = v1::GetMetadataRequest {
+        topics: topic.into_iter().map(TopicName::to_string).collect(),
+        ..v1::GetMetadataRequest::default()
+    };
     let request = Origin::ask_only(request, peers.cluster(), ASK_TIMEOUT);
     let mut client = MetadataClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
     match client.get_metadata(request).await {

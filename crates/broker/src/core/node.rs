@@ -7,8 +7,8 @@ use flotilla_identity::IssuersError;
 use flotilla_protocol::{ApiError, LeaderHint};
 use flotilla_raft::{Leadership, Partition, RaftNode};
 use flotilla_state::limits::REPLICATION_FACTOR_DEFAULT;
-use flotilla_state::metadata::MetadataState;
-use flotilla_types::{ErrorCode, NodeId, Offset, RaftGroupId, Timestamp, TopicId};
+use flotilla_state::metadata::{self, MetadataState};
+use flotilla_types::{ErrorCode, NodeId, Offset, RaftGroupId, Timestamp, TopicId, TopicName};
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -154,6 +154,18 @@ impl Node {
     pub(crate) fn leaders_elsewhere(&self) -> BoxFuture<'_, BTreeMap<RaftGroupId, Leadership>> {
         self.leaders_elsewhere
             .get(&self.raft, &self.peers, &self.state)
+    }
+
+    /// Asks the nodes of these partitions of a topic for their leaders, even if the last result is recent.
+    pub(crate) fn ask_for_leaders<'a>(
+        &'a self,
+        topic: &'a TopicName,
+        partitions: &[&metadata::Partition],
+    ) -> BoxFuture<'a, BTreeMap<RaftGroupId, Leadership>> {
+        let mut nodes = self.raft.responsive_peers();
+        nodes.retain(|node| partitions.iter().any(|placed| placed.is_hosted_by(*node)));
+        self.leaders_elsewhere
+            .refresh(topic, nodes, &self.raft, &self.peers, &self.state)
     }
 
     /// The client address of a leader.

@@ -15,6 +15,7 @@ pub mod limits;
 pub mod metadata;
 pub mod partition;
 pub mod recovery;
+mod shared_map;
 mod wire;
 
 pub use decode_error::DecodeError;

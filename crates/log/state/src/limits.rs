@@ -59,6 +59,9 @@ pub const SCHEMA_VERSIONS_MAX: usize = 100;
 /// Maximum total size of all schema versions in a cluster, in bytes.
 pub const CLUSTER_SCHEMA_BYTES_MAX: usize = 64 << 20;
 
+/// Maximum number of log entries among which a large change of the metadata is divided.
+pub const TRANSACTION_PARTS_MAX: usize = 48;
+
 /// Maximum number of subscriptions in a cluster.
 pub const WORK_MAX: usize = 10_000;
 /// Maximum size of the configuration of a subscription, in bytes.

@@ -39,7 +39,7 @@ impl Versions {
 }
 
 /// All subscriptions and connectors.
-pub(super) fn all_work(state: &MetadataState) -> impl Iterator<Item = (&WorkId, &Work)> {
+fn all_work(state: &MetadataState) -> impl Iterator<Item = (&WorkId, &Work)> {
     let subscriptions = state.work().of_kind(WorkKind::Subscription);
     subscriptions.chain(state.work().of_kind(WorkKind::Connector))
 }

@@ -18,6 +18,7 @@ mod connectors;
 #[cfg(test)]
 mod connectors_test;
 mod messages;
+mod parts;
 mod plan;
 #[cfg(test)]
 mod plan_test;

@@ -137,7 +137,7 @@ impl Plan {
             }
         }
         plan.changes.sort_by(|a, b| a.topic.cmp(&b.topic));
-        plan.match_subscriptions(wanted, rules, &mut rehearsal)?;
+        plan.match_subscriptions(state, wanted, rules, &mut rehearsal)?;
         refuse_compacted_dead_letters(&rehearsal)?;
         plan.match_connectors(wanted, rules, &mut rehearsal)?;
         plan.work_changes.sort_by(|a, b| a.id.cmp(&b.id));

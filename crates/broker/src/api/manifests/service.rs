@@ -1,18 +1,24 @@
 //! The `Manifests` service.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
+use flotilla_protocol::limits::MANIFEST_BYTES_MAX;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::{MetadataState, WorkKind};
+use flotilla_state::limits::TRANSACTION_PARTS_MAX;
+use flotilla_state::metadata::{
+    FormatLevel, MetadataCommand, MetadataState, TransactionPart, WorkKind,
+};
+use flotilla_types::limits::MANIFEST_TOPICS_MAX;
 use flotilla_types::{ClusterId, ErrorCode, TopicName};
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use super::messages::{Versions, all_work, write_manifest, write_plan};
+use super::messages::{Versions, write_manifest, write_plan};
+use super::parts::needed_action;
 use super::plan::{ChangeKind, Plan, Rules};
 use super::subscriptions::TopicEnds;
 use super::wanted::{Wanted, invalid};
@@ -30,11 +36,11 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of times that a plan is recomputed because topics have changed.
 const ATTEMPTS_MAX: usize = 5;
 
-/// Maximum size of a topic without its schema in an exported manifest, in bytes.
-const TOPIC_BYTES_MAX: usize = 1_024;
-/// Maximum size of a subscription or a connector without its configuration in an exported manifest, in bytes.
-const WORK_BYTES_MAX: usize = 1_024;
-/// Number of connectors whose replication slots are dropped concurrently.
+/// The timeout is one second longer for each this many bytes of a manifest.
+const BYTES_PER_SECOND_MIN: usize = 256 << 10;
+/// Size of the parts of a change that exceeds the size of one log entry, in bytes.
+const PART_BYTES: usize = METADATA_COMMAND_BYTES_MAX / 2;
+/// Number of connectors whose replication slots are dropped concurrently, and of topics whose ends are read.
 const CONCURRENT_MAX: usize = 16;
 
 pub(crate) struct ManifestService {
@@ -42,6 +48,8 @@ pub(crate) struct ManifestService {
     jobs: Arc<JobService>,
     /// Permit to compute a plan: one at a time.
     planning: Semaphore,
+    /// Permit to hold a manifest that exceeds the size of one message: one at a time.
+    pub(super) receiving: Semaphore,
 }
 
 impl ManifestService {
@@ -50,10 +58,11 @@ impl ManifestService {
             node,
             jobs,
             planning: Semaphore::new(1),
+            receiving: Semaphore::new(1),
         }
     }
 
-    async fn apply(
+    pub(super) async fn apply(
         &self,
         request: v1::ApplyManifestRequest,
         origin: &Origin,
@@ -67,8 +76,10 @@ impl ManifestService {
         let topics = topics.filter(|topic| TopicName::parse(&topic.name).is_ok());
         let topics = topics.map(|topic| (topic.name.as_str(), &mut topic.config));
         self.node.leave_out_later_settings(topics).await;
-        let wanted = Arc::new(Wanted::read(manifest)?);
-        let mut deadline = Instant::now() + CHANGE_TIMEOUT;
+        let timeout =
+            CHANGE_TIMEOUT + Duration::from_secs((manifest.size() / BYTES_PER_SECOND_MIN) as u64);
+        let wanted = Arc::new(self.compute(move || Wanted::read(manifest)).await?);
+        let mut deadline = Instant::now() + timeout;
         let mut attempts_left = ATTEMPTS_MAX;
         loop {
             attempts_left -= 1;
@@ -80,11 +91,17 @@ impl ManifestService {
                 self.ends(&state, &wanted, origin).await?
             };
             let creator = origin.caller().to_string();
-            let plan = self
+            let (plan, entries) = self
                 .plan(state, wanted.clone(), request.prune, creator, ends)
                 .await?;
             if Instant::now() >= deadline && !request.dry_run {
                 return Err(not_in_time());
+            }
+            if entries.len() > 1 {
+                let feature = "changes that exceed the size of one log entry";
+                self.node
+                    .require_level(FormatLevel::new(2), feature)
+                    .await?;
             }
             if request.dry_run || plan.commands.is_empty() {
                 let before = plan.before;
@@ -93,9 +110,9 @@ impl ManifestService {
             self.allow_work(&plan, &wanted, origin)?;
             if plan.deleted_connectors().next().is_some() {
                 self.drop_slots(&plan).await?;
-                deadline = Instant::now() + CHANGE_TIMEOUT;
+                deadline = Instant::now() + timeout;
             }
-            match self.propose(&plan, deadline).await {
+            match self.propose(&plan, &entries, deadline).await {
                 Err(error) if error.code == ErrorCode::VersionConflict => {
                     if !request.if_etag.is_empty() || attempts_left == 0 {
                         return Err(error);
@@ -123,17 +140,21 @@ impl ManifestService {
         wanted: &Wanted,
         origin: &Origin,
     ) -> Result<TopicEnds, ApiError> {
-        let mut ends = TopicEnds::new();
+        let mut topics = BTreeMap::new();
         for (name, subscription) in wanted.subscriptions.iter().flatten() {
             let is_new = state.work().get(&work_id(name.clone())).is_none();
-            let topic = state.topic_named(&subscription.topic);
-            if let Some(topic) = topic.filter(|topic| is_new && !ends.contains_key(&topic.name)) {
-                let partitions = topic.partition_count();
-                let offsets = start_offsets(&self.node, &topic.name, partitions, None, origin);
-                ends.insert(topic.name.clone(), offsets.await?);
+            if let Some(topic) = state.topic_named(&subscription.topic).filter(|_| is_new) {
+                topics.insert(topic.name.clone(), topic.partition_count());
             }
         }
-        Ok(ends)
+        let reading = topics.into_iter().map(|(name, partitions)| async move {
+            let offsets = start_offsets(&self.node, &name, partitions, None, origin).await?;
+            Ok::<_, ApiError>((name, offsets))
+        });
+        futures::stream::iter(reading)
+            .buffer_unordered(CONCURRENT_MAX)
+            .try_collect()
+            .await
     }
 
     /// Requires the same access as changing each subscription and connector by itself: they work with the rights of the
@@ -178,7 +199,7 @@ impl ManifestService {
         dropped.into_iter().collect()
     }
 
-    /// Computes the plan on a blocking thread, because comparing many schemas can take long.
+    /// Returns the plan, and the log entries that execute it.
     async fn plan(
         &self,
         state: Arc<MetadataState>,
@@ -186,14 +207,12 @@ impl ManifestService {
         prune: bool,
         creator: String,
         ends: TopicEnds,
-    ) -> Result<Plan, ApiError> {
+    ) -> Result<(Plan, Vec<MetadataCommand>), ApiError> {
         let default_replication_factor = self.node.default_replication_factor();
         let now = self.node.now();
         let format_level = self.node.settled_format_level().await;
         let secret_keys = self.node.config.secret_keys.clone();
-        // The semaphore is never closed.
-        let _turn = self.planning.acquire().await;
-        let planned = tokio::task::spawn_blocking(move || {
+        self.compute(move || {
             let rules = Rules {
                 prune,
                 default_replication_factor,
@@ -204,19 +223,39 @@ impl ManifestService {
                 ends: &ends,
             };
             let plan = Plan::make(&state, &wanted, &rules)?;
-            refuse_large(&plan)?;
-            Ok(plan)
-        });
-        planned.await.unwrap_or_else(|error| {
-            tracing::error!(%error, "comparing a manifest with the cluster failed");
-            let message = "the manifest could not be compared with the cluster";
-            Err(ApiError::new(ErrorCode::Internal, message))
+            let entries = log_entries(&plan)?;
+            Ok((plan, entries))
         })
+        .await
+    }
+
+    /// Uses a blocking thread, because checking many schemas and filters can take long.
+    async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        // The semaphore is never closed.
+        let _turn = self.planning.acquire().await;
+        tokio::task::spawn_blocking(work)
+            .await
+            .unwrap_or_else(|error| {
+                tracing::error!(%error, "comparing a manifest with the cluster failed");
+                let message = "the manifest could not be compared with the cluster";
+                Err(ApiError::new(ErrorCode::Internal, message))
+            })
     }
 
     /// Proposes the plan and waits until this node has applied it.
-    async fn propose(&self, plan: &Plan, deadline: Instant) -> Result<(), ApiError> {
-        let proposed = self.node.propose(&plan.command(), deadline).await?;
+    async fn propose(
+        &self,
+        plan: &Plan,
+        entries: &[MetadataCommand],
+        deadline: Instant,
+    ) -> Result<(), ApiError> {
+        let mut version = 0;
+        for entry in entries {
+            version = self.node.propose(entry, deadline).await?.version;
+        }
         let (topics, work) = (plan.changes.len(), plan.work_changes.len());
         tracing::info!(
             topics,
@@ -224,7 +263,7 @@ impl ManifestService {
             "manifest applied"
         );
         // The change was made. It is not an error if this node applies it slightly later.
-        if let Err(error) = self.node.wait_for_version(proposed.version, deadline).await {
+        if let Err(error) = self.node.wait_for_version(version, deadline).await {
             tracing::warn!(%error, "a manifest was applied, but this node has not applied the change yet");
         }
         Ok(())
@@ -258,9 +297,10 @@ impl LocalCall for v1::ExportManifestRequest {
         _: Origin,
     ) -> Result<Self::Response, ApiError> {
         let state = service.caught_up().await?;
-        refuse_large_export(&state)?;
+        let manifest = write_manifest(&state)?;
+        refuse_large_export(&manifest)?;
         Ok(v1::ExportManifestResponse {
-            manifest: Some(write_manifest(&state)?),
+            manifest: Some(manifest),
             etag: Versions::of(&state).to_etag(),
             cluster_id: service.node.peers.cluster().to_string(),
         })
@@ -275,12 +315,7 @@ impl Call for v1::ApplyManifestRequest {
     /// A manifest can contain any topic. Each subscription and connector that changes is checked in addition, see
     /// [`ManifestService::allow_work`].
     fn access(&self) -> Access<'_> {
-        let action = if self.dry_run {
-            AccessAction::Describe
-        } else {
-            AccessAction::Alter
-        };
-        Access::Needs(action, Resource::Cluster)
+        Access::Needs(needed_action(self), Resource::Cluster)
     }
 
     fn audit(&self) -> Audit {
@@ -333,35 +368,39 @@ fn refuse_other_etag(expected: &str, state: &MetadataState) -> Result<(), ApiErr
     ))
 }
 
-fn refuse_large(plan: &Plan) -> Result<(), ApiError> {
-    let bytes = plan.command().encode().len();
+/// One entry if the plan fits into it. Otherwise parts, of which the last one executes all.
+fn log_entries(plan: &Plan) -> Result<Vec<MetadataCommand>, ApiError> {
+    let whole = plan.command();
+    let bytes = whole.encode().len();
     if bytes <= METADATA_COMMAND_BYTES_MAX {
-        return Ok(());
+        return Ok(vec![whole]);
+    }
+    let parts = TransactionPart::split(
+        rand::random(),
+        plan.before.topics,
+        &plan.commands,
+        PART_BYTES,
+    );
+    if parts.len() <= TRANSACTION_PARTS_MAX {
+        return Ok(parts.into_iter().map(MetadataCommand::Part).collect());
     }
     Err(invalid(&format!(
-        "the changes take {bytes} bytes in the metadata log, but the limit is \
-         {METADATA_COMMAND_BYTES_MAX}: split the manifest, and apply the parts without prune"
+        "the changes take {bytes} bytes in the metadata log, but the limit is {}: split the manifest, and apply the \
+         parts without prune",
+        TRANSACTION_PARTS_MAX * PART_BYTES
     )))
 }
 
-fn refuse_large_export(state: &MetadataState) -> Result<(), ApiError> {
-    let latest = state.topics().map(|topic| topic.schemas.last());
-    let bytes = latest.fold(0, |bytes, latest| {
-        bytes + TOPIC_BYTES_MAX + latest.map_or(0, |schema| schema.text.len())
-    });
-    let work = all_work(state).map(|(_, work)| {
-        let config = work.config.iter();
-        let bytes: usize = config.map(|(key, value)| key.len() + value.len()).sum();
-        WORK_BYTES_MAX + bytes
-    });
-    let bytes = bytes + work.sum::<usize>();
-    if bytes <= GRPC_MESSAGE_BYTES_MAX {
+/// No manifest is exported that could not be applied.
+fn refuse_large_export(manifest: &v1::Manifest) -> Result<(), ApiError> {
+    let (topics, bytes) = (manifest.topics.len(), manifest.size());
+    if topics <= MANIFEST_TOPICS_MAX && bytes <= MANIFEST_BYTES_MAX {
         return Ok(());
     }
-    Err(invalid(
-        "the topics, schemas, subscriptions and connectors of this cluster exceed the size of one message: list the \
-         topics, and describe them and their schemas individually",
-    ))
+    Err(invalid(&format!(
+        "the manifest of this cluster has {topics} topics and {bytes} bytes, but the limits are {MANIFEST_TOPICS_MAX} and \
+         {MANIFEST_BYTES_MAX}: list the topics, subscriptions and connectors, and describe them individually"
+    )))
 }
 
 /// The changes of a manifest are known only from its response. `None` if there were none.

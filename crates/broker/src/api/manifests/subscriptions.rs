@@ -20,6 +20,7 @@ impl Plan {
     /// Creates and changes subscriptions. Their topics are already in `rehearsal`.
     pub(super) fn match_subscriptions(
         &mut self,
+        before: &MetadataState,
         wanted: &Wanted,
         rules: &Rules<'_>,
         rehearsal: &mut MetadataState,
@@ -28,7 +29,10 @@ impl Plan {
             let id = work_id(name.clone());
             let step = match rehearsal.work().get(&id) {
                 None => create(name, subscription, rules, rehearsal).map(Some),
-                Some(present) => update(name, present, subscription, rules, rehearsal),
+                Some(present) => update(name, present, subscription, rules).and_then(|step| {
+                    refuse_pruned_topic(&subscription.topic, before, rehearsal)?;
+                    Ok(step)
+                }),
             };
             match step.map_err(|error| about(&id, &error))? {
                 Some(step) => self.take_work(id, step, rehearsal)?,
@@ -77,13 +81,25 @@ fn create(
     })
 }
 
+/// A manifest must not delete the topic of a subscription that it keeps. If the topic was deleted earlier, the subscription
+/// is in every export, which must remain valid.
+fn refuse_pruned_topic(
+    topic: &TopicName,
+    before: &MetadataState,
+    after: &MetadataState,
+) -> Result<(), ApiError> {
+    if before.topic_named(topic).is_some() && after.topic_named(topic).is_none() {
+        return Err(errors::unknown_topic(topic));
+    }
+    Ok(())
+}
+
 /// `None` if the subscription already matches.
 fn update(
     name: &WorkName,
     present: &Work,
     wanted: &WantedSubscription,
     rules: &Rules<'_>,
-    state: &MetadataState,
 ) -> Result<Option<WorkStep>, ApiError> {
     let (source, before) = read_work(present)?;
     let (topic, other) = (&source.topic, &wanted.topic);
@@ -92,9 +108,6 @@ fn update(
             "the manifest specifies topic {other}, but the subscription has {topic}, which cannot be \
              changed: specify {topic}, or create a new subscription"
         )));
-    }
-    if state.topic_named(topic).is_none() {
-        return Err(errors::unknown_topic(topic));
     }
     let after = SubscriptionConfig {
         is_paused: if wanted.named_keys.contains("paused") {

@@ -4,8 +4,8 @@
 //! validated by the metadata group, which has the authoritative state.
 
 mod delete_records;
-
 mod find_record;
+mod first_leaders;
 mod service;
 
 pub(crate) use service::TopicService;

@@ -10,8 +10,9 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataCommand, Topic};
 use flotilla_types::{ErrorCode, TopicName};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 
+use super::first_leaders::wait_for_leaders;
 use crate::api::metadata::{Leaders, find_leaders, find_topics, partition_messages};
 use crate::api::subscriptions::{has_dead_letters, refuse_compaction};
 use crate::core::audit::Change;
@@ -25,7 +26,6 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum time for a new topic to get all its leaders. After that, the response is sent without the missing
 /// ones.
 const LEADERS_TIMEOUT: Duration = Duration::from_secs(5);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) struct TopicService {
     node: Arc<Node>,
@@ -115,22 +115,13 @@ impl TopicService {
     /// Waits until each partition of the changed topic has a leader, or the timeout is reached, and returns
     /// the topic.
     async fn with_leaders(&self, name: &TopicName) -> Result<v1::Topic, ApiError> {
-        let deadline = Instant::now() + LEADERS_TIMEOUT;
-        loop {
-            let topic = self.describe(name).await?;
-            let all_led = topic
-                .partitions
-                .iter()
-                .all(|partition| partition.leader.is_some());
+        let topic = self.node.state().topic_named(name).cloned();
+        if let Some(topic) = topic {
+            let waiting = timeout(LEADERS_TIMEOUT, wait_for_leaders(&self.node, &topic));
             // If the node is stopping, it still reports the change, because it was made.
-            if all_led
-                || self.node.stop.is_cancelled()
-                || Instant::now() + POLL_INTERVAL >= deadline
-            {
-                return Ok(topic);
-            }
-            sleep(POLL_INTERVAL).await;
+            let _ = self.node.stop.run_until_cancelled(waiting).await;
         }
+        self.describe(name).await
     }
 
     /// Describes a topic that was just changed.

@@ -2,7 +2,9 @@
 
 use flotilla_client::Client;
 use flotilla_config::TopicConfig;
+use futures::FutureExt;
 
+use super::each_topic::{NO_TIMEOUT, change_all};
 use super::response_error::{ResponseError, parse_name, write_error};
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
@@ -177,17 +179,20 @@ async fn change(
     let resources = request
         .structures(|request| Ok((request.i8()?, request.string()?, read_changes(request)?)))?;
     let only_validates = request.bool()?;
-    let mut altered = Vec::with_capacity(resources.len());
-    for (kind, name, changes) in resources {
-        let outcome = match (kind, changes) {
-            (TOPIC, Ok(changes)) => change_topic(client, &name, changes, only_validates).await,
-            (TOPIC, Err(error)) => Err(error),
-            _ => Err(unknown_kind()),
-        };
-        altered.push((kind, name, outcome));
-    }
+    let outcomes = change_all(
+        &resources,
+        |(_, name, _)| name,
+        |(kind, name, changes)| match (*kind, changes) {
+            (TOPIC, Ok(changes)) => change_topic(client, name, changes, only_validates).boxed(),
+            (TOPIC, Err(error)) => std::future::ready(Err(error.clone())).boxed(),
+            _ => std::future::ready(Err(unknown_kind())).boxed(),
+        },
+        NO_TIMEOUT,
+    )
+    .await;
+    let altered = resources.into_iter().zip(outcomes);
     response.throttle_time();
-    response.array(altered, |response, (kind, name, outcome)| {
+    response.array(altered, |response, ((kind, name, _), outcome)| {
         write_error(response, outcome.as_ref().err());
         response.i8(kind);
         response.string(&name);
@@ -200,17 +205,19 @@ async fn change(
 async fn change_topic(
     client: &Client,
     name: &str,
-    changes: Changes,
+    changes: &Changes,
     only_validates: bool,
 ) -> Result<(), ResponseError> {
     let name = parse_name(name)?;
-    validate(&changes)?;
+    validate(changes)?;
     changes.log_without_effect(name.as_str());
     let admin = client.admin();
     if only_validates || changes.set.is_empty() && changes.reset.is_empty() {
         admin.describe_topic(&name).await?;
     } else {
-        admin.alter_topic(&name, changes.set, changes.reset).await?;
+        admin
+            .alter_topic(&name, changes.set.clone(), changes.reset.clone())
+            .await?;
     }
     Ok(())
 }

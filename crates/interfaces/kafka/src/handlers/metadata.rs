@@ -2,10 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_client::admin::{TopicDescription, TopicPartition};
+use flotilla_client::admin::{TopicDescription, TopicPartition, TopicSummary};
 use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, NodeId, PartitionName, TopicName};
+use futures::FutureExt;
+use tokio::sync::OnceCell;
 
 use super::cluster::{Brokers, NO_NODE, NO_RACK, NOT_ASKED, number, write_broker};
+use super::each_topic::{NO_TIMEOUT, change_all};
+use super::response_error::ResponseError;
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
@@ -16,6 +20,7 @@ use crate::session::topic_ids::to_uuid;
 const LEADER_EPOCH_SINCE: i16 = 7;
 
 /// A topic that the client asks for.
+#[derive(PartialEq, Eq, Hash)]
 struct Wanted {
     id: u128,
     name: Option<String>,
@@ -170,12 +175,24 @@ async fn find(
         return Ok((brokers, found.collect()));
     };
     let creates = may_create && call.session.config.creates_topics;
-    let mut found = Vec::with_capacity(wanted.len());
-    for wanted in wanted {
-        let topic = find_one(call, client, &wanted, creates).await;
-        found.push(Found { wanted, topic });
-    }
-    Ok((brokers, found))
+    let existing = &OnceCell::new();
+    let topics = change_all(
+        &wanted,
+        |wanted| wanted,
+        |wanted| {
+            let finding = find_one(call, client, wanted, creates, existing);
+            finding
+                .map(|topic| topic.map_err(|code| ResponseError::new(code, "")))
+                .boxed()
+        },
+        NO_TIMEOUT,
+    )
+    .await;
+    let found = wanted.into_iter().zip(topics).map(|(wanted, topic)| Found {
+        wanted,
+        topic: topic.map_err(|error| error.code),
+    });
+    Ok((brokers, found.collect()))
 }
 
 async fn find_one(
@@ -183,6 +200,7 @@ async fn find_one(
     client: &Client,
     wanted: &Wanted,
     creates: bool,
+    existing: &OnceCell<Vec<TopicSummary>>,
 ) -> Result<TopicDescription, KafkaError> {
     let of = |error: ClientError| KafkaError::of(&error);
     // With an id, the name is absent or empty.
@@ -196,7 +214,8 @@ async fn find_one(
         Err(error) if error.code() == ErrorCode::UnknownTopic => {
             // A client asks for a missing topic several times a second.
             if creates || call.session.topic_names.is_first_miss() {
-                warn_of_other_case(client, &name).await;
+                let listing = || async { client.admin().list_topics().await.unwrap_or_default() };
+                warn_of_other_case(existing.get_or_init(listing).await, &name);
             }
             let created = if creates {
                 create(client, name).await
@@ -209,8 +228,7 @@ async fn find_one(
     }
 }
 
-async fn warn_of_other_case(client: &Client, name: &TopicName) {
-    let topics = client.admin().list_topics().await.unwrap_or_default();
+fn warn_of_other_case(topics: &[TopicSummary], name: &TopicName) {
     let mut names = topics.iter().map(|topic| &topic.name);
     if let Some(existing) =
         names.find(|one| *one != name && one.as_str().eq_ignore_ascii_case(name.as_str()))

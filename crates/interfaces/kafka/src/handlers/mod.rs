@@ -5,6 +5,7 @@ mod access;
 mod api_versions;
 mod cluster;
 mod configs;
+mod each_topic;
 mod fetch;
 mod groups;
 mod log_dirs;

@@ -1,8 +1,10 @@
 //! CreatePartitions: more partitions for existing topics.
 
 use flotilla_client::Client;
+use futures::FutureExt;
 
 use super::Handled;
+use super::each_topic::change_all;
 use super::response_error::{ResponseError, parse_name, write_error};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
@@ -22,19 +24,24 @@ pub(super) async fn create(
         request.end()?;
         Ok((name, count, assignments.is_some()))
     })?;
-    let _timeout = request.i32()?;
+    let timeout_ms = request.i32()?;
     let only_validates = request.bool()?;
-    let mut created = Vec::with_capacity(wanted.len());
-    for (name, count, has_assignments) in wanted {
-        let outcome = if has_assignments {
-            Err(ResponseError::chosen_replicas())
-        } else {
-            create_for(client, &name, count, only_validates).await
-        };
-        created.push((name, outcome));
-    }
+    let outcomes = change_all(
+        &wanted,
+        |(name, ..)| name,
+        |(name, count, has_assignments)| {
+            if *has_assignments {
+                std::future::ready(Err(ResponseError::chosen_replicas())).boxed()
+            } else {
+                create_for(client, name, *count, only_validates).boxed()
+            }
+        },
+        timeout_ms,
+    )
+    .await;
+    let created = wanted.into_iter().zip(outcomes);
     response.throttle_time();
-    response.array(created, |response, (name, outcome)| {
+    response.array(created, |response, ((name, ..), outcome)| {
         response.string(&name);
         write_error(response, outcome.as_ref().err());
         response.end();

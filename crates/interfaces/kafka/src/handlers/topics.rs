@@ -3,8 +3,10 @@
 use flotilla_client::admin::{TopicDescription, TopicSettings};
 use flotilla_client::{Client, ErrorCode, NewTopic, TopicName};
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
+use futures::FutureExt;
 
 use super::configs::{read_settings, validate, write_setting};
+use super::each_topic::change_all;
 use super::response_error::{ResponseError, parse_name, write_error};
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
@@ -31,13 +33,16 @@ pub(super) async fn create(
     response: &mut Writer,
 ) -> Handled {
     let wanted = request.structures(read_wanted)?;
-    let _timeout = request.i32()?;
+    let timeout_ms = request.i32()?;
     let only_validates = request.bool()?;
-    let mut created = Vec::with_capacity(wanted.len());
-    for wanted in wanted {
-        let outcome = create_one(client, &wanted, only_validates).await;
-        created.push((wanted, outcome));
-    }
+    let outcomes = change_all(
+        &wanted,
+        |wanted| &wanted.name,
+        |wanted| create_one(client, wanted, only_validates).boxed(),
+        timeout_ms,
+    )
+    .await;
+    let created = wanted.into_iter().zip(outcomes);
     response.throttle_time();
     response.array(created, |response, (wanted, outcome)| {
         response.string(&wanted.name);
@@ -147,13 +152,17 @@ pub(super) async fn delete(
     } else {
         request.array(|request| Ok((Some(request.string()?), 0)))?
     };
-    let mut deleted = Vec::with_capacity(wanted.len());
-    for (name, id) in wanted {
-        let outcome = delete_one(call, client, name.as_deref(), id).await;
-        deleted.push((name, id, outcome));
-    }
+    let timeout_ms = request.i32()?;
+    let outcomes = change_all(
+        &wanted,
+        |topic| topic,
+        |(name, id)| delete_one(call, client, name.as_deref(), *id).boxed(),
+        timeout_ms,
+    )
+    .await;
+    let deleted = wanted.into_iter().zip(outcomes);
     response.throttle_time();
-    response.array(deleted, |response, (name, id, outcome)| {
+    response.array(deleted, |response, ((name, id), outcome)| {
         if call.version >= 6 {
             response.nullable_string(name.as_deref());
             response.uuid(id);

@@ -28,7 +28,7 @@ const TURNS_PER_HEARTBEAT: usize = 2;
 /// With more active groups than this, the heartbeats of a running leader may be late.
 const PUNCTUAL_GROUPS_MAX: usize = 100;
 /// For each further active group, a follower waits this much longer for a leader whose node responds.
-const PATIENCE_PER_GROUP: Duration = Duration::from_millis(10);
+const GRACE_PER_GROUP: Duration = Duration::from_millis(10);
 
 impl RaftNode {
     pub(super) fn start_timers(self: &Arc<Self>) {
@@ -80,7 +80,7 @@ struct Round<'a> {
     /// The peers that have not missed a ping.
     running: Vec<NodeId>,
     /// How much longer than usual a follower waits for a leader whose node responds.
-    patience: Duration,
+    grace: Duration,
 }
 
 impl Timers {
@@ -115,7 +115,7 @@ impl Timers {
             now: Instant::now(),
             responsive: node.responsive_peers(),
             running: node.peers_where(|link| link.is_responding(self.config.silence_timeout())),
-            patience: PATIENCE_PER_GROUP * surplus as u32,
+            grace: GRACE_PER_GROUP * surplus as u32,
         };
         self.active.retain(|id, timer| {
             if round.now < timer.check_at {
@@ -243,7 +243,7 @@ fn election_due(group: &Group, round: &Round<'_>) -> Option<Instant> {
     let heard_at = group.activity.heard_at();
     let lease = Duration::from_millis(round.config.election_max_ms);
     let silence = match group.leadership().leader {
-        Some(leader) if round.running.contains(&leader) => lease + round.patience,
+        Some(leader) if round.running.contains(&leader) => lease + round.grace,
         Some(_) => lease,
         None => Duration::from_millis(round.config.election_min_ms) * 2 / 3,
     };

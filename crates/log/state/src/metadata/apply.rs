@@ -1,6 +1,6 @@
 //! Applies metadata commands. Each command is first checked completely, and then executed completely.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -62,6 +62,7 @@ impl MetadataState {
                 topics_version,
                 commands,
             } => self.apply_transaction(*topics_version, commands),
+            MetadataCommand::Part(part) => self.apply_part(part),
             MetadataCommand::ChangePlacement {
                 placement_version,
                 duties,
@@ -90,6 +91,9 @@ impl MetadataState {
             self.version = self.version.saturating_add(1);
             let step = u64::from(change.concerns_topics());
             self.topics_version = self.topics_version.saturating_add(step);
+            if change.concerns_topics() {
+                self.staged.clear();
+            }
             let step = u64::from(change.concerns_placement());
             self.placement_version = self.placement_version.saturating_add(step);
             let step = u64::from(change.concerns_access());
@@ -328,8 +332,7 @@ impl MetadataState {
         if topic.schemas.len() >= SCHEMA_VERSIONS_MAX {
             return Err(MetadataRejection::TooManySchemas { name: name.clone() });
         }
-        let schemas = self.topics.values().flat_map(|topic| &topic.schemas);
-        let bytes = schemas.fold(schema.len(), |bytes, schema| bytes + schema.text.len());
+        let bytes = self.totals().schema_bytes + schema.len();
         if bytes > CLUSTER_SCHEMA_BYTES_MAX {
             return Err(MetadataRejection::SchemasTooLarge { bytes });
         }
@@ -349,13 +352,12 @@ impl MetadataState {
     }
 
     /// Applies the commands to a copy of the state. The copy replaces the state if no command is rejected.
-    fn apply_transaction(&mut self, topics_version: u64, commands: &[MetadataCommand]) -> Effect {
-        if topics_version != self.topics_version {
-            return Err(MetadataRejection::TopicsChanged {
-                expected: topics_version,
-                current: self.topics_version,
-            });
-        }
+    pub(super) fn apply_transaction<'a>(
+        &mut self,
+        topics_version: u64,
+        commands: impl IntoIterator<Item = &'a MetadataCommand>,
+    ) -> Effect {
+        self.require_topics_version(topics_version)?;
         let mut after = self.clone();
         let mut changes = Vec::new();
         for command in commands {
@@ -373,6 +375,14 @@ impl MetadataState {
         *self = after;
         let change = (!changes.is_empty()).then_some(MetadataChange::Several(changes));
         Ok((MetadataOutcome::DoneTogether, change))
+    }
+
+    pub(super) fn require_topics_version(&self, expected: u64) -> Result<(), MetadataRejection> {
+        let current = self.topics_version;
+        if expected != current {
+            return Err(MetadataRejection::TopicsChanged { expected, current });
+        }
+        Ok(())
     }
 
     fn require_topic(&self, name: &TopicName) -> Result<&Topic, MetadataRejection> {
@@ -424,22 +434,17 @@ impl MetadataState {
     /// The loads of the active nodes. Replicas that are moving count for their target, so that the final
     /// distribution is even.
     fn node_loads(&self) -> Vec<NodeLoad> {
-        let mut loads: BTreeMap<NodeId, NodeLoad> = self
-            .active_nodes()
-            .map(|id| (id, NodeLoad::idle(id)))
-            .collect();
-        for placed in self.placements() {
-            for replica in placed.wanted() {
-                if let Some(load) = loads.get_mut(replica) {
-                    load.replicas += 1;
-                }
-            }
-            let leader = placed.wanted().first();
-            if let Some(load) = leader.and_then(|leader| loads.get_mut(leader)) {
-                load.preferred_leaders += 1;
-            }
-        }
-        loads.into_values().collect()
+        let totals = self.totals();
+        let loads = self.active_nodes().map(|id| NodeLoad {
+            replicas: totals.replicas.get(&id).copied().unwrap_or_default(),
+            preferred_leaders: totals
+                .preferred_leaders
+                .get(&id)
+                .copied()
+                .unwrap_or_default(),
+            ..NodeLoad::idle(id)
+        });
+        loads.collect()
     }
 }
 

@@ -8,7 +8,7 @@ use flotilla_types::{
 
 use super::command_body::CommandBody;
 use super::work::WorkCommand;
-use super::{FormatLevel, NodeDuty};
+use super::{FormatLevel, NodeDuty, TransactionPart};
 use crate::access::{AccessKey, AccessRule};
 use crate::{DecodeError, wire};
 
@@ -75,6 +75,8 @@ pub enum MetadataCommand {
         topics_version: u64,
         commands: Vec<MetadataCommand>,
     },
+    /// A part of a [`Self::Together`] that is too large for one log entry. From format level 2 on.
+    Part(TransactionPart),
     /// Changes the duties of nodes and the replicas of partitions, completely or not at all. The changes were
     /// computed for `placement_version`. If the placement has changed since then, the command has no effect.
     ChangePlacement {

@@ -10,6 +10,7 @@ use minicbor::{Decode, Encode};
 use super::access_image::{KeyImage, read_key_name, read_rules, rule_texts};
 use super::command::{FORMAT, WHAT};
 use super::image::DutyImage;
+use super::staging::PartImage;
 use super::work::WorkCommandBody;
 use super::{FormatLevel, MetadataCommand, NodeDuty};
 use crate::{DecodeError, wire};
@@ -148,6 +149,8 @@ pub(super) enum CommandBody {
         #[n(2)]
         external: Option<String>,
     },
+    #[n(18)]
+    Part(#[n(0)] PartImage),
 }
 
 impl CommandBody {
@@ -214,6 +217,7 @@ impl CommandBody {
                 topics_version,
                 commands: commands.iter().map(|one| one.encode().into()).collect(),
             },
+            MetadataCommand::Part(part) => Self::Part(PartImage::of(&part)),
             MetadataCommand::ChangePlacement {
                 placement_version,
                 duties,
@@ -324,6 +328,7 @@ impl CommandBody {
                 topics_version,
                 commands: read_together(&commands)?,
             },
+            Self::Part(part) => MetadataCommand::Part(part.restore()?),
             Self::ChangePlacement {
                 placement_version,
                 duties,
@@ -385,10 +390,10 @@ fn node_ids(numbers: Vec<u64>) -> Vec<NodeId> {
     numbers.into_iter().map(NodeId::new).collect()
 }
 
-fn read_together(commands: &[ByteVec]) -> Result<Vec<MetadataCommand>, DecodeError> {
+pub(super) fn read_together(commands: &[ByteVec]) -> Result<Vec<MetadataCommand>, DecodeError> {
     let read = |bytes: &ByteVec| {
         let body: CommandBody = wire::decode(WHAT, FORMAT, bytes)?;
-        if matches!(body, CommandBody::Together { .. }) {
+        if matches!(body, CommandBody::Together { .. } | CommandBody::Part(_)) {
             return Err(DecodeError::Contradiction {
                 what: WHAT,
                 contradiction: "combined commands are nested",

@@ -12,6 +12,7 @@ use flotilla_types::{
 use minicbor::{Decode, Encode};
 
 use super::access_image::AccessImage;
+use super::staging::{PartImage, Staged};
 use super::state::partition_id;
 use super::topic::is_same_set;
 use super::work::WorkImage;
@@ -57,6 +58,8 @@ struct StateImage {
     /// `None` if there are none. From format level 2 on.
     #[n(13)]
     recoveries: Option<Vec<RecoveryImage>>,
+    #[n(14)]
+    staged: Option<Vec<PartImage>>,
 }
 
 #[derive(Encode, Decode)]
@@ -145,6 +148,7 @@ impl MetadataState {
             next_producer: self.next_producer.get(),
             coordinators: self.coordinators.iter().map(partition_image).collect(),
             topics_version: self.topics_version,
+            staged: self.staged.to_image(),
             placement_version: self.placement_version,
             access: AccessImage::unless_untouched(self),
             format_level: Some(self.format_level.get()).filter(|level| *level > 0),
@@ -160,6 +164,7 @@ impl MetadataState {
         let mut state = Self {
             version: image.version,
             topics_version: image.topics_version,
+            staged: Staged::restore(image.staged)?,
             placement_version: image.placement_version,
             next_topic: TopicId::new(image.next_topic),
             next_raft_group: RaftGroupId::new(image.next_raft_group),

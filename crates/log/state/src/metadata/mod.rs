@@ -21,8 +21,10 @@ mod node;
 mod outcome;
 mod placement;
 mod recovery;
+mod staging;
 mod state;
 mod topic;
+mod totals;
 mod work;
 
 #[cfg(test)]
@@ -43,6 +45,7 @@ pub use node::Node;
 pub use outcome::{Applied, MetadataChange, MetadataOutcome, MetadataRejection};
 pub use placement::{Goal, LeaderTransfer, Plan, PlanError, PlannedMove};
 pub use recovery::Succession;
+pub use staging::TransactionPart;
 pub use state::MetadataState;
 pub use topic::{Partition, SchemaVersion, Topic};
 pub use work::{Work, WorkCommand, WorkId, WorkKind, WorkTable};

@@ -146,6 +146,8 @@ pub enum MetadataRejection {
     TopicProtected { name: TopicName },
     #[error("topics have changed in the meantime: their version is {current}, not {expected}")]
     TopicsChanged { expected: u64, current: u64 },
+    #[error("another large change has interrupted this one, and nothing was changed")]
+    TransactionInterrupted,
     #[error("the latest schema of topic {name} has version {current}, not {expected}")]
     SchemaChanged {
         name: TopicName,
@@ -226,6 +228,7 @@ impl MetadataRejection {
             Self::PlacementChanged { .. }
             | Self::WorkChanged { .. }
             | Self::SchemaChanged { .. }
+            | Self::TransactionInterrupted
             | Self::TopicsChanged { .. } => ErrorCode::VersionConflict,
             Self::TopicExists { .. } => ErrorCode::TopicExists,
             Self::TopicProtected { .. } => ErrorCode::TopicProtected,

@@ -8,10 +8,13 @@ use flotilla_types::{
     partition_of_key,
 };
 
+use super::staging::Staged;
+use super::totals::Totals;
 use super::{FormatLevel, Node, NodeDuty, Partition, Topic, WorkTable};
 use crate::access::{AccessKeys, AccessRules};
 use crate::limits::COORDINATORS;
 use crate::recovery::Recovery;
+use crate::shared_map::SharedMap;
 
 /// The metadata of the cluster. All nodes have the same state after the same entries. Initially it is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,12 +23,13 @@ pub struct MetadataState {
     pub(super) topics_version: u64,
     pub(super) placement_version: u64,
     pub(super) nodes: BTreeMap<NodeId, Node>,
-    pub(super) topics: BTreeMap<TopicId, Topic>,
+    pub(super) topics: SharedMap<TopicId, Topic, Totals>,
     pub(super) next_topic: TopicId,
     pub(super) next_raft_group: RaftGroupId,
     pub(super) next_producer: ProducerId,
     /// Either empty, or exactly [`COORDINATORS`](crate::limits::COORDINATORS) elements.
     pub(super) coordinators: Vec<Partition>,
+    pub(super) staged: Staged,
     pub(super) format_level: FormatLevel,
     /// `None` until every node supports format level 1.
     pub(super) founding: Option<FoundingId>,
@@ -36,8 +40,8 @@ pub struct MetadataState {
     pub(super) work: Arc<WorkTable>,
     pub(super) recoveries: Vec<Arc<Recovery>>,
     /// Derived from `topics`, as is `partition_of_group`.
-    pub(super) topic_by_name: BTreeMap<TopicName, TopicId>,
-    pub(super) partition_of_group: BTreeMap<RaftGroupId, PartitionId>,
+    pub(super) topic_by_name: SharedMap<TopicName, TopicId>,
+    pub(super) partition_of_group: SharedMap<RaftGroupId, PartitionId>,
 }
 
 impl Default for MetadataState {
@@ -53,11 +57,12 @@ impl MetadataState {
             topics_version: 0,
             placement_version: 0,
             nodes: BTreeMap::new(),
-            topics: BTreeMap::new(),
+            topics: SharedMap::new(),
             next_topic: TopicId::new(1),
             next_raft_group: RaftGroupId::new(RaftGroupId::METADATA.get() + 1),
             next_producer: ProducerId::new(0),
             coordinators: Vec::new(),
+            staged: Staged::default(),
             format_level: FormatLevel::default(),
             founding: None,
             access_version: 0,
@@ -65,8 +70,8 @@ impl MetadataState {
             access_keys: Arc::default(),
             work: Arc::default(),
             recoveries: Vec::new(),
-            topic_by_name: BTreeMap::new(),
-            partition_of_group: BTreeMap::new(),
+            topic_by_name: SharedMap::new(),
+            partition_of_group: SharedMap::new(),
         }
     }
 
@@ -230,6 +235,28 @@ impl MetadataState {
     pub fn placements(&self) -> impl Iterator<Item = &Partition> {
         let partitions = self.partitions().map(|(_, partition)| partition);
         partitions.chain(&self.coordinators)
+    }
+
+    /// The placements that may be new or different since `earlier`, and those of the coordinators. If this state has
+    /// developed from `earlier`, the time depends on the changes, not on the number of topics.
+    pub fn placements_changed_since<'a>(
+        &'a self,
+        earlier: &'a Self,
+    ) -> impl Iterator<Item = &'a Partition> {
+        let topics = self.topics.changed_since(&earlier.topics);
+        topics
+            .flat_map(|topic| &topic.partitions)
+            .chain(&self.coordinators)
+    }
+
+    /// The number of groups for which [`Self::is_removed`] is true.
+    pub fn removed_group_count(&self) -> usize {
+        let present = 1 + self.partition_of_group.len() + self.coordinators.len();
+        (self.next_raft_group.get() as usize).saturating_sub(present)
+    }
+
+    pub(super) fn totals(&self) -> Totals {
+        Totals::of(self.topics.summaries(), &self.coordinators)
     }
 
     /// The placement of a partition or a coordinator.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
+use flotilla_protocol::limits::MANIFEST_BYTES_MAX;
 use flotilla_protocol::v1::manifests_client::ManifestsClient;
 use flotilla_protocol::v1::topic_change::Kind;
 use flotilla_protocol::{ApiError, v1};
@@ -16,6 +16,8 @@ use crate::{ClientError, NodeChannel};
 
 /// Additional time for databases to drop replication slots.
 const DROP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout is one second longer for each this many bytes of a manifest.
+const BYTES_PER_SECOND_MIN: usize = 256 << 10;
 
 /// The intended topics, subscriptions and connectors of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -202,10 +204,18 @@ impl Admin {
         // Moreover, a topic that was created in between would be pruned with its records. A dry run could be
         // retried, but checking many schemas can take longer than the timeout of a single attempt.
         let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { manifest_client(channel).apply_manifest(request).await }
+            let (mut client, request) = (manifest_client(channel), request.clone());
+            async move {
+                if request.fits_one_message() {
+                    return client.apply_manifest(within(timeout, request)).await;
+                }
+                let parts = futures::stream::iter(request.into_parts());
+                client.apply_manifest_in_parts(within(timeout, parts)).await
+            }
         };
-        let mut deadline = self.core.deadline();
+        let size = request.manifest.as_ref().map_or(0, v1::Manifest::size);
+        let mut deadline =
+            self.core.deadline() + Duration::from_secs((size / BYTES_PER_SECOND_MIN) as u64);
         if options.prune && manifest.connectors.is_some() {
             // The nodes drop the replication slots of connectors first.
             deadline += DROP_TIMEOUT;
@@ -254,7 +264,8 @@ fn ignored_work(dry_run: bool) -> ApiError {
 }
 
 fn manifest_client(channel: NodeChannel) -> ManifestsClient<NodeChannel> {
-    ManifestsClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+    // A list of changes has the values before and after.
+    ManifestsClient::new(channel).max_decoding_message_size(2 * MANIFEST_BYTES_MAX)
 }
 
 fn write_manifest(manifest: &Manifest) -> v1::Manifest {

@@ -8,6 +8,7 @@ use std::path::Path;
 use flotilla_cdc_config::HIDDEN;
 use flotilla_client::admin::{ConnectorSpec, SubscriptionSpec};
 use flotilla_client::{ExportedManifest, Manifest, TopicSpec};
+use flotilla_schema::limits::SCHEMA_BYTES_MAX;
 use serde_json::{Map, Value, json};
 
 use crate::error::CommandError;
@@ -16,6 +17,9 @@ use crate::output::OutputFormat;
 /// For files with secrets of connectors.
 pub(super) const SECRETS_NOTE: &str = "******** stands for a secret, which is not exported. This cluster keeps the secret if the file is applied. For \
      another cluster, replace ******** with the secret, with ${file:NAME} or with ${env:FLOTILLA_SECRET_NAME}";
+
+/// Indentation makes schemas larger, and a cluster limits their total size. Beyond this total, it is not added.
+const INDENTED_SCHEMA_BYTES_MAX: usize = 1 << 20;
 
 pub(super) fn has_secrets(manifest: &Manifest) -> bool {
     let connectors = manifest.connectors.iter().flatten();
@@ -71,7 +75,19 @@ fn write_file(exported: &ExportedManifest, text: &mut String) -> std::fmt::Resul
         writeln!(text, "topics:")?;
     }
     let mut topics = manifest.topics.iter();
-    topics.try_for_each(|topic| write_topic(topic, text))?;
+    let schemas = topics.clone().flat_map(|topic| &topic.schema);
+    let may_indent = schemas.map(String::len).sum::<usize>() <= INDENTED_SCHEMA_BYTES_MAX;
+    topics.try_for_each(|topic| {
+        write_topic(topic, text)?;
+        topic.schema.iter().try_for_each(|schema| {
+            let indented = may_indent.then(|| flotilla_json::lay_out(schema));
+            // A block ends with a line break.
+            match indented.filter(|indented| indented.len() < SCHEMA_BYTES_MAX) {
+                Some(indented) => write_block("schema", &indented, text),
+                None => writeln!(text, "    schema: {}", quoted(schema)),
+            }
+        })
+    })?;
     match manifest.subscriptions.as_deref() {
         None => {}
         Some([]) => writeln!(text, "subscriptions: []")?,
@@ -104,7 +120,7 @@ fn write_connector(connector: &ConnectorSpec, text: &mut String) -> std::fmt::Re
     writeln!(text, "    config:")?;
     let mut properties = connector.properties.iter();
     properties.try_for_each(|(property, value)| {
-        writeln!(text, "      {}: {}", json!(property), json!(value))
+        writeln!(text, "      {}: {}", quoted(property), quoted(value))
     })
 }
 
@@ -127,23 +143,32 @@ fn write_topic(topic: &TopicSpec, text: &mut String) -> std::fmt::Result {
     for (key, value) in &topic.config {
         writeln!(text, "    {key}: {}", scalar(value))?;
     }
-    if let Some(schema) = &topic.schema {
-        writeln!(text, "    schema: |")?;
-        for line in flotilla_json::lay_out(schema).lines() {
-            writeln!(text, "      {line}")?;
-        }
-    }
     Ok(())
+}
+
+fn write_block(key: &str, value: &str, text: &mut String) -> std::fmt::Result {
+    writeln!(text, "    {key}: |")?;
+    value
+        .lines()
+        .try_for_each(|line| writeln!(text, "      {line}"))
+}
+
+/// A JSON string, with escapes for the characters that YAML does not allow.
+fn quoted(value: &str) -> String {
+    flotilla_json::lay_out(&json!(value).to_string())
 }
 
 /// Writes numbers, booleans and plain words without quotes, and anything else with quotes.
 fn scalar(value: &str) -> String {
-    let is_number = value.parse::<i64>().is_ok();
+    // `007` and `inf` would be read as other values.
+    let is_number = value
+        .parse::<i64>()
+        .is_ok_and(|number| number.to_string() == value);
     let is_word = !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_lowercase());
-    if is_number || (is_word && value != "null") {
+    if is_number || (is_word && value != "null" && value.parse::<f64>().is_err()) {
         value.to_owned()
     } else {
-        json!(value.replace("${", "$${")).to_string()
+        quoted(&value.replace("${", "$${"))
     }
 }
 
@@ -288,6 +313,14 @@ mod tests {
     }
 
     #[test]
+    fn schema_that_indentation_would_make_too_large_round_trips() {
+        let title = "x".repeat(SCHEMA_BYTES_MAX - r#"{"title":""}"#.len());
+        let mut large = exported();
+        large.manifest.topics[0].schema = Some(format!(r#"{{"title":"{title}"}}"#));
+        assert!(read(&write_yaml(&large)).manifest == large.manifest);
+    }
+
+    #[test]
     fn an_empty_cluster_has_an_empty_list() {
         let mut nothing = exported();
         nothing.manifest = Manifest {
@@ -307,6 +340,9 @@ mod tests {
     fn ambiguous_values_are_quoted() {
         assert_eq!(scalar("-1"), "-1");
         assert_eq!(scalar("backward"), "backward");
+        assert_eq!(scalar("007"), "\"007\"");
+        assert_eq!(scalar("inf"), "\"inf\"");
+        assert_eq!(scalar("a\u{7f}\u{2028}"), r#""a\u007f\u2028""#);
         assert_eq!(scalar("null"), "\"null\"");
         assert_eq!(scalar("${A}: x"), "\"$${A}: x\"");
     }

@@ -12,6 +12,11 @@ use crate::notation::{whole, whole_number};
 
 /// Greater than the depth limit of schemas, and small enough for the stack.
 const DEPTH_MAX: usize = 64;
+/// The limits of the parser grow with the file. Every file may have this many values and bytes of values.
+const NODES_MIN: usize = 250_000;
+const SCALAR_BYTES_MIN: usize = 64 << 20;
+/// In an exported file, a value takes at least this many bytes on average.
+const NODE_BYTES_MIN: usize = 4;
 
 /// Reads one YAML or JSON document, without the positions of its values. Duplicate keys are an error.
 pub fn read_yaml(text: &str) -> Result<serde_json::Value, String> {
@@ -46,12 +51,18 @@ pub(super) struct Key {
 impl Node {
     /// Reads one document.
     pub(super) fn parse(text: &str) -> Result<Self, Diagnostics> {
+        let nodes_max = (text.len() / NODE_BYTES_MIN).max(NODES_MIN);
         let options = serde_saphyr::options! {
             // Otherwise, `no` would be a boolean, although it can be a country code.
             strict_booleans: true,
             reject_unsupported_tags: true,
             with_snippet: false,
-            budget: serde_saphyr::budget! { max_depth: DEPTH_MAX },
+            budget: serde_saphyr::budget! {
+                max_depth: DEPTH_MAX,
+                max_nodes: nodes_max,
+                max_events: 4 * nodes_max,
+                max_total_scalar_bytes: text.len().max(SCALAR_BYTES_MIN),
+            },
         };
         serde_saphyr::from_str_with_options(text, options).map_err(|error| {
             let mut diagnostics = Diagnostics::default();

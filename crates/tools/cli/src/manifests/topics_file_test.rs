@@ -257,13 +257,12 @@ fn numbers_may_have_an_exponent_and_are_whole() {
 }
 
 #[test]
-fn topic_count_is_limited() {
+fn file_may_have_thousands_of_topics() {
     let lines = |count: usize| {
         let topics = (0..count).map(|index| format!("  - name: t{index}\n"));
         format!("topics:\n{}", topics.collect::<String>())
     };
-    assert_eq!(read(&lines(1_000)).unwrap().manifest.topics.len(), 1_000);
-    assert!(read(&lines(1_001)).unwrap_err()[0].contains("the limit is 1000"));
+    assert_eq!(read(&lines(4_000)).unwrap().manifest.topics.len(), 4_000);
 }
 
 #[test]

@@ -1,0 +1,134 @@
+//! `ApplyManifestInParts`: receives a manifest that exceeds the size of one message.
+
+use std::time::Duration;
+
+use flotilla_protocol::limits::MANIFEST_BYTES_MAX;
+use flotilla_protocol::v1::manifest_part::Part;
+use flotilla_protocol::{ApiError, v1};
+use flotilla_state::access::{AccessAction, Resource};
+use flotilla_types::ErrorCode;
+use tokio::time::timeout;
+use tonic::Streaming;
+
+use super::ManifestService;
+use super::wanted::invalid;
+use crate::core::audit::Change;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::origin::Origin;
+
+/// Timeout for receiving all parts. Other large manifests wait meanwhile.
+const RECEIVE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The response, with what the audit log must know about the request.
+pub(crate) struct AppliedParts {
+    response: v1::ApplyManifestResponse,
+    is_dry_run: bool,
+}
+
+impl From<AppliedParts> for tonic::Response<v1::ApplyManifestResponse> {
+    fn from(applied: AppliedParts) -> Self {
+        Self::new(applied.response)
+    }
+}
+
+impl Call for Streaming<v1::ManifestPart> {
+    type Service = ManifestService;
+    type Response = AppliedParts;
+    type Route = Local;
+
+    /// The same as for `ApplyManifest`. It depends on the first part, and is checked before the second one is read.
+    fn access(&self) -> Access<'_> {
+        Access::AfterLookup
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::Entry(Change::new("ApplyManifest", Resource::Cluster))
+    }
+
+    fn amend_audit(change: Change, applied: &AppliedParts) -> Option<Change> {
+        v1::ApplyManifestRequest::amend_audit(change, &applied.response)
+            .filter(|_| !applied.is_dry_run)
+    }
+}
+
+impl LocalCall for Streaming<v1::ManifestPart> {
+    async fn handle(
+        mut self,
+        service: &ManifestService,
+        origin: Origin,
+    ) -> Result<AppliedParts, ApiError> {
+        let first = timeout(RECEIVE_TIMEOUT, next_part(&mut self)).await;
+        let Part::Request(mut request) = first.map_err(|_| too_slow())?? else {
+            return Err(invalid("the first part of a manifest must be the request"));
+        };
+        service
+            .node()
+            .allow(&origin, needed_action(&request), Resource::Cluster)?;
+        // The semaphore is never closed.
+        let _turn = service.receiving.acquire().await;
+        if let Some(manifest) = &mut request.manifest {
+            let received = timeout(RECEIVE_TIMEOUT, receive_rest(&mut self, manifest)).await;
+            received.map_err(|_| too_slow())??;
+        }
+        let is_dry_run = request.dry_run;
+        let response = service.apply(request, &origin).await?;
+        Ok(AppliedParts {
+            response,
+            is_dry_run,
+        })
+    }
+}
+
+/// What a request needs on the cluster.
+pub(super) fn needed_action(request: &v1::ApplyManifestRequest) -> AccessAction {
+    if request.dry_run {
+        AccessAction::Describe
+    } else {
+        AccessAction::Alter
+    }
+}
+
+async fn receive_rest(
+    parts: &mut Streaming<v1::ManifestPart>,
+    manifest: &mut v1::Manifest,
+) -> Result<(), ApiError> {
+    let mut size = manifest.size();
+    while size <= MANIFEST_BYTES_MAX {
+        match next_part(parts).await? {
+            Part::More(more) => {
+                size += more.size();
+                manifest.append(more);
+            }
+            Part::End(_) => return Ok(()),
+            Part::Request(_) => {
+                return Err(invalid(
+                    "only the first part of a manifest may be the request",
+                ));
+            }
+        }
+    }
+    Err(invalid(&format!(
+        "the manifest is larger than {MANIFEST_BYTES_MAX} bytes: split it, and apply the parts without prune"
+    )))
+}
+
+/// A stream that was cancelled also ends. With `prune`, its beginning must not be taken for the whole manifest.
+async fn next_part(parts: &mut Streaming<v1::ManifestPart>) -> Result<Part, ApiError> {
+    let cause = match parts.message().await {
+        Ok(Some(v1::ManifestPart { part: Some(part) })) => return Ok(part),
+        Ok(Some(_)) => "a part is empty".to_owned(),
+        Ok(None) => "its end is missing".to_owned(),
+        Err(status) => status.message().to_owned(),
+    };
+    Err(invalid(&format!(
+        "the manifest is incomplete, and nothing was changed: {cause}"
+    )))
+}
+
+fn too_slow() -> ApiError {
+    let message = format!(
+        "the manifest did not arrive within {} s, and nothing was changed: use a faster connection",
+        RECEIVE_TIMEOUT.as_secs()
+    );
+    ApiError::new(ErrorCode::Overloaded, message)
+}
