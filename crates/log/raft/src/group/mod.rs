@@ -27,6 +27,7 @@ pub(crate) use self::activity::{Activated, Activity};
 pub(crate) use self::exclusion::Exclusion;
 use self::leaving::Leaving;
 pub(crate) use self::leaving::RemovalProgress;
+pub(crate) use self::progress::CAUGHT_UP_ENTRIES;
 pub use self::progress::{Lag, ReplicaProgress};
 use self::quiescence::Quiescence;
 pub(crate) use self::quiescence::{QuietClaim, UNCONFIRMED_MAX};

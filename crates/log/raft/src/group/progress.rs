@@ -14,7 +14,7 @@ use crate::log_store::AppendTimes;
 use crate::type_config::TypeConfig;
 
 /// Writes wait for a replica that becomes the leader or a needed voter, so it may lack only this many entries...
-const CAUGHT_UP_ENTRIES: u64 = 64;
+pub(crate) const CAUGHT_UP_ENTRIES: u64 = 64;
 /// ...and they must fit one of these pairs of age and size: one request to a follower that catches up, or recent entries.
 const CAUGHT_UP: [(Duration, u64); 2] = [
     (Duration::MAX, 256 << 10),

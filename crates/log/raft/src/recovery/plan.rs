@@ -15,7 +15,7 @@ use flotilla_types::{FoundingId, LeaderEpoch, NodeId, Offset, RaftGroupId};
 
 use super::RecoveryError;
 use super::inventory::{Inventory, Replica};
-use crate::group::ENTRIES_BEHIND_MAX;
+use crate::group::CAUGHT_UP_ENTRIES;
 use crate::rows::Image;
 use crate::type_config::{CommittedLeaderId, Membership, RaftLogId, StoredMembership};
 
@@ -163,7 +163,7 @@ impl<'a> Holders<'a> {
         let is_near = |node: &NodeId| match last {
             Some(last) => kept
                 .get(node)
-                .is_some_and(|own| own + ENTRIES_BEHIND_MAX >= last),
+                .is_some_and(|own| own + CAUGHT_UP_ENTRIES >= last),
             None => true,
         };
         let (voters, learners): (Vec<_>, Vec<_>) = hosts.iter().copied().partition(is_near);
