@@ -69,6 +69,11 @@ impl Connection {
         request: &Q,
     ) -> Option<Q::Response> {
         self.send(&framed(&encode(version, request))).await;
+        self.response::<Q>(version).await
+    }
+
+    /// The next response. `None` if the node closes the connection.
+    pub(crate) async fn response<Q: Request>(&mut self, version: i16) -> Option<Q::Response> {
         let mut reply = self.frame().await?;
         let header = ResponseHeader::decode(&mut reply, Q::Response::header_version(version));
         assert_eq!(header.unwrap().correlation_id, correlation_id::<Q>(version));

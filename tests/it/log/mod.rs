@@ -13,6 +13,7 @@ mod message_ids;
 mod offsets_out_of_range;
 mod records_deleted;
 mod single_node;
+mod slow_followers;
 mod slow_readers;
 mod small_volume;
 mod wrong_clock;

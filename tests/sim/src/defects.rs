@@ -81,6 +81,7 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         Defect::SnapshotOfLatest => &["dense", "replica-equality"],
         Defect::CommitUnfenced => &["old-generation"],
         Defect::DropDeletions => &["dense", "durable-reads", "int-poll-skip", "poll-skip"],
+        Defect::OvertakeRefused => &["send-order"],
     }
 }
 

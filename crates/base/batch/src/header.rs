@@ -76,12 +76,15 @@ impl TimestampType {
 pub struct BatchFormat {
     magic: u8,
     attributes: u16,
+    has_producer: bool,
 }
 
 impl BatchFormat {
-    /// `None` if `batch` ends before these fields do.
+    /// `None` if `batch` ends before its attributes do.
     pub fn peek(batch: &[u8]) -> Option<Self> {
+        let producer_id = batch.get(43..).and_then(<[u8]>::first_chunk);
         Some(Self {
+            has_producer: producer_id.is_some_and(|id| i64::from_be_bytes(*id) > ABSENT),
             magic: *batch.get(16)?,
             attributes: u16::from_be_bytes(*batch.get(21..)?.first_chunk()?),
         })
@@ -94,6 +97,11 @@ impl BatchFormat {
 
     pub const fn is_transactional(self) -> bool {
         self.attributes & TRANSACTIONAL_BIT != 0
+    }
+
+    /// Whether the batch comes from an idempotent producer.
+    pub const fn has_producer(self) -> bool {
+        self.has_producer
     }
 }
 

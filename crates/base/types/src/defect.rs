@@ -67,6 +67,8 @@ defects! {
     IgnoreFence = "ignore-fence",
     /// Compaction removes deletions at once, so that consumers miss them.
     DropDeletions = "drop-deletions",
+    /// A leader appends the later batches of a stream after it has refused an earlier one.
+    OvertakeRefused = "overtake-refused",
 }
 
 /// The injected defect, counted from 1, or 0 for none.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::codec::frame::{FrameError, Frames, REQUEST_BYTES_MAX};
@@ -44,8 +44,15 @@ async fn read(
     let mut frames = Frames::new(input, session.config.unfinished_timeout);
     let memory = Arc::new(Semaphore::new(REQUEST_BYTES_MAX));
     loop {
+        if session.produce_order.lock().must_close() {
+            tracing::warn!(client = %session.address, "closed the connection of a Kafka producer to keep its records in order: it does not pause after an error, raise its retry.backoff.ms");
+            return;
+        }
+        session.produce_order.lock().on_wait_started(Instant::now());
         let next = timeout(session.config.idle_limit, frames.next());
-        let request = match stop.run_until_cancelled(next).await {
+        let next = stop.run_until_cancelled(next).await;
+        session.produce_order.lock().on_wait_ended(Instant::now());
+        let request = match next {
             Some(Ok(Ok(Some(request)))) => request,
             Some(Ok(Err(error))) if !matches!(error, FrameError::Io(_)) => {
                 tracing::warn!(client = %session.address, %error, "closed the connection of a client at the port for Kafka's clients");

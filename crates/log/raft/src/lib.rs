@@ -53,7 +53,8 @@ pub use group::{Lag, Leadership, ProposeError, ReplicaProgress};
 pub use node::{GroupKind, GroupSpec, OpenGroupError, Opened, RaftNode};
 pub use node::{LedGroup, ReplicaState};
 pub use partition::{
-    AppendError, Appended, CompactionError, CompactionPlan, Fenced, Partition, Submitted, Ticket,
+    AppendChain, AppendError, Appended, CompactionError, CompactionPlan, Fenced, Partition,
+    Submitted, Ticket,
 };
 pub use peer::{
     ConnectError, Connector, Destination, PeerServer, PeerStream, TcpConnector, WallClock,

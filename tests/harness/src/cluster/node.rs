@@ -152,6 +152,11 @@ impl Node {
         or_panic(self.process.pause());
     }
 
+    /// Sends SIGCONT.
+    pub fn resume(&mut self) {
+        or_panic(self.process.resume());
+    }
+
     /// Sends SIGTERM, and waits until the process has ended.
     pub async fn stop(&mut self) -> ExitStatus {
         or_panic(self.process.stop().await)

@@ -14,6 +14,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::payload;
+use super::retry_gate::Succession;
 
 /// A request that waits for its outcome.
 #[derive(Debug)]
@@ -21,6 +22,8 @@ pub(crate) struct Arrival {
     pub(crate) correlation_id: u64,
     pub(crate) payload: Payload,
     pub(crate) no_forward: bool,
+    pub(crate) kafka_rules: bool,
+    pub(super) succession: Succession,
     pub(crate) started: Instant,
     pub(crate) deadline: Instant,
     /// The error of the last attempt, if there was one.
@@ -70,6 +73,7 @@ pub(crate) struct Parsed {
     pub(crate) payload: Payload,
     pub(crate) timeout: Duration,
     pub(crate) no_forward: bool,
+    pub(crate) kafka_rules: bool,
 }
 
 impl Parsed {
@@ -84,6 +88,10 @@ impl Parsed {
                 return Err(ApiError::new(ErrorCode::InvalidArgument, message));
             }
         };
+        if request.after_previous == Some(true) && request.partition.is_none() {
+            let message = "after_previous refers to the previous request for a partition: set partition as well";
+            return Err(ApiError::new(ErrorCode::InvalidArgument, message));
+        }
         let payload = request.payload.ok_or_else(|| {
             let message = "the produce request has neither records nor a batch";
             ApiError::new(ErrorCode::InvalidArgument, message)
@@ -95,6 +103,7 @@ impl Parsed {
             payload,
             timeout: Duration::from_millis(timeout_ms.into()),
             no_forward: request.no_forward,
+            kafka_rules: request.kafka_rules,
         })
     }
 }

@@ -17,6 +17,7 @@ use super::payload;
 use super::pipeline::{Pipeline, PipelineKey};
 use super::produce::ProduceService;
 use super::response::Response;
+use super::retry_gate::{RetryGate, Succession};
 use crate::core::node::shutting_down;
 use crate::core::origin::Origin;
 use crate::core::unreadable;
@@ -50,6 +51,8 @@ pub(crate) struct Intake {
     responses: ResponseSender,
     slots: Arc<Semaphore>,
     pipelines: HashMap<PipelineKey, PipelineHandle>,
+    /// The topics for which a request has failed before its partition was chosen.
+    unplaced: HashMap<TopicName, RetryGate>,
 }
 
 struct PipelineHandle {
@@ -78,6 +81,7 @@ impl Intake {
             responses,
             slots: Arc::new(Semaphore::new(PRODUCE_STREAM_IN_FLIGHT_MAX)),
             pipelines: HashMap::new(),
+            unplaced: HashMap::new(),
         }
     }
 
@@ -163,6 +167,7 @@ impl Intake {
     ) -> Result<(), (Option<PartitionIndex>, ApiError)> {
         let started = Instant::now();
         let correlation_id = request.correlation_id;
+        let mut succession = Succession::of(&request, started);
         let parsed = Parsed::read(request).map_err(|error| (None, error))?;
         let topic = Resource::Topic(parsed.name.as_str());
         let allowed = self
@@ -171,7 +176,7 @@ impl Intake {
             .allow(&self.origin, AccessAction::Publish, topic);
         allowed.map_err(|error| (None, error))?;
         let index = self
-            .partition_of(&parsed)
+            .partition_of(&parsed, succession)
             .await
             .map_err(|error| (None, error))?;
         let deadline = started + parsed.timeout;
@@ -179,10 +184,13 @@ impl Intake {
             .take_room(payload::held_bytes(&parsed.payload), deadline)
             .await;
         let pipeline = self.pipeline(parsed.name, index);
+        succession.is_pipelined = !pipeline.is_idle();
         let mut arrival = Arrival {
             correlation_id,
             payload: parsed.payload,
             no_forward: parsed.no_forward,
+            kafka_rules: parsed.kafka_rules,
+            succession,
             started,
             deadline,
             last_error: None,
@@ -200,12 +208,31 @@ impl Intake {
             .map_err(|_| (Some(index), shutting_down()))
     }
 
-    async fn partition_of(&self, parsed: &Parsed) -> Result<PartitionIndex, ApiError> {
+    async fn partition_of(
+        &mut self,
+        parsed: &Parsed,
+        mut succession: Succession,
+    ) -> Result<PartitionIndex, ApiError> {
         if let Some(index) = parsed.partition {
             return Ok(index);
         }
-        let partition_count = self.service.node.partition_count(&parsed.name).await?;
-        payload::choose_partition(&parsed.payload, partition_count, self.service.next_turn())
+        // Requests that were sent in the meantime are not read until this one has its response.
+        succession.is_pipelined = true;
+        if let Some(gate) = self.unplaced.get_mut(&parsed.name) {
+            gate.admit(&succession, Instant::now())?;
+            self.unplaced.remove(&parsed.name);
+        }
+        let counted = self.service.node.partition_count(&parsed.name).await;
+        if let Err(error) = &counted
+            && succession.is_retried_after(error.code)
+        {
+            if self.unplaced.len() >= IDLE_PIPELINES_MAX {
+                self.unplaced.clear();
+            }
+            let gate = self.unplaced.entry(parsed.name.clone()).or_default();
+            gate.on_error(&succession, error, Instant::now());
+        }
+        payload::choose_partition(&parsed.payload, counted?, self.service.next_turn())
     }
 
     async fn take_room(&self, bytes: usize, deadline: Instant) -> Result<Room, ApiError> {

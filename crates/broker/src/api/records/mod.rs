@@ -26,6 +26,7 @@ mod plain_responses;
 mod produce;
 mod reader;
 mod response;
+mod retry_gate;
 mod submission;
 pub(crate) mod surplus_limit;
 mod validation;

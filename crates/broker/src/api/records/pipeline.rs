@@ -1,9 +1,13 @@
 //! Processes the requests of one stream for one partition, in order.
 //!
 //! Batches are sent to the leader one after the other without waiting for their outcomes. If the leader
-//! changes, batches that were definitely not stored are retried, so that clients rarely notice. This is done
-//! only if no later batch may have been stored, because the order would otherwise change. A pipeline sends
-//! nothing to a new leader until all requests to the old one have an outcome.
+//! changes or its lease expires, batches that were definitely not stored are retried until their deadline, so that
+//! clients rarely notice. This is done only if no later batch may have been stored, because the order would otherwise
+//! change. A pipeline sends nothing to a new leader until all requests to the old one have an outcome.
+//!
+//! No batch overtakes one that has failed and will be retried. Until the pipeline knows of the failure, the leader
+//! enforces this: with an [`AppendChain`] on this node, or with `after_previous` on another one. From then on, the
+//! [`RetryGate`] does.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,7 +15,7 @@ use std::time::Duration;
 
 use flotilla_otlp::Produced;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_raft::{AppendError, Partition, ProposeError};
+use flotilla_raft::{AppendChain, AppendError, Partition, ProposeError};
 use flotilla_types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicName};
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
@@ -23,7 +27,8 @@ use super::arrival::Arrival;
 use super::forward::Forward;
 use super::intake::ResponseSender;
 use super::produce::ProduceService;
-use super::response::{Outcome, Response};
+use super::response::{Outcome, Response, Stored};
+use super::retry_gate::RetryGate;
 use super::submission::{Submission, SubmitError};
 use super::validation::SchemasInForce;
 use crate::core::errors;
@@ -54,6 +59,10 @@ pub(crate) struct Pipeline {
     /// The leader that the requests in flight were sent to.
     target: Option<Target>,
     forward: Option<Forward>,
+    /// The chain of the requests in flight, if this node leads.
+    chain: AppendChain,
+    /// While it is closed, no request is in flight.
+    gate: RetryGate,
 }
 
 struct Finished {
@@ -86,6 +95,8 @@ impl Pipeline {
             in_flight: FuturesOrdered::new(),
             target: None,
             forward: None,
+            chain: AppendChain::default(),
+            gate: RetryGate::default(),
         }
     }
 
@@ -114,14 +125,26 @@ impl Pipeline {
     async fn on_finished(&mut self, finished: Finished) {
         if matches!(finished.outcome, Outcome::Elsewhere(_)) {
             let mut all = VecDeque::from([finished]);
-            all.extend(self.drain().await);
+            while let Some(finished) = self.in_flight.next().await {
+                all.push_back(finished);
+            }
             self.settle(all).await;
         } else {
             self.respond(finished).await;
+            if self.gate.is_closed() {
+                let all = self.drain().await;
+                self.settle(all).await;
+            }
         }
     }
 
     async fn start(&mut self, arrival: Arrival) {
+        if let Err(refusal) = self.gate.admit(&arrival.succession, Instant::now()) {
+            return self.send_response(arrival, Err(refusal)).await;
+        }
+        if self.in_flight.is_empty() {
+            self.chain = AppendChain::default();
+        }
         match self.try_start(&arrival).await {
             Ok(Started::InFlight(outcome)) => {
                 let finished = outcome.map(|outcome| Finished { arrival, outcome });
@@ -134,7 +157,7 @@ impl Pipeline {
                 self.backlog.push_front(arrival);
                 self.settle(all).await;
             }
-            Err(outcome @ Outcome::Elsewhere(_)) => {
+            Err(outcome) if is_retried(&arrival, &outcome) => {
                 let mut all = self.drain().await;
                 all.push_back(Finished { arrival, outcome });
                 self.settle(all).await;
@@ -167,11 +190,16 @@ impl Pipeline {
         }
     }
 
-    /// Waits for the outcomes of all requests in flight.
+    /// Waits for the outcomes of all requests in flight. Responds to those before the first one that can be retried,
+    /// and returns the others.
     async fn drain(&mut self) -> VecDeque<Finished> {
         let mut all = VecDeque::new();
         while let Some(finished) = self.in_flight.next().await {
-            all.push_back(finished);
+            if all.is_empty() && !matches!(finished.outcome, Outcome::Elsewhere(_)) {
+                self.respond(finished).await;
+            } else {
+                all.push_back(finished);
+            }
         }
         all
     }
@@ -206,14 +234,19 @@ impl Pipeline {
     }
 
     async fn respond(&mut self, finished: Finished) {
-        let Finished {
-            mut arrival,
-            outcome,
-        } = finished;
+        let result = finished.outcome.into_result();
+        if let Err(error) = &result {
+            let succession = &finished.arrival.succession;
+            self.gate.on_error(succession, error, Instant::now());
+        }
+        self.send_response(finished.arrival, result).await;
+    }
+
+    async fn send_response(&mut self, mut arrival: Arrival, result: Result<Stored, ApiError>) {
         let response = Response {
             correlation_id: arrival.correlation_id,
             partition: Some(self.key.index),
-            result: outcome.into_result(),
+            result,
             _slot: arrival.slot.take(),
         };
         drop(arrival);
@@ -237,7 +270,9 @@ impl Pipeline {
             _ => Outcome::Failed(error),
         })?;
         let target = self.target_of(&route);
-        if self.target != Some(target) && !self.in_flight.is_empty() {
+        // Requests on a new stream could overtake those on the old one.
+        let is_new_stream = matches!(route, LeaderLocation::At(leader) if !self.is_open_to(leader));
+        if (self.target != Some(target) || is_new_stream) && !self.in_flight.is_empty() {
             return Ok(Started::OtherTarget);
         }
         self.target = Some(target);
@@ -246,6 +281,7 @@ impl Pipeline {
                 return Ok(Started::NoRoom);
             }
             LeaderLocation::Here(partition) => {
+                let partition = partition.in_chain(&self.chain);
                 self.start_here(arrival, &located, partition).await?
             }
             LeaderLocation::At(leader) => self.start_at(arrival, &located, leader).await?,
@@ -327,17 +363,18 @@ impl Pipeline {
         Ok(outcome.boxed())
     }
 
+    fn is_open_to(&self, leader: NodeId) -> bool {
+        let forward = self.forward.as_ref();
+        forward.is_some_and(|forward| forward.is_open_to(leader))
+    }
+
     async fn start_at(
         &mut self,
         arrival: &Arrival,
         located: &Located,
         leader: NodeId,
     ) -> Result<InFlight, Outcome> {
-        let reusable = self
-            .forward
-            .as_ref()
-            .is_some_and(|forward| forward.is_open_to(leader));
-        if !reusable {
+        if !self.is_open_to(leader) {
             self.forward = None;
             let opened = timeout_at(
                 arrival.deadline,
@@ -360,6 +397,8 @@ impl Pipeline {
             partition: Some(self.key.index.get()),
             timeout_ms: u32::try_from(left.as_millis()).unwrap_or(u32::MAX).max(1),
             no_forward: false,
+            after_previous: Some(!self.in_flight.is_empty()),
+            kafka_rules: arrival.kafka_rules,
             payload: Some(arrival.payload.clone()),
         };
         let response = forward.send(request).await.map_err(Outcome::Elsewhere)?;
@@ -379,8 +418,17 @@ enum Started {
     InFlight(InFlight),
     /// This node cannot accept more records until it has caught up.
     NoRoom,
-    /// The leader differs from the one that the requests in flight were sent to.
+    /// The leader, or the stream to it, differs from the one that the requests in flight were sent to.
     OtherTarget,
+}
+
+/// Whether the pipeline or the client sends the request again.
+fn is_retried(arrival: &Arrival, outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Stored(_) => false,
+        Outcome::Elsewhere(_) => true,
+        Outcome::Failed(error) => arrival.succession.is_retried_after(error.code),
+    }
 }
 
 /// Returns the index of the first request to retry: the first one that was not stored and has no later request
@@ -437,7 +485,6 @@ fn timed_out() -> ApiError {
 mod tests {
     use flotilla_types::Offset;
 
-    use super::super::response::Stored;
     use super::*;
 
     fn stored() -> Outcome {

@@ -5,25 +5,30 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_batch::BatchFormat;
 use flotilla_client::{
-    ClientError, ErrorCode, PartitionIndex, SentBatch, StoredBatch, Timestamp, TopicName,
+    BatchOrder, ClientError, ErrorCode, PartitionIndex, SentBatch, StoredBatch, Timestamp,
+    TopicName,
 };
 use flotilla_ingress::told_errors;
+use tokio::time::Instant;
 
 use super::response_error::ResponseError;
 use super::topic_key::{Partitions, TopicKey};
 use super::{Call, Outcome};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Malformed, Reader};
+use crate::session::produce_order::Turn;
 
 /// The first version with topic ids.
 const TOPIC_ID_SINCE: i16 = 13;
 /// Instead of an offset or a time.
 const ABSENT: i64 = -1;
+const BEHIND_FAILED_BATCH: &str = "the batch was not stored, because an earlier batch for its partition has failed: \
+                                   send the batches again, in order";
 
 /// A request whose batches are in flight.
 pub(super) struct Sent {
     acks: i16,
-    topics: Partitions<(i32, Result<SentBatch, ResponseError>)>,
+    topics: Partitions<(i32, Turn, Result<SentBatch, ResponseError>)>,
 }
 
 /// A batch that is refused before it reaches the broker.
@@ -67,17 +72,27 @@ pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, Malf
             "acks must be 0, 1 or all",
         )),
     };
+    let order = &call.session.produce_order;
     let mut sent = Vec::with_capacity(topics.len());
     for (topic, batches) in topics {
         let name = topic_name(call, &topic).await;
         let mut partitions = Vec::with_capacity(batches.len());
         for (index, batch) in batches {
-            let outcome = match (&request_error, &name) {
-                (Some((error, message)), _) => Err(ResponseError::new(*error, *message)),
-                (None, Err(error)) => Err(ResponseError::new(*error, "there is no such topic")),
-                (None, Ok(name)) => send_batch(call, name, index, batch, timeout).await,
+            let batch = batch.unwrap_or_default();
+            let mut turn = order
+                .lock()
+                .on_batch((&topic, index), &batch, Instant::now());
+            let outcome = match (&request_error, &name, turn.order) {
+                (Some((error, message)), _, _) => Err(ResponseError::new(*error, *message)),
+                (None, Err(error), _) => Err(ResponseError::new(*error, "there is no such topic")),
+                (None, Ok(_), Err(error)) => Err(ResponseError::new(error, BEHIND_FAILED_BATCH)),
+                (None, Ok(name), Ok(order)) => {
+                    send_batch(call, (name, index), batch, timeout, order).await
+                }
             };
-            partitions.push((index, outcome));
+            let error = outcome.as_ref().err().map(|error| error.code);
+            order.lock().on_started(&mut turn, error);
+            partitions.push((index, turn, outcome));
         }
         sent.push((topic, partitions));
     }
@@ -91,12 +106,12 @@ async fn topic_name(call: &Call, topic: &TopicKey) -> Result<TopicName, KafkaErr
 
 async fn send_batch(
     call: &Call,
-    name: &TopicName,
-    index: i32,
-    batch: Option<Bytes>,
+    destination: (&TopicName, i32),
+    batch: Bytes,
     timeout: Duration,
+    order: BatchOrder,
 ) -> Result<SentBatch, ResponseError> {
-    let batch = batch.unwrap_or_default();
+    let (name, index) = destination;
     let format = BatchFormat::peek(&batch)
         .ok_or_else(|| unsupported(KafkaError::INVALID_RECORD, "the record batch is incomplete"))?;
     if !format.has_supported_magic() {
@@ -116,7 +131,8 @@ async fn send_batch(
     })?;
     let writer = call.session.writer().await.map_err(refused)?;
     let place = (name, PartitionIndex::new(index));
-    writer.send(place, batch, timeout).await.map_err(refused)
+    let sent = writer.send_for_kafka(place, batch, timeout, order).await;
+    sent.map_err(refused)
 }
 
 impl Sent {
@@ -124,16 +140,22 @@ impl Sent {
     pub(super) async fn outcome(self, call: &Call) -> Outcome {
         let mut response = call.start_response();
         let mut topics = Vec::with_capacity(self.topics.len());
+        let mut turns = Vec::new();
         for (topic, batches) in self.topics {
             let mut partitions = Vec::with_capacity(batches.len());
-            for (index, sent) in batches {
+            for (index, turn, sent) in batches {
                 let stored: Result<StoredBatch, ResponseError> = match sent {
                     Ok(sent) => sent.stored().await.map_err(refused),
                     Err(refused) => Err(refused),
                 };
+                turns.push((turn, stored.as_ref().err().map(|error| error.code)));
                 partitions.push((index, stored));
             }
             topics.push((topic, partitions));
+        }
+        for (turn, error) in turns {
+            let mut order = call.session.produce_order.lock();
+            order.on_response(&turn, error, Instant::now());
         }
         if self.acks == 0 {
             // As with Kafka, a closed connection is the only sign of an error. The client then asks for the leaders again.

@@ -1,6 +1,7 @@
 //! The state of one connection: who the client is, and its access to the node.
 
 pub(crate) mod member_ids;
+pub(crate) mod produce_order;
 pub(crate) mod recoveries;
 pub(crate) mod sasl;
 pub(crate) mod topic_ids;
@@ -18,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::KafkaConfig;
 use crate::session::member_ids::MemberIds;
+use crate::session::produce_order::ProduceOrder;
 use crate::session::recoveries::KnownRecoveries;
 use crate::session::sasl::Expected;
 use crate::session::topic_ids::TopicNames;
@@ -30,6 +32,7 @@ pub(crate) struct Session {
     pub(crate) topic_names: TopicNames,
     pub(crate) recoveries: KnownRecoveries,
     pub(crate) member_ids: Arc<MemberIds>,
+    pub(crate) produce_order: Mutex<ProduceOrder>,
     /// The address of the client.
     pub(crate) address: SocketAddr,
     callers: Callers,
@@ -77,6 +80,7 @@ impl Session {
             topic_names: TopicNames::default(),
             recoveries: KnownRecoveries::default(),
             member_ids,
+            produce_order: Mutex::default(),
             address,
             callers,
             state: Mutex::new(State {

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use super::AppendError;
+use super::chain::AppendChain;
 use super::ticket::Appended;
 use crate::group::ProposeError;
 use crate::machine::PartitionCell;
@@ -35,6 +36,7 @@ pub(crate) struct PendingProposal {
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) cell: Opaque<PartitionCell>,
     pub(crate) group: RaftGroupId,
+    pub(crate) chain: Option<AppendChain>,
     pub(crate) sender: Option<oneshot::Sender<Result<Appended, AppendError>>>,
 }
 
@@ -45,6 +47,10 @@ impl PendingProposal {
 
     fn complete(&mut self, outcome: Result<Appended, AppendError>) {
         if let Some(sender) = self.sender.take() {
+            // This comes first, because the appender continues as soon as the ledger is empty.
+            if let (Err(_), Some(chain)) = (&outcome, &self.chain) {
+                chain.mark_broken();
+            }
             self.ledger.settle(outcome.is_ok(), &self.cell);
             // The caller may have given up. The batch is then stored without a response.
             let _ = sender.send(outcome);

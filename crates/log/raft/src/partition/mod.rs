@@ -6,8 +6,10 @@
 //!
 //! Invariant: within one leadership, batches enter the log in the order of their base offsets. If one of them is
 //! rejected, the batches behind it no longer have the right offsets, and `apply` ignores them. The appender then
-//! waits for the outcomes of all proposals and starts again from the applied state.
+//! waits for the outcomes of all proposals and starts again from the applied state. An [`AppendChain`] keeps the
+//! later batches of a sender from taking the place of its rejected one.
 
+mod chain;
 mod compaction;
 mod fencing;
 mod ledger;
@@ -28,6 +30,7 @@ use flotilla_types::{Defect, LogIndex, Offset, RaftGroupId, SourcePosition, Term
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
+pub use self::chain::AppendChain;
 pub use self::compaction::{CompactionError, CompactionPlan};
 pub use self::fencing::Fenced;
 use self::ledger::{Ledger, PendingProposal};
@@ -54,6 +57,8 @@ pub struct Partition {
     group: Group,
     pub(crate) cell: Opaque<PartitionCell>,
     appender: Opaque<Appender>,
+    /// The chain of the batches that are submitted through this handle.
+    chain: Option<AppendChain>,
 }
 
 /// What is stored in the same entry as a batch.
@@ -90,7 +95,15 @@ impl Partition {
             group,
             cell: cell.into(),
             appender: Opaque::new(appender),
+            chain: None,
         }
+    }
+
+    /// A handle whose batches belong to `chain`. Once the chain is broken, they fail with [`ProposeError::Unsettled`].
+    #[must_use]
+    pub fn in_chain(mut self, chain: &AppendChain) -> Self {
+        self.chain = Some(chain.clone());
+        self
     }
 
     pub fn raft_group(&self) -> RaftGroupId {
@@ -304,12 +317,14 @@ impl Partition {
     /// Ensures that this node leads and that its applied state is complete for its term.
     async fn lead(&self, order: &mut Order) -> Result<Term, AppendError> {
         let term = self.group.require_leading()?;
+        self.require_unbroken_chain()?;
         let broken = self.appender.ledger.entries.lock().broken;
         if order.term == Some(term) && !broken {
             return Ok(term);
         }
         order.term = None;
         self.appender.ledger.wait_empty().await;
+        self.require_unbroken_chain()?;
         self.wait_applied_in(term).await?;
         let mut ledger = self.appender.ledger.entries.lock();
         ledger.pending.clear();
@@ -317,6 +332,14 @@ impl Partition {
         order.term = Some(term);
         order.last_timestamp = self.cell.with_state(PartitionState::now);
         Ok(term)
+    }
+
+    fn require_unbroken_chain(&self) -> Result<(), ProposeError> {
+        if self.chain.as_ref().is_some_and(AppendChain::is_broken) {
+            let group = self.group.id;
+            return Err(ProposeError::Unsettled { group });
+        }
+        Ok(())
     }
 
     /// Ensures that this node leads and has applied everything that earlier leaders acknowledged. Only then does
@@ -406,6 +429,7 @@ impl Partition {
             ledger: self.appender.ledger.clone(),
             cell: self.cell.clone(),
             group: self.group.id,
+            chain: self.chain.clone(),
             sender: Some(sender),
         };
         let on_outcome = move |outcome: Result<Reply, ProposeError>| {

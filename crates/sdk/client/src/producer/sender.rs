@@ -196,6 +196,9 @@ impl Sender {
             partition: Some(self.partition_queue.partition.get()),
             timeout_ms: self.response_timeout(opened_at).as_millis() as u32,
             no_forward,
+            // Sequence numbers keep the order. Without them, only one batch is in flight.
+            after_previous: Some(false),
+            kafka_rules: false,
             payload: Some(v1::produce_request::Payload::Batch(batch)),
         }
     }
