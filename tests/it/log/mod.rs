@@ -8,6 +8,7 @@ mod damaged_replica;
 mod disk_full;
 mod expired_records;
 mod follower_away;
+pub(crate) mod forgotten_producers;
 mod leader_killed;
 mod message_ids;
 mod offsets_out_of_range;

@@ -8,16 +8,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flotilla_client::{Client, GroupId, NodeId, ProducerConfig, TopicName};
+use flotilla_client::{Client, GroupId, NodeId, OffsetSpec, ProducerConfig, TopicName};
 use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla, flotilla_binary};
 use flotilla_harness::condition::until;
 use flotilla_harness::group_worker::{Processed, Worker};
 use flotilla_harness::history::History;
 use flotilla_harness::phase::phase;
-use flotilla_harness::replicas::wait_until_caught_up;
+use flotilla_harness::replicas::{wait_for_leader, wait_until_caught_up};
 use flotilla_harness::workload::{Writing, read_whole, write};
 
-use crate::support::topics::{create, name};
+use crate::kafka::protocol::connect_to_leader;
+use crate::log::forgotten_producers::{numbered, send};
+use crate::support::raw_api::RawNode;
+use crate::support::topics::{FIRST, create, name};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -36,9 +39,13 @@ fn released_format_level() -> u32 {
 }
 
 async fn start_released() -> Cluster {
+    start_released_with(Vec::new()).await
+}
+
+async fn start_released_with(settings: Vec<(&'static str, String)>) -> Cluster {
     let options = ClusterOptions {
         node_count: 3,
-        settings: Vec::new(),
+        settings,
     };
     Cluster::start_prepared(options, |node| node.use_binary(released_binary())).await
 }
@@ -205,4 +212,70 @@ async fn unfinished_upgrade_can_be_rolled_back() {
     };
     let written = write(&client, &writing, ProducerConfig::default(), |_| ()).await;
     assert_eq!(written.unwrap().acknowledged_count(), 1_000);
+}
+
+/// Goal: a Kafka producer that a partition does not know is refused as long as a replica would refuse it, and accepted
+/// afterwards. All replicas have the same records, even after a restart.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the binary of the last release: make test-upgrade"]
+async fn forgotten_producer_continues_only_after_the_upgrade() {
+    const UNKNOWN_PRODUCER_ID: i16 = 59;
+    if released_format_level() == 0 {
+        // That release has no port for Kafka's clients.
+        return;
+    }
+    let mut cluster = start_released_with(vec![("listen.kafka", String::new())]).await;
+    let client = cluster.client().await;
+    let topic = name("orders");
+    create(&client, &topic, 1, 3).await;
+    let restart = async |cluster: &mut Cluster, id, binary| {
+        let node = cluster.node_mut(id);
+        assert!(node.stop().await.success(), "{}", node.log_tail(20));
+        node.use_binary(binary);
+        cluster.start_all().await;
+        wait_until_caught_up(&client, &topic, id).await;
+    };
+    let outcome_of = async |cluster: &Cluster, producer, sequence| {
+        until("the leader responds", TIMEOUT, async || {
+            let (mut leader, _) = connect_to_leader(cluster).await;
+            let outcome = send(&mut leader, &[numbered(producer, 0, sequence)]).await[0];
+            matches!(outcome.0, 0 | UNKNOWN_PRODUCER_ID).then_some(outcome)
+        })
+        .await
+    };
+
+    phase("the leader runs this release, and a follower the last one");
+    // The leadership returns to the preferred leader, which has it now.
+    let preferred = wait_for_leader(&client, &topic, FIRST).await;
+    let mut others = (1..=3).map(NodeId::new).filter(|id| *id != preferred);
+    let (second, last) = (others.next().unwrap(), others.next().unwrap());
+    restart(&mut cluster, second, flotilla_binary()).await;
+    restart(&mut cluster, preferred, flotilla_binary()).await;
+    until("an upgraded node leads", TIMEOUT, async || {
+        let (code, _, log_start) = outcome_of(&cluster, 1, 7).await;
+        assert_eq!(code, UNKNOWN_PRODUCER_ID);
+        (log_start == 0).then_some(())
+    })
+    .await;
+    assert_eq!(outcome_of(&cluster, 2, 0).await.1, 0);
+
+    phase("all nodes run this release");
+    restart(&mut cluster, last, flotilla_binary()).await;
+    until("the producer continues", TIMEOUT, async || {
+        (outcome_of(&cluster, 1, 7).await == (0, 1, 0)).then_some(())
+    })
+    .await;
+    cluster.kill_all();
+    cluster.start_all().await;
+    assert_eq!(outcome_of(&cluster, 1, 7).await, (0, 1, 0));
+    assert_eq!(outcome_of(&cluster, 1, 8).await, (0, 2, 0));
+    for node in cluster.nodes() {
+        until("the replica has all records", TIMEOUT, async || {
+            let records = RawNode::of(node)
+                .read(&topic, FIRST, OffsetSpec::Earliest)
+                .await;
+            (records.ok()?.len() == 3).then_some(())
+        })
+        .await;
+    }
 }

@@ -40,7 +40,7 @@ pub enum ErrorFacts {
     None,
     /// With `NotLeader`.
     Leader(LeaderHint),
-    /// With `OffsetOutOfRange`.
+    /// With `OffsetOutOfRange` and `UnknownProducer`.
     Offsets(OffsetRange),
 }
 

@@ -43,6 +43,7 @@ pub(crate) fn may_go_elsewhere(error: &AppendError) -> bool {
             Rejection::OutOfOrderSequence { .. }
             | Rejection::ProducerFenced { .. }
             | Rejection::UnknownProducer { .. }
+            | Rejection::ProducerForgotten { .. }
             | Rejection::OwnerFenced { .. }
             | Rejection::MessageIdsFull
             | Rejection::OwnersFull
@@ -96,6 +97,9 @@ fn from_rejection(rejection: Rejection) -> ApiError {
             "a newer instance of the producer is active: stop this one, or use a new producer id"
         }
         Rejection::UnknownProducer { .. } => "restart with a new producer id",
+        Rejection::ProducerForgotten { .. } => {
+            "check whether the records are stored, and restart with a new producer id"
+        }
         Rejection::NothingToCompact => "write records first",
         Rejection::TrimBeyondEnd { .. } => {
             "use an offset between the log start offset and the high watermark"

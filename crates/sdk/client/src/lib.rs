@@ -151,4 +151,4 @@ pub use flotilla_types::{
 #[doc(hidden)]
 pub use node_channel::LocalNode;
 #[doc(hidden)]
-pub use producer::{BatchOrder, BatchWriter, SentBatch, StoredBatch};
+pub use producer::{BatchOrder, BatchReceipt, BatchWriter, SentBatch, StoredBatch};

@@ -23,6 +23,8 @@ pub(crate) struct Arrival {
     pub(crate) payload: Payload,
     pub(crate) no_forward: bool,
     pub(crate) kafka_rules: bool,
+    /// As of `started`.
+    pub(crate) first_sent_ms_ago: Option<u64>,
     pub(super) succession: Succession,
     pub(crate) started: Instant,
     pub(crate) deadline: Instant,
@@ -37,6 +39,12 @@ pub(crate) struct Arrival {
 }
 
 impl Arrival {
+    /// The time since the client first sent the batch, if an earlier attempt may have been stored.
+    pub(crate) fn age_ms(&self) -> Option<u64> {
+        let waited_ms = self.started.elapsed().as_millis() as u64;
+        Some(self.first_sent_ms_ago?.saturating_add(waited_ms))
+    }
+
     /// Makes the pipeline respond with `error`. The response is sent in request order.
     pub(crate) fn give_up(&mut self, error: ApiError) {
         self.payload = Payload::Batch(Bytes::new());
@@ -74,6 +82,7 @@ pub(crate) struct Parsed {
     pub(crate) timeout: Duration,
     pub(crate) no_forward: bool,
     pub(crate) kafka_rules: bool,
+    pub(crate) first_sent_ms_ago: Option<u64>,
 }
 
 impl Parsed {
@@ -104,6 +113,7 @@ impl Parsed {
             timeout: Duration::from_millis(timeout_ms.into()),
             no_forward: request.no_forward,
             kafka_rules: request.kafka_rules,
+            first_sent_ms_ago: request.first_sent_ms_ago,
         })
     }
 }

@@ -190,6 +190,7 @@ impl Intake {
             payload: parsed.payload,
             no_forward: parsed.no_forward,
             kafka_rules: parsed.kafka_rules,
+            first_sent_ms_ago: parsed.first_sent_ms_ago,
             succession,
             started,
             deadline,

@@ -29,6 +29,7 @@ mod response;
 mod retry_gate;
 mod submission;
 pub(crate) mod surplus_limit;
+mod unknown_producer;
 mod validation;
 
 pub(crate) use fetch::{FetchResponses, FetchService};

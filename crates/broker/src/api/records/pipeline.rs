@@ -14,8 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_otlp::Produced;
-use flotilla_protocol::{ApiError, v1};
+use flotilla_protocol::{ApiError, OffsetRange, v1};
 use flotilla_raft::{AppendChain, AppendError, Partition, ProposeError};
+use flotilla_state::partition::Rejection;
 use flotilla_types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicName};
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
@@ -30,6 +31,7 @@ use super::produce::ProduceService;
 use super::response::{Outcome, Response, Stored};
 use super::retry_gate::RetryGate;
 use super::submission::{Submission, SubmitError};
+use super::unknown_producer::UnknownProducer;
 use super::validation::SchemasInForce;
 use crate::core::errors;
 use crate::core::node::Node;
@@ -319,12 +321,14 @@ impl Pipeline {
             Err(_) => return Err(Outcome::Failed(not_checked_in_time())),
         };
         let submitted = Instant::now();
-        let mut submitting = Box::pin(submission.submit(partition, now));
+        let unknown = UnknownProducer::of(arrival, self.node.state().format_level(), now);
+        let rule = unknown.rule(self.in_flight.len());
+        let mut submitting = Box::pin(submission.submit(partition.clone(), rule, now));
         let taken = match timeout_at(arrival.deadline, &mut submitting).await {
             Ok(Ok(taken)) => taken,
             Ok(Err(SubmitError::Refused(error))) => return Err(Outcome::Failed(error)),
             Ok(Err(SubmitError::Append(error))) => {
-                return Err(outcome_of(&self.node, located, &error));
+                return Err(outcome_of(&self.node, located, &partition, unknown, &error));
             }
             Err(_) => {
                 // Runs as a separate task, because the partition depends on a batch that it has started to
@@ -354,9 +358,13 @@ impl Pipeline {
                         };
                         tracer.on_produced((&located.name, located.index), batch, produced);
                     }
-                    Outcome::Stored(stored)
+                    let log_start = Some(partition.trimmed_to());
+                    Outcome::Stored(Stored {
+                        log_start,
+                        ..stored
+                    })
                 }
-                Ok(Err(error)) => outcome_of(&node, &located, &error),
+                Ok(Err(error)) => outcome_of(&node, &located, &partition, unknown, &error),
                 Err(_) => Outcome::Failed(timed_out()),
             }
         };
@@ -399,6 +407,7 @@ impl Pipeline {
             no_forward: false,
             after_previous: Some(!self.in_flight.is_empty()),
             kafka_rules: arrival.kafka_rules,
+            first_sent_ms_ago: arrival.age_ms(),
             payload: Some(arrival.payload.clone()),
         };
         let response = forward.send(request).await.map_err(Outcome::Elsewhere)?;
@@ -445,14 +454,26 @@ fn retry_start(outcomes: &[&Outcome]) -> usize {
     elsewhere.map_or(outcomes.len(), |position| stored_end + position)
 }
 
-fn outcome_of(node: &Node, located: &Located, error: &AppendError) -> Outcome {
+fn outcome_of(
+    node: &Node,
+    located: &Located,
+    partition: &Partition,
+    unknown: UnknownProducer,
+    error: &AppendError,
+) -> Outcome {
     let api_error = match error {
         AppendError::Propose(ProposeError::NotLeader { leadership, .. }) => {
             node.not_leader(located, *leadership)
         }
+        // Kafka's Java client starts over after this error only if it is told the log start offset.
+        AppendError::Rejected(Rejection::UnknownProducer { .. }) => errors::from_append(error)
+            .with_offsets(OffsetRange {
+                log_start: partition.trimmed_to(),
+                high_watermark: partition.high_watermark(),
+            }),
         _ => errors::from_append(error),
     };
-    if errors::may_go_elsewhere(error) {
+    if errors::may_go_elsewhere(error) || unknown.resumes_after(error) {
         Outcome::Elsewhere(api_error)
     } else {
         Outcome::Failed(api_error)
@@ -495,6 +516,7 @@ mod tests {
             duplicate: false,
             records: Vec::new(),
             append_time: None,
+            log_start: None,
         })
     }
 

@@ -17,6 +17,8 @@ pub(crate) struct Stored {
     pub(crate) records: Vec<RecordPlace>,
     /// The timestamp that the leader has given the records.
     pub(crate) append_time: Option<Timestamp>,
+    /// `None` if the leader runs an earlier release.
+    pub(crate) log_start: Option<Offset>,
 }
 
 /// The position of a record.
@@ -36,6 +38,7 @@ impl From<Appended> for Stored {
             duplicate: appended.duplicate,
             records: Vec::new(),
             append_time: None,
+            log_start: None,
         }
     }
 }
@@ -74,6 +77,7 @@ impl Outcome {
                     .map(RecordPlace::read)
                     .collect(),
                 append_time: response.append_time_ms.map(Timestamp::from_millis),
+                log_start: response.log_start_offset.map(Offset::new),
             });
         };
         let error = ApiError::from(error);
@@ -156,6 +160,7 @@ fn stored_message(correlation_id: u64, partition: u32, stored: Stored) -> v1::Pr
         error: None,
         records: records.map(RecordPlace::into_message).collect(),
         append_time_ms: stored.append_time.map(Timestamp::as_millis),
+        log_start_offset: stored.log_start.map(Offset::get),
     }
 }
 
@@ -175,6 +180,7 @@ mod tests {
             duplicate: true,
             records: vec![place(3, true), place(5, false)],
             append_time: Some(Timestamp::from_millis(7)),
+            log_start: Some(Offset::new(2)),
         }
     }
 

@@ -10,7 +10,7 @@ use flotilla_config::TopicConfig;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::{AppendError, Appended, Partition, Submitted, Ticket};
-use flotilla_state::partition::IdentifiedRecord;
+use flotilla_state::partition::{FirstBatchRule, IdentifiedRecord};
 use flotilla_types::{MessageId, Offset, SourcePosition, Term, Timestamp};
 
 use super::payload;
@@ -129,6 +129,7 @@ impl Submission {
     pub(crate) async fn submit(
         self,
         partition: Partition,
+        rule: FirstBatchRule,
         now: Timestamp,
     ) -> Result<Taken, SubmitError> {
         let (batch, position) = match self {
@@ -136,7 +137,9 @@ impl Submission {
             Self::Positioned(batch, position) => (batch, Some(position)),
             Self::Identified(records, batch) => return records.submit(batch, partition, now).await,
         };
-        let ticket = partition.submit_from(&batch, position.as_ref(), now).await;
+        let ticket = partition
+            .submit_with(&batch, position.as_ref(), rule, now)
+            .await;
         Ok(Taken {
             ticket: Some(ticket.map_err(SubmitError::Append)?),
             slots: Vec::new(),

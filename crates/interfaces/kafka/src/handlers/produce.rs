@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_batch::BatchFormat;
 use flotilla_client::{
-    BatchOrder, ClientError, ErrorCode, PartitionIndex, SentBatch, StoredBatch, Timestamp,
+    BatchOrder, BatchReceipt, ClientError, ErrorCode, Offset, PartitionIndex, SentBatch, Timestamp,
     TopicName,
 };
 use flotilla_ingress::told_errors;
@@ -135,6 +135,14 @@ async fn send_batch(
     sent.map_err(refused)
 }
 
+fn log_start_of(receipt: &Result<BatchReceipt, ClientError>) -> Option<Offset> {
+    match receipt {
+        Ok(receipt) => receipt.log_start,
+        Err(ClientError::Api(error)) => error.offsets().map(|offsets| offsets.log_start),
+        Err(_) => None,
+    }
+}
+
 impl Sent {
     /// Waits until everything is stored or refused.
     pub(super) async fn outcome(self, call: &Call) -> Outcome {
@@ -144,12 +152,19 @@ impl Sent {
         for (topic, batches) in self.topics {
             let mut partitions = Vec::with_capacity(batches.len());
             for (index, turn, sent) in batches {
-                let stored: Result<StoredBatch, ResponseError> = match sent {
-                    Ok(sent) => sent.stored().await.map_err(refused),
-                    Err(refused) => Err(refused),
+                let (log_start, stored) = match sent {
+                    Ok(sent) => {
+                        let receipt = sent.receipt().await;
+                        let log_start = log_start_of(&receipt);
+                        (
+                            log_start,
+                            receipt.map(|receipt| receipt.batch).map_err(refused),
+                        )
+                    }
+                    Err(refused) => (None, Err(refused)),
                 };
                 turns.push((turn, stored.as_ref().err().map(|error| error.code)));
-                partitions.push((index, stored));
+                partitions.push((index, stored, log_start));
             }
             topics.push((topic, partitions));
         }
@@ -160,30 +175,33 @@ impl Sent {
         if self.acks == 0 {
             // As with Kafka, a closed connection is the only sign of an error. The client then asks for the leaders again.
             let mut outcomes = topics.iter().flat_map(|(_, partitions)| partitions);
-            return if outcomes.all(|(_, stored)| stored.is_ok()) {
+            return if outcomes.all(|(_, stored, _)| stored.is_ok()) {
                 Outcome::Nothing
             } else {
                 Outcome::Close
             };
         }
-        TopicKey::write_all(&mut response, topics, |response, (index, stored)| {
-            response.i32(index);
-            let refused = stored.as_ref().err();
-            response.i16(refused.map_or(KafkaError::NONE, |refused| refused.code).0);
-            let stored = stored.as_ref().ok();
-            response.i64(stored.map_or(ABSENT, |stored| stored.base_offset.get() as i64));
-            let append_time = stored.and_then(|stored| stored.append_time);
-            response.i64(append_time.map_or(ABSENT, Timestamp::as_millis));
-            if call.version >= 5 {
-                let log_start = ABSENT;
-                response.i64(log_start);
-            }
-            if call.version >= 8 {
-                response.empty_array(); // refused records
-                response.nullable_string(refused.map(|refused| refused.message.as_str()));
-            }
-            response.end();
-        });
+        TopicKey::write_all(
+            &mut response,
+            topics,
+            |response, (index, stored, log_start)| {
+                response.i32(index);
+                let refused = stored.as_ref().err();
+                response.i16(refused.map_or(KafkaError::NONE, |refused| refused.code).0);
+                let stored = stored.as_ref().ok();
+                response.i64(stored.map_or(ABSENT, |stored| stored.base_offset.get() as i64));
+                let append_time = stored.and_then(|stored| stored.append_time);
+                response.i64(append_time.map_or(ABSENT, Timestamp::as_millis));
+                if call.version >= 5 {
+                    response.i64(log_start.map_or(ABSENT, |offset| offset.get() as i64));
+                }
+                if call.version >= 8 {
+                    response.empty_array(); // refused records
+                    response.nullable_string(refused.map(|refused| refused.message.as_str()));
+                }
+                response.end();
+            },
+        );
         response.throttle_time();
         response.end();
         Outcome::Response(response.finish())

@@ -101,6 +101,7 @@ impl Inner {
         }
         if let PartitionCommand::Append(_)
         | PartitionCommand::IdentifiedAppend(_)
+        | PartitionCommand::ResumedAppend(_)
         | PartitionCommand::PositionedAppend(_) = command
         {
             self.note_position(index, &applied.outcome);

@@ -23,8 +23,9 @@ use std::sync::Arc;
 
 use flotilla_batch::RecordBatch;
 use flotilla_state::partition::{
-    Admission, IdAdmission, IdentifiedRecord, Outcome, PartitionCommand, PartitionState, Rejection,
-    Stamp, encode_append, encode_identified_append, encode_positioned_append,
+    Admission, FirstBatchRule, IdAdmission, IdentifiedRecord, Outcome, PartitionCommand,
+    PartitionState, Rejection, Stamp, encode_append, encode_identified_append,
+    encode_positioned_append, encode_resumed_append,
 };
 use flotilla_types::{Defect, LogIndex, Offset, RaftGroupId, SourcePosition, Term, Timestamp};
 use futures::future::BoxFuture;
@@ -68,6 +69,8 @@ enum Extra<'a> {
     /// Message IDs, and for how many milliseconds they are remembered.
     Ids(u32, &'a [IdentifiedRecord]),
     Position(&'a SourcePosition),
+    /// That the producer may start at any sequence.
+    Resumed,
 }
 
 struct Appender {
@@ -214,15 +217,16 @@ impl Partition {
         batch: &'a RecordBatch,
         now: Timestamp,
     ) -> BoxFuture<'a, Result<Ticket, AppendError>> {
-        self.submit_from(batch, None, now)
+        self.submit_with(batch, None, FirstBatchRule::default(), now)
     }
 
     /// Like `submit`, with the source position of the job whose owner appends the batch. With a position, all nodes must
-    /// support format level 1.
-    pub fn submit_from<'a>(
+    /// support format level 1, and `rule` must require sequence 0.
+    pub fn submit_with<'a>(
         &'a self,
         batch: &'a RecordBatch,
         position: Option<&'a SourcePosition>,
+        rule: FirstBatchRule,
         now: Timestamp,
     ) -> BoxFuture<'a, Result<Ticket, AppendError>> {
         Box::pin(async move {
@@ -236,11 +240,16 @@ impl Partition {
                 let high_watermark = self.high_watermark();
                 let admission = {
                     let ledger = self.appender.ledger.entries.lock();
-                    self.cell
-                        .with_state(|state| state.check(producer, record_count, &ledger.pending))
+                    self.cell.with_state(|state| {
+                        state.check_with(producer, record_count, &ledger.pending, rule)
+                    })
                 };
                 match admission {
                     Admission::Append { base_offset } => {
+                        return Ok(self.propose_batch(batch, base_offset, &order, extra).await);
+                    }
+                    Admission::Resume { base_offset } => {
+                        let extra = Extra::Resumed;
                         return Ok(self.propose_batch(batch, base_offset, &order, extra).await);
                     }
                     Admission::Duplicate {
@@ -405,6 +414,7 @@ impl Partition {
         };
         let command = match extra {
             Extra::None => encode_append(batch, stamp),
+            Extra::Resumed => encode_resumed_append(batch, stamp),
             Extra::Ids(window_ms, records) => {
                 encode_identified_append(batch, stamp, window_ms, records)
             }
@@ -415,7 +425,7 @@ impl Partition {
             let pending = &mut ledger.pending;
             let record_count = batch.record_count();
             match extra {
-                Extra::None | Extra::Position(_) => {
+                Extra::None | Extra::Position(_) | Extra::Resumed => {
                     pending.push(base_offset, batch.producer(), record_count);
                 }
                 Extra::Ids(_, records) => {
@@ -445,22 +455,6 @@ impl Partition {
             }));
         }
         Ticket(Accepted::Proposed(receiver, self.group.id))
-    }
-
-    /// The clock of this partition. New entries never get an earlier timestamp.
-    pub fn clock(&self) -> Timestamp {
-        self.cell.with_state(PartitionState::now)
-    }
-
-    /// Sets the clock back to `now`. All nodes must support format level 1.
-    pub async fn set_clock_back(&self, now: Timestamp) -> Result<(), AppendError> {
-        let mut order = self.appender.order.lock().await;
-        self.lead(&mut order).await?;
-        // The next append must read the clock again, even if this call is cancelled.
-        order.term = None;
-        let command = PartitionCommand::SetClockBack.encode(now);
-        self.group.propose_and_wait(command).await?;
-        Ok(())
     }
 
     pub(crate) async fn propose_command(

@@ -1,4 +1,4 @@
-//! Deletes the oldest records of a partition.
+//! Deletes the oldest records of a partition, and corrects the clock by which their age is measured.
 
 use flotilla_config::TopicConfig;
 use flotilla_state::partition::{Outcome, PartitionCommand, PartitionState, RetentionStep};
@@ -27,6 +27,22 @@ impl Partition {
     /// The log start offset after the deletion of the records that exceed `retention_bytes`. `None` if there are none.
     pub fn surplus_end(&self, config: &TopicConfig) -> Option<Offset> {
         self.cell.with_state(|state| state.surplus_end(config))
+    }
+
+    /// The clock of this partition. New entries never get an earlier timestamp.
+    pub fn clock(&self) -> Timestamp {
+        self.cell.with_state(PartitionState::now)
+    }
+
+    /// Sets the clock back to `now`. All nodes must support format level 1.
+    pub async fn set_clock_back(&self, now: Timestamp) -> Result<(), AppendError> {
+        let mut order = self.appender.order.lock().await;
+        self.lead(&mut order).await?;
+        // The next append must read the clock again, even if this call is cancelled.
+        order.term = None;
+        let command = PartitionCommand::SetClockBack.encode(now);
+        self.group.propose_and_wait(command).await?;
+        Ok(())
     }
 
     /// The log start offset as the log has it, without regard to the age of records.

@@ -9,7 +9,7 @@ use flotilla_batch::BatchProducer;
 use flotilla_types::limits::PRODUCER_BATCHES_IN_FLIGHT_MAX;
 use flotilla_types::{MessageId, Offset, ProducerEpoch, ProducerId, Timestamp};
 
-use super::producers::{KnownProducer, RememberedBatch, Verdict, judge};
+use super::producers::{FirstSequence, KnownProducer, RememberedBatch, Verdict, judge};
 use super::{IdentifiedRecord, KnownRecord, PartitionState, Rejection};
 
 /// How the leader must handle a batch.
@@ -18,6 +18,8 @@ use super::{IdentifiedRecord, KnownRecord, PartitionState, Rejection};
 pub enum Admission {
     /// Assign this offset to the batch, propose it, and add it to the pending batches.
     Append { base_offset: Offset },
+    /// Like `Append`, but propose a resumed append: the producer is not stored, and does not start at 0.
+    Resume { base_offset: Offset },
     /// The batch is already stored. Return these offsets.
     Duplicate {
         base_offset: Offset,
@@ -32,6 +34,16 @@ pub enum Admission {
     InFlightFull,
     /// The batch is invalid. A later attempt would also fail.
     Rejected(Rejection),
+}
+
+/// How the leader checks a batch whose producer is not stored. The producer may be new, or the partition may have
+/// forgotten it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FirstBatchRule {
+    pub sequence: FirstSequence,
+    /// Set if an earlier attempt, at this time or later, may have been appended. The batch is then refused unless the
+    /// partition would still know the producer.
+    pub first_sent: Option<Timestamp>,
 }
 
 /// How the leader must handle a batch because of its message IDs.
@@ -161,9 +173,19 @@ impl PartitionState {
         record_count: u32,
         pending: &PendingBatches,
     ) -> Admission {
-        let append = Admission::Append {
-            base_offset: pending.next_offset(self),
-        };
+        self.check_with(producer, record_count, pending, FirstBatchRule::default())
+    }
+
+    /// Like `check`, with another rule for a producer that is not stored.
+    pub fn check_with(
+        &self,
+        producer: Option<BatchProducer>,
+        record_count: u32,
+        pending: &PendingBatches,
+        rule: FirstBatchRule,
+    ) -> Admission {
+        let base_offset = pending.next_offset(self);
+        let append = Admission::Append { base_offset };
         let Some(producer) = producer else {
             return append;
         };
@@ -179,7 +201,18 @@ impl PartitionState {
                 None => known = Some(KnownProducer::new(*epoch, *batch)),
             }
         }
+        if let (None, Some(first_sent)) = (&known, rule.first_sent)
+            && !self.producers.is_complete_since(first_sent, self.now)
+        {
+            let producer = producer.id;
+            return Admission::Rejected(Rejection::ProducerForgotten { producer });
+        }
         match judge(known.as_ref(), producer, record_count) {
+            Verdict::Rejected(Rejection::UnknownProducer { .. })
+                if rule.sequence == FirstSequence::Any =>
+            {
+                Admission::Resume { base_offset }
+            }
             Verdict::Fits if in_flight < PRODUCER_BATCHES_IN_FLIGHT_MAX => append,
             Verdict::Fits => Admission::InFlightFull,
             Verdict::Duplicate(batch) if batch.base_offset < self.next_offset() => {

@@ -33,6 +33,8 @@ pub enum PartitionCommand {
     BeginCompaction { clean_to: Offset },
     /// What compaction has left of the next records. Nodes read it from format level 1 on.
     Rewrite(Rewrite),
+    /// Like `Append`, but a producer that is not stored may start at any sequence. Nodes read it from format level 2 on.
+    ResumedAppend(Append),
 }
 
 /// What a run of the compaction has left of the records from `from` up to, but not including, `to`.

@@ -3,7 +3,8 @@
 //! ```text
 //!  0        1      2                10
 //!  format   kind   timestamp (BE)   body
-//!                                   append: the stamped record batch, byte for byte
+//!                                   append, resumed append:
+//!                                           the stamped record batch, byte for byte
 //!                                   trim:   CBOR {0: log start}
 //!                                   close:  nothing
 //!                                   set clock back: nothing
@@ -46,6 +47,7 @@ const KIND_SET_CLOCK_BACK: u8 = 6;
 const KIND_POSITIONED_APPEND: u8 = 7;
 const KIND_BEGIN_COMPACTION: u8 = 8;
 const KIND_REWRITE: u8 = 9;
+const KIND_RESUMED_APPEND: u8 = 10;
 const ENVELOPE_BYTES: usize = 10;
 /// Run, offsets and tombstones of a rewrite, and the times of each of its batches.
 const REWRITE_HEAD_BYTES: usize = 28;
@@ -83,12 +85,8 @@ impl PartitionCommand {
     /// `SetClockBack`.
     pub fn encode(&self, timestamp: Timestamp) -> Bytes {
         match self {
-            Self::Append(append) => {
-                let batch = append.batch.as_bytes();
-                let mut out = envelope(KIND_APPEND, timestamp, batch.len());
-                out.put_slice(batch);
-                out.freeze()
-            }
+            Self::Append(append) => encode_stamped(KIND_APPEND, append, timestamp),
+            Self::ResumedAppend(append) => encode_stamped(KIND_RESUMED_APPEND, append, timestamp),
             Self::TrimTo { log_start } => {
                 let body = TrimToBody {
                     log_start: log_start.get(),
@@ -150,6 +148,9 @@ impl PartitionCommand {
             KIND_APPEND => Self::Append(Append {
                 batch: RecordBatch::parse_trusted(body)?,
             }),
+            KIND_RESUMED_APPEND => Self::ResumedAppend(Append {
+                batch: RecordBatch::parse_trusted(body)?,
+            }),
             KIND_TRIM_TO => {
                 let body: TrimToBody = wire::decode_body(WHAT, &body)?;
                 Self::TrimTo {
@@ -205,6 +206,13 @@ pub fn encode_append(batch: &RecordBatch, stamp: Stamp) -> Bytes {
     out.freeze()
 }
 
+/// Like `encode_append`, for a batch that may continue the sequence of a forgotten producer.
+pub fn encode_resumed_append(batch: &RecordBatch, stamp: Stamp) -> Bytes {
+    let mut out = envelope(KIND_RESUMED_APPEND, stamp.timestamp, batch.len());
+    batch.stamp_into(stamp.base_offset, stamp.leader_epoch, &mut out);
+    out.freeze()
+}
+
 /// Like `encode_append`, for records with message IDs, which are remembered for `window_ms`.
 pub fn encode_identified_append(
     batch: &RecordBatch,
@@ -232,7 +240,7 @@ pub fn encode_positioned_append(
 pub fn batch_bytes(entry_payload: &Bytes) -> Option<Bytes> {
     let (kind, _) = read_envelope(entry_payload).ok()?;
     match kind {
-        KIND_APPEND => Some(entry_payload.slice(ENVELOPE_BYTES..)),
+        KIND_APPEND | KIND_RESUMED_APPEND => Some(entry_payload.slice(ENVELOPE_BYTES..)),
         KIND_IDENTIFIED_APPEND => {
             let mut body = entry_payload.slice(ENVELOPE_BYTES..);
             let ids = read_ids_head(&mut body).ok()?.1 * ID_BYTES;
@@ -261,6 +269,13 @@ pub fn rewritten_batches(payload: &Bytes) -> Result<Option<Vec<RewrittenBatch>>,
 /// clock was set back in between, and it is never later than the append time in the index row of the entry.
 pub fn append_time(entry_payload: &[u8]) -> Option<Timestamp> {
     read_envelope(entry_payload).ok().map(|(_, time)| time)
+}
+
+fn encode_stamped(kind: u8, append: &Append, timestamp: Timestamp) -> Bytes {
+    let batch = append.batch.as_bytes();
+    let mut out = envelope(kind, timestamp, batch.len());
+    out.put_slice(batch);
+    out.freeze()
 }
 
 fn identified_envelope(

@@ -50,17 +50,18 @@ mod state_test;
 #[cfg(test)]
 mod test_batches;
 
-pub use admission::{Admission, IdAdmission, PendingBatches};
+pub use admission::{Admission, FirstBatchRule, IdAdmission, PendingBatches};
 pub use checkpoint::Checkpoint;
 pub use command::{
     Append, IdentifiedAppend, PartitionCommand, PositionedAppend, Rewrite, RewrittenBatch, Stamp,
 };
 pub use command_body::{
     append_time, batch_bytes, encode_append, encode_identified_append, encode_positioned_append,
-    rewritten_batches,
+    encode_resumed_append, rewritten_batches,
 };
 pub use compaction::{Cleanable, CompactedLog, CompactionRun};
 pub use message_ids::{IdentifiedRecord, KnownRecord};
 pub use outcome::{Applied, Change, Outcome, Rejection};
+pub use producers::FirstSequence;
 pub use retention::RetentionStep;
 pub use state::PartitionState;

@@ -6,7 +6,9 @@ use flotilla_types::{LogIndex, Offset, Timestamp};
 use proptest::prelude::*;
 
 use super::test_batches::{appended, duplicate, millis, producer, small_batch, stamp};
-use super::{Outcome, PartitionCommand, PartitionState, Rejection, encode_append};
+use super::{
+    Outcome, PartitionCommand, PartitionState, Rejection, encode_append, encode_resumed_append,
+};
 use crate::limits::PRODUCER_EXPIRY_MS;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
@@ -19,6 +21,7 @@ enum Entry {
         sequence: SequenceChoice,
         record_count: u32,
         stamped_for_next: bool,
+        is_resumed: bool,
     },
     Trim {
         percent: u64,
@@ -61,10 +64,11 @@ fn entry() -> impl Strategy<Value = Entry> {
         sequence_choice(),
         1_u32..4,
         prop::bool::weighted(0.9),
+        prop::bool::weighted(0.3),
     );
     prop_oneof![
-        12 => append.prop_map(|(producer, sequence, record_count, stamped_for_next)| {
-            Entry::Append { producer, sequence, record_count, stamped_for_next }
+        12 => append.prop_map(|(producer, sequence, record_count, stamped_for_next, is_resumed)| {
+            Entry::Append { producer, sequence, record_count, stamped_for_next, is_resumed }
         }),
         1 => (0_u64..130).prop_map(|percent| Entry::Trim { percent }),
         1 => Just(Entry::Close),
@@ -222,6 +226,7 @@ fn play(
             sequence,
             record_count,
             stamped_for_next,
+            is_resumed,
         } => {
             let identity = id.map_or((0, 0, *record_count), |id| {
                 model.choose(id, *sequence, *record_count)
@@ -231,9 +236,15 @@ fn play(
             let batch = small_batch(count, now, by);
             let base = model.next_offset;
             let stamped = if *stamped_for_next { base } else { base + 1 };
-            let payload = encode_append(&batch, stamp(now, Offset::new(stamped)));
+            let encode = if *is_resumed {
+                encode_resumed_append
+            } else {
+                encode_append
+            };
+            let payload = encode(&batch, stamp(now, Offset::new(stamped)));
             let expected = match id {
                 _ if !stamped_for_next => Expected::WrongOffset,
+                Some(id) if *is_resumed && model.sent(*id).is_empty() => Expected::Appended,
                 Some(id) => model.expect(*id, epoch, sequence, count),
                 None => Expected::Appended,
             };

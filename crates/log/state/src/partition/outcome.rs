@@ -80,6 +80,12 @@ pub enum Rejection {
         producer: ProducerId,
         found: Sequence,
     },
+    /// The leader cannot tell whether an earlier attempt of the batch was appended. `apply` never returns this.
+    #[error(
+        "producer {producer} is unknown in this partition, which may have forgotten it after an earlier attempt of \
+         this batch was stored"
+    )]
+    ProducerForgotten { producer: ProducerId },
     /// The owner of a job has appended without a fencing entry, or a later owner has fenced it.
     #[error(
         "the owner with fencing token {found} cannot append: a later owner of the job has fenced it, or \
@@ -112,7 +118,9 @@ impl Rejection {
             Self::ProducerFenced { .. } | Self::OwnerFenced { .. } => ErrorCode::ProducerFenced,
             Self::MessageIdKnown => ErrorCode::LeaderNotAvailable,
             Self::MessageIdsFull | Self::OwnersFull => ErrorCode::Overloaded,
-            Self::UnknownProducer { .. } => ErrorCode::UnknownProducer,
+            Self::UnknownProducer { .. } | Self::ProducerForgotten { .. } => {
+                ErrorCode::UnknownProducer
+            }
             Self::TrimBeyondEnd { .. } | Self::NothingToCompact => ErrorCode::OffsetOutOfRange,
             Self::OtherCompaction => ErrorCode::LeaderNotAvailable,
         }

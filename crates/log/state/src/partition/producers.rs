@@ -1,13 +1,15 @@
 //! The idempotent producers of a partition, and the rule that checks their batches.
 //!
-//! The rule is the same as in Kafka. A producer starts at sequence 0 and continues where its last batch ended. A
-//! new epoch starts at 0 again and fences the older ones. If one of the last batches is sent again, it is a
-//! duplicate and keeps its offsets. A producer that is not stored must also start at 0: accepting any other
-//! sequence could append a late retry a second time.
+//! As in Kafka, a producer continues where its last batch ended. A new epoch starts at 0 and fences the older ones. If
+//! one of the last batches is sent again, it is a duplicate and keeps its offsets.
+//!
+//! A producer that is not stored must start at 0: accepting any other sequence could append a late retry a second time,
+//! or a batch before its predecessor. Kafka accepts any sequence, and its clients depend on that. The leader decides
+//! which rule applies, and the command carries its decision: see `FirstBatchRule`.
 //!
 //! A producer is removed when it was inactive for `PRODUCER_EXPIRY_MS` of replicated time. If there are more than
 //! `PARTITION_PRODUCERS_MAX`, the one that was inactive longest is removed. After that, its old batches are no
-//! longer recognised: a retry of its first batch is appended again.
+//! longer recognised.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +18,7 @@ use flotilla_types::limits::PRODUCER_BATCHES_IN_FLIGHT_MAX;
 use flotilla_types::{Defect, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 use super::Rejection;
-use crate::limits::{PARTITION_PRODUCERS_MAX, PRODUCER_EXPIRY_MS};
+use crate::limits::{PARTITION_OWNERS_MAX, PARTITION_PRODUCERS_MAX, PRODUCER_EXPIRY_MS};
 
 /// An appended batch, with the data that is needed to recognise a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +36,15 @@ impl RememberedBatch {
     fn next_sequence(&self) -> Sequence {
         self.base_sequence.advance(self.record_count)
     }
+}
+
+/// The sequences with which a producer that is not stored may start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FirstSequence {
+    #[default]
+    Zero,
+    /// Needs format level 2.
+    Any,
 }
 
 /// The result of the check.
@@ -166,6 +177,17 @@ impl ProducerTable {
         self.producers
             .iter()
             .map(|(id, row)| (*id, &row.producer, row.last_append))
+    }
+
+    /// Whether every producer that has appended at `time` or later is still stored, unless it was fenced.
+    pub(super) fn is_complete_since(&self, time: Timestamp, now: Timestamp) -> bool {
+        // A table that was full shrinks only by expiry, or by the producers of fenced owners.
+        if self.producers.len() + PARTITION_OWNERS_MAX < PARTITION_PRODUCERS_MAX {
+            return time >= now.minus_millis(PRODUCER_EXPIRY_MS);
+        }
+        let oldest = self.by_silence.first();
+        let oldest = oldest.and_then(|(_, id)| self.producers.get(id));
+        oldest.is_some_and(|row| row.last_append < time)
     }
 
     /// Restores an element of `iter`. Returns false if the producer already exists.

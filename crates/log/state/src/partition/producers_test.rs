@@ -1,8 +1,12 @@
 use flotilla_types::{Offset, ProducerEpoch, ProducerId, Sequence};
+use proptest::prelude::*;
 
 use super::producers::{KnownProducer, RememberedBatch, Verdict, judge};
-use super::test_batches::{Replica, appended, duplicate, millis, producer, small_batch};
-use super::{Outcome, Rejection};
+use super::test_batches::{Replica, appended, duplicate, millis, producer, small_batch, stamp};
+use super::{
+    Admission, FirstBatchRule, FirstSequence, Outcome, PartitionCommand, PendingBatches, Rejection,
+    batch_bytes, encode_resumed_append,
+};
 use crate::limits::{PARTITION_PRODUCERS_MAX, PRODUCER_EXPIRY_MS};
 
 const EXPIRY_MS: i64 = PRODUCER_EXPIRY_MS as i64;
@@ -160,4 +164,67 @@ fn least_recently_active_producer_is_evicted_at_the_limit() {
     );
     let copy = super::PartitionState::decode(&replica.state.encode()).unwrap();
     assert_eq!(copy, replica.state);
+}
+
+#[test]
+fn resumed_producer_continues_from_its_first_sequence() {
+    let mut replica = Replica::new();
+    let rule = FirstBatchRule {
+        sequence: FirstSequence::Any,
+        first_sent: None,
+    };
+    let (base_offset, first) = (Offset::ZERO, Some(producer(9, 4, 7)));
+    let mut pending = PendingBatches::new();
+    let admission = replica.state.check_with(first, 2, &pending, rule);
+    assert_eq!(admission, Admission::Resume { base_offset });
+    pending.push(base_offset, first, 2);
+    assert!(matches!(
+        (replica.state).check_with(Some(producer(9, 4, 10)), 1, &pending, rule),
+        Admission::Rejected(Rejection::OutOfOrderSequence { .. })
+    ));
+
+    let batch = small_batch(2, millis(0), first);
+    let payload = encode_resumed_append(&batch, stamp(millis(0), base_offset));
+    assert_eq!(batch_bytes(&payload).unwrap().len(), batch.len());
+    let (_, command) = PartitionCommand::decode(&payload).unwrap();
+    assert_eq!(command.encode(millis(0)), payload);
+    assert_eq!(replica.apply(&command, millis(0)).outcome, appended(0, 2));
+    assert_eq!(replica.produce(2, producer(9, 4, 7)), duplicate(0, 2));
+    assert_eq!(replica.produce(1, producer(9, 4, 9)), appended(2, 3));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(8))]
+
+    /// The producer `id` has appended its only batch at `id * step_ms`.
+    #[test]
+    fn retry_of_a_stored_batch_is_never_admitted_again(
+        count in PARTITION_PRODUCERS_MAX as i64 - 1_500..PARTITION_PRODUCERS_MAX as i64 + 1_500,
+        step_ms in prop::sample::select(vec![0, 1, EXPIRY_MS / 9_500, EXPIRY_MS / 100]),
+    ) {
+        let mut replica = Replica::new();
+        let first_batch = |id: i64| Some(producer(id as u64, 0, 0));
+        for id in 0..count {
+            let _ = replica.append(&small_batch(1, millis(0), first_batch(id)), millis(id * step_ms));
+        }
+        let retry = |producer, first_sent_ms| {
+            let rule = FirstBatchRule {
+                sequence: FirstSequence::Any,
+                first_sent: Some(millis(first_sent_ms)),
+            };
+            replica.state.check_with(producer, 1, &PendingBatches::new(), rule)
+        };
+        for id in 0..count {
+            let admission = retry(first_batch(id), id * step_ms);
+            let is_recognised = matches!(
+                admission,
+                Admission::Duplicate { .. } | Admission::Rejected(Rejection::ProducerForgotten { .. })
+            );
+            prop_assert!(is_recognised, "producer {}: {:?}", id, admission);
+        }
+        // This batch was first sent after all others, so it cannot have been forgotten.
+        let admission = retry(Some(producer(count as u64, 0, 5)), count * step_ms + 1);
+        let base_offset = replica.state.next_offset();
+        prop_assert_eq!(admission, Admission::Resume { base_offset });
+    }
 }

@@ -10,7 +10,9 @@ use flotilla_types::{
 use super::compaction::Compaction;
 use super::message_ids::{MessageIds, Remembered};
 use super::owners::OwnerTable;
-use super::producers::{KnownProducer, ProducerTable, RememberedBatch, Verdict, judge};
+use super::producers::{
+    FirstSequence, KnownProducer, ProducerTable, RememberedBatch, Verdict, judge,
+};
 use super::{
     Applied, Change, Checkpoint, IdentifiedAppend, IdentifiedRecord, Outcome, PartitionCommand,
     Rejection,
@@ -84,8 +86,12 @@ impl PartitionState {
         }
         let mut changes = Vec::new();
         let outcome = match command {
-            PartitionCommand::Append(append) => {
-                let outcome = self.append(index, &append.batch, &mut changes);
+            PartitionCommand::Append(append) | PartitionCommand::ResumedAppend(append) => {
+                let first = match command {
+                    PartitionCommand::ResumedAppend(_) => FirstSequence::Any,
+                    _ => FirstSequence::Zero,
+                };
+                let outcome = self.append(index, &append.batch, first, &mut changes);
                 self.producers.forget_silent(self.now);
                 self.message_ids.forget_expired(self.now);
                 outcome
@@ -94,7 +100,7 @@ impl PartitionState {
                 self.append_identified(index, append, &mut changes)
             }
             PartitionCommand::PositionedAppend(append) => {
-                let outcome = self.append(index, &append.batch, &mut changes);
+                let outcome = self.append(index, &append.batch, FirstSequence::Zero, &mut changes);
                 if let (Outcome::Appended { .. }, Some(producer)) =
                     (outcome, append.batch.producer())
                 {
@@ -204,6 +210,7 @@ impl PartitionState {
         &mut self,
         index: LogIndex,
         batch: &RecordBatch,
+        first: FirstSequence,
         changes: &mut Vec<Change>,
     ) -> Outcome {
         if batch.base_offset() != self.next_offset && !Defect::TakeAnyOffset.is_planted() {
@@ -218,6 +225,8 @@ impl PartitionState {
             }
             match judge(self.producers.get(producer.id), producer, record_count) {
                 Verdict::Fits => {}
+                Verdict::Rejected(Rejection::UnknownProducer { .. })
+                    if first == FirstSequence::Any => {}
                 Verdict::Duplicate(earlier) => {
                     return Outcome::Duplicate {
                         base_offset: earlier.base_offset,
@@ -260,7 +269,7 @@ impl PartitionState {
         if !self.message_ids.has_room(records.len(), oldest) {
             return Outcome::Rejected(Rejection::MessageIdsFull);
         }
-        let outcome = self.append(index, &append.batch, changes);
+        let outcome = self.append(index, &append.batch, FirstSequence::Zero, changes);
         if let Outcome::Appended { base_offset, .. } = outcome {
             self.message_ids.window_ms = append.window_ms;
             self.message_ids.forget_expired(self.now);

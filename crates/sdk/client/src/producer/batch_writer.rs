@@ -14,7 +14,7 @@ use flotilla_types::{ErrorCode, PartitionIndex, TopicName};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::link::{AppendResult, Link, StoredBatch};
+use super::link::{AppendResult, BatchReceipt, Link, StoredBatch};
 use crate::ClientError;
 use crate::core::Core;
 use crate::metadata::RequestTarget;
@@ -133,6 +133,11 @@ impl BatchWriter {
 impl SentBatch {
     /// Waits until a majority of the replicas has the batch on disk.
     pub async fn stored(self) -> Result<StoredBatch, ClientError> {
+        Ok(self.receipt().await?.batch)
+    }
+
+    /// Like [`stored`](Self::stored), with the rest of the response.
+    pub async fn receipt(self) -> Result<BatchReceipt, ClientError> {
         let closed = |_| ClientError::Closed {
             what: "batch writer",
             definite: false,

@@ -45,7 +45,7 @@ const ELECTION_TIME: Duration = Duration::from_secs(3);
 const DOUBT_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const DOUBT_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
-pub(super) type AppendResult = Result<StoredBatch, ApiError>;
+pub(super) type AppendResult = Result<BatchReceipt, ApiError>;
 
 /// A batch that a majority of the replicas has on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +53,15 @@ pub struct StoredBatch {
     pub base_offset: Offset,
     /// The timestamp of its records, if the leader has replaced that of the producer.
     pub append_time: Option<Timestamp>,
+}
+
+/// The response to a stored batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BatchReceipt {
+    pub batch: StoredBatch,
+    /// The log start offset of the partition. Nodes of earlier releases do not send it.
+    pub log_start: Option<Offset>,
 }
 
 /// Number of links to one node for partitions that other nodes lead.
@@ -223,9 +232,12 @@ impl Pending {
         };
         let outcome = match response.error {
             Some(error) => Err(error.into()),
-            None => Ok(StoredBatch {
-                base_offset: Offset::new(response.base_offset),
-                append_time: response.append_time_ms.map(Timestamp::from_millis),
+            None => Ok(BatchReceipt {
+                batch: StoredBatch {
+                    base_offset: Offset::new(response.base_offset),
+                    append_time: response.append_time_ms.map(Timestamp::from_millis),
+                },
+                log_start: response.log_start_offset.map(Offset::new),
             }),
         };
         // Fails if the producer was dropped.

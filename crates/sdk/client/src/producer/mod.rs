@@ -33,7 +33,7 @@ use tokio::task::JoinSet;
 pub use batch_writer::{BatchOrder, BatchWriter, SentBatch};
 pub use config::{ProducerConfig, ProducerOwner};
 pub use delivery::{Delivered, Delivery};
-pub use link::StoredBatch;
+pub use link::{BatchReceipt, StoredBatch};
 pub use record::ProducerRecord;
 pub use source_writer::SourceWriter;
 

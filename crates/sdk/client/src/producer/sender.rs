@@ -162,7 +162,7 @@ impl Sender {
         responses: &mut PendingResponses,
     ) -> Result<(), ApiError> {
         while let Some((id, opened_at, batch)) = self.window.next_to_send() {
-            let request = self.request(opened_at, batch, no_forward);
+            let request = self.request(id, opened_at, batch, no_forward);
             match link.submit(request).await {
                 Ok(response) => responses.push(Box::pin(async move {
                     (id, response.await.unwrap_or_else(|_| Err(link_dropped())))
@@ -189,7 +189,16 @@ impl Sender {
             .min(self.request_timeout)
     }
 
-    fn request(&self, opened_at: Instant, batch: Bytes, no_forward: bool) -> v1::ProduceRequest {
+    fn request(
+        &self,
+        id: u64,
+        opened_at: Instant,
+        batch: Bytes,
+        no_forward: bool,
+    ) -> v1::ProduceRequest {
+        // With the age, a partition that has forgotten the producer can tell whether it may have the batch.
+        let is_in_doubt = self.window.is_head(id) && self.window.head_may_be_applied();
+        let age_ms = is_in_doubt.then(|| opened_at.elapsed().as_millis() as u64);
         v1::ProduceRequest {
             correlation_id: 0,
             topic: self.partition_queue.topic.to_string(),
@@ -199,6 +208,7 @@ impl Sender {
             // Sequence numbers keep the order. Without them, only one batch is in flight.
             after_previous: Some(false),
             kafka_rules: false,
+            first_sent_ms_ago: age_ms,
             payload: Some(v1::produce_request::Payload::Batch(batch)),
         }
     }
@@ -206,7 +216,7 @@ impl Sender {
     fn on_response(&mut self, id: u64, response: AppendResult) -> Result<(), ApiError> {
         let outcome = response.as_ref().map(|_| ()).map_err(ApiError::clone);
         self.window
-            .on_response(id, response.map(|stored| stored.base_offset));
+            .on_response(id, response.map(|stored| stored.batch.base_offset));
         if outcome.is_ok() {
             self.failing_since = None;
             self.backoff.reset();
@@ -224,7 +234,7 @@ impl Sender {
     ) -> RoundEnd {
         while let Some((id, response)) = responses.next().await {
             self.window
-                .on_response(id, response.map(|stored| stored.base_offset));
+                .on_response(id, response.map(|stored| stored.batch.base_offset));
         }
         self.publish();
         match self.window.head_error().cloned().or(error) {

@@ -145,6 +145,10 @@ impl Window {
         }
     }
 
+    pub(super) fn is_head(&self, id: u64) -> bool {
+        self.batches.front().is_some_and(|head| head.id == id)
+    }
+
     pub(super) fn head_may_be_applied(&self) -> bool {
         self.batches.front().is_some_and(|head| head.may_be_applied)
     }
