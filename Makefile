@@ -310,7 +310,7 @@ chaos-long: ## Run chaos 8 times for 15 minutes, with different seeds
 
 # The binary with defects is copied to another directory, and the normal one is built again, to prevent accidental use.
 .PHONY: chaos-defects
-chaos-defects: deps ## Check that chaos detects 6 planted defects in real nodes, in 7 minutes (needs root)
+chaos-defects: deps ## Check that chaos detects 7 planted defects in real nodes, in 8 minutes (needs root)
 	@.ci/deps e2fsprogs xfsprogs postgresql
 	@.ci/timed "build with defects" $(BUILD_DIST) flotilla --features planted-defects
 	@mkdir -p $(CACHE)/chaos-defects && cp $(DIST)/flotilla $(CACHE)/chaos-defects/flotilla

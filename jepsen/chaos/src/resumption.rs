@@ -79,7 +79,9 @@ pub(crate) async fn wait_until_resumed(
 const fn work_in(workload: Workload) -> &'static [Work] {
     match workload {
         Workload::Assigned | Workload::Compacted => &[Work::Produce, Work::Read],
-        Workload::Idempotent | Workload::Steady | Workload::Services => &[Work::Produce],
+        Workload::Idempotent | Workload::Pipelined | Workload::Steady | Workload::Services => {
+            &[Work::Produce]
+        }
         Workload::Groups => &[Work::Produce, Work::ReadAsMember, Work::CommitOffset],
         Workload::Jobs => &[Work::Produce, Work::AcquireJob],
         Workload::Kafka => &[Work::Produce, Work::ReadAsMember],

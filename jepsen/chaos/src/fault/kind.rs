@@ -10,6 +10,7 @@ pub enum FaultKind {
     KillLeader,
     KillAll,
     Pause,
+    SlowFollowers,
     PowerCut,
     PowerCutAll,
     PauseThenPowerCut,
@@ -71,11 +72,12 @@ const fn about(
 
 /// In the order of the variants of [`FaultKind`], which are used as indexes.
 #[rustfmt::skip]
-const ALL: [About; 30] = [
+const ALL: [About; 31] = [
     about(FaultKind::Kill, "kill", "node-killed", "the process of a node is killed"),
     about(FaultKind::KillLeader, "kill-leader", "leader-killed", "the same for the node that leads most partitions"),
     about(FaultKind::KillAll, "kill-all", "all-killed", "the processes of all nodes are killed at one moment"),
     about(FaultKind::Pause, "pause", "node-paused", "the process of a node stands still"),
+    about(FaultKind::SlowFollowers, "slow-followers", "followers-slowed", "all nodes but the one that leads most partitions pause for 1.2 s, several times"),
     about(FaultKind::PowerCut, "power-cut", "power-cut", "power of one, two or all nodes is cut: unsynced bytes are gone"),
     about(FaultKind::PowerCutAll, "power-cut-all", "power-cut-everywhere", "power of all nodes is cut at one instant"),
     about(FaultKind::PauseThenPowerCut, "pause-then-power-cut", "paused-then-power-cut", "a minority sleeps, one of the others loses power, and both make up the majority"),
@@ -130,6 +132,7 @@ impl FaultKind {
         matches!(
             self,
             Self::Delay
+                | Self::SlowFollowers
                 | Self::SlowLinks
                 | Self::HalfOpen
                 | Self::SlowDisk

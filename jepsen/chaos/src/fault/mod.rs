@@ -25,6 +25,8 @@ pub enum Fault {
     KillAll,
     /// Pauses the process.
     Pause { node: usize },
+    /// Pauses all nodes except the one that leads the most partitions, several times, until its leases have expired.
+    SlowFollowers,
     /// Cuts the power of the nodes at the same time. Data that was not synced to disk is lost.
     PowerCut { nodes: Vec<usize> },
     /// As `PowerCut`, for all nodes.
@@ -96,6 +98,7 @@ impl FaultKind {
             Self::KillLeader => Fault::KillLeader,
             Self::KillAll => Fault::KillAll,
             Self::Pause => Fault::Pause { node },
+            Self::SlowFollowers => Fault::SlowFollowers,
             Self::PowerCut => {
                 nodes.truncate(rng.random_range(1..=nodes.len()));
                 nodes.sort_unstable();
@@ -184,6 +187,7 @@ impl Fault {
             Self::KillLeader => FaultKind::KillLeader,
             Self::KillAll => FaultKind::KillAll,
             Self::Pause { .. } => FaultKind::Pause,
+            Self::SlowFollowers => FaultKind::SlowFollowers,
             Self::PowerCut { .. } => FaultKind::PowerCut,
             Self::PowerCutAll => FaultKind::PowerCutAll,
             Self::PauseThenPowerCut => FaultKind::PauseThenPowerCut,

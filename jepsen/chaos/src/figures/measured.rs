@@ -154,6 +154,7 @@ pub(super) fn of_judgement(judgement: &RunVerdict, breakdowns: &[String]) -> Vec
         Property::IntNonmonotonicSend,
         Property::NonmonotonicSend,
         Property::RealTimeOrder,
+        Property::SendOrder,
     ];
     let named = [&lost[..], &duplicated, &out_of_order].concat();
     let rest = Property::ALL.into_iter().filter(|one| !named.contains(one));

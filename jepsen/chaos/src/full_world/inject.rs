@@ -19,6 +19,10 @@ use crate::stop_check::{STOP_CHECK_TIMEOUT, wait_until_stoppable};
 
 /// Time for which the remaining nodes accept writes before one of them loses power.
 const HEAD_START: Duration = Duration::from_secs(2);
+/// Slow followers pause for longer than the lease of a leader, run for a moment, and repeat this.
+const FOLLOWER_PAUSE: Duration = Duration::from_millis(1_200);
+const FOLLOWER_RUN: Duration = Duration::from_millis(500);
+const FOLLOWER_PAUSE_COUNT: u32 = 3;
 /// Timeout for other nodes to take over all partitions.
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Free space that remains on a full disk, in bytes.
@@ -57,6 +61,7 @@ impl Site {
                 self.cluster.power_cut(&hit).await?;
                 Ok((hit.clone(), format!("cut the power of {}", names(&hit))))
             }
+            Fault::SlowFollowers => self.slow_followers(leader.context("nobody leads")?).await,
             Fault::PauseThenPowerCut => self.pause_then_power_cut(rng).await,
             Fault::TornTail { node } => self.tear_tail(*node, rng.random()).await,
             Fault::DiskFull { .. }
@@ -220,6 +225,25 @@ impl Site {
                 Err(error.into())
             }
         }
+    }
+
+    async fn slow_followers(&mut self, leader: NodeId) -> anyhow::Result<(Vec<NodeId>, String)> {
+        let mut followers = self.cluster.ids();
+        followers.retain(|id| *id != leader);
+        for _ in 0..FOLLOWER_PAUSE_COUNT {
+            let paused = followers.iter().try_for_each(|id| self.cluster.pause(*id));
+            sleep(FOLLOWER_PAUSE).await;
+            // No node may stay paused, even if another one could not be paused.
+            for id in &followers {
+                if self.cluster.node_mut(*id)?.status() == Status::Paused {
+                    self.cluster.resume(*id)?;
+                }
+            }
+            paused?;
+            sleep(FOLLOWER_RUN).await;
+        }
+        let what = format!("paused {} {FOLLOWER_PAUSE_COUNT} times", names(&followers));
+        Ok((Vec::new(), what))
     }
 
     async fn restart_by_turns(&mut self) -> anyhow::Result<(Vec<NodeId>, String)> {

@@ -229,6 +229,7 @@ impl World for FullWorld {
         let leader = match fault {
             Fault::KillLeader
             | Fault::MinorityLeader
+            | Fault::SlowFollowers
             | Fault::SlowLeaderDisk
             | Fault::ClientCut { .. } => {
                 let leader = busiest_leader(&self.client_addresses()).await?;

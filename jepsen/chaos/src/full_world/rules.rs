@@ -67,6 +67,7 @@ const fn impact_of(kind: FaultKind) -> FaultImpact {
         // A node detects a failed disk only when it writes, so the cluster must be able to accept writes.
         FaultKind::FsyncError
         | FaultKind::PauseThenPowerCut
+        | FaultKind::SlowFollowers
         | FaultKind::RollingRestart
         | FaultKind::LeftBehind => FaultImpact::Turns,
         FaultKind::Kill

@@ -14,6 +14,7 @@ mod jobs;
 mod kafka;
 mod late_commit;
 mod pace;
+mod pipelined;
 mod scheduled;
 mod seen;
 pub(crate) mod services;
@@ -47,6 +48,8 @@ pub enum Workload {
     Compacted,
     /// Idempotent producers with keys and many partitions.
     Idempotent,
+    /// Producers without an identity that do not wait for responses, and send refused records again.
+    Pipelined,
     /// Members of a consumer group that join, pause and leave.
     Groups,
     /// Owners of a job that write for it, even after they have lost it.
@@ -79,10 +82,11 @@ pub struct UnknownWorkloadError {
 
 impl Workload {
     /// The workloads of a default run. [`Self::Kafka`] and [`Self::Services`] run only if they are named.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Assigned,
         Self::Compacted,
         Self::Idempotent,
+        Self::Pipelined,
         Self::Groups,
         Self::Jobs,
         Self::Http,
@@ -105,6 +109,7 @@ impl Workload {
             Self::Assigned => "assigned",
             Self::Compacted => "compacted",
             Self::Idempotent => "idempotent",
+            Self::Pipelined => "pipelined",
             Self::Groups => "groups",
             Self::Jobs => "jobs",
             Self::Http => "http",
@@ -128,7 +133,8 @@ impl Workload {
             Self::Subscriptions => 3,
             Self::Scheduled | Self::Capture => 2,
             Self::Http => 1,
-            Self::Topics => 0,
+            // These workloads have their own pace.
+            Self::Topics | Self::Pipelined => 0,
             // The other workloads are slower than their rate when they wait for responses.
             Self::Steady => 105,
         }
@@ -148,6 +154,7 @@ impl Workload {
         match self {
             Self::Assigned | Self::Subscriptions => 4,
             Self::Idempotent | Self::Groups | Self::Kafka => 6,
+            Self::Pipelined => 3,
             Self::Jobs | Self::Http | Self::Tail | Self::Compacted => 2,
             Self::Topics => 0,
             // These workloads create their own topics.
@@ -183,6 +190,7 @@ pub(crate) async fn start(
                 assigned::start(*workload, &context, processes)?;
             }
             Workload::Idempotent => idempotent::start(&context, processes)?,
+            Workload::Pipelined => pipelined::start(&context, processes)?,
             Workload::Groups => groups::start(&context, processes)?,
             Workload::Jobs => jobs::start(&context, processes)?,
             Workload::Http => http_publish::start(&context, processes)?,

@@ -68,6 +68,7 @@ const CHECKERS: &[&dyn Checker] = &[
     &log::replica_equality::ReplicaEquality,
     &scheduled::scheduled_early::ScheduledEarly,
     &scheduled::scheduled_once::ScheduledOnce,
+    &order::send_order::SendOrder,
     &log::unseen::Unseen,
 ];
 

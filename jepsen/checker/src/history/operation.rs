@@ -26,6 +26,8 @@ pub enum ClientKind {
     Text,
     /// One of Kafka's clients.
     Kafka,
+    /// A producer without idempotence that does not wait for responses, and sends refused records again in order.
+    Pipelined,
     /// The test harness, which injects faults and reads replicas.
     Harness,
 }

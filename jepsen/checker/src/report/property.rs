@@ -46,11 +46,12 @@ pub enum Property {
     ReplicaEquality,
     ScheduledEarly,
     ScheduledOnce,
+    SendOrder,
     Unseen,
 }
 
 impl Property {
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 41] = [
         Self::AbortedRead,
         Self::CanceledMessage,
         Self::CapturedRows,
@@ -90,6 +91,7 @@ impl Property {
         Self::ReplicaEquality,
         Self::ScheduledEarly,
         Self::ScheduledOnce,
+        Self::SendOrder,
         Self::Unseen,
     ];
 
@@ -135,6 +137,7 @@ impl Property {
             Self::ReplicaEquality => "replica-equality",
             Self::ScheduledEarly => "scheduled-early",
             Self::ScheduledOnce => "scheduled-once",
+            Self::SendOrder => "send-order",
             Self::Unseen => "unseen",
         }
     }

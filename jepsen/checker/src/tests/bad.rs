@@ -11,8 +11,8 @@ use super::scenario::{
 };
 use super::schedules::BROKEN_SCHEDULES;
 use crate::history::{
-    Action, Assign, AssignedBy, CreateTopic, Fetch, Fetched, Nanos, Offset, Produce, Produced,
-    RecordHash, StoredLog, TailRead,
+    Action, Assign, AssignedBy, ClientKind, CreateTopic, Fetch, Fetched, Nanos, Offset, Produce,
+    Produced, RecordHash, StoredLog, TailRead,
 };
 use crate::{Contract, Demand, Loss, Property, Report, Verdict, judge};
 
@@ -243,6 +243,23 @@ fn broken_orders_are_found() {
 }
 
 const BROKEN_ORDERS: &[Case] = &[
+    (
+        "a record that overtakes the retry of a refused one",
+        &["send-order"],
+        |scenario| {
+            let kind = ClientKind::Pipelined;
+            scenario.next(1, send((1, 0)), |draft, end| {
+                draft.through(kind).failed(end, "refused")
+            });
+            scenario.next(1, send((1, 1)), |draft, end| {
+                draft.through(kind).ok(end, at(0))
+            });
+            scenario.next(1, send((1, 0)), |draft, end| {
+                draft.through(kind).ok(end, at(1))
+            });
+            scenario.fetched(READER, 0, &[(1, 1), (1, 0)]);
+        },
+    ),
     ("an answer with a hole", &["int-poll-skip"], |scenario| {
         scenario.sent_many(3);
         scenario.fetched(READER + 1, 0, &[(1, 0), (1, 1), (1, 2)]);

@@ -9,3 +9,4 @@ pub(super) mod nonmonotonic_poll;
 pub(super) mod nonmonotonic_send;
 pub(super) mod poll_skip;
 pub(super) mod real_time_order;
+pub(super) mod send_order;
