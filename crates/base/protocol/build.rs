@@ -4,13 +4,14 @@ use std::error::Error;
 use std::path::PathBuf;
 
 const PROTO_ROOT: &str = "../../../proto";
-const FILES: [&str; 22] = [
+const FILES: [&str; 23] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
     "flotilla/v1/records.proto",
     "flotilla/v1/topics.proto",
     "flotilla/v1/cluster.proto",
     "flotilla/v1/recoveries.proto",
+    "flotilla/v1/replicas.proto",
     "flotilla/v1/groups.proto",
     "flotilla/v1/jobs.proto",
     "flotilla/v1/schemas.proto",
@@ -28,7 +29,7 @@ const FILES: [&str; 22] = [
     "flotilla/internal/v1/peer.proto",
     "flotilla/internal/v1/schedule.proto",
 ];
-const PUBLIC_FILES: usize = 16;
+const PUBLIC_FILES: usize = 17;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);

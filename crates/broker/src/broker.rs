@@ -17,7 +17,7 @@ use crate::api::cluster::{NodeReporter, confirmed_metadata_leader};
 use crate::api::{Api, services};
 use crate::controllers::{
     audit_writer, clocks, compaction, coordinators, format_level, joining, kafka_address,
-    leader_balance, metadata_members, moves, reconcile, retention,
+    leader_balance, metadata_members, moves, reconcile, retention, upkeep, zone,
 };
 use crate::core::audit::AuditLog;
 use crate::core::config::BrokerConfig;
@@ -63,6 +63,8 @@ impl Broker {
         tasks.spawn(leader_balance::run(node.clone()));
         tasks.spawn(crate::controllers::lagging::run(node.clone()));
         tasks.spawn(moves::run(node.clone()));
+        tasks.spawn(upkeep::run(node.clone()));
+        tasks.spawn(zone::run(node.clone()));
         tasks.spawn(metadata_members::run(node.clone()));
         tasks.spawn(format_level::run(node.clone()));
         tasks.spawn(kafka_address::run(node.clone()));

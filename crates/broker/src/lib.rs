@@ -38,3 +38,4 @@ pub use flotilla_identity::{
     Algorithm as TokenAlgorithm, ApiKey, IssuerConfig, IssuersError, ScramKey,
 };
 pub use flotilla_protocol::v1::{NodeCondition, NodeReport};
+pub use flotilla_state::metadata::Zone;

@@ -69,3 +69,6 @@ const _: () = assert!(SCHEMA_BYTES_MAX < METADATA_COMMAND_BYTES_MAX);
 const _: () = assert!(SCHEMA_VERSIONS_MAX * SCHEMA_BYTES_MAX < GRPC_MESSAGE_BYTES_MAX);
 const _: () = assert!(METADATA_COMMAND_BYTES_MAX <= BATCH_BYTES_MAX);
 const _: () = assert!(PACKED_BATCH_BYTES_MAX < GRPC_RECEIVED_BYTES_DEFAULT);
+
+/// Maximum number of partitions in one request that reassigns them, or that asks for their near replicas.
+pub(crate) const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;

@@ -17,6 +17,7 @@ use flotilla_protocol::v1::manifests_server::{Manifests, ManifestsServer};
 use flotilla_protocol::v1::metadata_server::{Metadata, MetadataServer};
 use flotilla_protocol::v1::produce_server::{Produce, ProduceServer};
 use flotilla_protocol::v1::recoveries_server::{Recoveries, RecoveriesServer};
+use flotilla_protocol::v1::replica_admin_server::{ReplicaAdmin, ReplicaAdminServer};
 use flotilla_protocol::v1::scheduled_messages_server::{
     ScheduledMessages, ScheduledMessagesServer,
 };
@@ -41,6 +42,7 @@ use crate::api::records::{
     FetchResponses, FetchRoute, FetchService, ProduceResponses, ProduceService,
 };
 use crate::api::recoveries::RecoveryService;
+use crate::api::replicas::ReplicaService;
 use crate::api::scheduled::ScheduledService;
 use crate::api::schemas::SchemaService;
 use crate::api::services::{MessageService, RegistryService};
@@ -131,6 +133,15 @@ services! {
         fn delete_topic(v1::DeleteTopicRequest) -> v1::DeleteTopicResponse;
         fn delete_records(v1::DeleteRecordsRequest) -> v1::DeleteRecordsResponse;
         fn find_record(v1::FindRecordRequest) -> v1::FindRecordResponse;
+    }
+
+    ReplicaAdmin in ReplicaAdminServer for Clients, ReplicaService = |api| ReplicaService::new(api.node.clone()) => {
+        fn set_replication_factor(v1::SetReplicationFactorRequest) -> v1::SetReplicationFactorResponse;
+        fn reassign_partitions(v1::ReassignPartitionsRequest) -> v1::ReassignPartitionsResponse;
+        fn create_assigned_topic(v1::CreateAssignedTopicRequest) -> v1::CreateAssignedTopicResponse;
+        fn list_moves(v1::ListMovesRequest) -> v1::ListMovesResponse;
+        fn list_placement_risks(v1::ListPlacementRisksRequest) -> v1::ListPlacementRisksResponse;
+        fn find_near_replicas(v1::FindNearReplicasRequest) -> v1::FindNearReplicasResponse;
     }
 
     Metadata in MetadataServer for Clients, MetadataService = |api| api.metadata.clone() => {

@@ -120,9 +120,9 @@ async fn manifest_is_applied_atomically() {
     let fewer = admin.apply_manifest(&fewer, &apply).await;
     assert_eq!(fewer.unwrap_err().code(), ErrorCode::InvalidArgument);
     orders.partitions = None;
-    orders.replication_factor = Some(2);
+    orders.replication_factor = Some(4);
     let other = admin.apply_manifest(&manifest(&[orders]), &apply).await;
-    assert_eq!(other.unwrap_err().code(), ErrorCode::InvalidArgument);
+    assert_eq!(other.unwrap_err().code(), ErrorCode::NotEnoughNodes);
 }
 
 /// Goal: a manifest that is based on an outdated export is refused, so that it does not undo later changes. A manifest

@@ -12,6 +12,7 @@ pub(crate) mod manifests;
 pub(crate) mod metadata;
 pub(crate) mod records;
 pub(crate) mod recoveries;
+pub(crate) mod replicas;
 pub(crate) mod scheduled;
 pub(crate) mod schemas;
 pub(crate) mod services;

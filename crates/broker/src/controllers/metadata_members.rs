@@ -37,7 +37,8 @@ async fn keep_members(node: &Node) {
     if metadata.leadership().leader != Some(node.id) || metadata.wait_settled().await.is_err() {
         return;
     }
-    let responsive = node.raft.responsive_peers();
+    let mut responsive = node.raft.responsive_peers();
+    responsive.push(node.id);
     let (voters, learners) = members(&node.state(), &metadata.lasting_voters(), &responsive);
     if !metadata.has_replicas(&voters, &learners) {
         metadata.move_replicas(&voters, &learners).await;

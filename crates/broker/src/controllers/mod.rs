@@ -15,3 +15,5 @@ pub(crate) mod metadata_members;
 pub(crate) mod moves;
 pub(crate) mod reconcile;
 pub(crate) mod retention;
+pub(crate) mod upkeep;
+pub(crate) mod zone;

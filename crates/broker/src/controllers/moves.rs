@@ -81,6 +81,8 @@ struct Move {
     led: Led,
     /// The first one is preferred to lead.
     wanted: Vec<NodeId>,
+    /// The new nodes that get the leadership only if no other one can.
+    arriving: Vec<NodeId>,
     /// Whether the metadata contains this move, and must be updated when it is finished.
     is_planned: bool,
 }
@@ -95,7 +97,15 @@ fn due(node: &Node, state: &MetadataState, with_unplanned: bool) -> Vec<Move> {
         if !is_planned && led.has_replicas(&placed.replicas) {
             return None;
         }
+        // A new replica can take over from a leader that leaves only while both vote. If they share a zone, the group would
+        // depend on that zone in the meantime.
+        let new = placed
+            .hosts()
+            .filter(|host| !placed.replicas.contains(host));
         Some(Move {
+            arriving: new
+                .filter(|host| state.zones().of(*host).is_some())
+                .collect(),
             group: placed.raft_group,
             led,
             wanted: placed.wanted().to_vec(),
@@ -114,7 +124,7 @@ async fn advance(node: &Node, moves: &[Move], slots: &mut MoveSlots) {
         // A node that is receiving replicas has no capacity for producers, so other nodes are preferred as
         // leaders.
         let mut wanted = one.wanted.clone();
-        wanted.sort_by_key(|peer| !able.contains(peer));
+        wanted.sort_by_key(|peer| (one.arriving.contains(peer), !able.contains(peer)));
         let step = timeout(STEP_TIMEOUT, one.led.move_replicas(&wanted))
             .await
             .unwrap_or(MoveStep::NotLeader);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use flotilla_net::OutboundClient;
 use flotilla_otlp::Tracer;
 use flotilla_secrets::SecretKeys;
+use flotilla_state::metadata::Zone;
 use flotilla_types::{ClusterId, NodeAddresses};
 
 use crate::core::auth::AuthConfig;
@@ -34,6 +35,8 @@ pub struct BrokerConfig {
     pub kafka_address: Option<String>,
     /// The same for clients in another network.
     pub kafka_external_address: Option<String>,
+    /// The zone of this node. Default: none.
+    pub zone: Option<Zone>,
     /// Maximum total size of the produce requests in progress. Further requests fail with `OVERLOADED`. Bytes,
     /// at least one message (16,777,216); default 268,435,456.
     pub produce_bytes_in_flight_max: usize,
@@ -72,6 +75,7 @@ impl BrokerConfig {
             addresses,
             kafka_address: None,
             kafka_external_address: None,
+            zone: None,
             produce_bytes_in_flight_max: NODE_PRODUCE_BYTES_IN_FLIGHT_MAX,
             retention_check_ms: 10_000,
             compaction_memory_bytes: 128 << 20,

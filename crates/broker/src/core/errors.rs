@@ -3,7 +3,7 @@
 use flotilla_protocol::{ApiError, OffsetRange};
 use flotilla_raft::{AppendError, ProposeError, ReadError};
 use flotilla_state::groups::{GroupRejection, JobRejection};
-use flotilla_state::metadata::{MetadataRejection, WorkKind};
+use flotilla_state::metadata::{MetadataRejection, PlanError, WorkKind};
 use flotilla_state::partition::Rejection;
 use flotilla_types::{
     ErrorCode, FencingToken, GroupId, JobName, MemberId, NodeId, PartitionIndex, TopicId, TopicName,
@@ -106,6 +106,10 @@ fn from_rejection(rejection: Rejection) -> ApiError {
         }
     };
     ApiError::new(rejection.code(), format!("{rejection}: {advice}"))
+}
+
+pub(crate) fn from_plan(error: &PlanError) -> ApiError {
+    ApiError::new(error.code(), error.to_string())
 }
 
 pub(crate) fn from_metadata_rejection(rejection: &MetadataRejection) -> ApiError {

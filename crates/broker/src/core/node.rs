@@ -11,6 +11,7 @@ use flotilla_state::metadata::{self, MetadataState};
 use flotilla_types::{ErrorCode, NodeId, Offset, RaftGroupId, Timestamp, TopicId, TopicName};
 use futures::future::BoxFuture;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -32,6 +33,7 @@ pub(crate) struct Node {
     pub(crate) metadata: flotilla_raft::Metadata,
     pub(crate) peers: Peers,
     pub(crate) meters: Meters,
+    pub(crate) started: Instant,
     /// Ends every loop and every stream that follows a log, and stops the node from accepting produce requests.
     pub(crate) stop: CancellationToken,
     /// All running tasks. They must end before the node closes its partitions.
@@ -73,6 +75,7 @@ impl Node {
             metadata: parts.metadata.clone(),
             peers: Peers::new(parts.raft.clone(), config.cluster),
             meters: Meters::new(),
+            started: Instant::now(),
             stop,
             tasks: TaskTracker::new(),
             reconciled: watch::channel(Reconciled::default()).0,
@@ -148,6 +151,12 @@ impl Node {
         let on_their_way = voters.filter(|voter| state.node(*voter).is_none());
         let node_count = state.active_nodes().count() + on_their_way.count();
         node_count.clamp(1, REPLICATION_FACTOR_DEFAULT as usize) as u32
+    }
+
+    /// This node, and those that are connected to it.
+    pub(crate) fn live_nodes(&self) -> BTreeSet<NodeId> {
+        let peers = self.raft.connected_peers().into_iter();
+        peers.chain([self.id]).collect()
     }
 
     /// Returns the leaders of the raft groups of other nodes, as far as these are reachable.

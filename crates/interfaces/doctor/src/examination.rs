@@ -4,7 +4,7 @@ use flotilla_client::admin::{ClusterSurvey, NodeReport, Surveyor};
 use flotilla_client::{ClientError, Timestamp};
 
 use crate::findings::{Finding, Findings, Severity};
-use crate::{conditions, nodes, recoveries, topics, work};
+use crate::{conditions, nodes, placement, recoveries, topics, work};
 
 #[derive(Debug)]
 pub struct Examination {
@@ -40,12 +40,14 @@ impl Examination {
         );
         topics::examine(&mut findings, survey);
         crate::replication::examine(&mut findings, &survey.replication);
+        placement::examine(&mut findings, survey);
         work::examine(&mut findings, survey);
         let recoveries = survey.recoveries.as_deref();
         recoveries::examine(&mut findings, survey, recoveries.unwrap_or_default());
         for (part, error) in [
             ("nodes", self.nodes.as_ref().err()),
             ("conditions of the nodes", survey.conditions.as_ref().err()),
+            ("replicas", survey.placement.as_ref().err()),
             ("consumer groups", survey.lags.as_ref().err()),
             ("subscriptions", survey.subscriptions.as_ref().err()),
             ("connectors", survey.connectors.as_ref().err()),

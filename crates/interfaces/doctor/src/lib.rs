@@ -7,6 +7,7 @@ mod duration;
 mod examination;
 mod findings;
 mod nodes;
+mod placement;
 mod recoveries;
 mod replication;
 mod topics;

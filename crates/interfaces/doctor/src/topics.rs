@@ -40,21 +40,6 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
             "flotilla cluster status",
         );
     }
-    let single = cluster
-        .partitions
-        .iter()
-        .filter(|partition| partition.replicas.len() == 1 && cluster.nodes.len() >= 3);
-    if let Some(partitions) = described(single) {
-        let finding = findings.add(
-            Severity::Note,
-            "single-replica",
-            format!("with one replica, and lost with its disk: {partitions}"),
-        );
-        finding.remedy(
-            "keep important records in topics with three",
-            "flotilla topic create NAME --replication-factor 3",
-        );
-    }
     for lag in survey
         .lags
         .iter()

@@ -20,11 +20,15 @@ pub use crate::administration::{
     WorkChange,
 };
 pub use crate::administration::{
+    AssignedTopic, FactorChange, GroupRisk, MoveStatus, PlacementRisks, Reassignment,
+    ReplicaChange, ReplicaGoal,
+};
+pub use crate::administration::{
     FirstRecord, GroupReplication, NodeCondition, ReplicaLag, ReplicaState, ReplicatedGroup,
     Replication, StopCheck, StopObstacle, StopObstacleKind,
 };
 #[doc(hidden)]
-pub use crate::administration::{KafkaNode, TopicSettings};
+pub use crate::administration::{KafkaNode, NearReplicas, TopicSettings};
 pub use crate::administration::{
     MovedOffset, RecordLoss, RecoveredPartition, Recovery, TopicRecoveries,
 };

@@ -20,6 +20,7 @@ mod context;
 mod doctor;
 mod error;
 mod exit;
+mod factor_warning;
 mod generate;
 mod global;
 mod groups;

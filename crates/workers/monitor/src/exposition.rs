@@ -34,6 +34,7 @@ pub(crate) fn of_cluster(survey: &ClusterSurvey) -> String {
     let text = Exposition::default();
     add_partitions(&text, survey);
     add_replication(&text, survey);
+    add_risks(&text, survey);
     add_topics(&text, survey);
     add_lags(&text, survey);
     add_work(&text, survey);
@@ -102,6 +103,29 @@ fn add_partitions(
         "1 if the leader of the metadata receives messages from the node",
         ["node"],
         up,
+    );
+}
+
+fn add_risks(text: &Exposition, survey: &ClusterSurvey) {
+    let Ok(Some(risks)) = &survey.placement else {
+        return;
+    };
+    let (mut single, mut missing, mut zone) = (0, 0, 0);
+    for group in &risks.groups {
+        single += usize::from(group.is_single);
+        missing += usize::from(group.replicas.len() < group.replication_factor as usize);
+        zone += usize::from(!group.critical_zones.is_empty());
+    }
+    let counts = [
+        ("single_replica", single),
+        ("missing_replicas", missing),
+        ("zone_majority", zone),
+    ];
+    text.gauges(
+        "cluster_groups_at_risk",
+        "Partitions, coordinators and the metadata, if they have too few replicas or depend on one zone",
+        ["risk"],
+        counts.map(|(risk, count)| ([risk], number(count))),
     );
 }
 

@@ -48,8 +48,18 @@ pub(super) fn write_plan(
             .into(),
         after: write_duty(*after).into(),
     });
+    let factors = plan.factors.iter().filter_map(|new| {
+        let topic = state.topic(new.topic)?;
+        Some(v1::FactorChange {
+            topic: topic.name.to_string(),
+            before: topic.replication_factor,
+            after: new.factor,
+        })
+    });
     let moves = plan.moves.iter();
     v1::ChangePlacementResponse {
+        factors: factors.collect(),
+        warnings: plan.warnings.iter().map(ToString::to_string).collect(),
         placement_version,
         duties: duties.collect(),
         moves: moves
@@ -63,7 +73,7 @@ pub(super) fn write_plan(
     }
 }
 
-pub(super) fn write_moves_under_way(state: &MetadataState) -> Vec<v1::PlacementMove> {
+pub(crate) fn write_moves_under_way(state: &MetadataState) -> Vec<v1::PlacementMove> {
     let moving = state.placements().filter_map(|placed| {
         let raft_group = placed.raft_group;
         Some(v1::PlacementMove {
@@ -117,7 +127,8 @@ fn write_duty(duty: NodeDuty) -> v1::NodeDuty {
     }
 }
 
-fn subject(
+/// `None` for the metadata group.
+pub(crate) fn subject(
     state: &MetadataState,
     raft_group: RaftGroupId,
     partition: Option<PartitionId>,

@@ -7,7 +7,9 @@ mod replication;
 mod service;
 mod status;
 
+pub(crate) use messages::{subject, write_moves_under_way};
 pub use nodes::NodeReporter;
+pub(crate) use placement::{PlanOptions, availability, change_placement};
 pub(crate) use service::ClusterService;
 
-pub(crate) use status::confirmed_metadata_leader;
+pub(crate) use status::{all_statuses, confirmed_metadata_leader};

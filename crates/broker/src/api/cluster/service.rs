@@ -7,12 +7,13 @@ use flotilla_protocol::v1::cluster_admin_client::ClusterAdminClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::{Leadership, Partition};
 use flotilla_state::access::{AccessAction, Resource};
+use flotilla_state::metadata::ReplicaGoal;
 use flotilla_types::{ErrorCode, NodeId, PartitionIndex, TopicName};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::messages::{write_moves_under_way, write_node_statuses};
+use super::messages::{read_goal, write_moves_under_way, write_node_statuses};
 use super::nodes::NodeReporter;
-use super::placement::change_placement;
+use super::placement::{PlanOptions, change_placement};
 use super::status::{all_statuses, confirmed_metadata_leader, own_statuses};
 use crate::api::metadata::node_messages;
 use crate::core::audit::Change;
@@ -222,7 +223,12 @@ impl Call for v1::ChangePlacementRequest {
 
 impl LocalCall for v1::ChangePlacementRequest {
     async fn handle(self, service: &ClusterService, _: Origin) -> Result<Self::Response, ApiError> {
-        change_placement(&service.node, self).await
+        let goal = ReplicaGoal::Nodes(read_goal(self.goal)?);
+        let options = PlanOptions {
+            dry_run: self.dry_run,
+            if_placement_version: self.if_placement_version,
+        };
+        change_placement(&service.node, goal, options).await
     }
 }
 

@@ -7,7 +7,7 @@
 //!                             └── list of changes for the user
 //! ```
 //!
-//! A plan is computed from the metadata and the manifest alone, and tested on a copy of the metadata. A dry run
+//! A plan is computed from the metadata, the manifest and the state of replicas, and tested on a copy of the metadata. A dry run
 //! therefore fails with the same errors as applying the manifest. If something changes in the meantime, the plan is
 //! recomputed, or refused if the caller has specified an etag.
 //!
@@ -17,6 +17,7 @@
 mod connectors;
 #[cfg(test)]
 mod connectors_test;
+mod factors;
 mod messages;
 mod parts;
 mod plan;

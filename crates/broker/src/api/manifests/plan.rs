@@ -8,11 +8,12 @@ use flotilla_config::TopicConfig;
 use flotilla_protocol::ApiError;
 use flotilla_secrets::SecretKeys;
 use flotilla_state::metadata::{
-    FormatLevel, MetadataCommand, MetadataOutcome, MetadataState, Topic,
+    Availability, FormatLevel, MetadataCommand, MetadataOutcome, MetadataState, Topic,
 };
 use flotilla_types::{Timestamp, TopicName};
 
 use super::connectors::kept_topics;
+use super::factors::change_factors;
 use super::messages::Versions;
 use super::subscriptions::{TopicEnds, kept_dead_letter_topics};
 use super::wanted::{Wanted, WantedTopic, invalid};
@@ -20,6 +21,7 @@ use super::work::WorkChange;
 use crate::api::schemas::judge;
 use crate::api::subscriptions::refuse_compacted_dead_letters;
 use crate::core::errors;
+use crate::core::metadata::with_chosen_factor;
 
 /// The commands and the changes that they make.
 #[derive(Debug, PartialEq, Eq)]
@@ -49,6 +51,8 @@ pub(super) struct Plan {
 pub(super) struct Rules<'a> {
     pub(super) prune: bool,
     pub(super) default_replication_factor: u32,
+    /// For replication factors that change.
+    pub(super) nodes: &'a Availability,
     pub(super) now: Timestamp,
     pub(super) format_level: FormatLevel,
     /// The principal that creates subscriptions and connectors.
@@ -125,6 +129,11 @@ impl Plan {
                     plan.take(delete(topic), &mut rehearsal)?
                 }
             }
+        }
+        // Partitions that are added get the new factor at once.
+        if let Some(command) = change_factors(&rehearsal, wanted, rules.nodes)? {
+            rehearse(std::slice::from_ref(&command), &mut rehearsal)?;
+            plan.commands.push(command);
         }
         for (name, topic) in &wanted.topics {
             let step = match state.topic_named(name) {
@@ -226,7 +235,7 @@ fn create(name: &TopicName, wanted: &WantedTopic, rules: &Rules<'_>) -> Result<S
     let config = config
         .into_iter()
         .map(|(key, value)| (key.to_owned(), value));
-    let mut commands = vec![MetadataCommand::CreateTopic {
+    let command = MetadataCommand::CreateTopic {
         name: name.clone(),
         partitions: wanted.partitions.unwrap_or(1),
         replication_factor: wanted
@@ -234,6 +243,10 @@ fn create(name: &TopicName, wanted: &WantedTopic, rules: &Rules<'_>) -> Result<S
             .unwrap_or(rules.default_replication_factor),
         config: config.collect(),
         is_internal: false,
+    };
+    let mut commands = vec![match wanted.replication_factor {
+        Some(_) => with_chosen_factor(command, rules.format_level),
+        None => command,
     }];
     if let Some(schema) = &wanted.schema {
         let judgement = judge(&[], &wanted.config, rules.format_level, schema)?;
@@ -254,8 +267,13 @@ fn update(
     wanted: &WantedTopic,
     rules: &Rules<'_>,
 ) -> Result<Option<Step>, ApiError> {
-    refuse_other_replication(topic, wanted)?;
     let mut fields = Vec::new();
+    let before = topic.replication_factor;
+    // Its command is made for all topics together.
+    if let Some(after) = wanted.replication_factor.filter(|after| *after != before) {
+        let (before, after) = (Some(before.to_string()), Some(after.to_string()));
+        fields.push(field("replication_factor", before, after));
+    }
     let mut commands = Vec::new();
     let config = changed_config(&topic.config, &wanted.config);
     if !config.is_empty() {
@@ -297,19 +315,8 @@ fn update(
             });
         }
     }
-    let is_different = !commands.is_empty();
+    let is_different = !fields.is_empty();
     Ok(is_different.then(|| Step::new(&topic.name, ChangeKind::Update, fields, commands)))
-}
-
-fn refuse_other_replication(topic: &Topic, wanted: &WantedTopic) -> Result<(), ApiError> {
-    let current = topic.replication_factor;
-    match wanted.replication_factor {
-        Some(other) if other != current => Err(invalid(&format!(
-            "the manifest specifies replication factor {other}, but the topic has {current}, which cannot \
-             be changed: specify {current}, or create a new topic"
-        ))),
-        Some(_) | None => Ok(()),
-    }
 }
 
 /// How many there are and how many there shall be, if that is more.

@@ -1,9 +1,12 @@
 //! Plans: what they say and do, and that they lead to what the manifest asks for.
 
+use std::collections::BTreeSet;
+
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::limits::NODE_REPLICAS_MAX;
 use flotilla_state::metadata::{
-    FormatLevel, MetadataChange, MetadataCommand, MetadataOutcome, MetadataState, NodeDuty,
+    Availability, FormatLevel, MetadataChange, MetadataCommand, MetadataOutcome, MetadataState,
+    NodeDuty,
 };
 use flotilla_types::{ErrorCode, Lineage, NodeAddresses, NodeId, Timestamp, TopicName};
 use proptest::prelude::*;
@@ -21,6 +24,10 @@ const BOOLEANS: &str = r#"{"type":"boolean"}"#;
 pub(super) const KEEP: Rules<'static> = Rules {
     prune: false,
     default_replication_factor: 3,
+    nodes: &Availability {
+        live: BTreeSet::new(),
+        behind: BTreeSet::new(),
+    },
     now: Timestamp::from_millis(7),
     format_level: FormatLevel::CURRENT,
     creator: "deploy",

@@ -17,16 +17,19 @@ use futures::{StreamExt, TryStreamExt};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use super::factors::changed_factors;
 use super::messages::{Versions, write_manifest, write_plan};
 use super::parts::needed_action;
 use super::plan::{ChangeKind, Plan, Rules};
 use super::subscriptions::TopicEnds;
 use super::wanted::{Wanted, invalid};
+use crate::api::cluster::availability;
 use crate::api::connectors::drop_slot;
 use crate::api::jobs::JobService;
 use crate::api::subscriptions::{start_offsets, work_id};
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::metadata::level_for_factors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::limits::METADATA_COMMAND_BYTES_MAX;
@@ -79,6 +82,11 @@ impl ManifestService {
         let timeout =
             CHANGE_TIMEOUT + Duration::from_secs((manifest.size() / BYTES_PER_SECOND_MIN) as u64);
         let wanted = Arc::new(self.compute(move || Wanted::read(manifest)).await?);
+        let factors = wanted.topics.values();
+        let factors: Vec<_> = factors
+            .filter_map(|topic| topic.replication_factor)
+            .collect();
+        level_for_factors(&self.node, &factors).await;
         let mut deadline = Instant::now() + timeout;
         let mut attempts_left = ATTEMPTS_MAX;
         loop {
@@ -212,10 +220,13 @@ impl ManifestService {
         let now = self.node.now();
         let format_level = self.node.settled_format_level().await;
         let secret_keys = self.node.config.secret_keys.clone();
+        let changes_factors = !changed_factors(&state, &wanted).is_empty();
+        let nodes = availability(&self.node, changes_factors).await;
         self.compute(move || {
             let rules = Rules {
                 prune,
                 default_replication_factor,
+                nodes: &nodes,
                 now,
                 format_level,
                 creator: &creator,

@@ -275,6 +275,11 @@ pub(crate) fn node_messages(node: &Node) -> Vec<v1::Node> {
         alive: known.id == node.id || connected.contains(&known.id),
         kafka_address: known.kafka_address.clone().unwrap_or_default(),
         kafka_external_address: known.kafka_external_address.clone().unwrap_or_default(),
+        zone: state
+            .zones()
+            .of(known.id)
+            .map(ToString::to_string)
+            .unwrap_or_default(),
     });
     nodes.collect()
 }

@@ -17,7 +17,7 @@ use crate::api::metadata::{Leaders, find_leaders, find_topics, partition_message
 use crate::api::subscriptions::{has_dead_letters, refuse_compaction};
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
-use crate::core::metadata::Accepted;
+use crate::core::metadata::{Accepted, level_for_factors, with_chosen_factor};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
@@ -50,8 +50,23 @@ impl TopicService {
             config: request.config.into_iter().collect(),
             is_internal: false,
         };
-        self.change(&command).await?;
-        self.with_leaders(&name).await
+        let command = match request.replication_factor {
+            Some(factor) => {
+                with_chosen_factor(command, level_for_factors(&self.node, &[factor]).await)
+            }
+            None => command,
+        };
+        self.create_by(&command, &name).await
+    }
+
+    /// Proposes a command that creates the topic, and waits for its leaders.
+    pub(crate) async fn create_by(
+        &self,
+        command: &MetadataCommand,
+        name: &TopicName,
+    ) -> Result<v1::Topic, ApiError> {
+        self.change(command).await?;
+        self.with_leaders(name).await
     }
 
     async fn alter(&self, request: v1::AlterTopicRequest) -> Result<v1::Topic, ApiError> {

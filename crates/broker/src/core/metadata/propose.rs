@@ -14,6 +14,7 @@ use flotilla_types::{ErrorChain, ErrorCode, NodeId, ProducerId, TopicId};
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::placing::await_first_zones;
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -68,6 +69,7 @@ impl Node {
     ) -> BoxFuture<'a, Result<Proposed, ApiError>> {
         Box::pin(async move {
             self.refuse_later_settings(command).await?;
+            await_first_zones(self, command, deadline).await;
             loop {
                 let leader = self.metadata_leader(deadline).await?;
                 let result = if leader == self.id {

@@ -11,6 +11,7 @@ mod health;
 mod history;
 mod metrics;
 pub(crate) mod records;
+mod replicas;
 mod scheduled;
 mod schemas;
 mod services;
@@ -111,6 +112,9 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(trace::by_position))
         .routes(routes!(topics::list, topics::create))
         .routes(routes!(topics::describe, topics::change, topics::delete))
+        .routes(routes!(replicas::set_factor))
+        .routes(routes!(replicas::set_factor_of_all))
+        .routes(routes!(replicas::moves, replicas::reassign))
         .routes(routes!(schemas::list, schemas::register))
         .routes(routes!(schemas::describe))
         .routes(routes!(groups::list))

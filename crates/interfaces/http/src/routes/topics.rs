@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use flotilla_client::{NewTopic, TopicDescription, TopicSummary};
+use flotilla_client::{NewTopic, NodeId, TopicDescription, TopicSummary};
 use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -45,6 +45,10 @@ pub(crate) struct NewTopicBody {
     #[serde(default)]
     #[schema(minimum = 1, maximum = 7)]
     replication_factor: Option<u32>,
+    /// The nodes of each partition, preferred leader first. By default the cluster chooses them. The caller must also be
+    /// allowed to alter the cluster.
+    #[serde(default)]
+    replicas: Option<Vec<Vec<u64>>>,
     /// Topic configuration. Missing keys have their defaults.
     #[serde(default)]
     config: BTreeMap<String, String>,
@@ -60,6 +64,9 @@ pub(crate) struct TopicBody {
     config: BTreeMap<String, String>,
     /// Partitions, sorted by number.
     partitions: Vec<PartitionBody>,
+    /// Risks of the replicas that were chosen for a new topic. Missing if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warnings: Option<Vec<String>>,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -109,6 +116,7 @@ impl From<TopicDescription> for TopicBody {
             replication_factor: topic.replication_factor,
             config: topic.config,
             partitions: partitions.collect(),
+            warnings: None,
         }
     }
 }
@@ -165,10 +173,22 @@ pub(crate) async fn create(
         config: body.config,
         ..NewTopic::new(name)
     };
-    let created = caller.client.admin().create_topic(topic).await?;
+    let admin = caller.client.admin();
+    let created = match body.replicas {
+        None => TopicBody::from(admin.create_topic(topic).await?),
+        Some(replicas) => {
+            let nodes = |ids: Vec<u64>| ids.into_iter().map(NodeId::new).collect();
+            let replicas: Vec<_> = replicas.into_iter().map(nodes).collect();
+            let assigned = admin.create_assigned_topic(topic, &replicas).await?;
+            TopicBody {
+                warnings: Some(assigned.warnings).filter(|warnings| !warnings.is_empty()),
+                ..assigned.topic.into()
+            }
+        }
+    };
     let location = HeaderValue::try_from(format!("/v1/topics/{}", created.name))
         .expect("invariant: a name has no characters that headers have not");
-    let body = Json(TopicBody::from(created));
+    let body = Json(created);
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], body).into_response())
 }
 

@@ -17,8 +17,6 @@ pub(super) const NO_NODE: i32 = -1;
 /// The client did not ask for the operations that it may do.
 pub(super) const NOT_ASKED: i32 = i32::MIN;
 
-pub(super) const NO_RACK: Option<&str> = None;
-
 /// The nodes of a new cluster register their addresses a moment after they are ready.
 const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -33,6 +31,8 @@ pub(super) struct Broker {
     pub(super) id: i32,
     pub(super) host: String,
     pub(super) port: i32,
+    /// The zone of the node.
+    pub(super) rack: Option<String>,
 }
 
 pub(super) fn number(node: NodeId) -> i32 {
@@ -43,11 +43,11 @@ impl Brokers {
     pub(super) async fn read(call: &Call, client: &Client) -> Result<Self, ClientError> {
         let deadline = Instant::now() + REGISTRATION_TIMEOUT;
         loop {
-            let (cluster_id, nodes) = client.admin().list_kafka_nodes().await?;
+            let (cluster_id, nodes) = client.admin().list_kafka_nodes_with_zones().await?;
             let listener = call.session.config.listener;
             let brokers = nodes
                 .into_iter()
-                .filter_map(|node| read_broker(node, listener));
+                .filter_map(|(node, zone)| read_broker(node, zone, listener));
             let brokers: Vec<_> = brokers.collect();
             if !brokers.is_empty() {
                 return Ok(Self {
@@ -69,7 +69,11 @@ impl Brokers {
     }
 }
 
-fn read_broker(node: KafkaNode, listener: KafkaListener) -> Option<Broker> {
+pub(super) fn read_broker(
+    node: KafkaNode,
+    rack: Option<String>,
+    listener: KafkaListener,
+) -> Option<Broker> {
     let address = match listener {
         KafkaListener::Main => node.address,
         KafkaListener::External => node.external_address,
@@ -80,6 +84,7 @@ fn read_broker(node: KafkaNode, listener: KafkaListener) -> Option<Broker> {
         id: number(node.id),
         host: host.trim_matches(['[', ']']).to_owned(),
         port: port.parse().ok()?,
+        rack,
     })
 }
 
@@ -108,7 +113,7 @@ pub(super) async fn describe(
     response.i32(number(call.session.config.node));
     response.array(brokers, |response, broker| {
         write_broker(response, broker);
-        response.nullable_string(NO_RACK);
+        response.nullable_string(broker.rack.as_deref());
         if call.version >= 2 {
             let is_fenced = false;
             response.bool(is_fenced);

@@ -7,7 +7,7 @@ use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, NodeId, Partitio
 use futures::FutureExt;
 use tokio::sync::OnceCell;
 
-use super::cluster::{Brokers, NO_NODE, NO_RACK, NOT_ASKED, number, write_broker};
+use super::cluster::{Brokers, NO_NODE, NOT_ASKED, number, write_broker};
 use super::each_topic::{NO_TIMEOUT, change_all};
 use super::response_error::ResponseError;
 use super::{Call, Handled};
@@ -53,7 +53,7 @@ pub(super) async fn handle(
     response.array(&brokers.brokers, |response, broker| {
         write_broker(response, broker);
         if version >= 1 {
-            response.nullable_string(NO_RACK);
+            response.nullable_string(broker.rack.as_deref());
         }
         response.end();
     });

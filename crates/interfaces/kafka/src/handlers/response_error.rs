@@ -22,7 +22,7 @@ impl ResponseError {
 
     /// The client chooses the replicas of a partition.
     pub(super) fn chosen_replicas() -> Self {
-        let message = "the nodes choose the replicas of each partition themselves";
+        let message = "replicas cannot be chosen through Kafka's protocol: use `flotilla topic create --replicas` or `flotilla cluster reassign`";
         Self::new(KafkaError::INVALID_REPLICA_ASSIGNMENT, message)
     }
 }

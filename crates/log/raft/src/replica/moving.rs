@@ -8,7 +8,8 @@
 //! step, whether that step was completed, or whether the target has changed since then.
 //!
 //! Invariant: the voters change only when each new voter has almost all entries. The group therefore never depends
-//! on a replica without data. A leader that must leave transfers its leadership first.
+//! on a replica without data. It shrinks only when that also holds for a majority of the voters that remain.
+//! A leader that must leave transfers its leadership first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -115,6 +116,19 @@ impl Partition {
     pub fn has_replicas(&self, replicas: &[NodeId]) -> bool {
         Wanted::only(replicas).is_met(&self.group().effective_membership())
     }
+
+    /// The other voters that have almost all entries and are not being rebuilt, if this node leads. The followers of an idle
+    /// group receive no requests, so the caller checks that their nodes respond.
+    pub fn current_followers(&self) -> Vec<NodeId> {
+        let group = self.group();
+        let responds = |node| group.is_quiet() || group.has_responded(node, SILENCE_MAX);
+        let progress = group.progress().into_iter();
+        let voters = progress.filter(|known| known.is_voter && known.has_caught_up());
+        voters
+            .map(|known| known.node)
+            .filter(|node| *node != group.node && !group.leaving.contains(*node) && responds(*node))
+            .collect()
+    }
 }
 
 impl Coordinator {
@@ -191,6 +205,14 @@ impl Replica {
                 return MoveStep::Moving { entries_behind };
             }
         }
+        if !is_joint && target.len() < lasting.len() {
+            // Without a learner, the group may be idle, and its followers are then not heard.
+            self.group().wake_for_proposal().await;
+            if !self.has_current_majority(wanted.voters) {
+                let entries_behind = None;
+                return MoveStep::Moving { entries_behind };
+            }
+        }
         // The leader must be one of the voters after the change.
         let successors = if is_joint { &lasting } else { &target };
         if !successors.contains(&self.group().node.get()) {
@@ -230,6 +252,16 @@ impl Replica {
             let known = progress.iter().find(|known| known.node == replica)?;
             Some(most.max(known.entries_behind?))
         })
+    }
+
+    /// Whether these voters could commit at once.
+    fn has_current_majority(&self, voters: &[NodeId]) -> bool {
+        let group = self.group();
+        let current = voters.iter().filter(|node| {
+            **node == group.node
+                || (group.has_caught_up(**node) && group.has_responded(**node, SILENCE_MAX))
+        });
+        2 * current.count() > voters.len()
     }
 
     /// The voter that can take over the leadership immediately, if there is one.

@@ -11,7 +11,7 @@ use flotilla_types::{
     TopicName,
 };
 
-use super::placement::{NodeLoad, place};
+use super::placement::NodeLoad;
 use super::state::partition_id;
 use super::{
     Applied, FormatLevel, MetadataChange, MetadataCommand, MetadataOutcome, MetadataRejection,
@@ -68,6 +68,7 @@ impl MetadataState {
                 duties,
                 moves,
             } => self.change_placement(*placement_version, duties, moves),
+            MetadataCommand::Replicas(command) => self.apply_replica_command(command),
             MetadataCommand::FinishMove {
                 raft_group,
                 replicas,
@@ -183,7 +184,7 @@ impl MetadataState {
         (MetadataOutcome::NodeRegistered, change)
     }
 
-    fn create_topic(
+    pub(super) fn create_topic(
         &mut self,
         name: &TopicName,
         is_internal: bool,
@@ -213,6 +214,7 @@ impl MetadataState {
             explicit_defaults: BTreeSet::new(),
             replication_factor,
             partitions: Vec::new(),
+            is_factor_chosen: false,
             schemas: Vec::new(),
             is_internal,
         };
@@ -418,11 +420,10 @@ impl MetadataState {
         let end = first.get().checked_add(count);
         let end = RaftGroupId::new(end.ok_or(MetadataRejection::IdsExhausted)?);
         let loads = self.node_loads();
-        let placed = place(loads.clone(), count, replication_factor).ok_or_else(|| {
-            MetadataRejection::NotEnoughNodes {
-                have: u32::try_from(loads.len()).unwrap_or(u32::MAX),
-                want: replication_factor,
-            }
+        let placed = self.place(loads.clone(), count, replication_factor);
+        let placed = placed.ok_or_else(|| MetadataRejection::NotEnoughNodes {
+            have: u32::try_from(loads.len()).unwrap_or(u32::MAX),
+            want: replication_factor,
         })?;
         refuse_full_node(&loads, &placed)?;
         let groups = (first.get()..)

@@ -7,6 +7,7 @@ use flotilla_types::{
 };
 
 use super::command_body::CommandBody;
+use super::replicas::ReplicaCommand;
 use super::work::WorkCommand;
 use super::{FormatLevel, NodeDuty, TransactionPart};
 use crate::access::{AccessKey, AccessRule};
@@ -85,6 +86,8 @@ pub enum MetadataCommand {
         /// The target replicas of each group. The first one is the preferred leader.
         moves: Vec<(RaftGroupId, Vec<NodeId>)>,
     },
+    /// From format level 2 on.
+    Replicas(ReplicaCommand),
     /// Reports that `replicas` are the members of a group. If these are the target of its move, the move is
     /// complete.
     FinishMove {

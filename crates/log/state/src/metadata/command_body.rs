@@ -10,6 +10,7 @@ use minicbor::{Decode, Encode};
 use super::access_image::{KeyImage, read_key_name, read_rules, rule_texts};
 use super::command::{FORMAT, WHAT};
 use super::image::DutyImage;
+use super::replicas::ReplicaCommandBody;
 use super::staging::PartImage;
 use super::work::WorkCommandBody;
 use super::{FormatLevel, MetadataCommand, NodeDuty};
@@ -151,6 +152,8 @@ pub(super) enum CommandBody {
     },
     #[n(18)]
     Part(#[n(0)] PartImage),
+    #[n(19)]
+    Replicas(#[n(0)] ReplicaCommandBody),
 }
 
 impl CommandBody {
@@ -227,6 +230,9 @@ impl CommandBody {
                 duties: numbered(duties, NodeId::get, DutyImage::from),
                 moves: numbered(moves, RaftGroupId::get, node_numbers),
             },
+            MetadataCommand::Replicas(command) => {
+                Self::Replicas(ReplicaCommandBody::from_command(command))
+            }
             MetadataCommand::FinishMove {
                 raft_group,
                 replicas,
@@ -338,6 +344,7 @@ impl CommandBody {
                 duties: numbered(duties, NodeId::new, NodeDuty::from),
                 moves: numbered(moves, RaftGroupId::new, node_ids),
             },
+            Self::Replicas(command) => MetadataCommand::Replicas(command.into_command(WHAT)?),
             Self::FinishMove {
                 raft_group,
                 replicas,
@@ -373,7 +380,7 @@ impl CommandBody {
     }
 }
 
-fn numbered<A, B, C, D>(
+pub(super) fn numbered<A, B, C, D>(
     pairs: Vec<(A, B)>,
     left: impl Fn(A) -> C,
     right: impl Fn(B) -> D,
@@ -382,11 +389,11 @@ fn numbered<A, B, C, D>(
     pairs.map(|(a, b)| (left(a), right(b))).collect()
 }
 
-fn node_numbers(nodes: Vec<NodeId>) -> Vec<u64> {
+pub(super) fn node_numbers(nodes: Vec<NodeId>) -> Vec<u64> {
     nodes.into_iter().map(NodeId::get).collect()
 }
 
-fn node_ids(numbers: Vec<u64>) -> Vec<NodeId> {
+pub(super) fn node_ids(numbers: Vec<u64>) -> Vec<NodeId> {
     numbers.into_iter().map(NodeId::new).collect()
 }
 
@@ -413,7 +420,7 @@ fn decode_lineage(starts: &[u64]) -> Result<Lineage, DecodeError> {
 }
 
 /// Names were validated before they were proposed, so an invalid name means damage.
-fn parse_name(text: &str) -> Result<TopicName, DecodeError> {
+pub(super) fn parse_name(text: &str) -> Result<TopicName, DecodeError> {
     TopicName::parse(text).map_err(|_| DecodeError::Contradiction {
         what: WHAT,
         contradiction: "invalid topic name",

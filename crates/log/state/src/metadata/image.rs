@@ -12,6 +12,7 @@ use flotilla_types::{
 use minicbor::{Decode, Encode};
 
 use super::access_image::AccessImage;
+use super::replicas::ZonesImage;
 use super::staging::{PartImage, Staged};
 use super::state::partition_id;
 use super::topic::is_same_set;
@@ -60,6 +61,8 @@ struct StateImage {
     recoveries: Option<Vec<RecoveryImage>>,
     #[n(14)]
     staged: Option<Vec<PartImage>>,
+    #[n(15)]
+    zones: Option<ZonesImage>,
 }
 
 #[derive(Encode, Decode)]
@@ -115,6 +118,9 @@ struct TopicImage {
     /// `None` if there are none.
     #[n(7)]
     explicit_defaults: Option<BTreeSet<String>>,
+    /// `None` is false.
+    #[n(8)]
+    is_factor_chosen: Option<bool>,
 }
 
 #[derive(Encode, Decode)]
@@ -150,6 +156,7 @@ impl MetadataState {
             topics_version: self.topics_version,
             staged: self.staged.to_image(),
             placement_version: self.placement_version,
+            zones: ZonesImage::unless_untouched(&self.zones),
             access: AccessImage::unless_untouched(self),
             format_level: Some(self.format_level.get()).filter(|level| *level > 0),
             founding: self.founding.map(FoundingId::get),
@@ -179,6 +186,9 @@ impl MetadataState {
                 state.nodes.insert(node.id, node).is_none(),
                 "a node occurs twice",
             )?;
+        }
+        if let Some(zones) = image.zones {
+            state.zones = zones.restore(WHAT)?.into();
         }
         for topic in image.topics {
             state.restore_topic(topic)?;
@@ -324,6 +334,7 @@ fn topic_image(topic: &Topic) -> TopicImage {
         name: topic.name.as_str().to_owned(),
         config: config.map(|(key, value)| (key.to_owned(), value)).collect(),
         replication_factor: topic.replication_factor,
+        is_factor_chosen: topic.is_factor_chosen.then_some(true),
         partitions: partitions.collect(),
         schemas: topic.schemas.iter().map(schema_image).collect(),
         is_internal: topic.is_internal.then_some(true),
@@ -378,6 +389,7 @@ fn decode_topic(image: TopicImage) -> Result<Topic, DecodeError> {
         config,
         explicit_defaults: image.explicit_defaults.unwrap_or_default(),
         replication_factor: image.replication_factor,
+        is_factor_chosen: image.is_factor_chosen.unwrap_or_default(),
         partitions: partitions.collect::<Result<_, _>>()?,
         schemas: schemas.collect(),
         is_internal: image.is_internal.unwrap_or_default(),

@@ -21,6 +21,7 @@ mod node;
 mod outcome;
 mod placement;
 mod recovery;
+mod replicas;
 mod staging;
 mod state;
 mod topic;
@@ -43,8 +44,12 @@ pub use flotilla_types::NodeDuty;
 pub use format_level::FormatLevel;
 pub use node::Node;
 pub use outcome::{Applied, MetadataChange, MetadataOutcome, MetadataRejection};
-pub use placement::{Goal, LeaderTransfer, Plan, PlanError, PlannedMove};
+pub use placement::{
+    Assignment, Availability, Goal, GroupRisk, LeaderTransfer, Plan, PlanError, PlanWarning,
+    PlannedMove, ReplicaGoal,
+};
 pub use recovery::Succession;
+pub use replicas::{ChosenReplicas, NewFactor, ReplicaCommand, Zone, Zones};
 pub use staging::TransactionPart;
 pub use state::MetadataState;
 pub use topic::{Partition, SchemaVersion, Topic};

@@ -83,6 +83,13 @@ impl MetadataState {
         raft_group: RaftGroupId,
         replicas: &[NodeId],
     ) -> Result<(), InvalidMove> {
+        self.check_replicas(replicas)?;
+        let placed = self.placement_mut(raft_group);
+        placed.ok_or(InvalidMove::UnknownGroup)?.move_to(replicas);
+        Ok(())
+    }
+
+    pub(super) fn check_replicas(&self, replicas: &[NodeId]) -> Result<(), InvalidMove> {
         if !(1..=REPLICATION_FACTOR_MAX as usize).contains(&replicas.len()) {
             let replicas = replicas.len();
             return Err(InvalidMove::ReplicaCount { replicas });
@@ -96,13 +103,11 @@ impl MetadataState {
                 return Err(InvalidMove::NotActive { node });
             }
         }
-        let placed = self.placement_mut(raft_group);
-        placed.ok_or(InvalidMove::UnknownGroup)?.move_to(replicas);
         Ok(())
     }
 
     /// The number of replicas of each node after all moves.
-    fn wanted_counts(&self) -> BTreeMap<NodeId, u64> {
+    pub(super) fn wanted_counts(&self) -> BTreeMap<NodeId, u64> {
         let mut counts = BTreeMap::new();
         for node in self.placements().flat_map(Partition::wanted) {
             *counts.entry(*node).or_default() += 1;
@@ -121,7 +126,7 @@ impl MetadataState {
 }
 
 /// A node may already exceed the limit. Only a plan that adds more replicas to it is refused.
-fn refuse_fuller_node(
+pub(super) fn refuse_fuller_node(
     before: &BTreeMap<NodeId, u64>,
     after: &BTreeMap<NodeId, u64>,
 ) -> Result<(), MetadataRejection> {

@@ -259,6 +259,7 @@ impl MetadataChange {
             Self::Several(changes) => changes.iter().any(Self::concerns_topics),
             Self::NodeJoined { .. }
             | Self::Node { .. }
+            | Self::Zones
             | Self::ProducerIds
             | Self::Coordinators { .. }
             | Self::Placement { .. }
@@ -280,6 +281,7 @@ impl MetadataChange {
             | Self::TopicConfig { .. }
             | Self::Schema { .. }
             | Self::GroupsRemoved { .. }
+            | Self::Zones
             | Self::ProducerIds
             | Self::Coordinators { .. }
             | Self::Placement { .. }
@@ -302,6 +304,7 @@ impl MetadataChange {
             Self::Node { .. }
             | Self::TopicConfig { .. }
             | Self::Schema { .. }
+            | Self::Zones
             | Self::ProducerIds
             | Self::MoveFinished { .. }
             | Self::FormatLevel
@@ -319,6 +322,8 @@ pub enum MetadataChange {
     NodeJoined { id: NodeId },
     /// An existing node has started again. Its addresses may have changed.
     Node { id: NodeId },
+    /// The cluster knows more about its zones, but no node has another zone than before.
+    Zones,
     /// A topic was created or has more partitions. These groups are new.
     GroupsAdded {
         topic: TopicId,
@@ -339,7 +344,7 @@ pub enum MetadataChange {
     ProducerIds,
     /// The coordinators were created. These groups are new.
     Coordinators { raft_groups: Range<RaftGroupId> },
-    /// The duties of nodes or the target replicas of these groups have changed.
+    /// The duties or zones of nodes, or the target replicas of these groups have changed.
     Placement { raft_groups: Vec<RaftGroupId> },
     /// A group has reached the target of its move. Other nodes can delete their replicas.
     MoveFinished { raft_group: RaftGroupId },

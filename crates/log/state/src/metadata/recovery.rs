@@ -48,6 +48,7 @@ impl MetadataState {
         // Lost nodes are forgotten, not removed, so that machines with empty disks can join under their IDs.
         let lost = &succession.recovery.lost_nodes;
         self.nodes.retain(|id, _| !lost.contains(id));
+        Arc::make_mut(&mut self.zones).forget(lost.iter().copied());
         for (id, start) in &succession.starts {
             if let Some(node) = self.nodes.get_mut(id) {
                 (node.incarnation, node.duty) = (*start, NodeDuty::Active);

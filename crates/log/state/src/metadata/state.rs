@@ -10,7 +10,7 @@ use flotilla_types::{
 
 use super::staging::Staged;
 use super::totals::Totals;
-use super::{FormatLevel, Node, NodeDuty, Partition, Topic, WorkTable};
+use super::{FormatLevel, Node, NodeDuty, Partition, Topic, WorkTable, Zones};
 use crate::access::{AccessKeys, AccessRules};
 use crate::limits::COORDINATORS;
 use crate::recovery::Recovery;
@@ -23,6 +23,7 @@ pub struct MetadataState {
     pub(super) topics_version: u64,
     pub(super) placement_version: u64,
     pub(super) nodes: BTreeMap<NodeId, Node>,
+    pub(super) zones: Arc<Zones>,
     pub(super) topics: SharedMap<TopicId, Topic, Totals>,
     pub(super) next_topic: TopicId,
     pub(super) next_raft_group: RaftGroupId,
@@ -57,6 +58,7 @@ impl MetadataState {
             topics_version: 0,
             placement_version: 0,
             nodes: BTreeMap::new(),
+            zones: Arc::default(),
             topics: SharedMap::new(),
             next_topic: TopicId::new(1),
             next_raft_group: RaftGroupId::new(RaftGroupId::METADATA.get() + 1),
@@ -85,8 +87,8 @@ impl MetadataState {
         self.topics_version
     }
 
-    /// Increases with every change of the input of the planner: the existing nodes, their duties, and the target
-    /// replicas of each group.
+    /// Increases with every change of the input of the planner: the existing nodes, their duties and zones, and the
+    /// target replicas of each group.
     pub fn placement_version(&self) -> u64 {
         self.placement_version
     }
@@ -126,6 +128,10 @@ impl MetadataState {
 
     pub fn node(&self, id: NodeId) -> Option<&Node> {
         self.nodes.get(&id)
+    }
+
+    pub fn zones(&self) -> &Zones {
+        &self.zones
     }
 
     /// The nodes that have replicas, by ID.

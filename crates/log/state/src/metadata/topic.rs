@@ -20,6 +20,9 @@ pub struct Topic {
     /// The keys of `config` that were set to their default value, instead of being left out.
     pub explicit_defaults: BTreeSet<String>,
     pub replication_factor: u32,
+    /// Whether a user has chosen the replication factor, so that it does not grow with the cluster. This is recorded from
+    /// format level 2 on, and only where it makes a difference.
+    pub is_factor_chosen: bool,
     /// Sorted by index, from 0, without gaps.
     pub partitions: Vec<Partition>,
     /// The schema versions from 1 on, without gaps. Records must match the last one.

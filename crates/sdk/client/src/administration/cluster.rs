@@ -172,6 +172,12 @@ impl Admin {
     /// The id of the cluster, and all nodes. Only for interfaces of a node.
     #[doc(hidden)]
     pub async fn list_kafka_nodes(&self) -> Result<(String, Vec<KafkaNode>), ClientError> {
+        let response = self.ask_for_node_list().await?;
+        let nodes = response.nodes.into_iter().map(read_kafka_node);
+        Ok((response.cluster_id, nodes.collect()))
+    }
+
+    pub(super) async fn ask_for_node_list(&self) -> Result<v1::GetMetadataResponse, ClientError> {
         let send = |channel, timeout| {
             let request = v1::GetMetadataRequest {
                 nodes_only: true,
@@ -180,15 +186,7 @@ impl Admin {
             let request = within(timeout, request);
             async move { MetadataClient::new(channel).get_metadata(request).await }
         };
-        let response = self.core.call(Repeat::Always, send).await?;
-        let nodes = response.nodes.into_iter().map(|node| KafkaNode {
-            id: NodeId::new(node.id),
-            external_address: Some(node.kafka_external_address)
-                .filter(|address| !address.is_empty()),
-            address: Some(node.kafka_address).filter(|address| !address.is_empty()),
-            alive: node.alive,
-        });
-        Ok((response.cluster_id, nodes.collect()))
+        self.core.call(Repeat::Always, send).await
     }
 
     /// Describes nodes and partitions, with data from all reachable nodes.
@@ -301,6 +299,15 @@ fn read_partition(partition: v1::PartitionStatus) -> Result<PartitionDescription
             .collect(),
         moving_to: read_nodes(&partition.moving_to),
     })
+}
+
+pub(super) fn read_kafka_node(node: v1::Node) -> KafkaNode {
+    KafkaNode {
+        id: NodeId::new(node.id),
+        external_address: Some(node.kafka_external_address).filter(|address| !address.is_empty()),
+        address: Some(node.kafka_address).filter(|address| !address.is_empty()),
+        alive: node.alive,
+    }
 }
 
 pub(super) fn read_leader(leader: v1::PartitionLeader) -> PartitionLeader {

@@ -13,6 +13,7 @@ mod nodes;
 mod offsets;
 mod placement;
 mod recoveries;
+mod replicas;
 mod replication;
 mod schemas;
 mod stop_check;
@@ -20,6 +21,7 @@ mod subscription_results;
 mod subscription_state;
 mod subscriptions;
 mod topics;
+mod zones;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,6 +53,9 @@ pub use placement::{
     DutyChange, MoveSubject, PlacementChange, PlacementGoal, PlacementMove, PlacementOptions,
 };
 pub use recoveries::{MovedOffset, RecordLoss, RecoveredPartition, Recovery, TopicRecoveries};
+pub use replicas::{
+    AssignedTopic, FactorChange, MoveStatus, Reassignment, ReplicaChange, ReplicaGoal,
+};
 pub use replication::{GroupReplication, ReplicaLag, ReplicaState, ReplicatedGroup, Replication};
 pub use schemas::{CheckedSchema, RegisteredSchema, SchemaVersion};
 pub use stop_check::{StopCheck, StopObstacle, StopObstacleKind};
@@ -63,6 +68,7 @@ pub use subscriptions::{
 };
 pub use topics::TopicSettings;
 pub use topics::{NewTopic, TopicDescription, TopicPartition, TopicSummary};
+pub use zones::{GroupRisk, NearReplicas, PlacementRisks};
 
 use crate::core::Core;
 

@@ -90,11 +90,20 @@ impl PlacementMove {
 impl Admin {
     /// Changes the placement of replicas to reach a goal. Returns when the new placement is decided.
     /// [`describe_cluster`](Self::describe_cluster) shows the progress of the moves.
+    /// [`change_replicas`](Self::change_replicas) also returns warnings, and the replication factors that change.
     pub async fn change_placement(
         &self,
         goal: PlacementGoal,
         options: PlacementOptions,
     ) -> Result<PlacementChange, ClientError> {
+        read_change(self.request_placement(goal, options).await?)
+    }
+
+    pub(super) async fn request_placement(
+        &self,
+        goal: PlacementGoal,
+        options: PlacementOptions,
+    ) -> Result<v1::ChangePlacementResponse, ClientError> {
         let request = v1::ChangePlacementRequest {
             goal: Some(write_goal(goal)),
             dry_run: options.dry_run,
@@ -104,20 +113,28 @@ impl Admin {
             let request = within(timeout, request);
             async move { cluster_client(channel).change_placement(request).await }
         };
-        let repeat = if options.dry_run {
-            Repeat::Always
-        } else {
-            Repeat::IfDefinite
-        };
-        let response = self.core.call(repeat, send).await?;
-        let duties = response.duties.into_iter().map(read_duty_change);
-        let moves = response.moves.into_iter().map(read_move);
-        Ok(PlacementChange {
-            placement_version: response.placement_version,
-            duties: duties.collect::<Result<_, _>>()?,
-            moves: moves.collect::<Result<_, _>>()?,
-        })
+        self.core.call(repeat_of(options), send).await
     }
+}
+
+pub(super) const fn repeat_of(options: PlacementOptions) -> Repeat {
+    if options.dry_run {
+        Repeat::Always
+    } else {
+        Repeat::IfDefinite
+    }
+}
+
+pub(super) fn read_change(
+    response: v1::ChangePlacementResponse,
+) -> Result<PlacementChange, ClientError> {
+    let duties = response.duties.into_iter().map(read_duty_change);
+    let moves = response.moves.into_iter().map(read_move);
+    Ok(PlacementChange {
+        placement_version: response.placement_version,
+        duties: duties.collect::<Result<_, _>>()?,
+        moves: moves.collect::<Result<_, _>>()?,
+    })
 }
 
 fn write_goal(goal: PlacementGoal) -> Goal {

@@ -259,7 +259,7 @@ fn read_result(result: Option<v1::topic_description::Result>) -> Result<v1::Topi
     }
 }
 
-fn read_topic(topic: Option<v1::Topic>) -> Result<TopicDescription, ClientError> {
+pub(super) fn read_topic(topic: Option<v1::Topic>) -> Result<TopicDescription, ClientError> {
     let topic = topic.ok_or_else(|| ClientError::missing("the topic"))?;
     let partitions = topic
         .partitions

@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::administration::{
     Admin, ClusterDescription, ConnectorDescription, FirstRecord, GroupDescription, NodeCondition,
-    PartitionDescription, Recovery, Replication, SubscriptionDescription,
+    PartitionDescription, PlacementRisks, Recovery, Replication, SubscriptionDescription,
 };
 use crate::{ApiError, ClientError, ServiceList, ServiceQuery, ServiceRegistry};
 
@@ -38,6 +38,8 @@ pub struct ClusterSurvey {
     pub taken_at: Timestamp,
     pub cluster: ClusterDescription,
     pub replication: Replication,
+    /// `None` if a node of an earlier release was asked.
+    pub placement: Result<Option<PlacementRisks>, ClientError>,
     pub topics: BTreeMap<TopicName, TopicSurvey>,
     /// Sorted by group and topic. The groups with which nodes track their own work are left out.
     pub lags: Result<Vec<GroupLag>, ClientError>,
@@ -117,7 +119,8 @@ impl Surveyor {
     pub async fn survey(&mut self, now: Timestamp) -> Result<ClusterSurvey, ClientError> {
         let (admin, all) = (&self.admin, ServiceQuery::default());
         let registry = ServiceRegistry::new(Arc::clone(admin.core()));
-        let (groups, subscriptions, connectors, services, conditions, recoveries) = tokio::join!(
+        let (placement, groups, subscriptions, connectors, services, conditions, recoveries) = tokio::join!(
+            in_time("replicas", admin.list_placement_risks()),
             in_time("consumer groups", groups(admin)),
             in_time("subscriptions", admin.list_subscriptions()),
             in_time("connectors", admin.list_connectors()),
@@ -170,6 +173,7 @@ impl Surveyor {
         let topics = topics.collect();
         Ok(ClusterSurvey {
             taken_at: now,
+            placement,
             cluster,
             replication,
             topics,

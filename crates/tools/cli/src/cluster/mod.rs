@@ -3,9 +3,11 @@
 mod can_stop;
 mod placement;
 mod render;
+mod replicas;
 mod status;
 
 use clap::{Args, Subcommand};
+use flotilla_client::admin::ReplicaGoal;
 use flotilla_client::{Client, NodeId, PartitionIndex, PlacementGoal, TopicName};
 
 use crate::context::Context;
@@ -14,7 +16,10 @@ use crate::output::OutputFormat;
 use crate::values::{parse_node, parse_partition};
 use crate::{Exit, Output};
 use placement::{AddNodeArgs, DrainArgs, RebalanceArgs, ReplaceArgs};
+use replicas::{MovesArgs, ReassignArgs, SetReplicationFactorArgs};
 use status::Status;
+
+pub(crate) use placement::{ChangeArgs, change};
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
@@ -33,8 +38,14 @@ pub enum ClusterCommand {
     Drain(DrainArgs),
     /// Permanently remove a lost node and recreate its replicas on other nodes
     Replace(ReplaceArgs),
-    /// Distribute replicas and leaders evenly over the nodes
+    /// Add missing replicas, and distribute replicas and leaders evenly over the zones and nodes
     Rebalance(RebalanceArgs),
+    /// Change the number of replicas of some or all topics
+    SetReplicationFactor(SetReplicationFactorArgs),
+    /// Move partitions to chosen nodes, or cancel their moves
+    Reassign(ReassignArgs),
+    /// List the replicas that are moving, with their progress
+    Moves(MovesArgs),
 }
 
 #[derive(Args, Clone, Debug)]
@@ -81,13 +92,22 @@ pub(crate) async fn run(
         ClusterCommand::TransferLeader(args) => {
             return transfer_leader(args, &client, global.output, output).await;
         }
-        ClusterCommand::AddNode(args) => (PlacementGoal::AddNode(args.node), args.change),
+        ClusterCommand::Moves(args) => {
+            return replicas::list_moves(args, &client.admin(), global.output, output).await;
+        }
+        ClusterCommand::SetReplicationFactor(args) => args.into_goal(),
+        ClusterCommand::Reassign(args) => args.into_goal(),
+        ClusterCommand::AddNode(args) => (
+            ReplicaGoal::Nodes(PlacementGoal::AddNode(args.node)),
+            args.change,
+        ),
         ClusterCommand::Drain(args) => {
-            if args.cancel {
-                (PlacementGoal::CancelDrain(args.node), args.change)
+            let goal = if args.cancel {
+                PlacementGoal::CancelDrain(args.node)
             } else {
-                (PlacementGoal::DrainNode(args.node), args.change)
-            }
+                PlacementGoal::DrainNode(args.node)
+            };
+            (ReplicaGoal::Nodes(goal), args.change)
         }
         ClusterCommand::Replace(args) => {
             let ReplaceArgs {
@@ -96,12 +116,15 @@ pub(crate) async fn run(
                 force,
                 change,
             } = args;
-            (PlacementGoal::ReplaceNode { node, with, force }, change)
+            let goal = PlacementGoal::ReplaceNode { node, with, force };
+            (ReplicaGoal::Nodes(goal), change)
         }
-        ClusterCommand::Rebalance(args) => (PlacementGoal::Rebalance, args.change),
+        ClusterCommand::Rebalance(args) => {
+            (ReplicaGoal::Nodes(PlacementGoal::Rebalance), args.change)
+        }
     };
     let (admin, user) = (client.admin(), user.as_deref_mut());
-    placement::change(goal, &change, &admin, global.output, output, user).await
+    placement::change(&goal, &change, &admin, global.output, output, user).await
 }
 
 async fn status(
@@ -114,7 +137,9 @@ async fn status(
     let cluster = cluster.map_err(CommandError::cluster("describe the cluster"))?;
     let replication = client.admin().describe_replication(&cluster).await;
     let replication = replication.map_err(CommandError::cluster("describe the replicas"))?;
-    let status = Status::of(&cluster, replication, args.lag_max);
+    let mut status = Status::of(&cluster, replication, args.lag_max);
+    let zones = client.admin().list_zones().await;
+    status.zones = zones.map_err(CommandError::cluster("read the zones of the nodes"))?;
     render::status(&status, format, output)?;
     if args.check && !status.is_well() {
         return Err(CommandError::Check {

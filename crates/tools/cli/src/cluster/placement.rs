@@ -1,4 +1,4 @@
-//! `cluster add-node`, `drain`, `replace` and `rebalance`: changes of the placement of replicas.
+//! `cluster add-node`, `drain`, `replace` and `rebalance`, and the steps of all changes of the placement of replicas.
 //!
 //! The plan that is shown before a change is the response of the cluster to a dry run. The change is made only if the
 //! placement has not changed since. The cluster then moves the replicas without this process.
@@ -6,11 +6,12 @@
 use std::time::Duration;
 
 use clap::Args;
+use flotilla_api_json::PlacementChangeBody;
+use flotilla_client::admin::{FactorChange, ReplicaChange, ReplicaGoal};
 use flotilla_client::{
-    Admin, ClusterDescription, MoveSubject, NodeId, PlacementChange, PlacementGoal, PlacementMove,
-    PlacementOptions,
+    Admin, ClientError, ClusterDescription, MoveSubject, NodeId, PlacementGoal, PlacementMove,
+    PlacementOptions, TopicName,
 };
-use serde::Serialize;
 use tokio::time::sleep;
 
 use crate::error::CommandError;
@@ -65,7 +66,7 @@ pub struct RebalanceArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(super) struct ChangeArgs {
+pub(crate) struct ChangeArgs {
     /// Show the changes without making them
     #[arg(long, conflicts_with = "wait")]
     dry_run: bool,
@@ -77,37 +78,9 @@ pub(super) struct ChangeArgs {
     wait: bool,
 }
 
-#[derive(Serialize)]
-struct ChangeJson {
-    applied: bool,
-    placement_version: u64,
-    duties: Vec<DutyJson>,
-    moves: Vec<MoveJson>,
-}
-
-#[derive(Serialize)]
-struct DutyJson {
-    node: u64,
-    before: &'static str,
-    after: &'static str,
-}
-
-#[derive(Serialize)]
-pub(super) struct MoveJson {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    topic: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    partition: Option<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    coordinator: Option<u32>,
-    raft_group: u32,
-    from: Vec<u64>,
-    to: Vec<u64>,
-}
-
 /// Shows the plan, asks for confirmation, makes the change, and waits if `--wait` is given.
-pub(super) async fn change(
-    goal: PlacementGoal,
+pub(crate) async fn change(
+    goal: &ReplicaGoal,
     args: &ChangeArgs,
     admin: &Admin,
     format: OutputFormat,
@@ -119,7 +92,7 @@ pub(super) async fn change(
         ..PlacementOptions::default()
     };
     let plan = request_change(goal, preview, admin).await?;
-    let changes_nothing = plan.duties.is_empty() && plan.moves.is_empty();
+    let changes_nothing = plan.is_empty();
     if args.dry_run || changes_nothing {
         show(&plan, !args.dry_run, format, output)?;
     } else {
@@ -134,42 +107,48 @@ pub(super) async fn change(
         }
         let change = PlacementOptions {
             dry_run: false,
-            if_placement_version: Some(plan.placement_version),
+            if_placement_version: Some(plan.placement.placement_version),
         };
         let changed = request_change(goal, change, admin).await?;
         match format {
             OutputFormat::Table => output.line("the cluster has started these changes")?,
-            OutputFormat::Json => output.json(&to_json(&changed, true))?,
+            OutputFormat::Json => output.json(&PlacementChangeBody::new(&changed, true))?,
         }
     }
     if args.wait {
         output.flush()?;
-        wait_until_settled(admin, output).await?;
+        wait_until_settled(goal, admin, output).await?;
     } else if !args.dry_run && !changes_nothing {
-        output.note("`cluster status` shows the remaining moves; --wait waits for them");
+        output.note("`cluster moves` shows the remaining moves; --wait waits for them");
     }
     Ok(Exit::Done)
 }
 
 async fn request_change(
-    goal: PlacementGoal,
+    goal: &ReplicaGoal,
     options: PlacementOptions,
     admin: &Admin,
-) -> Result<PlacementChange, CommandError> {
+) -> Result<ReplicaChange, CommandError> {
     let operation = match goal {
-        PlacementGoal::AddNode(node) => format!("add node {node}"),
-        PlacementGoal::DrainNode(node) => format!("drain node {node}"),
-        PlacementGoal::CancelDrain(node) => format!("cancel the drain of node {node}"),
-        PlacementGoal::ReplaceNode { node, .. } => format!("replace node {node}"),
-        PlacementGoal::Rebalance => "rebalance replicas and leaders".to_owned(),
+        ReplicaGoal::Nodes(PlacementGoal::AddNode(node)) => format!("add node {node}"),
+        ReplicaGoal::Nodes(PlacementGoal::DrainNode(node)) => format!("drain node {node}"),
+        ReplicaGoal::Nodes(PlacementGoal::CancelDrain(node)) => {
+            format!("cancel the drain of node {node}")
+        }
+        ReplicaGoal::Nodes(PlacementGoal::ReplaceNode { node, .. }) => {
+            format!("replace node {node}")
+        }
+        ReplicaGoal::Nodes(PlacementGoal::Rebalance) => "rebalance replicas and leaders".to_owned(),
+        ReplicaGoal::Reassign(_) => "reassign the partitions".to_owned(),
+        _ => "change the replication factor".to_owned(),
     };
-    let changed = admin.change_placement(goal, options).await;
+    let changed = admin.change_replicas(goal, options).await;
     changed.map_err(CommandError::cluster(operation))
 }
 
 async fn is_confirmed(
-    goal: PlacementGoal,
-    plan: &PlacementChange,
+    goal: &ReplicaGoal,
+    plan: &ReplicaChange,
     format: OutputFormat,
     output: &mut Output,
     user: Option<&mut (dyn Ask + 'static)>,
@@ -177,14 +156,14 @@ async fn is_confirmed(
     let mut prompt = Prompt::new(user, output);
     if !prompt.has_user() {
         if format == OutputFormat::Json {
-            output.json(&to_json(plan, false))?;
+            output.json(&PlacementChangeBody::new(plan, false))?;
             output.flush()?;
         }
         let message = "nothing was changed: confirm the change with --yes";
         return Err(CommandError::usage(message));
     }
     let question = match goal {
-        PlacementGoal::ReplaceNode { node, .. } => {
+        ReplicaGoal::Nodes(PlacementGoal::ReplaceNode { node, .. }) => {
             format!("Permanently remove node {node}? Its id cannot be used again (y/n)")
         }
         _ => "Make these changes (y/n)".to_owned(),
@@ -193,17 +172,20 @@ async fn is_confirmed(
 }
 
 /// Waits until no replicas move. The moves continue if the user interrupts the command.
-async fn wait_until_settled(admin: &Admin, output: &mut Output) -> Result<(), CommandError> {
+async fn wait_until_settled(
+    goal: &ReplicaGoal,
+    admin: &Admin,
+    output: &mut Output,
+) -> Result<(), CommandError> {
     let shows_progress = output.can_show_progress(false);
     let mut is_first = true;
     loop {
-        let cluster = admin.describe_cluster().await;
-        let cluster = cluster.map_err(CommandError::cluster("read the remaining moves"))?;
-        if cluster.is_settled() {
+        let progress = remaining(goal, admin).await;
+        let Some(progress) = progress.map_err(CommandError::cluster("read the remaining moves"))?
+        else {
             output.note("all moves are completed");
             return Ok(());
-        }
-        let progress = describe_progress(&cluster);
+        };
         if shows_progress {
             output.progress(progress);
         } else if std::mem::take(&mut is_first) {
@@ -211,6 +193,23 @@ async fn wait_until_settled(admin: &Admin, output: &mut Output) -> Result<(), Co
         }
         sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Describes what remains to be done. For a goal that names topics, this needs no right for the cluster.
+async fn remaining(goal: &ReplicaGoal, admin: &Admin) -> Result<Option<String>, ClientError> {
+    let mut topics: Vec<TopicName> = match goal {
+        ReplicaGoal::ReplicationFactor(topics, _) => topics.clone(),
+        ReplicaGoal::Reassign(all) => all.iter().map(|one| one.partition.topic.clone()).collect(),
+        _ => {
+            let cluster = admin.describe_cluster().await?;
+            return Ok((!cluster.is_settled()).then(|| describe_progress(&cluster)));
+        }
+    };
+    topics.dedup();
+    let moves = admin.list_moves(&topics).await?;
+    let behind: u64 = moves.iter().filter_map(|one| one.lag_entries).sum();
+    let count = moves.len();
+    Ok((count > 0).then(|| format!("{count} moves remaining; {behind} log entries remaining")))
 }
 
 fn describe_progress(cluster: &ClusterDescription) -> String {
@@ -231,21 +230,33 @@ fn describe_progress(cluster: &ClusterDescription) -> String {
 }
 
 fn show(
-    plan: &PlacementChange,
+    plan: &ReplicaChange,
     is_applied: bool,
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => print_plan(plan, output),
-        OutputFormat::Json => output.json(&to_json(plan, is_applied)),
+        OutputFormat::Json => output.json(&PlacementChangeBody::new(plan, is_applied)),
     }
 }
 
-fn print_plan(plan: &PlacementChange, output: &mut Output) -> Result<(), CommandError> {
-    if plan.duties.is_empty() && plan.moves.is_empty() {
+fn print_plan(plan: &ReplicaChange, output: &mut Output) -> Result<(), CommandError> {
+    print_changes(plan, output)?;
+    if !plan.warnings.is_empty() {
+        output.flush()?;
+    }
+    for warning in &plan.warnings {
+        output.note(format_args!("warning: {warning}"));
+    }
+    Ok(())
+}
+
+fn print_changes(plan: &ReplicaChange, output: &mut Output) -> Result<(), CommandError> {
+    if plan.is_empty() {
         return output.line("nothing to change");
     }
+    let (factors, plan) = (&plan.factors, &plan.placement);
     for change in &plan.duties {
         output.line(format_args!(
             "node {} changes from {} to {}",
@@ -253,6 +264,23 @@ fn print_plan(plan: &PlacementChange, output: &mut Output) -> Result<(), Command
             change.before.as_str(),
             change.after.as_str()
         ))?;
+    }
+    for FactorChange {
+        topic,
+        before,
+        after,
+        ..
+    } in factors
+    {
+        if before == after {
+            output.line(format_args!(
+                "topic {topic} keeps replication factor {after} when nodes are added"
+            ))?;
+        } else {
+            output.line(format_args!(
+                "topic {topic} changes from replication factor {before} to {after}"
+            ))?;
+        }
     }
     let copies: usize = plan.moves.iter().map(|one| one.added().count()).sum();
     output.line(format_args!(
@@ -270,50 +298,21 @@ fn print_plan(plan: &PlacementChange, output: &mut Output) -> Result<(), Command
     }
 }
 
-fn subject(one: &PlacementMove) -> String {
+pub(super) fn subject(one: &PlacementMove) -> String {
     match &one.subject {
         MoveSubject::Partition(topic, index) => format!("{topic}/{index}"),
         MoveSubject::Coordinator(number) => format!("coordinator {number}"),
     }
 }
 
-fn join(nodes: &[NodeId]) -> String {
+pub(super) fn join(nodes: &[NodeId]) -> String {
     let nodes: Vec<_> = nodes.iter().map(NodeId::to_string).collect();
     nodes.join(", ")
 }
 
-fn to_json(change: &PlacementChange, applied: bool) -> ChangeJson {
-    let duties = change.duties.iter().map(|change| DutyJson {
-        node: change.node.get(),
-        before: change.before.as_str(),
-        after: change.after.as_str(),
-    });
-    ChangeJson {
-        applied,
-        placement_version: change.placement_version,
-        duties: duties.collect(),
-        moves: change.moves.iter().map(move_json).collect(),
-    }
-}
-
-pub(super) fn move_json(one: &PlacementMove) -> MoveJson {
-    let (topic, partition, coordinator) = match &one.subject {
-        MoveSubject::Partition(topic, index) => (Some(topic.to_string()), Some(index.get()), None),
-        MoveSubject::Coordinator(number) => (None, None, Some(*number)),
-    };
-    MoveJson {
-        topic,
-        partition,
-        coordinator,
-        raft_group: one.raft_group.get(),
-        from: one.from.iter().map(|node| node.get()).collect(),
-        to: one.to.iter().map(|node| node.get()).collect(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use flotilla_client::{DutyChange, NodeDuty, PartitionIndex, TopicName};
+    use flotilla_client::{DutyChange, NodeDuty, PartitionIndex, PlacementChange};
     use flotilla_types::RaftGroupId;
 
     use super::*;
@@ -349,7 +348,7 @@ mod tests {
     #[test]
     fn plan_lists_duties_and_moves() {
         let (mut output, captured) = Captured::new();
-        show(&plan(), false, OutputFormat::Table, &mut output).unwrap();
+        show(&plan().into(), false, OutputFormat::Table, &mut output).unwrap();
         assert_eq!(
             captured.data(),
             "node 4 changes from spare to active\n\
@@ -363,7 +362,7 @@ mod tests {
     #[test]
     fn json_distinguishes_partitions_from_coordinators() {
         let (mut output, captured) = Captured::new();
-        show(&plan(), true, OutputFormat::Json, &mut output).unwrap();
+        show(&plan().into(), true, OutputFormat::Json, &mut output).unwrap();
         let printed: serde_json::Value = serde_json::from_str(&captured.data()).unwrap();
         assert_eq!(printed["applied"], true);
         assert_eq!(printed["duties"][0]["after"], "active");

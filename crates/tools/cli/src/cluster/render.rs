@@ -1,11 +1,13 @@
 //! The cluster's status as tables and as JSON.
 
-use flotilla_api_json::ReplicaBody;
+use std::collections::BTreeMap;
+
+use flotilla_api_json::{MoveBody, ReplicaBody};
 use flotilla_client::admin::{ReplicaLag, Replication};
 use flotilla_client::{NodeDescription, NodeHoldings, NodeId, PartitionDescription};
 use serde::Serialize;
 
-use super::placement::{MoveJson, move_json};
+use super::placement::join;
 use super::status::{NodeLoad, Status, UnderReplicated};
 use crate::Output;
 use crate::error::CommandError;
@@ -23,7 +25,7 @@ struct StatusJson<'a> {
     under_replicated: Vec<UnderReplicatedJson<'a>>,
     under_replicated_internal: Vec<InternalJson>,
     unregistered_nodes: Vec<u64>,
-    moves: Vec<MoveJson>,
+    moves: Vec<MoveBody>,
     removed_nodes: Vec<u64>,
 }
 
@@ -35,6 +37,7 @@ struct NodeJson<'a> {
     leaders: usize,
     replicas: usize,
     duty: &'static str,
+    zone: Option<&'a str>,
     drained: bool,
     replicas_leaving: u32,
     replicas_arriving: u32,
@@ -138,6 +141,7 @@ fn write_tables(status: &Status<'_>, output: &mut Output) -> Result<(), CommandE
         ]);
     }
     output.line(nodes)?;
+    write_zones(status, output)?;
     write_unhealthy(status, output)
 }
 
@@ -166,6 +170,24 @@ fn write_unhealthy(status: &Status<'_>, output: &mut Output) -> Result<(), Comma
     output.line(unhealthy)
 }
 
+/// Writes nothing for a cluster without zones.
+fn write_zones(status: &Status<'_>, output: &mut Output) -> Result<(), CommandError> {
+    if status.zones.is_empty() {
+        return Ok(());
+    }
+    let mut zones: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
+    for node in &status.cluster.nodes {
+        let zone = status.zones.get(&node.id).map_or("(none)", String::as_str);
+        zones.entry(zone).or_default().push(node.id);
+    }
+    let mut table = Table::new(["ZONE", "NODES"]);
+    for (zone, nodes) in zones {
+        table.row([zone.to_owned(), join(&nodes)]);
+    }
+    output.line("")?;
+    output.line(table)
+}
+
 /// The number of arriving and leaving replicas, including those of coordinators.
 fn describe_moving(holdings: &NodeHoldings) -> String {
     match (holdings.arriving, holdings.leaving) {
@@ -181,7 +203,7 @@ fn describe_behind(behind: &[ReplicaLag]) -> String {
     behind.join(", ")
 }
 
-fn status_json<'a>(status: &Status<'a>) -> StatusJson<'a> {
+fn status_json<'a>(status: &'a Status<'a>) -> StatusJson<'a> {
     let cluster = status.cluster;
     let nodes = cluster.nodes.iter().zip(&status.nodes);
     let leaderless = status.leaderless.iter();
@@ -197,7 +219,9 @@ fn status_json<'a>(status: &Status<'a>) -> StatusJson<'a> {
         answered_by: cluster.answered_by.get(),
         is_well: status.is_well(),
         metadata_leader: cluster.metadata_leader.map(|leader| leader.node.get()),
-        nodes: nodes.map(|(node, load)| node_json(node, load)).collect(),
+        nodes: nodes
+            .map(|(node, load)| node_json(node, load, status.zones.get(&node.id)))
+            .collect(),
         partitions: cluster
             .partitions
             .iter()
@@ -212,7 +236,7 @@ fn status_json<'a>(status: &Status<'a>) -> StatusJson<'a> {
         under_replicated: under_replicated.map(under_replicated_json).collect(),
         under_replicated_internal: internal.collect(),
         unregistered_nodes: unregistered.map(|node| node.get()).collect(),
-        moves: cluster.moves.iter().map(move_json).collect(),
+        moves: cluster.moves.iter().map(MoveBody::from).collect(),
         removed_nodes: cluster
             .removed_nodes
             .iter()
@@ -221,7 +245,11 @@ fn status_json<'a>(status: &Status<'a>) -> StatusJson<'a> {
     }
 }
 
-fn node_json<'a>(node: &'a NodeDescription, load: &NodeLoad) -> NodeJson<'a> {
+fn node_json<'a>(
+    node: &'a NodeDescription,
+    load: &NodeLoad,
+    zone: Option<&'a String>,
+) -> NodeJson<'a> {
     NodeJson {
         id: node.id.get(),
         alive: node.alive,
@@ -229,6 +257,7 @@ fn node_json<'a>(node: &'a NodeDescription, load: &NodeLoad) -> NodeJson<'a> {
         leaders: load.leaders,
         replicas: load.replicas,
         duty: node.duty.as_str(),
+        zone: zone.map(String::as_str),
         drained: node.is_drained,
         replicas_leaving: node.holdings.leaving,
         replicas_arriving: node.holdings.arriving,

@@ -1,5 +1,7 @@
 //! The status of a cluster, computed from its description.
 
+use std::collections::BTreeMap;
+
 use flotilla_client::admin::{GroupReplication, ReplicaLag, ReplicaState, Replication};
 use flotilla_client::{ClusterDescription, NodeDuty, NodeId, PartitionDescription};
 
@@ -8,6 +10,8 @@ pub(super) struct Status<'a> {
     pub(super) cluster: &'a ClusterDescription,
     pub(super) replication: Replication,
     pub(super) nodes: Vec<NodeLoad>,
+    /// Nodes without a zone are absent.
+    pub(super) zones: BTreeMap<NodeId, String>,
     pub(super) leaderless: Vec<&'a PartitionDescription>,
     pub(super) under_replicated: Vec<UnderReplicated<'a>>,
     /// The coordinators and the metadata, if they have no leader or replicas that lag.
@@ -54,6 +58,7 @@ impl<'a> Status<'a> {
                 .iter()
                 .map(|node| load(cluster, node.id))
                 .collect(),
+            zones: BTreeMap::new(),
             leaderless,
             under_replicated,
             internal,

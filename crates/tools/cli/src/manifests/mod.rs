@@ -245,6 +245,9 @@ async fn request_change(
             output.note(later_settings::NOTE);
         }
     }
+    if let (Ok(plan), true) = (&applied, options.dry_run) {
+        plan::warn(plan, output);
+    }
     applied.map_err(CommandError::cluster_with_hint(
         operation,
         ErrorCode::ClusterMismatch,

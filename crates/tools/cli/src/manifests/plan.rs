@@ -6,8 +6,8 @@ use flotilla_client::admin::WorkChange;
 use flotilla_client::{AppliedManifest, FieldChange, TopicChange, TopicChangeKind};
 use serde_json::{Value, json};
 
-use crate::Output;
 use crate::error::CommandError;
+use crate::{Output, factor_warning};
 
 /// The number of topics, subscriptions and connectors for each kind of change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -68,6 +68,22 @@ pub(super) fn print(plan: &AppliedManifest, output: &mut Output) -> Result<(), C
     output.line(format_args!(
         "{created} to create, {updated} to update, {deleted} to delete, {unchanged} unchanged"
     ))
+}
+
+/// Warns of replication factors that are even or become smaller.
+pub(super) fn warn(plan: &AppliedManifest, output: &mut Output) {
+    let number = |text: &Option<String>| text.as_ref()?.parse().ok();
+    for change in &plan.changes {
+        let factor = change
+            .fields
+            .iter()
+            .find(|field| field.name == "replication_factor");
+        if let Some(field) = factor
+            && let Some(after) = number(&field.after)
+        {
+            factor_warning::note(&change.topic, number(&field.before), after, output);
+        }
+    }
 }
 
 fn print_change(

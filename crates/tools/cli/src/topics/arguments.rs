@@ -1,11 +1,12 @@
 //! The arguments of `topic`.
 
-use clap::{Args, Subcommand};
-use flotilla_client::{Offset, PartitionIndex, TopicName};
+use clap::{ArgGroup, Args, Subcommand};
+use flotilla_client::{NodeId, Offset, PartitionIndex, TopicName};
 use flotilla_config::TopicProfile;
 
+use crate::cluster::ChangeArgs;
 use crate::prompt::Confirmation;
-use crate::values::{KeyValue, parse_key_value, parse_partition};
+use crate::values::{KeyValue, parse_key_value, parse_node, parse_partition};
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum TopicCommand {
@@ -18,7 +19,7 @@ pub enum TopicCommand {
     List,
     /// Show configuration, partitions, replicas and offsets
     Describe(DescribeArgs),
-    /// Change the configuration or add partitions
+    /// Change the configuration or the replication factor, or add partitions
     Alter(AlterArgs),
     /// Delete a topic with its records; this cannot be undone
     ///
@@ -38,9 +39,14 @@ pub struct CreateArgs {
     /// Number of partitions [default: 1]
     #[arg(long, value_name = "N")]
     pub(super) partitions: Option<u32>,
-    /// Number of replicas of each partition [default: 3, or the number of nodes if that is less]
+    /// Number of replicas of each partition [default: 3, or the number of nodes if that is less; it then
+    /// grows when nodes are added]
     #[arg(long, value_name = "N")]
     pub(super) replication_factor: Option<u32>,
+    /// Nodes of one partition, as 1,2,3, preferred leader first; repeat it for each partition [default: the cluster
+    /// chooses]
+    #[arg(long, value_name = "NODES", value_parser = parse_replicas, requires = "name")]
+    pub(super) replicas: Vec<Replicas>,
     /// Predefined configuration, which --config can override. The profile kbroker limits messages to
     /// 64 KiB, including headers, keeps them for 7 days, and allows no references in schemas
     #[arg(long, value_name = "PROFILE", value_parser = TopicProfile::parse)]
@@ -67,6 +73,7 @@ pub struct DescribeArgs {
 }
 
 #[derive(Args, Clone, Debug)]
+#[command(group = ArgGroup::new("moves").args(["dry_run", "yes", "wait"]).multiple(true).conflicts_with_all(["config", "reset", "partitions"]))]
 pub struct AlterArgs {
     /// Name of the topic
     #[arg(value_name = "NAME", value_parser = TopicName::parse)]
@@ -80,6 +87,12 @@ pub struct AlterArgs {
     /// New number of partitions; it can only increase
     #[arg(long, value_name = "N")]
     pub(super) partitions: Option<u32>,
+    /// New number of replicas of each partition, as with `cluster set-replication-factor`. Only this option can be
+    /// combined with --dry-run, --yes and --wait
+    #[arg(long, value_name = "N", conflicts_with_all = ["config", "reset", "partitions"])]
+    pub(super) replication_factor: Option<u32>,
+    #[command(flatten)]
+    pub(super) change: ChangeArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -117,6 +130,15 @@ impl TopicCommand {
             other => other,
         }
     }
+}
+
+/// The nodes of one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Replicas(pub(super) Vec<NodeId>);
+
+fn parse_replicas(text: &str) -> Result<Replicas, String> {
+    let nodes = text.split(',').map(|node| parse_node(node.trim()));
+    nodes.collect::<Result<_, _>>().map(Replicas)
 }
 
 /// The exclusive end of the records to delete.

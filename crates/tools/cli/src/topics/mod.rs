@@ -6,7 +6,10 @@ mod render;
 
 use std::collections::BTreeMap;
 
-use flotilla_client::{Admin, ErrorCode, NewTopic, TopicDescription, TopicName};
+use flotilla_client::admin::ReplicaGoal;
+use flotilla_client::{
+    Admin, ClientError, ErrorCode, NewTopic, NodeId, TopicDescription, TopicName,
+};
 use flotilla_config::CleanupPolicy;
 
 use crate::context::Context;
@@ -14,7 +17,7 @@ use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::values::KeyValue;
-use crate::{Exit, Output, later_settings};
+use crate::{Exit, Output, cluster, factor_warning, later_settings};
 use arguments::{AlterArgs, Before, DeleteArgs, DeleteRecordsArgs, DescribeArgs};
 
 pub(crate) use arguments::TopicCommand;
@@ -30,16 +33,40 @@ pub(crate) async fn run(command: TopicCommand, context: Context<'_>) -> Result<E
     match command {
         TopicCommand::Create(args) => {
             let may_exist = args.if_not_exists;
+            let replicas: Vec<_> = args.replicas.iter().map(|nodes| nodes.0.clone()).collect();
             let prompt = Prompt::new(user.as_deref_mut(), output);
             let prompt = prompt.with_usage("flotilla topic create <NAME> [OPTIONS]");
             let wanted = new_topic::complete(args, prompt).await?;
-            create(wanted, may_exist, &global.admin().await?, format, output).await
+            create(
+                wanted,
+                &replicas,
+                may_exist,
+                &global.admin().await?,
+                format,
+                output,
+            )
+            .await
         }
         TopicCommand::List => list(&global.admin().await?, format, output).await,
         TopicCommand::Describe(args) => {
             describe(args, &global.admin().await?, format, output).await
         }
-        TopicCommand::Alter(args) => alter(args, &global.admin().await?, format, output).await,
+        TopicCommand::Alter(args) => {
+            let admin = global.admin().await?;
+            let Some(factor) = args.replication_factor else {
+                return alter(args, &admin, format, output).await;
+            };
+            let goal = ReplicaGoal::ReplicationFactor(vec![args.name], factor);
+            cluster::change(
+                &goal,
+                &args.change,
+                &admin,
+                format,
+                output,
+                user.as_deref_mut(),
+            )
+            .await
+        }
         TopicCommand::Delete(args) => {
             let question = format!("Delete topic {} with all its records (y/n)", args.name);
             let prompt = Prompt::new(user.as_deref_mut(), output);
@@ -61,6 +88,7 @@ pub(crate) async fn run(command: TopicCommand, context: Context<'_>) -> Result<E
 
 async fn create(
     mut wanted: NewTopic,
+    replicas: &[Vec<NodeId>],
     may_exist: bool,
     admin: &Admin,
     format: OutputFormat,
@@ -68,11 +96,11 @@ async fn create(
 ) -> Result<Exit, CommandError> {
     let name = wanted.name.clone();
     let needs_schema = new_topic::needs_schema(&wanted.config);
-    let mut created = admin.create_topic(wanted.clone()).await;
+    let mut created = request_topic(wanted.clone(), replicas, admin, output).await;
     if let Err(error) = &created
         && later_settings::leave_out(error, [&mut wanted.config])
     {
-        created = admin.create_topic(wanted).await;
+        created = request_topic(wanted, replicas, admin, output).await;
         if created.is_ok() {
             output.note(later_settings::NOTE);
         }
@@ -95,6 +123,28 @@ async fn create(
         ));
     }
     Ok(Exit::Done)
+}
+
+/// Creates the topic on these nodes, or on any without them, and prints the warnings.
+async fn request_topic(
+    wanted: NewTopic,
+    replicas: &[Vec<NodeId>],
+    admin: &Admin,
+    output: &mut Output,
+) -> Result<TopicDescription, ClientError> {
+    if replicas.is_empty() {
+        let factor = wanted.replication_factor;
+        let topic = admin.create_topic(wanted).await?;
+        if let Some(factor) = factor {
+            factor_warning::note(&topic.name, None, factor, output);
+        }
+        return Ok(topic);
+    }
+    let assigned = admin.create_assigned_topic(wanted, replicas).await?;
+    for warning in &assigned.warnings {
+        output.note(format_args!("warning: {warning}"));
+    }
+    Ok(assigned.topic)
 }
 
 async fn list(
@@ -189,7 +239,9 @@ async fn alter(
         }
     }
     let topic = altered.ok_or_else(|| {
-        CommandError::usage("nothing to alter: give --config, --reset or --partitions")
+        CommandError::usage(
+            "nothing to alter: give --config, --reset, --partitions or --replication-factor",
+        )
     })?;
     render::topics(std::slice::from_ref(&topic), None, format, output)?;
     if sets_policy && CleanupPolicy::of(&topic.config).compacts() {

@@ -120,6 +120,7 @@ mod tests {
             name: name.map(|name| TopicName::parse(name).unwrap()),
             partitions: None,
             replication_factor: None,
+            replicas: Vec::new(),
             profile: None,
             public: false,
             private: false,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use flotilla_broker::Zone;
 use flotilla_cli::notation::whole_number;
 use flotilla_http::AllowedOrigins;
 use flotilla_net::{AllowedNetworks, check_url};
@@ -74,6 +75,9 @@ pub(crate) struct NetworksOrOff;
 
 /// The URL of an HTTP endpoint, or `off`.
 pub(crate) struct UrlOrOff;
+
+/// The name of a zone, or `"off"` for none.
+pub(crate) struct ZoneOrOff;
 
 /// The nodes of a cluster.
 pub(crate) struct Nodes;
@@ -323,6 +327,23 @@ impl Kind for UrlOrOff {
 
     fn takes(&self) -> String {
         "a URL with http or https and without a password, or \"off\"".to_owned()
+    }
+}
+
+impl Kind for ZoneOrOff {
+    type Value = Option<Zone>;
+
+    fn read(&self, value: &Value) -> Option<Option<Zone>> {
+        match value {
+            Value::Text(text) if is_off(text) => Some(None),
+            Value::Text(text) => Zone::parse(text).map(Some),
+            Value::Integer(number) => Zone::parse(&number.to_string()).map(Some),
+            Value::Tables(_) | Value::Other(_) => None,
+        }
+    }
+
+    fn takes(&self) -> String {
+        format!("{}, or \"off\"", Zone::SYNTAX)
     }
 }
 

@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_broker::AuthConfig;
+use flotilla_broker::{AuthConfig, Zone};
 use flotilla_http::HttpConfig;
 use flotilla_monitor::MonitorConfig;
 use flotilla_net::AllowedNetworks;
@@ -42,6 +42,7 @@ const CLUSTER_ID_NAMESPACE: uuid::Uuid =
 #[derive(Clone, Debug)]
 pub(crate) struct ServerConfig {
     pub(crate) node: NodeId,
+    pub(crate) zone: Option<Zone>,
     pub(crate) cluster: ClusterConfig,
     pub(crate) listen: ListenConfig,
     /// The advertised addresses of this node.
@@ -146,6 +147,7 @@ impl ServerConfig {
         let secrets_key_file = checked.get(&settings::SECRETS_KEY_FILE);
         Ok(Self {
             node,
+            zone: checked.get(&settings::NODE_ZONE),
             cluster: ClusterConfig {
                 id: cluster_id(&name),
                 name,

@@ -8,7 +8,7 @@ use super::console;
 use super::kind::{
     Address, AddressOrOff, Choice, FilePath, FilePathOrOff, HostPortsOrOff, LogFilter,
     NODE_ID as NODE_ID_KIND, NetworksOrOff, Nodes, Number, NumberOrOff, OriginsOrOff, Switch, Text,
-    UrlOrOff,
+    UrlOrOff, ZoneOrOff,
 };
 use super::setting::{AnySetting, Setting, variable};
 use super::to_toml::ToToml;
@@ -101,6 +101,9 @@ settings! {
     NODE_DATA_DIR: FilePath = FilePath, "node.data_dir", default Some(&"./data"),
         "Directory for all persistent data of this node. It is created if it does not exist. Only one process at a \
          time can use it.";
+    NODE_ZONE: ZoneOrOff = ZoneOrOff, "node.zone", default Some(&"off"),
+        "Zone or rack of this node. With three or more zones, replicas are placed so that the loss of one zone stops \
+         no writes. Kafka's clients see it as the rack. After a change, run `flotilla cluster rebalance`.";
     NODE_WORKER_THREADS: Number = Number::count(1, 1_024), "node.worker_threads", default None,
         resolved |config| config.runtime.worker_threads,
         "Number of threads that process requests. By default the number of CPU cores minus one, but at least 1. \

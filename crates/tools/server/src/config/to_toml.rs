@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use flotilla_broker::Zone;
 use flotilla_http::AllowedOrigins;
 use flotilla_net::AllowedNetworks;
 
@@ -59,6 +60,12 @@ impl ToToml for String {
 impl ToToml for PathBuf {
     fn to_toml(&self) -> toml::Value {
         self.display().to_string().into()
+    }
+}
+
+impl ToToml for Zone {
+    fn to_toml(&self) -> toml::Value {
+        self.as_str().into()
     }
 }
 

@@ -221,6 +221,7 @@ fn broker_config(
         leader_balance_ms: limits.leader_balance_ms,
         leader_balance_patience_ms: limits.leader_balance_patience_ms,
         moves_max: limits.moves_max,
+        zone: config.zone.clone(),
         group_expiry_ms: limits.group_expiry_ms,
         shutdown_limit_ms: u64::try_from(shutdown_limit_ms).unwrap_or(u64::MAX),
         join: join(config),

@@ -43,6 +43,8 @@ pub(crate) struct NodeBody {
     pub(crate) up: bool,
     /// `active`, `spare` or `draining`.
     pub(crate) duty: &'static str,
+    /// The setting `node.zone`. Null if the node has none.
+    pub(crate) zone: Option<String>,
     /// Of partitions and of coordinators.
     pub(crate) replicas: u32,
     /// Number of the partitions that it leads.

@@ -150,11 +150,13 @@ fn node(node: &NodeDescription, examination: &Examination) -> NodeBody {
         .find(|one| one.node == node.id);
     let partitions = examination.survey.cluster.partitions.iter();
     let leaders = partitions.filter_map(|partition| partition.leader);
+    let placement = examination.survey.placement.iter().flatten().next();
     NodeBody {
         id: node.id.get(),
         address: node.addresses.client.clone(),
         up: node.alive,
         duty: node.duty.as_str(),
+        zone: placement.and_then(|placement| placement.zones.get(&node.id).cloned()),
         replicas: node.holdings.replicas,
         leaders: leaders.filter(|leader| leader.node == node.id).count(),
         version: report.map(|report| report.version.clone()),

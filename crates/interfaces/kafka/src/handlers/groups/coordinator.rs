@@ -41,6 +41,7 @@ pub(in crate::handlers) async fn find(
         node_of(brokers, parse_group(key)?.as_str()).ok_or_else(unavailable)
     };
     let no_broker = Broker {
+        rack: None,
         id: NO_NODE,
         host: String::new(),
         port: -1,

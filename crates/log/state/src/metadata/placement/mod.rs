@@ -4,7 +4,11 @@ mod balance;
 mod initial;
 mod leader_balance;
 mod planner;
+mod replica_planner;
+mod risks;
 mod voters;
+mod warnings;
+mod zone_rule;
 
 #[cfg(test)]
 mod initial_test;
@@ -13,8 +17,13 @@ mod leader_balance_test;
 #[cfg(test)]
 mod planner_test;
 #[cfg(test)]
+mod replica_planner_test;
+#[cfg(test)]
 mod voters_test;
 
-pub(super) use initial::{NodeLoad, place};
+pub(super) use initial::NodeLoad;
 pub use leader_balance::LeaderTransfer;
-pub use planner::{Goal, Plan, PlanError, PlannedMove};
+pub use planner::{Availability, Goal, Plan, PlanError, PlannedMove};
+pub use replica_planner::{Assignment, ReplicaGoal};
+pub use risks::GroupRisk;
+pub use warnings::PlanWarning;

@@ -9,21 +9,21 @@ use crate::metadata::{
     PlannedMove,
 };
 
-fn node(id: u64) -> NodeId {
+pub(super) fn node(id: u64) -> NodeId {
     NodeId::new(id)
 }
 
-fn all(state: &MetadataState) -> BTreeSet<NodeId> {
+pub(super) fn all(state: &MetadataState) -> BTreeSet<NodeId> {
     state.nodes().map(|node| node.id).collect()
 }
 
-fn without(state: &MetadataState, id: u64) -> BTreeSet<NodeId> {
+pub(super) fn without(state: &MetadataState, id: u64) -> BTreeSet<NodeId> {
     let mut live = all(state);
     live.remove(&node(id));
     live
 }
 
-fn join(state: &mut MetadataState, id: u64) {
+pub(super) fn join(state: &mut MetadataState, id: u64) {
     let mut command = register(id, Lineage::first(1));
     if let MetadataCommand::RegisterNode { duty_if_new, .. } = &mut command {
         *duty_if_new = NodeDuty::Spare;
@@ -31,7 +31,7 @@ fn join(state: &mut MetadataState, id: u64) {
     let _ = state.apply(&command);
 }
 
-fn replace(dead: u64, with: Option<u64>) -> Goal {
+pub(super) fn replace(dead: u64, with: Option<u64>) -> Goal {
     Goal::Replace {
         dead: node(dead),
         with: with.map(NodeId::new),
@@ -39,13 +39,13 @@ fn replace(dead: u64, with: Option<u64>) -> Goal {
     }
 }
 
-fn execute(state: &mut MetadataState, plan: &Plan) {
+pub(super) fn execute(state: &mut MetadataState, plan: &Plan) {
     let applied = state.apply(&plan.command());
     assert_eq!(applied.outcome, MetadataOutcome::PlacementChanged);
     assert_eq!(applied.change.is_none(), plan.is_empty());
 }
 
-fn finish_all(state: &mut MetadataState) {
+pub(super) fn finish_all(state: &mut MetadataState) {
     let moving = state
         .placements()
         .filter(|placed| placed.moving_to.is_some());
@@ -59,7 +59,7 @@ fn finish_all(state: &mut MetadataState) {
 }
 
 /// Plans, applies the plan and completes its moves.
-fn reach(state: &mut MetadataState, goal: Goal, live: &BTreeSet<NodeId>) -> Plan {
+pub(super) fn reach(state: &mut MetadataState, goal: Goal, live: &BTreeSet<NodeId>) -> Plan {
     let plan = state.plan(goal, live).unwrap();
     execute(state, &plan);
     finish_all(state);
@@ -72,7 +72,7 @@ fn reach_while_all_live(state: &mut MetadataState, goal: Goal) -> Plan {
 }
 
 /// Target number of replicas and preferred leaders of each active node.
-fn shares(state: &MetadataState) -> Vec<(usize, usize)> {
+pub(super) fn shares(state: &MetadataState) -> Vec<(usize, usize)> {
     let share = |node| {
         let holds = |placed: &&Partition| placed.wanted().contains(&node);
         let leads = |placed: &&Partition| placed.wanted()[0] == node;
@@ -89,7 +89,7 @@ fn spread(counts: impl Iterator<Item = usize> + Clone) -> usize {
     counts.max().unwrap_or_default() - least
 }
 
-fn assert_even(state: &MetadataState) {
+pub(super) fn assert_even(state: &MetadataState) {
     let shares = shares(state);
     let replicas = spread(shares.iter().map(|share| share.0));
     let leaders = spread(shares.iter().map(|share| share.1));
@@ -100,7 +100,7 @@ fn copies(plan: &Plan) -> usize {
     plan.moves.iter().flat_map(PlannedMove::added).count()
 }
 
-fn coordinators(replication_factor: u32) -> MetadataCommand {
+pub(super) fn coordinators(replication_factor: u32) -> MetadataCommand {
     MetadataCommand::CreateCoordinators { replication_factor }
 }
 
@@ -299,7 +299,7 @@ fn impossible_goals_are_refused_with_a_reason() {
 }
 
 #[derive(Clone, Debug)]
-enum Event {
+pub(super) enum Event {
     Join,
     Add(prop::sample::Index),
     Drain(prop::sample::Index),
@@ -314,7 +314,7 @@ enum Event {
     FinishAll,
 }
 
-fn event() -> impl Strategy<Value = Event> {
+pub(super) fn event() -> impl Strategy<Value = Event> {
     let index = any::<prop::sample::Index>;
     prop_oneof![
         2 => Just(Event::Join),
@@ -332,7 +332,7 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-fn goal(event: &Event, state: &MetadataState) -> Option<Goal> {
+pub(super) fn goal(event: &Event, state: &MetadataState) -> Option<Goal> {
     let ids: Vec<_> = state.nodes().map(|node| node.id).collect();
     let pick = |index: &prop::sample::Index| ids[index.index(ids.len())];
     Some(match event {
@@ -350,7 +350,7 @@ fn goal(event: &Event, state: &MetadataState) -> Option<Goal> {
 }
 
 /// Applies changes that are not part of a plan.
-fn happen(event: &Event, state: &mut MetadataState, number: usize) {
+pub(super) fn happen(event: &Event, state: &mut MetadataState, number: usize) {
     match event {
         Event::Join => {
             let id = state.nodes().len() as u64 + 1;

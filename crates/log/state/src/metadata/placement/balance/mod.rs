@@ -1,14 +1,20 @@
 //! Distributes replicas and preferred leaders evenly over the active nodes, with few moves.
 //!
 //! The functions explain why they terminate with an even distribution. If several choices are equal, the lower
-//! number is chosen, so that the same state always gives the same result.
+//! number is chosen, so that the same state always gives the same result. With zones, no move breaks their rule, and
+//! the distribution is as even as that allows.
+
+mod chain;
+mod resize;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use flotilla_types::{NodeId, PartitionId, RaftGroupId, TopicId};
 
+use super::Availability;
 use super::initial::NodeLoad;
+use super::zone_rule::ZoneRule;
 use crate::metadata::{MetadataState, Partition, PlannedMove};
 
 /// The placement of all groups while it is being computed.
@@ -17,7 +23,8 @@ pub(super) struct Balance<'a> {
     loads: BTreeMap<NodeId, NodeLoad>,
     /// Number of replicas of a topic, or of the coordinators, per node.
     of_topic: BTreeMap<(Option<TopicId>, NodeId), i64>,
-    live: &'a BTreeSet<NodeId>,
+    nodes: &'a Availability,
+    rule: ZoneRule,
 }
 
 struct PlacedGroup {
@@ -25,6 +32,8 @@ struct PlacedGroup {
     partition: Option<PartitionId>,
     /// The nodes that have a replica or are receiving one.
     hosts: Vec<NodeId>,
+    /// The nodes that have a replica.
+    holders: Vec<NodeId>,
     from: Vec<NodeId>,
     /// The preferred leader is the first one.
     to: Vec<NodeId>,
@@ -34,7 +43,7 @@ impl<'a> Balance<'a> {
     pub(super) fn new(
         state: &MetadataState,
         active: BTreeSet<NodeId>,
-        live: &'a BTreeSet<NodeId>,
+        nodes: &'a Availability,
     ) -> Self {
         let partitions = state
             .partitions()
@@ -43,12 +52,14 @@ impl<'a> Balance<'a> {
             .coordinators()
             .iter()
             .map(|placed| PlacedGroup::new(placed, None));
+        let rule = ZoneRule::new(state, active.iter().copied());
         let loads = active.into_iter().map(|node| (node, NodeLoad::idle(node)));
         let mut balance = Self {
             groups: partitions.chain(coordinators).collect(),
             loads: loads.collect(),
             of_topic: BTreeMap::new(),
-            live,
+            nodes,
+            rule,
         };
         balance
             .groups
@@ -59,46 +70,42 @@ impl<'a> Balance<'a> {
         balance
     }
 
-    /// Replaces each inactive node by an active one: by `with` if possible, otherwise by the one with the fewest
-    /// replicas. There must be at least as many active nodes as replicas of any group.
+    /// Replaces each inactive node by an active one: by `with` if the zones allow it, otherwise by the one with the
+    /// fewest replicas. There must be at least as many active nodes as replicas of any group.
     pub(super) fn leave_inactive(&mut self, with: Option<NodeId>) {
         for at in 0..self.groups.len() {
             for position in 0..self.groups[at].to.len() {
                 if self.loads.contains_key(&self.groups[at].to[position]) {
                     continue;
                 }
-                let with = with.filter(|node| !self.groups[at].to.contains(node));
-                if let Some(node) = with.or_else(|| self.least_loaded_without(at)) {
+                let mut others = self.groups[at].to.clone();
+                let count = others.len();
+                others.retain(|node| self.loads.contains_key(node));
+                let fits = |node: &NodeId| self.rule.fits(&others, *node, count);
+                let best = self.best_addition(at, &others, count);
+                let is_needed = |node: &NodeId| fits(node) || !best.as_ref().is_some_and(fits);
+                let with = with.filter(|node| !others.contains(node) && is_needed(node));
+                if let Some(node) = with.or(best) {
                     self.change(at, |to| to[position] = node);
                 }
             }
         }
     }
 
-    /// Adds replicas to coordinators that were placed when there were fewer nodes.
-    pub(super) fn raise_coordinators(&mut self, wanted: usize) {
-        for at in 0..self.groups.len() {
-            let group = &self.groups[at];
-            let missing = match group.partition {
-                None => wanted.saturating_sub(group.to.len()),
-                Some(_) => 0,
-            };
-            for _ in 0..missing {
-                if let Some(node) = self.least_loaded_without(at) {
-                    self.change(at, |to| to.push(node));
-                }
-            }
-        }
-    }
-
-    /// Distributes replicas and preferred leaders. Afterwards, their numbers differ by at most one between nodes.
-    /// All replicas must be on active nodes.
+    /// Distributes replicas and preferred leaders. Without zones, their numbers then differ by at most one between
+    /// nodes. All replicas must be on active nodes.
     ///
     /// This terminates: every step reduces the sum of the squares of the numbers that it evens out, and keeps other
     /// numbers even.
     pub(super) fn even_out(&mut self) {
-        while self.move_one_replica() {}
+        let mut blocked = BTreeSet::new();
+        while self.move_one_replica(&mut blocked) || self.shift_replica_chain() {}
         while self.move_one_leader() {}
+    }
+
+    /// The greatest number of replicas that a group has.
+    pub(super) fn largest_group(&self) -> Option<usize> {
+        self.groups.iter().map(|group| group.to.len()).max()
     }
 
     pub(super) fn into_moves(self) -> Vec<PlannedMove> {
@@ -117,18 +124,27 @@ impl<'a> Balance<'a> {
     }
 
     /// Moves a replica from a node with the most replicas to one with the fewest. If they differ by two or more,
-    /// there is a group with a replica on the first node and none on the second.
-    fn move_one_replica(&mut self) -> bool {
-        let loads = self.loads.values();
-        let fullest = loads.max_by_key(|load| (load.replicas, load.preferred_leaders));
-        let loads = self.loads.values();
-        let idlest = loads.min_by_key(|load| (load.replicas, load.preferred_leaders));
-        let (Some(fullest), Some(idlest)) = (fullest, idlest) else {
-            return false;
-        };
-        if fullest.replicas <= idlest.replicas + 1 {
-            return false;
+    /// there is a group with a replica on the first node and none on the second. If the zones allow no such group to
+    /// move, the pair is added to `blocked`, and the next one is tried.
+    fn move_one_replica(&mut self, blocked: &mut BTreeSet<(NodeId, NodeId)>) -> bool {
+        let mut loads: Vec<_> = self.loads.values().copied().collect();
+        loads.sort_by_key(|load| (load.replicas, load.preferred_leaders));
+        for fullest in loads.iter().rev() {
+            for idlest in loads
+                .iter()
+                .filter(|one| one.replicas + 2 <= fullest.replicas)
+            {
+                let pair = (fullest.node, idlest.node);
+                if !blocked.contains(&pair) && self.move_replica(fullest, idlest) {
+                    return true;
+                }
+                blocked.insert(pair);
+            }
         }
+        false
+    }
+
+    fn move_replica(&mut self, fullest: &NodeLoad, idlest: &NodeLoad) -> bool {
         let leads_more = fullest.preferred_leaders > idlest.preferred_leaders;
         let (from, to) = (fullest.node, idlest.node);
         let key = |group: &PlacedGroup| {
@@ -147,17 +163,16 @@ impl<'a> Balance<'a> {
 
     /// Moves a preferred leader from a node with the most of them towards one that has at least two fewer.
     fn move_one_leader(&mut self) -> bool {
-        let leaders = |load: &&NodeLoad| load.preferred_leaders;
-        let Some(most) = self.loads.values().max_by_key(leaders).copied() else {
-            return false;
-        };
-        let Some(fewest) = self.loads.values().min_by_key(leaders).copied() else {
-            return false;
-        };
-        if most.preferred_leaders <= fewest.preferred_leaders + 1 {
-            return false;
-        }
-        self.shift_leadership_chain(most) || self.swap(most.node, fewest.node)
+        let mut loads: Vec<_> = self.loads.values().copied().collect();
+        loads.sort_by_key(|load| load.preferred_leaders);
+        // Without zones, the first attempt succeeds.
+        loads.iter().rev().any(|most| {
+            let has_fewer = |load: &&NodeLoad| load.preferred_leaders + 2 <= most.preferred_leaders;
+            let mut fewer = loads.iter().filter(has_fewer).peekable();
+            fewer.peek().is_some()
+                && (self.shift_leadership_chain(*most)
+                    || fewer.any(|fewest| self.swap(most.node, fewest.node)))
+        })
     }
 
     /// Finds a path to the reachable node with the fewest preferred leaders. Each step of the path is a group that
@@ -200,7 +215,7 @@ impl<'a> Balance<'a> {
 
     /// Swaps two groups, one of which the first node leads. The numbers of replicas per node do not change.
     ///
-    /// There are always two such groups. The second node holds none of the groups that the first node leads.
+    /// Without zones, there are always two such groups. The second node holds none of those that the first node leads.
     /// Otherwise leadership could have been moved without moving a replica. Both nodes hold the same number of
     /// groups, plus or minus one. So the number of groups that only the second node holds is at least the number
     /// that the first node leads, minus one. This is more than the number that the second node leads itself.
@@ -228,7 +243,7 @@ impl<'a> Balance<'a> {
         }
     }
 
-    /// Of the groups on `on` and not on `not_on`, returns the one with the smallest key.
+    /// Of the groups that may move from `on` to `not_on`, returns the one with the smallest key.
     fn best<K: Ord>(
         &self,
         on: NodeId,
@@ -237,25 +252,16 @@ impl<'a> Balance<'a> {
         key: impl Fn(&PlacedGroup) -> K,
     ) -> Option<usize> {
         let groups = self.groups.iter().enumerate();
-        let movable = groups.filter(|(_, group)| {
-            group.to.contains(&on) && !group.to.contains(&not_on) && fits(group)
-        });
+        let movable = groups.filter(|(_, group)| self.may_move(group, on, not_on) && fits(group));
         let best = movable.min_by_key(|(_, group)| key(group));
         best.map(|(at, _)| at)
     }
 
-    /// The node with the fewest replicas that has no replica of this group. Running nodes are preferred.
-    fn least_loaded_without(&self, at: usize) -> Option<NodeId> {
-        let held = &self.groups[at].to;
-        let others = self
-            .loads
-            .values()
-            .filter(|load| !held.contains(&load.node));
-        let idlest = others.min_by_key(|load| {
-            let is_down = !self.live.contains(&load.node);
-            (is_down, load.replicas, load.preferred_leaders, load.node)
-        });
-        idlest.map(|load| load.node)
+    fn may_move(&self, group: &PlacedGroup, from: NodeId, to: NodeId) -> bool {
+        let replicas = &group.to;
+        replicas.contains(&from)
+            && !replicas.contains(&to)
+            && self.rule.allows_move(replicas, from, to)
     }
 
     fn of(&self, group: &PlacedGroup, node: NodeId) -> i64 {
@@ -290,6 +296,7 @@ impl PlacedGroup {
             raft_group: placed.raft_group,
             partition,
             hosts: placed.hosts().collect(),
+            holders: placed.replicas.clone(),
             from: placed.wanted().to_vec(),
             to: placed.wanted().to_vec(),
         }
