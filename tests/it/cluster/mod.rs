@@ -6,5 +6,6 @@ mod majority_lost;
 mod membership;
 mod overload;
 mod recover;
+mod replicas;
 mod same_name;
 mod wiped_node;

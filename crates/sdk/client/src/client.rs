@@ -91,6 +91,16 @@ impl Client {
         }
     }
 
+    /// A client over the same connections whose consumers read from a current replica in this zone (`node.zone`), and from
+    /// the leader where there is none. A follower has new records some milliseconds after the leader. This has no effect
+    /// with [`Routing::ThroughBootstrap`](crate::Routing::ThroughBootstrap).
+    #[must_use]
+    pub fn in_zone(&self, zone: &str) -> Self {
+        Self {
+            core: Arc::new(self.core.in_zone(zone)),
+        }
+    }
+
     /// Creates a producer. Each producer has its own buffer and its own producer id for deduplication.
     pub fn producer(&self, config: ProducerConfig) -> Result<Producer, ClientError> {
         self.core.config.check_credentials()?;

@@ -11,6 +11,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use super::rack::{Source, read_rack, sources};
 use super::response_size::limit_size;
 use super::topic_key::TopicKey;
 use super::{Call, Handled};
@@ -41,6 +42,7 @@ struct Partition {
     index: i32,
     query: Result<BatchQuery, KafkaError>,
     read: Result<StoredBatches, KafkaError>,
+    source: Source,
 }
 
 struct Limits {
@@ -59,11 +61,7 @@ pub(super) async fn handle(
     if version <= 14 {
         let _replica = request.i32()?;
     }
-    let limits = Limits {
-        wait: Duration::from_millis(request.i32()?.max(0) as u64).min(WAIT_MAX),
-        bytes_min: (request.i32()?.max(1) as usize).min(RESPONSE_BYTES_MAX),
-        bytes_max: (request.i32()?.max(1) as usize).min(RESPONSE_BYTES_MAX),
-    };
+    let limits = read_limits(request)?;
     let _isolation = request.i8()?;
     if version >= 7 {
         let (_session, _epoch) = (request.i32()?, request.i32()?);
@@ -71,6 +69,7 @@ pub(super) async fn handle(
     let wanted = TopicKey::read_all(request, call.field_since(TOPIC_ID_SINCE), |request| {
         read_partition(request, version)
     })?;
+    let rack = read_rack(request, version, version >= TOPIC_ID_SINCE)?;
     let mut topics: Vec<Topic> = Vec::new();
     let mut named = HashSet::new();
     for (key, wanted) in wanted.unwrap_or_default() {
@@ -87,9 +86,17 @@ pub(super) async fn handle(
             };
             // This remains if the node stops before the partition is read.
             let read = Err(KafkaError::NOT_LEADER_OR_FOLLOWER);
-            partitions.push(Partition { index, query, read });
+            partitions.push(Partition {
+                index,
+                query,
+                read,
+                source: Source::Here,
+            });
         }
         topics.push((key, partitions));
+    }
+    if let Some(rack) = rack {
+        choose_sources(call, client, &rack, &mut topics).await;
     }
     let partitions = topics.iter_mut().flat_map(|(_, partitions)| partitions);
     let reading = read_all(client, partitions.collect(), &limits);
@@ -99,6 +106,14 @@ pub(super) async fn handle(
     limit_size(read.map(|read| &mut read.pieces), limits.bytes_max);
     write(response, topics, version);
     Ok(())
+}
+
+fn read_limits(request: &mut Reader) -> Read<Limits> {
+    Ok(Limits {
+        wait: Duration::from_millis(request.i32()?.max(0) as u64).min(WAIT_MAX),
+        bytes_min: (request.i32()?.max(1) as usize).min(RESPONSE_BYTES_MAX),
+        bytes_max: (request.i32()?.max(1) as usize).min(RESPONSE_BYTES_MAX),
+    })
 }
 
 fn read_partition(request: &mut Reader, version: i16) -> Read<PartitionRequest> {
@@ -141,9 +156,19 @@ impl PartitionRequest {
     }
 }
 
+async fn choose_sources(call: &Call, client: &Client, rack: &str, topics: &mut [Topic]) {
+    let partitions = topics.iter_mut().flat_map(|(_, partitions)| partitions);
+    let valid: Vec<_> = partitions.filter(|one| one.query.is_ok()).collect();
+    let queries: Vec<_> = valid.iter().flat_map(|one| &one.query).collect();
+    let sources = sources(call, client, rack, &queries).await;
+    for (partition, source) in valid.into_iter().zip(sources) {
+        partition.source = source;
+    }
+}
+
 async fn read_all(client: &Client, partitions: Vec<&mut Partition>, limits: &Limits) {
     let deadline = Instant::now() + limits.wait;
-    let (mut bytes, mut has_error) = (0, false);
+    let (mut bytes, mut is_urgent) = (0, false);
     let mut waiting = FuturesUnordered::new();
     for partition in partitions {
         match partition
@@ -152,14 +177,15 @@ async fn read_all(client: &Client, partitions: Vec<&mut Partition>, limits: &Lim
         {
             Ok((reader, read)) => {
                 bytes += read.bytes();
+                is_urgent |= matches!(partition.source, Source::Preferred(_));
                 partition.read = Ok(read);
                 waiting.push(next_of(partition, reader));
             }
-            Err(error) => (partition.read, has_error) = (Err(error), true),
+            Err(error) => (partition.read, is_urgent) = (Err(error), true),
         }
     }
-    // The client should know of an error at once.
-    if has_error || bytes >= limits.bytes_min.min(limits.bytes_max) || limits.wait.is_zero() {
+    // The client should know of an error or of a nearer replica at once.
+    if is_urgent || bytes >= limits.bytes_min.min(limits.bytes_max) || limits.wait.is_zero() {
         return;
     }
     loop {
@@ -206,10 +232,17 @@ impl Partition {
         room: usize,
     ) -> Result<(BatchReader, StoredBatches), KafkaError> {
         let mut query = self.query.clone()?;
-        query.bytes_max = query.bytes_max.min(room);
+        query.bytes_max = match self.source {
+            // The offset is checked all the same: clients return to the leader if a follower calls it out of range.
+            Source::Preferred(_) => 0,
+            Source::Here | Source::CutOff => query.bytes_max.min(room),
+        };
         let refused = |error| refusal(&query, &error);
         let mut reader = client.batch_reader(&query).await.map_err(refused)?;
         let read = reader.next().await.map_err(refused)?;
+        if self.source == Source::CutOff && query.start >= read.high_watermark {
+            return Err(KafkaError::NOT_LEADER_OR_FOLLOWER);
+        }
         Ok((reader, without_gap(read, query.start)))
     }
 
@@ -282,7 +315,10 @@ fn write_partition(response: &mut Writer, partition: Partition, version: i16) {
     }
     response.empty_array(); // aborted transactions
     if version >= 11 {
-        let preferred_replica = -1;
+        let preferred_replica = match (error, partition.source) {
+            (None, Source::Preferred(node)) => node,
+            _ => -1,
+        };
         response.i32(preferred_replica);
     }
     response.bytes(read.pieces);

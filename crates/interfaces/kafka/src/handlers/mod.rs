@@ -14,6 +14,7 @@ mod offsets;
 mod partitions;
 mod produce;
 mod producer_id;
+mod rack;
 mod records;
 mod response_error;
 mod response_size;

@@ -1,5 +1,5 @@
-//! The fetcher task of one partition: keeps a fetch stream open, preferably to the leader, and forwards the
-//! records.
+//! The fetcher task of one partition: keeps a fetch stream open, preferably to the leader or to a replica in
+//! the zone of the client, and forwards the records.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use tracing::debug;
 
 use super::config::{ConsumerConfig, OutOfRange, Until};
 use super::fetched::{Assignment, Batches, Event, Fetched};
+use super::near::NearReplica;
 use crate::awake::AwakeClock;
 use crate::backoff::Backoff;
 use crate::channels::{Channels, is_unconnected, read_status};
@@ -46,6 +47,7 @@ pub(super) struct Fetcher {
     pub(super) located: Option<Offset>,
     /// The node that was used last.
     pub(super) node: Option<String>,
+    pub(super) near: NearReplica,
     /// The end offset, once it is known.
     pub(super) end: Option<Offset>,
     pub(super) output: mpsc::Sender<Fetched>,
@@ -63,7 +65,7 @@ pub(super) struct Fetcher {
 enum Break {
     /// The node returned an error, or the connection broke.
     Failed(ApiError),
-    /// The leader can now be reached directly.
+    /// The leader can now be reached directly, or a near replica was found.
     Turned,
     /// A received batch is invalid.
     Unsound(BatchError),
@@ -113,6 +115,9 @@ impl Fetcher {
             if !route.no_forward && self.reaches_leader() && !self.has_reached_end() {
                 return Err(Break::Turned);
             }
+            if !self.has_reached_end() && self.near.find(&self.core, &self.source).await {
+                return Err(Break::Turned);
+            }
         }
     }
 
@@ -135,7 +140,12 @@ impl Fetcher {
             ));
         }
         self.node = None;
-        let Some(route) = metadata.route(topic, *partition)? else {
+        self.near.find(&self.core, &self.source).await;
+        let near = self.near.address().map(|address| RequestTarget {
+            address: address.to_owned(),
+            no_forward: true,
+        });
+        let Some(route) = near.or(metadata.route(topic, *partition)?) else {
             return Err(ApiError::new(
                 ErrorCode::LeaderNotAvailable,
                 format!("no leader is known for partition {topic}/{partition}"),
@@ -273,6 +283,7 @@ impl Fetcher {
     async fn recover(&mut self, error: ApiError) -> Result<(), Break> {
         let PartitionName { topic, partition } = &self.source;
         debug!(%topic, %partition, code = %error.code, message = error.message, "fetch failed");
+        self.near.give_up();
         if error.code == ErrorCode::OffsetOutOfRange {
             self.position = match self.config.out_of_range {
                 OutOfRange::Fail => return Err(error.into()),

@@ -8,6 +8,7 @@
 mod config;
 mod fetched;
 mod fetcher;
+mod near;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -24,6 +25,7 @@ pub use config::{ConsumerConfig, OutOfRange, Until};
 
 use self::fetched::{Assignment, Batches, Event, Fetched};
 use self::fetcher::Fetcher;
+use self::near::NearReplica;
 use crate::awake::AwakeClock;
 use crate::backoff::Backoff;
 use crate::channels::Channels;
@@ -251,6 +253,7 @@ impl Consumer {
             last_recovery: None,
             located: None,
             node: None,
+            near: NearReplica::default(),
             end: None,
             output: self.queue_input.clone(),
             budget: Arc::clone(&self.budget),

@@ -26,6 +26,8 @@ pub(crate) struct Core {
     pub(crate) config: ClientConfig,
     pub(crate) channels: Arc<Channels>,
     pub(crate) metadata: Arc<Metadata>,
+    /// Consumers read from replicas in this zone.
+    pub(crate) zone: Option<Arc<str>>,
     service_leaders: ServiceLeaders,
     full_disk_timeout: Option<Duration>,
 }
@@ -56,6 +58,7 @@ impl Core {
             channels,
             service_leaders: ServiceLeaders::default(),
             full_disk_timeout: None,
+            zone: None,
         }
     }
 
@@ -64,6 +67,7 @@ impl Core {
         let channels = Arc::new(self.channels.on_behalf_of(caller));
         Self {
             full_disk_timeout: self.full_disk_timeout,
+            zone: self.zone.clone(),
             ..Self::new(config, channels)
         }
     }
@@ -71,11 +75,27 @@ impl Core {
     /// Uses the same connections and metadata, and retries for at most `timeout` while a disk is full.
     pub(crate) fn with_full_disk_limit(&self, timeout: Duration) -> Self {
         Self {
+            full_disk_timeout: Some(timeout),
+            ..self.share()
+        }
+    }
+
+    /// Uses the same connections and metadata, for consumers in this zone.
+    pub(crate) fn in_zone(&self, zone: &str) -> Self {
+        Self {
+            zone: Some(zone.into()),
+            ..self.share()
+        }
+    }
+
+    fn share(&self) -> Self {
+        Self {
             config: self.config.clone(),
             channels: Arc::clone(&self.channels),
             metadata: Arc::clone(&self.metadata),
+            zone: self.zone.clone(),
             service_leaders: ServiceLeaders::default(),
-            full_disk_timeout: Some(timeout),
+            full_disk_timeout: self.full_disk_timeout,
         }
     }
 

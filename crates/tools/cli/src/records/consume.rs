@@ -32,7 +32,7 @@ pub(crate) async fn consume(
         return Err(CommandError::usage("several topics require --group"));
     };
     let operation = format!("read topic {topic}");
-    let preparing = prepare(&args, topic, global, &operation);
+    let preparing = prepare(&args, topic, global, &operation, &mut io.output);
     let mut consumer = io.interrupt.unless_raised(preparing).await?;
     let printed = print_records(&mut consumer, &style, args.count, io).await;
     match printed {
@@ -119,8 +119,9 @@ async fn prepare(
     topic: &TopicName,
     global: &GlobalOptions,
     operation: &str,
+    output: &mut Output,
 ) -> Result<Consumer, CommandError> {
-    let client = global.connect().await?;
+    let client = args.connect(global, output).await?;
     let config = ConsumerConfig {
         until: if args.follow {
             Until::Forever

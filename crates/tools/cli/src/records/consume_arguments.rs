@@ -1,11 +1,13 @@
 //! The arguments of `consume`.
 
 use clap::Args;
-use flotilla_client::{GroupId, PartitionIndex, TopicName};
+use flotilla_client::{Client, GroupId, PartitionIndex, TopicName};
 
 use super::print_format::PrintFormat;
 use super::start::Start;
+use crate::error::CommandError;
 use crate::values::parse_partition;
+use crate::{GlobalOptions, Output};
 
 #[derive(Args, Clone, Debug)]
 pub struct ConsumeArgs {
@@ -53,4 +55,29 @@ pub struct ConsumeArgs {
     /// %h headers, %% percent sign, and the escape sequences \n \t \r \0 \\ [default: %v\n]
     #[arg(long, value_name = "FORMAT", value_parser = PrintFormat::parse)]
     pub(super) format: Option<PrintFormat>,
+    /// Read from replicas in this zone (node.zone) where there are current ones [default: from the leaders]
+    #[arg(long, value_name = "ZONE")]
+    zone: Option<String>,
+}
+
+impl ConsumeArgs {
+    /// Connects a client that reads from the zone.
+    pub(super) async fn connect(
+        &self,
+        global: &GlobalOptions,
+        output: &mut Output,
+    ) -> Result<Client, CommandError> {
+        let client = global.connect().await?;
+        let Some(zone) = &self.zone else {
+            return Ok(client);
+        };
+        let zones = client.admin().list_zones().await;
+        let zones = zones.map_err(CommandError::cluster("read the zones of the nodes"))?;
+        if !zones.values().any(|known| known == zone) {
+            output.note(format_args!(
+                "warning: no node is in zone {zone}: reading from the leaders"
+            ));
+        }
+        Ok(client.in_zone(zone))
+    }
 }

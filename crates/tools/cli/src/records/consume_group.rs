@@ -24,7 +24,7 @@ pub(super) async fn consume_group(
     let operation = format!("read as a member of group {group}");
     let config = group_config(args, group, global)?;
     let joining = async {
-        let client = global.connect().await?;
+        let client = args.connect(global, &mut io.output).await?;
         let consumer = client.group_consumer(config);
         consumer.map_err(CommandError::cluster(operation.clone()))
     };
