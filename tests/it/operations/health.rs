@@ -212,14 +212,8 @@ async fn lag_ignores_timestamps_and_deleted_records() {
             .await
             .unwrap();
         let described = admin.group_lag(&group).await.unwrap().remove(0);
-        let surveyed = admin
-            .surveyor()
-            .survey(now())
-            .await
-            .unwrap()
-            .lags
-            .unwrap()
-            .remove(0);
+        let survey = Box::pin(admin.surveyor().survey(now())).await.unwrap();
+        let surveyed = survey.lags.unwrap().remove(0);
         for (count, time) in [
             (described.records, described.time),
             (surveyed.records, surveyed.time),

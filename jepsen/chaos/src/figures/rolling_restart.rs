@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::ensure;
+use flotilla_chaos_cluster::NodeId;
 use flotilla_client::{
     Client, ClientConfig, NewTopic, PartitionIndex, ProducerConfig, ProducerRecord, TopicName,
 };
@@ -51,15 +52,8 @@ pub(super) async fn measure(
     let backlog_mib = options.rounds.unwrap_or(BACKLOG_MIB);
     let addresses = testbed.cluster.client_addresses();
     let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
-    let (client, topic) = (
-        Client::connect(ClientConfig::new(addresses.clone())).await?,
-        TopicName::parse(BULK)?,
-    );
-    // The disks have room for one backlog, not for three.
-    let retention_bytes = (u64::from(backlog_mib) << 20) * 5 / 4 / u64::from(STREAM.partitions);
-    let new = NewTopic::new(topic.clone()).partitions(STREAM.partitions);
-    let new = new.config("retention_bytes", retention_bytes.max(64 << 20).to_string());
-    client.admin().create_topic(new).await?;
+    let client = Client::connect(ClientConfig::new(addresses.clone())).await?;
+    let topic = create_bulk_topic(&client, backlog_mib).await?;
     testbed.wait_whole(WHOLE_TIMEOUT).await?;
 
     let (begun_at, done) = (testbed.now(), CancellationToken::new());
@@ -67,11 +61,7 @@ pub(super) async fn measure(
         let _done = done.drop_guard_ref();
         for id in testbed.cluster.ids() {
             let asked_at = Instant::now();
-            ensure!(
-                wait_until_stoppable(&addresses, id, CATCH_UP_TIMEOUT).await?,
-                "{} can never be stopped",
-                id.name()
-            );
+            require_stoppable(&addresses, id).await?;
             say(&format!(
                 "stopping {} after waiting for {:.1?}",
                 id.name(),
@@ -83,18 +73,15 @@ pub(super) async fn measure(
             testbed.cluster.start_node(id)?;
             testbed.cluster.wait_ready(id, READY_TIMEOUT).await?;
         }
-        let first = testbed.cluster.ids()[0];
-        ensure!(
-            wait_until_stoppable(&addresses, first, CATCH_UP_TIMEOUT).await?,
-            "the last node does not catch up"
-        );
+        // This is so when the last node has caught up.
+        require_stoppable(&addresses, testbed.cluster.ids()[0]).await?;
         testbed.load_for(SETTLING).await;
         anyhow::Ok(())
     };
     let probes = (0..STREAM.partitions).map(|index| longest_pause(&client, &topic, index, &done));
     let (restarted, pauses) = tokio::join!(restarting, try_join_all(probes));
     let ended_at = testbed.now();
-    if let Some(error) = restarted.as_ref().err().or(pauses.as_ref().err()) {
+    if let Some(error) = restarted.as_ref().err().or_else(|| pauses.as_ref().err()) {
         testbed.note_breakdown(format!("the run broke off: {error:#}"));
     }
     testbed.keep_logs(&options.out)?;
@@ -121,6 +108,26 @@ pub(super) async fn measure(
         measures,
         details: json!({ "backlog_mib": backlog_mib }),
     })
+}
+
+async fn create_bulk_topic(client: &Client, backlog_mib: u32) -> anyhow::Result<TopicName> {
+    let topic = TopicName::parse(BULK)?;
+    // The disks have room for one backlog, not for three.
+    let retention_bytes = (u64::from(backlog_mib) << 20) * 5 / 4 / u64::from(STREAM.partitions);
+    let new = NewTopic::new(topic.clone()).partitions(STREAM.partitions);
+    let new = new.config("retention_bytes", retention_bytes.max(64 << 20).to_string());
+    client.admin().create_topic(new).await?;
+    Ok(topic)
+}
+
+async fn require_stoppable(addresses: &[String], id: NodeId) -> anyhow::Result<()> {
+    let can_stop = wait_until_stoppable(addresses, id, CATCH_UP_TIMEOUT).await?;
+    ensure!(
+        can_stop,
+        "{} cannot be stopped after {CATCH_UP_TIMEOUT:?}",
+        id.name()
+    );
+    Ok(())
 }
 
 async fn write_backlog(client: &Client, topic: &TopicName, mib: u32) -> anyhow::Result<()> {

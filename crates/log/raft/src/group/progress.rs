@@ -20,10 +20,11 @@ const CAUGHT_UP: [(Duration, u64); 2] = [
     (Duration::MAX, 256 << 10),
     (Duration::from_millis(500), 8 << 20),
 ];
-/// A healthy follower fits one of these pairs. The first allows for any throughput, and the second for a disk that stalls.
+/// A healthy follower fits one of these pairs. Under full load, the follower that no majority waits for drifts by seconds.
+/// The first pair allows for that at any throughput, and the second for a disk that stalls.
 const KEEPING_UP: [(Duration, u64); 2] = [
-    (Duration::from_secs(2), u64::MAX),
-    (Duration::from_secs(10), 16 << 20),
+    (Duration::from_secs(5), u64::MAX),
+    (Duration::from_secs(15), 32 << 20),
 ];
 
 /// The replication progress of a follower, as known to the leader.

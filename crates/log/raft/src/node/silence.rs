@@ -16,8 +16,8 @@ use super::RaftNode;
 use crate::config::RaftConfig;
 use crate::group::Group;
 
-/// Number of candidates that stand one after the other. The first may lack entries that others have.
-const TURNS: u32 = 3;
+/// Number of times that a candidate stands. The first may lack entries that others have, or ask before their leases have ended.
+const TURNS: u32 = 6;
 /// Maximum number of groups in which this node stands at once. Active groups come first. The timers pace the others.
 const CANDIDACIES_MAX: usize = 128;
 

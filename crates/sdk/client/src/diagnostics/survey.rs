@@ -225,7 +225,7 @@ impl Surveyor {
             group: reader.group.clone(),
             topic: reader.topic.clone(),
             members: reader.members,
-            records: above(&reader.positions).and(above(&unread.collect::<Vec<_>>())),
+            records: above(&reader.positions).and_then(|_| above(&unread.collect::<Vec<_>>())),
             time: self.age(&reader.positions, now),
         }
     }

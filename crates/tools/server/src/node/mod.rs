@@ -107,11 +107,8 @@ pub(crate) async fn run(
     open_kafka_ports(config, ports.kafka, &callers, keyring, &tasks, &serving)?;
     // All ports must accept connections before the node is reported as ready.
     status.running(node.parts());
-    let (broker, audience) = (node.broker(), stop_signals.audience());
-    tasks.spawn(
-        last.clone()
-            .run_until_cancelled_owned(announce_ready(broker, audience)),
-    );
+    let announcing = announce_ready(node.broker(), stop_signals.audience());
+    tasks.spawn(last.clone().run_until_cancelled_owned(announcing));
     tokio::select! {
         () = stop_signals.stop() => {}
         reason = node.failure() => return Err(NodeError::Failed { reason }),
