@@ -165,6 +165,14 @@ groups:
           summary: 'TLS between node {{ $labels.instance }} and another node fails'
           description: 'They cannot replicate. Check their certificates and authorities. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#certificates'
+      - alert: FlotillaPeerRefused
+        expr: flotilla_node_conditions{kind="peer-refused"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Node {{ $labels.instance }} and another node refuse each other'
+          description: 'Their data belongs to different clusters, or an address is wrong. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#two-clusters'
       - alert: FlotillaConnectionsExhausted
         expr: flotilla_node_conditions{kind="connections-exhausted"} > 0
         labels: {severity: warning}

@@ -163,6 +163,14 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaPeerNotTrusted"}', value: 1}]
+  - name: PeerRefused
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="peer-refused"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaPeerRefused"}', value: 1}]
   - name: ConnectionsExhausted
     interval: 1m
     input_series:

@@ -4,6 +4,7 @@ mod graceful_stop;
 mod large_restart;
 mod majority_lost;
 mod membership;
+mod new_addresses;
 mod overload;
 mod recover;
 mod replicas;

@@ -4,38 +4,24 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use flotilla_client::{Client, NodeId, ProducerConfig, TopicName};
-use flotilla_harness::cluster::Cluster;
+use flotilla_client::{NodeId, ProducerConfig, TopicName};
+use flotilla_harness::cluster::{Cluster, flotilla};
+use flotilla_harness::condition::until;
 use flotilla_harness::history::History;
+use flotilla_harness::http::get;
 use flotilla_harness::phase::phase;
 use flotilla_harness::workload::{Writing, read_whole, write};
-
 use tempfile::TempDir;
 
 use crate::support::topics::{create, name};
 
+const FIRST: NodeId = NodeId::new(1);
 /// The node that loses data.
 const FORGETFUL: NodeId = NodeId::new(2);
-const REFUSAL_TIMEOUT: Duration = Duration::from_secs(20);
+const THIRD: NodeId = NodeId::new(3);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Asserts that node 2, which was started with missing data, stops, and that the other nodes continue without it.
-async fn assert_refused(cluster: &mut Cluster, topic: &TopicName) {
-    let node = cluster.node_mut(FORGETFUL);
-    let ended = node.wait_for_end(REFUSAL_TIMEOUT).await;
-    phase(format_args!("node {FORGETFUL} has ended: {ended}"));
-    assert_eq!(ended.code(), Some(70), "{}", node.log_tail(20));
-    assert!(node.log().contains("is an old copy"), "{}", node.log());
-
-    phase("the others go on");
-    let client = cluster.client().await;
-    let mut history = write_some(&client, topic).await;
-    for reading in read_whole(&client, topic).await.unwrap() {
-        history.note_reading(reading);
-    }
-    history.assert_promise_kept();
-}
-
-async fn write_some(client: &Client, topic: &TopicName) -> History {
+async fn write_some(cluster: &Cluster, topic: &TopicName) -> History {
     let writing = Writing {
         topic: topic.clone(),
         producer: 1,
@@ -43,77 +29,167 @@ async fn write_some(client: &Client, topic: &TopicName) -> History {
         value_bytes: 100,
         key_count: 10,
     };
-    let written = write(client, &writing, ProducerConfig::default(), |_| ()).await;
+    let client = cluster.client().await;
+    let written = write(&client, &writing, ProducerConfig::default(), |_| ()).await;
     let history = written.unwrap();
     assert_eq!(history.acknowledged_count(), 1_000);
     history
 }
 
-/// Goal: a node with a wiped data directory has lost its votes and acknowledged records. It is refused under its old
-/// ID and stops, and the other nodes continue without it.
-async fn a_wiped_node_is_refused(lives: usize) {
+async fn wait_until_rebuilt(cluster: &Cluster) {
+    cluster.wait_ready().await;
+    let address = cluster.node(FORGETFUL).http_address();
+    until("all replicas are rebuilt", TIMEOUT, async || {
+        let health = get(&address, "/health").await.ok()?;
+        health
+            .text()
+            .contains("no replica is damaged")
+            .then_some(())
+    })
+    .await;
+}
+
+/// Reads the topic, and creates another one, while only the rebuilt node and node 3 run.
+async fn assert_serves_without_first(
+    cluster: &mut Cluster,
+    topic: &TopicName,
+    mut history: History,
+) {
+    cluster.node_mut(FIRST).kill();
+    let client = cluster.client().await;
+    cluster.wait_for_leaders(&client).await;
+    for reading in read_whole(&client, topic).await.unwrap() {
+        history.note_reading(reading);
+    }
+    history.assert_promise_kept();
+    let later = name("later");
+    until("the node votes for the metadata", TIMEOUT, async || {
+        let args = [
+            "topic",
+            "create",
+            "later",
+            "--if-not-exists",
+            &cluster.bootstrap_argument(),
+        ];
+        (flotilla(&args, "").await.code == Some(0)).then_some(())
+    })
+    .await;
+    write_some(cluster, &later).await;
+}
+
+async fn assert_refused(cluster: &mut Cluster) {
+    let node = cluster.node_mut(FORGETFUL);
+    let ended = node.wait_for_end(TIMEOUT).await;
+    assert_eq!(ended.code(), Some(70), "{}", node.log_tail(20));
+    let log = node.log_tail(3);
+    assert!(
+        log.contains("is an old copy") && log.contains("restored.signal"),
+        "{log}"
+    );
+}
+
+/// Goal: a wiped node does not help a node that lacks acknowledged records to a majority. It is rebuilt when the node
+/// with these records is back, and then counts for majorities again.
+#[tokio::test(flavor = "multi_thread")]
+async fn wiped_node_is_rebuilt_only_through_a_majority_with_its_data() {
     let mut cluster = Cluster::start(3).await;
     let topic = name("orders");
     create(&cluster.client().await, &topic, 3, 3).await;
-    for _ in 1..lives {
-        cluster.node_mut(FORGETFUL).kill();
-        cluster.start_all().await;
-    }
+    cluster.node_mut(THIRD).kill();
+    let history = write_some(&cluster, &topic).await;
 
-    phase(format_args!("wipe node {FORGETFUL} in its life {lives}"));
-    let node = cluster.node_mut(FORGETFUL);
-    node.kill();
-    fs::remove_dir_all(node.data_dir()).unwrap();
-    node.start();
-    assert_refused(&mut cluster, &topic).await;
+    phase("only node 1 has the records, and it is down");
+    cluster.node_mut(FIRST).kill();
+    cluster.node_mut(FORGETFUL).wipe();
+    cluster.node_mut(THIRD).start();
+    cluster.node_mut(FORGETFUL).start();
+    let node = cluster.node(FORGETFUL);
+    node.wait_for_log("a majority of the other nodes must admit it")
+        .await;
+    let ready = get(&cluster.node(THIRD).http_address(), "/readyz").await;
+    assert!(!ready.is_ok_and(|response| response.status == 200));
+
+    phase("node 1 returns");
+    cluster.start_all().await;
+    wait_until_rebuilt(&cluster).await;
+
+    phase("the rebuilt directory is accepted after a restart");
+    cluster.node_mut(FORGETFUL).kill();
+    cluster.start_all().await;
+    assert_serves_without_first(&mut cluster, &topic, history).await;
 }
 
+/// Goal: a copy from before the last start of the node lacks later acknowledged records. It is refused at every
+/// attempt, until the operator declares it. Then it is rebuilt.
 #[tokio::test(flavor = "multi_thread")]
-async fn node_wiped_after_its_first_start_is_refused() {
-    a_wiped_node_is_refused(1).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn node_wiped_after_a_restart_is_refused() {
-    a_wiped_node_is_refused(3).await;
-}
-
-/// Goal: a data directory that is restored from a copy made before the last start of the node lacks later acknowledged
-/// records. The node is refused on every attempt, regardless of whether its peers observed the later start or only
-/// read of it in their logs.
-#[tokio::test(flavor = "multi_thread")]
-async fn an_old_copy_of_a_data_directory_is_refused() {
+async fn old_copy_is_refused_until_it_is_declared() {
     let mut cluster = Cluster::start(3).await;
-    let client = cluster.client().await;
     let topic = name("orders");
-    create(&client, &topic, 3, 3).await;
+    create(&cluster.client().await, &topic, 3, 3).await;
     let node = cluster.node_mut(FORGETFUL);
     node.kill();
     let copies = TempDir::new().unwrap();
-    let copy = copies.path().join("data");
-    copy_directory(&node.data_dir(), &copy);
+    copy_directory(&node.data_dir(), copies.path());
 
     phase("the node goes on, and acknowledges records");
     cluster.start_all().await;
-    let (payments, refunds) = (name("payments"), name("refunds"));
-    create(&client, &payments, 3, 3).await;
-    create(&client, &refunds, 3, 3).await;
-    write_some(&client, &payments).await;
+    let history = write_some(&cluster, &topic).await;
 
     phase("the old copy is put back");
     let node = cluster.node_mut(FORGETFUL);
-    node.kill();
-    fs::remove_dir_all(node.data_dir()).unwrap();
-    copy_directory(&copy, &node.data_dir());
+    node.wipe();
+    copy_directory(copies.path(), &node.data_dir());
     node.start();
-    assert_refused(&mut cluster, &topic).await;
+    assert_refused(&mut cluster).await;
 
-    phase("everybody starts again, the old copy for the second time");
+    phase("all nodes start again, the old copy for the second time");
     cluster.kill_all();
-    for node in 1..=3 {
-        cluster.node_mut(NodeId::new(node)).start();
+    for node in [FIRST, FORGETFUL, THIRD] {
+        cluster.node_mut(node).start();
     }
-    assert_refused(&mut cluster, &refunds).await;
+    assert_refused(&mut cluster).await;
+
+    phase("the operator declares the copy");
+    let signal = cluster.node(FORGETFUL).data_dir().join("restored.signal");
+    fs::write(&signal, "").unwrap();
+    cluster.start_all().await;
+    assert!(!signal.exists());
+    wait_until_rebuilt(&cluster).await;
+    assert_serves_without_first(&mut cluster, &topic, history).await;
+}
+
+/// Goal: an empty directory with the ID of a running node does not take its place.
+#[tokio::test(flavor = "multi_thread")]
+async fn second_process_with_the_id_of_a_running_node_is_refused() {
+    let cluster = Cluster::start(3).await;
+    let directory = TempDir::new().unwrap();
+    let mut args = vec![
+        "server".to_owned(),
+        format!("--node-id={FORGETFUL}"),
+        format!("--data-dir={}", directory.path().display()),
+        format!("--join={}", cluster.node(FIRST).peer_address()),
+    ];
+    for port in ["client", "peer", "http", "text"] {
+        args.push(format!(
+            "--set=listen.{port}={}",
+            flotilla_harness::cluster::next_port()
+        ));
+    }
+    let args: Vec<_> = args.iter().map(String::as_str).collect();
+    let second = flotilla(&args, "").await;
+    assert_eq!(second.code, Some(70), "{}", second.stderr);
+    assert!(
+        second.stderr.contains("another process with the node ID 2"),
+        "{}",
+        second.stderr
+    );
+    let args = [
+        "cluster",
+        "status",
+        "--check",
+        &cluster.bootstrap_argument(),
+    ];
+    assert_eq!(flotilla(&args, "").await.code, Some(0));
 }
 
 fn copy_directory(from: &Path, to: &Path) {

@@ -27,6 +27,12 @@ impl Incarnation {
         (self.0 >> Self::MARK_BITS) as u32
     }
 
+    /// Whether both belong to one process. A process changes the number of its start if it
+    /// [replaces](Lineage::replacing) another data directory.
+    pub const fn is_same_process(self, other: Self) -> bool {
+        self.mark() == other.mark()
+    }
+
     const fn mark(self) -> u32 {
         self.0 as u32
     }
@@ -85,6 +91,17 @@ impl Lineage {
         let next = self.current().start().saturating_add(1);
         self.starts.push(Incarnation::numbered(next, mark));
         self
+    }
+
+    /// The history of a directory that takes the place of the one with the start `registered`. The current start gets
+    /// a number that is well ahead, because the lost directory may have had later starts that peers have seen.
+    #[must_use]
+    pub fn replacing(&self, registered: Incarnation) -> Self {
+        let start = registered.start().saturating_add(Self::STARTS_MAX as u32);
+        let current = Incarnation::numbered(start, self.current().mark());
+        Self {
+            starts: vec![registered, current],
+        }
     }
 
     /// Removes the starts before the current one, which is now registered.
@@ -192,5 +209,18 @@ mod tests {
         assert_eq!(Lineage::from_starts(vec![start(2, 1), start(2, 2)]), None);
         let many = (1..=1_001).map(|number| start(number, 7)).collect();
         assert_eq!(Lineage::from_starts(many), None);
+    }
+
+    #[test]
+    fn replacement_follows_the_lost_directory_and_shuts_it_out() {
+        let lost = Lineage::first(1).started_again(2).registered();
+        let seen_later = lost.clone().started_again(3);
+        let new = Lineage::first(4);
+        let replacement = new.replacing(lost.current());
+        assert!(replacement.remembers(lost.current()));
+        assert!(replacement.current().is_same_process(new.current()));
+        let replacement = replacement.registered();
+        assert!(replacement.may_follow(seen_later.current()));
+        assert!(!seen_later.may_follow(replacement.current()));
     }
 }

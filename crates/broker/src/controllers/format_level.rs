@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_state::metadata::{FormatLevel, MetadataCommand, MetadataState, NodeDuty};
-use flotilla_types::{FoundingId, NodeId};
+use flotilla_types::FoundingId;
 use rand::random;
 use tokio::time::{Instant, sleep};
 
@@ -45,34 +45,36 @@ async fn raise(node: &Node) {
     if !leads() || node.metadata.wait_settled().await.is_err() {
         return;
     }
-    let command = MetadataCommand::RaiseFormatLevel {
-        level: FormatLevel::CURRENT,
-        founding: FoundingId::new(random()),
+    let state = node.state();
+    let level = common_level(node, &state).filter(|level| *level > state.format_level());
+    let Some(level) = level.filter(|_| *node.joined.borrow()) else {
+        return;
     };
-    if node.joined.borrow().to_owned() && all_read(node, &node.state()) {
-        match node
-            .propose_here(&command, Instant::now() + STEP_TIMEOUT)
-            .await
-        {
-            Ok(_) => tracing::info!(
-                level = %FormatLevel::CURRENT,
-                "all nodes run this release or a later one: the cluster now uses its formats"
-            ),
-            Err(error) => tracing::debug!(%error, "cannot raise the format level yet"),
-        }
+    let founding = FoundingId::new(random());
+    let command = MetadataCommand::RaiseFormatLevel { level, founding };
+    match node
+        .propose_here(&command, Instant::now() + STEP_TIMEOUT)
+        .await
+    {
+        Ok(_) => tracing::info!(
+            %level,
+            "all nodes support a newer format level: the cluster now uses its formats"
+        ),
+        Err(error) => tracing::debug!(%error, "cannot raise the format level yet"),
     }
 }
 
-/// Whether every node of the cluster is reachable and supports the same format level as this node.
-fn all_read(node: &Node, state: &MetadataState) -> bool {
-    let responsive = node.raft.responsive_peers();
-    let mut members = state.nodes().filter(|one| one.duty != NodeDuty::Removed);
+/// The newest format level that all nodes support. `None` unless every node has registered and is reachable.
+fn common_level(node: &Node, state: &MetadataState) -> Option<FormatLevel> {
     let voters = node.metadata.voters();
-    members.all(|member| member.id == node.id || reads(node, &responsive, member.id))
-        && voters.iter().all(|voter| state.node(*voter).is_some())
-}
-
-fn reads(node: &Node, responsive: &[NodeId], peer: NodeId) -> bool {
-    let level = node.raft.format_level(peer);
-    responsive.contains(&peer) && level >= Some(FormatLevel::CURRENT)
+    if voters.iter().any(|voter| state.node(*voter).is_none()) {
+        return None;
+    }
+    let responsive = node.raft.responsive_peers();
+    let members = state.nodes().filter(|one| one.duty != NodeDuty::Removed);
+    let mut peers = members.map(|member| member.id).filter(|id| *id != node.id);
+    peers.try_fold(FormatLevel::CURRENT, |common, peer| {
+        let level = node.raft.format_level(peer)?;
+        responsive.contains(&peer).then(|| common.min(level))
+    })
 }

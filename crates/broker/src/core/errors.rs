@@ -141,7 +141,8 @@ pub(crate) fn from_metadata_rejection(rejection: &MetadataRejection) -> ApiError
             "start more nodes, use fewer partitions, or delete unused topics"
         }
         MetadataRejection::OtherPast { .. } => {
-            "the data directory was wiped or is an old copy: start the machine with a new node id"
+            "the data directory was wiped or is an old copy: to rebuild the node from the others, create the \
+             file restored.signal in this directory, and start the node again"
         }
         MetadataRejection::SchemasTooLarge { .. } => "delete unused topics",
         MetadataRejection::TooManyAccessRules { .. } => "combine rules by using * or a scope",

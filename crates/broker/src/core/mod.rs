@@ -7,6 +7,7 @@ pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod call;
 pub(crate) mod clock;
+pub(crate) mod cluster_identity;
 pub(crate) mod config;
 pub(crate) mod coordinators;
 pub(crate) mod errors;

@@ -6,18 +6,21 @@
 use std::time::Duration;
 
 use flotilla_protocol::ApiError;
-use flotilla_types::{ClusterId, ErrorCode, Principal};
+use flotilla_types::{ErrorCode, Principal};
 use tonic::Request;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 
 use crate::core::auth::ValidUntil;
 use crate::core::auth::forwarded_caller::{self, HOPS};
+use crate::core::cluster_identity::ClusterIdentity;
 use crate::core::status_layer::Callers;
 
 /// Respond from this node's own state, without asking other nodes.
 const LOCAL_ONLY: &str = "flotilla-local-only";
 /// Cluster id of the forwarding node.
 const CLUSTER: &str = "flotilla-cluster";
+/// Founding ID of the forwarding node, in decimal.
+const FOUNDING: &str = "flotilla-founding";
 
 /// A call is forwarded from the node that received it to a replica, and from there to the leader.
 const HOPS_MAX: u8 = 2;
@@ -77,7 +80,10 @@ impl Origin {
     }
 
     /// Fails if a node of another cluster has sent the request.
-    pub(crate) fn check_cluster(headers: &MetadataMap, cluster: ClusterId) -> Result<(), ApiError> {
+    pub(crate) fn check_cluster(
+        headers: &MetadataMap,
+        cluster: ClusterIdentity,
+    ) -> Result<(), ApiError> {
         if let Some(theirs) = text(headers, CLUSTER)
             && theirs != cluster.to_string()
         {
@@ -88,7 +94,26 @@ impl Origin {
                 ),
             ));
         }
+        if let Some((theirs, ours)) = text(headers, FOUNDING).zip(cluster.founding)
+            && theirs.parse() != Ok(ours.get())
+        {
+            return Err(ApiError::new(
+                ErrorCode::ClusterMismatch,
+                "the data of the calling node belongs to another cluster with the same name, and clusters cannot be \
+                 merged: run `flotilla doctor`",
+            ));
+        }
         Ok(())
+    }
+
+    /// Names the cluster of this node in a call to another one.
+    pub(crate) fn name_cluster(headers: &mut MetadataMap, cluster: ClusterIdentity) {
+        if let Ok(id) = AsciiMetadataValue::try_from(cluster.to_string()) {
+            headers.insert(CLUSTER, id);
+        }
+        if let Some(founding) = cluster.founding {
+            headers.insert(FOUNDING, AsciiMetadataValue::from(founding.get()));
+        }
     }
 
     /// Whether this node counts the errors that it returns to the caller.
@@ -123,7 +148,7 @@ impl Origin {
     pub(crate) fn forward<T>(
         &self,
         message: T,
-        cluster: ClusterId,
+        cluster: ClusterIdentity,
         timeout: Duration,
     ) -> Request<T> {
         let mut request = self.forward_stream(message, cluster);
@@ -132,19 +157,21 @@ impl Origin {
     }
 
     /// Like [`Self::forward`], without a timeout, for streams that the client ends.
-    pub(crate) fn forward_stream<T>(&self, message: T, cluster: ClusterId) -> Request<T> {
+    pub(crate) fn forward_stream<T>(&self, message: T, cluster: ClusterIdentity) -> Request<T> {
         let mut request = Request::new(message);
         let headers = request.metadata_mut();
         headers.insert(HOPS, AsciiMetadataValue::from(u16::from(self.hops) + 1));
-        if let Ok(cluster) = AsciiMetadataValue::try_from(cluster.to_string()) {
-            headers.insert(CLUSTER, cluster);
-        }
+        Self::name_cluster(headers, cluster);
         forwarded_caller::write(&self.caller, self.valid_until, headers);
         request
     }
 
     /// Creates a request that the other node handles from its own state.
-    pub(crate) fn ask_only<T>(message: T, cluster: ClusterId, timeout: Duration) -> Request<T> {
+    pub(crate) fn ask_only<T>(
+        message: T,
+        cluster: ClusterIdentity,
+        timeout: Duration,
+    ) -> Request<T> {
         let mut request = Self::default().forward(message, cluster, timeout);
         let headers = request.metadata_mut();
         headers.insert(LOCAL_ONLY, AsciiMetadataValue::from_static("1"));
@@ -158,10 +185,19 @@ fn text<'a>(headers: &'a MetadataMap, name: &str) -> Option<&'a str> {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_types::{ClusterId, FoundingId};
+
     use super::*;
 
-    const CLUSTER_ID: ClusterId = ClusterId::new([7; 16]);
+    const CLUSTER_ID: ClusterIdentity = identity(7, 1);
     const TIMEOUT: Duration = Duration::from_secs(1);
+
+    const fn identity(id: u8, founding: u64) -> ClusterIdentity {
+        ClusterIdentity {
+            id: ClusterId::new([id; 16]),
+            founding: Some(FoundingId::new(founding)),
+        }
+    }
 
     fn accepted(request: &Request<()>) -> Origin {
         Origin::check_cluster(request.metadata(), CLUSTER_ID).unwrap();
@@ -180,9 +216,11 @@ mod tests {
 
     #[test]
     fn a_call_of_another_cluster_is_refused() {
-        let request = Origin::default().forward((), ClusterId::new([8; 16]), TIMEOUT);
-        let error = Origin::check_cluster(request.metadata(), CLUSTER_ID).unwrap_err();
-        assert_eq!(error.code, ErrorCode::ClusterMismatch);
+        for other in [identity(8, 1), identity(7, 2)] {
+            let request = Origin::default().forward((), other, TIMEOUT);
+            let error = Origin::check_cluster(request.metadata(), CLUSTER_ID).unwrap_err();
+            assert_eq!(error.code, ErrorCode::ClusterMismatch);
+        }
     }
 
     #[test]

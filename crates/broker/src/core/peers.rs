@@ -17,6 +17,8 @@ use tokio::time::Instant;
 use tonic::Status;
 use tonic::transport::Channel;
 
+use crate::core::cluster_identity::ClusterIdentity;
+
 /// Time after a failed connection attempt during which no new one is made, so that many waiting calls do not
 /// cause as many attempts.
 const REDIAL_AFTER: Duration = Duration::from_millis(200);
@@ -58,8 +60,11 @@ impl Peers {
         }
     }
 
-    pub(crate) fn cluster(&self) -> ClusterId {
-        self.cluster
+    pub(crate) fn cluster(&self) -> ClusterIdentity {
+        ClusterIdentity {
+            id: self.cluster,
+            founding: self.raft.founding(),
+        }
     }
 
     /// Returns the connection to `peer`, and creates it if necessary. If this fails, nothing was sent.

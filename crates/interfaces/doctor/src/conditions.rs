@@ -22,6 +22,12 @@ const KINDS: &[Kind] = &[
     },
     CONNECTIONS_EXHAUSTED,
     Kind {
+        code: "peer-refused",
+        severity: Severity::Critical,
+        advice: "correct the address or the cluster name, or decide which data to keep: see \"Two clusters\" in the runbooks",
+        command: "",
+    },
+    Kind {
         code: "peer-not-trusted",
         severity: Severity::Critical,
         advice: "give both nodes valid certificates of an authority that both trust, and let them read the files",

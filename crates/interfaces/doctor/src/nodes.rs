@@ -72,13 +72,13 @@ fn examine_membership(
                 format!("node {id} at {} does not answer", node.addresses.client),
             )
             .remedy(
-                "start it on its machine; it catches up by itself",
+                "start it on its machine; it catches up by itself, even with a new, empty disk",
                 "sudo systemctl start flotilla",
             );
         // A replacement needs a majority.
         if has_majority {
             finding.remedy(
-                "only if its disk is lost, start a new node and let it take over",
+                "only if its machine is lost, start a new node and let it take over",
                 format!("flotilla cluster replace {id} --with NEW_ID --wait"),
             );
         }

@@ -35,7 +35,6 @@ mod group;
 mod limits;
 mod log_store;
 mod machine;
-mod membership;
 mod node;
 mod opaque;
 mod partition;

@@ -13,6 +13,7 @@
 //! | address | `n` node u64, under the metadata group | where that node listens for its peers | when this node learns of it; rewritten | when that node is removed |
 //! | recovery | `r`, under the metadata group | the survivors of the latest recovery, and its stage | by that recovery; rewritten | never |
 //! | inventory | `s` founding ID u64, node u64, under the metadata group | what that survivor had before the recovery | by that recovery | those of other nodes at its end, all by the next one |
+//! | replacement | `h`, under the metadata group | the founding ID, and the first group that the lost data directory cannot have had | when a directory replaces a lost or outdated one; rewritten | never |
 //!
 //! Integers are big-endian, so that rows are sorted by position. The letters must never change.
 
@@ -28,6 +29,7 @@ pub(crate) const APPLIED: &[u8] = b"a";
 pub(crate) const INSTALLED: &[u8] = b"l";
 pub(crate) const RECOVERY: &[u8] = b"r";
 const INVENTORY: u8 = b's';
+pub(crate) const REPLACEMENT: &[u8] = b"h";
 const CHECKPOINT: u8 = b'c';
 const OFFSET_INDEX: u8 = b'i';
 const REJECTED: u8 = b'x';

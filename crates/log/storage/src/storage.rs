@@ -85,14 +85,12 @@ impl Storage {
         Ok(identity.insert(adopted).clone())
     }
 
-    /// Deletes the earlier starts from the lineage. The cluster has registered this start, so the earlier ones are
-    /// no longer needed. Durable when it returns.
-    pub fn forget_earlier_starts(&self) -> Result<(), StorageError> {
+    /// Replaces the starts of the owner. Durable when it returns.
+    pub fn store_lineage(&self, lineage: Lineage) -> Result<(), StorageError> {
         let mut identity = self.engine.identity.lock();
         let Some(found) = identity.as_mut() else {
             return Ok(());
         };
-        let lineage = found.lineage.registered();
         if lineage != found.lineage {
             let changed = Identity {
                 lineage,

@@ -12,6 +12,9 @@ use flotilla_client::NodeId;
 
 use super::certificates::Certificates;
 use super::launcher::{Founder, NodeOrigin, NodeProcess, Ports, ProcessError, flotilla_binary};
+use crate::condition::until;
+
+const LOG_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Tests count the partitions and requests of a cluster, and the monitor and the audit log would add their own. The first
 /// release does not have these settings.
@@ -60,6 +63,26 @@ impl Node {
     /// Sets the binary for the next starts, for example one of another release.
     pub fn use_binary(&mut self, binary: PathBuf) {
         self.binary = Some(binary);
+    }
+
+    /// Gives the node other ports, as if it had moved to another machine. They apply when it is configured again.
+    pub fn change_ports(&mut self) {
+        self.ports = Ports::find(Ipv4Addr::LOCALHOST.into()).expect("free ports for the node");
+    }
+
+    /// Kills the node, and deletes its data directory.
+    pub fn wipe(&mut self) {
+        self.kill();
+        fs::remove_dir_all(self.data_dir()).expect("the node has a data directory");
+    }
+
+    /// Waits until the log of the node contains `text`.
+    pub async fn wait_for_log(&self, text: &str) {
+        let what = format!("node {} logs {text:?}", self.id);
+        until(&what, LOG_TIMEOUT, async || {
+            self.log().contains(text).then_some(())
+        })
+        .await;
     }
 
     pub(super) fn encrypted(self, certificates: Option<Certificates>) -> Self {

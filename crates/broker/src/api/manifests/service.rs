@@ -70,7 +70,7 @@ impl ManifestService {
         request: v1::ApplyManifestRequest,
         origin: &Origin,
     ) -> Result<v1::ApplyManifestResponse, ApiError> {
-        refuse_other_cluster(&request.cluster_id, self.node.peers.cluster())?;
+        refuse_other_cluster(&request.cluster_id, self.node.peers.cluster().id)?;
         // A missing manifest must not be treated as an empty one: with `prune`, that would delete all topics.
         let manifest = request.manifest;
         let mut manifest = manifest.ok_or_else(|| invalid("the request has no manifest"))?;

@@ -11,7 +11,7 @@ use flotilla_protocol::internal::v1::{
     PlacementChanged, ProducerIds, ProposeRequest, ProposeResponse, WorkChanged,
 };
 use flotilla_state::metadata::MetadataCommand;
-use flotilla_types::ErrorCode;
+use flotilla_types::{ErrorCode, FoundingId};
 use tokio::time::Instant;
 
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
@@ -43,7 +43,7 @@ impl MetadataLinkService {
     }
 
     fn check_cluster(&self, cluster_id: &[u8]) -> Result<(), ApiError> {
-        let ours = self.node.peers.cluster();
+        let ours = self.node.peers.cluster().id;
         if cluster_id == ours.to_bytes() {
             return Ok(());
         }
@@ -117,6 +117,7 @@ impl LocalCall for ProposeRequest {
         Ok(ProposeResponse {
             version: proposed.version,
             outcome: Some(outcome),
+            founding: proposed.founding.map(FoundingId::get),
         })
     }
 }

@@ -10,7 +10,7 @@ use flotilla_protocol::internal::v1::metadata_link_client::MetadataLinkClient;
 use flotilla_protocol::internal::v1::propose_response::Outcome;
 use flotilla_raft::ProposeError;
 use flotilla_state::metadata::{MetadataCommand, MetadataOutcome};
-use flotilla_types::{ErrorChain, ErrorCode, NodeId, ProducerId, TopicId};
+use flotilla_types::{ErrorChain, ErrorCode, FoundingId, NodeId, ProducerId, TopicId};
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -30,6 +30,8 @@ pub(crate) struct Proposed {
     /// Version of the metadata after the command.
     pub(crate) version: u64,
     pub(crate) accepted: Accepted,
+    /// The cluster that applied the command.
+    pub(crate) founding: Option<FoundingId>,
 }
 
 #[derive(Clone, Debug)]
@@ -95,7 +97,13 @@ impl Node {
         command: &MetadataCommand,
         deadline: Instant,
     ) -> Result<Proposed, ApiError> {
-        let outcome = match timeout_at(deadline, self.metadata.propose(command)).await {
+        let proposing = async {
+            if matches!(command, MetadataCommand::RegisterNode { .. }) {
+                self.found_if_new().await?;
+            }
+            self.metadata.propose(command).await
+        };
+        let outcome = match timeout_at(deadline, proposing).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(error)) => return Err(self.not_proposed(&error)),
             Err(_) => {
@@ -128,10 +136,12 @@ impl Node {
                 return Err(errors::from_metadata_rejection(&rejection));
             }
         };
+        // The new metadata is published before the proposer gets the result.
+        let state = self.state();
         Ok(Proposed {
-            // The new metadata is published before the proposer gets the result.
-            version: self.state().version(),
+            version: state.version(),
             accepted,
+            founding: state.founding(),
         })
     }
 
@@ -165,6 +175,7 @@ impl Node {
         // Sent like a call of a client, because only such calls are forwarded.
         let mut request = tonic::Request::new(self.propose_request(command));
         request.set_timeout(timeout);
+        Origin::name_cluster(request.metadata_mut(), self.peers.cluster());
         match MetadataLinkClient::new(channel).propose(request).await {
             Ok(response) => read_response(response.into_inner()),
             Err(status) => Err(ApiError::from_status(&status)),
@@ -173,7 +184,7 @@ impl Node {
 
     fn propose_request(&self, command: &MetadataCommand) -> internal::ProposeRequest {
         internal::ProposeRequest {
-            cluster_id: Bytes::copy_from_slice(&self.peers.cluster().to_bytes()),
+            cluster_id: Bytes::copy_from_slice(&self.peers.cluster().id.to_bytes()),
             command: command.encode().into(),
         }
     }
@@ -301,6 +312,7 @@ fn read_response(response: internal::ProposeResponse) -> Result<Proposed, ApiErr
     Ok(Proposed {
         version: response.version,
         accepted,
+        founding: response.founding.map(FoundingId::new),
     })
 }
 

@@ -24,6 +24,11 @@ impl Exclusion {
         Self(Mutex::new(excluded_by))
     }
 
+    /// Begins an exclusion of a replica that is open and still empty.
+    pub(super) fn begin(&self, excluded_by: RaftLogId) {
+        *self.0.lock() = Some(excluded_by);
+    }
+
     /// Whether the replica must not stand for election.
     pub(crate) fn holds(&self) -> bool {
         self.0.lock().is_some()

@@ -36,7 +36,7 @@ use crate::log_store::AppendTimes;
 use crate::machine::Raft;
 use crate::opaque::Opaque;
 use crate::type_config::{
-    Callback, Command, CommittedLeaderId, Reply, StoredMembership, TypeConfig, Vote,
+    Callback, Command, CommittedLeaderId, RaftLogId, Reply, StoredMembership, TypeConfig, Vote,
 };
 
 /// An election that takes longer than this has probably failed.
@@ -274,6 +274,12 @@ impl Group {
             };
             matches!(tokio::time::timeout(timeout, moving).await, Ok(Some(_)))
         })
+    }
+
+    /// Restricts the votes of a replica that is still empty: see [`Exclusion`].
+    pub(crate) fn exclude(&self, excluded_by: RaftLogId) {
+        self.exclusion.begin(excluded_by);
+        self.raft.runtime_config().elect(false);
     }
 
     /// Waits until the group has stopped on this node.

@@ -202,6 +202,18 @@ impl<S: SmallState> SmallCell<S> {
 
     pub(super) async fn build_image(&self) -> io::Result<Image> {
         let _turn = self.replacing.lock().await;
+        let image = self.save_applied().await?;
+        self.inner.lock().image = Some(image.clone());
+        Ok(image)
+    }
+
+    /// Makes the applied state durable, so that the next start begins with it. The log is not affected.
+    pub(crate) async fn persist(&self) -> io::Result<()> {
+        let _turn = self.replacing.lock().await;
+        self.save_applied().await.map(drop)
+    }
+
+    async fn save_applied(&self) -> io::Result<Image> {
         let image = {
             let inner = self.inner.lock();
             Image {
@@ -215,7 +227,6 @@ impl<S: SmallState> SmallCell<S> {
         let applied = image.applied.map(|id| LogIndex::new(id.index));
         let after = applied.filter(|applied| Some(*applied) <= last);
         self.save(&image, after).await?;
-        self.inner.lock().image = Some(image.clone());
         Ok(image)
     }
 

@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use super::{GroupSpec, RaftNode};
 use crate::codec::from_log_id;
 use crate::group::{ELECTION_USUAL, Group};
+use crate::peer::Standing;
 use crate::type_config::{CommittedLeaderId, Entry, Membership, RaftLogId, TypeConfig, Vote};
 
 /// Interval between two checks of the connected nodes.
@@ -58,19 +59,23 @@ impl RaftNode {
         })
     }
 
-    /// Initializes the metadata group, and thereby forms the cluster. One of the founding nodes may already belong
-    /// to a cluster, and then refuses this node. This node therefore first connects to all founding nodes, for as
-    /// long as it can wait for them.
+    /// Initializes the metadata group, and thereby forms the cluster, if a majority of the founding nodes has none. Any
+    /// of them may belong to a cluster already. This node therefore first waits for all of them, for a limited time.
     pub(super) fn found_cluster(self: &Arc<Self>, group: Group, founders: Vec<NodeId>) {
         let node = Arc::downgrade(self);
         let timeout = Duration::from_millis(self.config.birth_patience_ms);
-        let rejection = self.credentials.watch_rejection();
         self.tasks.lock().spawn(async move {
-            if group.log.bounds().last.is_none() {
-                let _ = tokio::time::timeout(timeout, wait_connected(&node, &founders)).await;
+            let others = founders.len() - 1;
+            let all = wait_forming(&node, &founders, others);
+            if tokio::time::timeout(timeout, all).await.is_err() {
+                tracing::info!("waiting for a majority of cluster.nodes");
+                wait_forming(&node, &founders, founders.len() / 2).await;
             }
-            if rejection.borrow().is_none()
-                && let Some(node) = node.upgrade()
+            // A node that has met a cluster never forms one, not even after that cluster has admitted it.
+            if let Some(node) = node.upgrade()
+                && node.credentials.watch_rejection().borrow().is_none()
+                && (node.founding().is_none() || !node.is_empty(group.id))
+                && node.credentials.affiliation.form()
             {
                 node.bootstrap_group(group, founders);
             }
@@ -78,12 +83,14 @@ impl RaftNode {
     }
 }
 
-/// Returns when all of these nodes are connected to this one.
-async fn wait_connected(node: &Weak<RaftNode>, founders: &[NodeId]) {
+/// Returns when this number of the other founding nodes is connected and has no cluster, or when the standing of this
+/// node is decided otherwise.
+async fn wait_forming(node: &Weak<RaftNode>, founders: &[NodeId], count: usize) {
     while let Some(node) = node.upgrade() {
-        let linked = node.connected_peers();
-        let is_linked = |founder: &NodeId| *founder == node.node || linked.contains(founder);
-        if founders.iter().all(is_linked) {
+        let affiliation = &node.credentials.affiliation;
+        let mut forming = node.connected_peers();
+        forming.retain(|peer| founders.contains(peer) && affiliation.is_forming(*peer));
+        if forming.len() >= count || affiliation.standing() != Standing::Undecided {
             return;
         }
         drop(node);

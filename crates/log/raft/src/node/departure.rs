@@ -32,7 +32,8 @@ impl RaftNode {
         others: &'a [NodeId],
     ) -> BoxFuture<'a, bool> {
         Box::pin(async move {
-            if self.storage.is_removed(id) || (!self.has_opened(id) && self.is_empty(id)) {
+            let is_unused = !self.has_opened(id) && !self.is_parked(id);
+            if self.storage.is_removed(id) || (is_unused && self.is_empty(id)) {
                 return true;
             }
             // A running replica votes and acknowledges. It is therefore kept until the other replicas have

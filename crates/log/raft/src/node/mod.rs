@@ -1,13 +1,16 @@
 //! All Raft groups of one node, its connections to other nodes, and periodic maintenance.
 
+mod admission;
 mod allowance;
 mod bootstrap;
 mod departure;
 mod exclusion_rows;
+mod identity;
 mod maintenance;
 mod peers;
 mod quiesce;
 mod rebuild;
+mod replacement;
 mod replication;
 mod silence;
 mod strained_disk;
@@ -16,6 +19,7 @@ mod wrong_clock;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use flotilla_state::metadata::FormatLevel;
@@ -32,16 +36,16 @@ use tokio_util::sync::CancellationToken;
 use self::peers::most_advanced;
 use self::rebuild::Parked;
 pub(crate) use self::rebuild::{Stage, decode_stage};
+use self::replacement::Replacement;
 pub use self::replication::{LedGroup, ReplicaState};
 use crate::blocking::blocking;
 use crate::config::{RaftConfig, RaftConfigError};
 use crate::group::{Activated, Activity, Exclusion, Group, GroupParts};
 use crate::log_store::{LogStore, Pace};
-use crate::machine::{CoordinatorCell, Machine, MetadataCell, PartitionCell, Raft, StateMachine};
-use crate::membership::MembershipLookup;
+use crate::machine::{CoordinatorCell, Machine, PartitionCell, Raft, StateMachine};
 use crate::partition::Partition;
 use crate::peer::{Connector, Credentials, Links, NetworkFactory, PeerServer};
-use crate::replica::{Coordinator, GroupTable, Metadata, Replica};
+use crate::replica::{Coordinator, GroupTable, Replica};
 
 /// Timeout for stopping the groups. With a full disk they would wait for space.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -106,6 +110,10 @@ pub struct RaftNode {
     credentials: Arc<Credentials>,
     tasks: Mutex<JoinSet<()>>,
     parked: Parked,
+    /// Present if the data directory has taken the place of an earlier one.
+    replacement: Mutex<Option<Replacement>>,
+    /// Whether the cluster has registered this start.
+    has_registered: AtomicBool,
     /// The stored peer addresses of the other nodes.
     noted_addresses: Mutex<BTreeMap<NodeId, String>>,
     /// Held while a replica is emptied or removed.
@@ -146,6 +154,8 @@ impl RaftNode {
             credentials,
             tasks: Mutex::default(),
             parked: Parked::default(),
+            replacement: Mutex::default(),
+            has_registered: AtomicBool::new(false),
             noted_addresses: Mutex::default(),
             emptying: tokio::sync::Mutex::default(),
             damage: Arc::default(),
@@ -157,6 +167,7 @@ impl RaftNode {
         node.watch_damage();
         node.stop_on_rejection();
         node.start_timers();
+        node.follow_announcements();
         node.start_quiescing();
         let replacing = silence::replace_silent_leaders(Arc::downgrade(&node), node.config.clone());
         node.tasks.lock().spawn(replacing);
@@ -181,8 +192,8 @@ impl RaftNode {
     }
 
     /// The starts of this node that the cluster may know.
-    pub fn lineage(&self) -> &Lineage {
-        &self.credentials.lineage
+    pub fn lineage(&self) -> Lineage {
+        self.credentials.lineage()
     }
 
     /// The newest format of replicated commands that a peer can read. `None` until the peer has connected.
@@ -190,46 +201,9 @@ impl RaftNode {
         self.credentials.format_level(peer)
     }
 
-    /// Records that the cluster has registered this start. From now on, an older copy of the data directory can be
-    /// detected.
-    pub async fn note_registered(&self) -> Result<(), StorageError> {
-        let storage = self.storage.clone();
-        blocking(move || storage.forget_earlier_starts())
-            .await
-            .expect("invariant: noting a registration does not panic")
-    }
-
     /// Becomes `Some` after a failure that requires the node to stop.
     pub fn failure(&self) -> watch::Receiver<Option<String>> {
         self.failure.subscribe()
-    }
-
-    /// Opens the replica of the metadata group on this node. If `replicas` is empty, the replica waits until the
-    /// leader of the group adds it.
-    pub fn open_metadata(
-        self: &Arc<Self>,
-        replicas: Vec<NodeId>,
-    ) -> BoxFuture<'_, Result<Metadata, OpenGroupError>> {
-        Box::pin(async move {
-            self.connect_stored_peers().await?;
-            let id = RaftGroupId::METADATA;
-            let log = self.open_log(id)?;
-            let opened = log.clone();
-            let cell = blocking(move || MetadataCell::open(opened));
-            let cell = Arc::new(recovered(id, cell.await)?);
-            let group = self.build(log, Machine::Metadata(cell.clone())).await?;
-            let metadata = Metadata::new(group.clone(), cell);
-            let known = metadata.clone();
-            let may_found = !replicas.is_empty();
-            let look_up = move |peer| known.membership(peer);
-            self.credentials
-                .set_membership_lookup(MembershipLookup::new(may_found, look_up));
-            self.groups.insert(id, Replica::Metadata(metadata.clone()));
-            if !replicas.is_empty() {
-                self.found_cluster(group, replicas);
-            }
-            Ok(metadata)
-        })
     }
 
     /// Opens the replica of a group on this node. A damaged replica is parked. This is not an error, because the
@@ -244,7 +218,10 @@ impl RaftNode {
             if self.storage.is_removed(spec.id) {
                 return Ok(Opened::Removed);
             }
-            let stored = self.stored_stage(spec.id).await?;
+            let mut stored = self.stored_stage(spec.id).await?;
+            if stored.is_none() && self.has_lost_replica(spec.id).await? {
+                stored = Some(Stage::Outdated);
+            }
             if spec.is_new_member && stored.is_none() {
                 self.store_newcomer(spec.id).await?;
             }
@@ -252,7 +229,7 @@ impl RaftNode {
                 None if spec.is_new_member => Bootstrap::Forbidden,
                 None => Bootstrap::Allowed,
                 Some(Stage::Newcomer | Stage::Rebuilding) => Bootstrap::Forbidden,
-                Some(Stage::Parked) => {
+                Some(Stage::Parked | Stage::Outdated) => {
                     self.resume_rebuild(spec, Stage::Parked);
                     return Ok(Opened::Parked);
                 }
@@ -338,12 +315,12 @@ impl RaftNode {
         self.groups.get(id).is_some()
     }
 
-    /// Whether the replica on this node is damaged and not rebuilt yet.
+    /// Whether the replica on this node is damaged, lost or outdated, and not rebuilt yet.
     pub fn is_parked(&self, id: RaftGroupId) -> bool {
         self.parked.contains(id)
     }
 
-    /// The replicas on this node that are damaged and not rebuilt yet.
+    /// The replicas on this node that are damaged, lost or outdated, and not rebuilt yet.
     pub fn parked_replicas(&self) -> Vec<RaftGroupId> {
         self.parked.ids()
     }

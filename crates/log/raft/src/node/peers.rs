@@ -1,6 +1,7 @@
 //! The other nodes: their addresses, their availability, and the groups that they lead.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -31,11 +32,63 @@ const STORED_PEERS_MAX: usize = 10_000;
 const RETURN_GRACE: Duration = Duration::from_millis(2_500);
 
 impl RaftNode {
-    /// Sets the peer address of another node, and its registered start if it is known.
+    /// Sets the address that this node advertises to its peers.
+    pub fn advertise(&self, address: &str) {
+        self.credentials.addresses.set_own(address);
+    }
+
+    /// Sets the peer address of another node, and its registered start if it is known. An address that the node has
+    /// announced later takes precedence.
     pub fn set_peer(&self, peer: NodeId, address: &str, registered: Option<Incarnation>) {
         if let Some(registered) = registered {
             self.credentials.expect_start(peer, registered);
         }
+        let is_best = self.credentials.addresses.offer(peer, address, registered);
+        if is_best || self.links.get(peer).is_none() {
+            self.use_address(peer, address);
+        }
+    }
+
+    /// Exchanges addresses with whichever node listens at this peer address.
+    pub fn introduce<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(self.links.introduce(address))
+    }
+
+    /// The peer addresses of the connected nodes.
+    pub fn connected_addresses(&self) -> Vec<String> {
+        let links = self.links.all().into_iter().filter(|link| link.is_up());
+        links.map(|link| link.address()).collect()
+    }
+
+    /// Uses the addresses in greetings. Until this node has registered, they also name nodes that it does not know.
+    pub(super) fn follow_announcements(self: &Arc<Self>) {
+        let (node, credentials) = (Arc::downgrade(self), self.credentials.clone());
+        self.tasks.lock().spawn(async move {
+            loop {
+                let news = credentials.addresses.news().await;
+                let Some(node) = node.upgrade() else { return };
+                let is_searching = !node.has_registered.load(Ordering::Relaxed);
+                for (peer, announced) in news {
+                    let is_wanted = is_searching && announced.is_member;
+                    if node.links.get(peer).is_some()
+                        || (is_wanted && !credentials.is_removed(peer))
+                    {
+                        node.use_address(peer, &announced.address);
+                    }
+                }
+            }
+        });
+    }
+
+    /// Stores the addresses of the peers after their rows were deleted.
+    pub(super) fn store_addresses_again(&self) {
+        self.noted_addresses.lock().clear();
+        for link in self.links.all() {
+            self.use_address(link.peer, &link.address());
+        }
+    }
+
+    fn use_address(&self, peer: NodeId, address: &str) {
         if let Some(link) = self.links.set_address(peer, address) {
             self.watch_peer(&link);
         }
@@ -106,9 +159,15 @@ impl RaftNode {
         ));
     }
 
-    /// Opens a separate connection to a peer, for forwarded requests.
+    /// Opens a separate connection to a peer, for forwarded requests. A peer of another cluster gets none.
     pub fn connect(&self, peer: NodeId) -> BoxFuture<'_, Option<Channel>> {
-        Box::pin(async move { self.links.get(peer)?.connect().await.ok() })
+        Box::pin(async move {
+            let link = self.links.get(peer)?;
+            if link.control.refusal().is_some() {
+                return None;
+            }
+            link.connect().await.ok()
+        })
     }
 
     /// Opens a connection to any node with this peer address.

@@ -51,6 +51,8 @@ pub(crate) enum Stage {
     Rebuilding,
     /// The replica is not damaged, but was created after its group. It never initializes the group.
     Newcomer,
+    /// The replica was on a lost disk, or comes from an old copy. It is parked, and it never serves as it is.
+    Outdated,
 }
 
 /// The damaged replicas of a node.
@@ -125,7 +127,7 @@ impl RaftNode {
             if id == RaftGroupId::METADATA {
                 self.fail(
                     "this node's replica of the metadata group is damaged. Move the data directory \
-                     away and start the node again under a new node id"
+                     away and start the node again: it is rebuilt from the other nodes"
                         .to_owned(),
                 );
                 return;
@@ -206,19 +208,21 @@ impl RaftNode {
         match stage {
             Stage::Newcomer => Progress::Finished,
             // Without this replica there is no majority, so there is no leader either.
-            Stage::Parked
+            Stage::Parked | Stage::Outdated
                 if spec.replicas.contains(&self.node) && spec.replicas.len() < VOTERS_MIN =>
             {
                 Progress::Stuck
             }
-            Stage::Parked => match self.ask_leader(spec, FrameKind::Expel).await {
-                Some(RemovalProgress::Settled(excluded_by)) => {
-                    self.start_over(spec, excluded_by).await
+            Stage::Parked | Stage::Outdated => {
+                match self.ask_leader(spec, FrameKind::Expel).await {
+                    Some(RemovalProgress::Settled(excluded_by)) => {
+                        self.start_over(spec, excluded_by).await
+                    }
+                    Some(RemovalProgress::Needed) => Progress::Stuck,
+                    Some(RemovalProgress::Moving) => Progress::Moves,
+                    Some(RemovalProgress::NotLeader) | None => Progress::Waits,
                 }
-                Some(RemovalProgress::Needed) => Progress::Stuck,
-                Some(RemovalProgress::Moving) => Progress::Moves,
-                Some(RemovalProgress::NotLeader) | None => Progress::Waits,
-            },
+            }
             Stage::Rebuilding => match self.ask_for_readmission(spec).await {
                 Some(RemovalProgress::Settled(_)) => match self.store_stage(spec.id, None).await {
                     Ok(()) => Progress::Finished,
@@ -410,14 +414,16 @@ async fn rebuild(node: Weak<RaftNode>, spec: GroupSpec) {
                 }
                 Progress::Stuck if !told => {
                     told = true;
-                    // The replica may be repaired manually before the next start, so the next start tries it again.
-                    if let Err(error) = node.store_stage(group, None).await {
+                    // Damage may be repaired manually before the next start, so the next start tries the replica again.
+                    if matches!(node.stored_stage(group).await, Ok(Some(Stage::Parked)))
+                        && let Err(error) = node.store_stage(group, None).await
+                    {
                         tracing::warn!(%group, %error, "cannot delete the stored stage of a parked replica");
                     }
                     tracing::error!(
                         %group,
                         replicas = spec.replicas.len(),
-                        "a damaged replica cannot be rebuilt, because there are too few other replicas to \
+                        "a damaged or lost replica cannot be rebuilt, because there are too few other replicas to \
                          continue without it. No data was deleted. Restore the data directory from a backup, or \
                          delete the topic"
                     );
@@ -439,6 +445,7 @@ fn encode_stage(stage: Stage) -> Bytes {
         Stage::Parked => 1,
         Stage::Rebuilding => 2,
         Stage::Newcomer => 3,
+        Stage::Outdated => 4,
     };
     Bytes::copy_from_slice(&[FORMAT, number])
 }
@@ -450,6 +457,7 @@ pub(crate) fn decode_stage(row: Bytes) -> Result<Stage, DecodeError> {
         1 => Stage::Parked,
         2 => Stage::Rebuilding,
         3 => Stage::Newcomer,
+        4 => Stage::Outdated,
         value => {
             return Err(DecodeError::Unknown {
                 what: "the stage of a parked replica",
@@ -467,7 +475,12 @@ mod tests {
 
     #[test]
     fn rebuild_stages_round_trip() {
-        for stage in [Stage::Parked, Stage::Rebuilding, Stage::Newcomer] {
+        for stage in [
+            Stage::Parked,
+            Stage::Rebuilding,
+            Stage::Newcomer,
+            Stage::Outdated,
+        ] {
             assert_eq!(decode_stage(encode_stage(stage)), Ok(stage));
         }
         assert!(decode_stage(Bytes::from_static(&[FORMAT, 9])).is_err());

@@ -13,18 +13,20 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_net::Conditions;
 use flotilla_protocol::Pieces;
-use flotilla_types::{ErrorChain, NodeId, RaftGroupId};
+use flotilla_protocol::internal::Hello;
+use flotilla_types::{NodeId, RaftGroupId};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep};
 
-use super::connector::{ConnectError, Connector, Destination};
+use super::connector::{Connector, Destination};
 use super::frame::{Frame, FrameKind, OutgoingFrame};
-use super::hello::{Credentials, Farewell, HelloError};
+use super::hello::Credentials;
+use super::opening::{CONNECT_TIMEOUT, OpenError, open};
 use super::outage::{self, Outage};
 use super::queue::{self, FrameQueue, FrameSender, has_priority};
 use super::trust;
-use super::wire::{self, Frames, Reader, SILENCE_MAX, SILENCE_USUAL, WireError, Writer};
+use super::wire::{Frames, Reader, SILENCE_USUAL, WireError, Writer};
 
 /// Maximum bytes of the pending requests of each priority to one peer.
 const IN_FLIGHT_BYTES_MAX: usize = 64 << 20;
@@ -35,8 +37,6 @@ const WRITE_BYTES: usize = 256 << 10;
 /// heartbeat may be needed by a leader, so the delay on the control connection is shorter.
 pub(crate) const WRITE_DELAY: Duration = Duration::from_millis(5);
 const CONTROL_WRITE_DELAY: Duration = Duration::from_millis(1);
-/// Timeout for connecting and exchanging greetings.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pauses between attempts to connect. The first ones are short, for a peer that restarts.
 const RECONNECT_DELAYS_MS: [u64; 5] = [20, 50, 100, 200, 400];
 
@@ -85,6 +85,8 @@ struct Shared {
     next_request: AtomicU64,
     state: watch::Sender<LinkState>,
     waiting: Mutex<HashMap<u64, Waiting>>,
+    /// The greeting of the peer, or why the greetings failed. `None` if the peer was not reached.
+    greeting: Mutex<Option<Result<Hello, String>>>,
 }
 
 struct Waiting {
@@ -120,6 +122,7 @@ impl PeerConnection {
             next_request: AtomicU64::new(1),
             state,
             waiting: Mutex::default(),
+            greeting: Mutex::default(),
         });
         let connection = Self {
             peer: dialer.peer,
@@ -133,6 +136,16 @@ impl PeerConnection {
 
     pub(crate) fn state(&self) -> watch::Receiver<LinkState> {
         self.shared.state.subscribe()
+    }
+
+    /// The greeting with which the peer responded to the last attempt to connect.
+    pub(crate) fn greeting(&self) -> Option<Hello> {
+        self.shared.greeting.lock().clone()?.ok()
+    }
+
+    /// Why the nodes refused each other at the last attempt to connect.
+    pub(crate) fn refusal(&self) -> Option<String> {
+        self.shared.greeting.lock().clone()?.err()
     }
 
     /// Waits until the peer is connected.
@@ -235,9 +248,22 @@ async fn run(mut dialer: Dialer, mut queued: FrameQueue, shared: Arc<Shared>) {
     let mut attempt = 0;
     let mut error_log = ErrorLog::default();
     while !queued.is_closed() {
-        match tokio::time::timeout(CONNECT_TIMEOUT, open(&dialer)).await {
-            Ok(Ok((reader, writer))) => {
+        let address = dialer.address.borrow_and_update().clone();
+        let to = Destination {
+            node: Some(dialer.peer),
+            address: &address,
+        };
+        let opening = open(&*dialer.connector, &dialer.credentials, to);
+        let opened = tokio::select! {
+            opened = tokio::time::timeout(CONNECT_TIMEOUT, opening) => opened,
+            // An old address may not respond at all.
+            Ok(()) = dialer.address.changed() => continue,
+        };
+        match opened {
+            Ok(Ok((hello, reader, writer))) => {
                 attempt = 0;
+                let parted = dialer.credentials.affiliation.parted_from(hello.founding);
+                *shared.greeting.lock() = Some(Ok(hello));
                 error_log.end(&dialer);
                 tracing::debug!(peer = %dialer.peer, connection = ?dialer.kind, "connected to a peer");
                 shared.state.send_replace(LinkState::Up);
@@ -246,14 +272,16 @@ async fn run(mut dialer: Dialer, mut queued: FrameQueue, shared: Arc<Shared>) {
                     ConnectionKind::Data | ConnectionKind::Snapshot => WRITE_DELAY,
                 };
                 let batcher = WriteBatcher::new(&mut queued, delay);
-                let ended = serve(batcher, reader, writer, &shared).await;
+                let ended = tokio::select! {
+                    biased;
+                    () = parted => Ok(()),
+                    ended = serve(batcher, reader, writer, &shared) => ended,
+                };
                 shared.fail_all(dialer.peer);
                 tracing::debug!(peer = %dialer.peer, connection = ?dialer.kind, ?ended, "disconnected from a peer");
             }
             Ok(Err(error)) => {
-                if let OpenError::Refused(farewell) = &error {
-                    dialer.credentials.on_farewell(farewell);
-                }
+                *shared.greeting.lock() = error.refusal().map(Err);
                 error_log.note(&dialer, &error);
                 let state = if error.is_refused() {
                     LinkState::Gone
@@ -263,6 +291,7 @@ async fn run(mut dialer: Dialer, mut queued: FrameQueue, shared: Arc<Shared>) {
                 shared.state.send_replace(state);
             }
             Err(_) => {
+                *shared.greeting.lock() = None;
                 error_log.note(&dialer, &OpenError::Silent);
                 shared.state.send_replace(LinkState::Down);
             }
@@ -283,8 +312,6 @@ async fn run(mut dialer: Dialer, mut queued: FrameQueue, shared: Arc<Shared>) {
 /// Limits the log messages while there is no connection, so that not every attempt is logged.
 #[derive(Default)]
 struct ErrorLog {
-    /// The last error that requires action by an operator.
-    last: Option<String>,
     outage: Outage,
 }
 
@@ -298,12 +325,9 @@ impl ErrorLog {
                 &dialer.address.borrow(),
                 cause,
             );
-        } else if matches!(error, OpenError::Hello(_)) {
-            let reason = ErrorChain(error).to_string();
-            if self.last.as_ref() != Some(&reason) {
-                tracing::error!(peer = %dialer.peer, reason, "cannot connect to a peer");
-                self.last = Some(reason);
-            }
+        } else if let Some(reason) = error.refusal() {
+            let address = dialer.address.borrow();
+            trust::note_refusal(&dialer.conditions, dialer.peer, &address, &reason);
         } else if dialer.kind == ConnectionKind::Control {
             // Only one of the connections to a peer logs the outage.
             let address = dialer.address.borrow().clone();
@@ -313,74 +337,9 @@ impl ErrorLog {
     }
 
     fn end(&mut self, dialer: &Dialer) {
-        self.last = None;
         trust::note_success(&dialer.conditions, dialer.peer);
         self.outage.end(dialer.peer);
     }
-}
-
-/// Why a connection could not be opened.
-#[derive(Debug, thiserror::Error)]
-enum OpenError {
-    #[error(transparent)]
-    Connect(#[from] ConnectError),
-    #[error(transparent)]
-    Wire(#[from] WireError),
-    #[error("{}", .0.reason)]
-    Refused(Farewell),
-    #[error(transparent)]
-    Hello(#[from] HelloError),
-    #[error("the peer closed the connection without a greeting")]
-    NoHello,
-    #[error("the peer accepts the connection, but does not respond")]
-    Silent,
-}
-
-impl OpenError {
-    /// The error of TLS, if that is the cause. A peer that refuses the certificate of this node says so after the handshake.
-    fn tls_failure(&self) -> Option<&std::io::Error> {
-        match self {
-            Self::Connect(ConnectError::Dial { source, .. })
-            | Self::Wire(WireError::Io(source)) => {
-                (source.kind() == std::io::ErrorKind::InvalidData).then_some(source)
-            }
-            _ => None,
-        }
-    }
-
-    /// Whether the machine responds and refuses the connection, because no process listens.
-    fn is_refused(&self) -> bool {
-        let mut source: Option<&(dyn std::error::Error + 'static)> = Some(self);
-        while let Some(error) = source {
-            if let Some(io) = error.downcast_ref::<std::io::Error>() {
-                return io.kind() == std::io::ErrorKind::ConnectionRefused;
-            }
-            source = error.source();
-        }
-        false
-    }
-}
-
-async fn open(dialer: &Dialer) -> Result<(Reader, Writer), OpenError> {
-    let address = dialer.address.borrow().clone();
-    let to = Destination {
-        node: Some(dialer.peer),
-        address: &address,
-    };
-    let stream = dialer.connector.dial(to).await?;
-    let (mut reader, mut writer) = wire::split(stream, SILENCE_MAX);
-    let opening = writer.open(dialer.credentials.hello()).await;
-    opening.map_err(WireError::Io)?;
-    let response = reader.greeting().await?.ok_or(OpenError::NoHello)?;
-    match response.kind {
-        FrameKind::Hello => dialer.credentials.check(response.body, Some(dialer.peer))?,
-        FrameKind::Farewell => {
-            let farewell = Farewell::decode(response.body).map_err(WireError::Malformed)?;
-            return Err(OpenError::Refused(farewell));
-        }
-        _ => return Err(OpenError::NoHello),
-    };
-    Ok((reader, writer))
 }
 
 /// Transfers frames until one direction ends.

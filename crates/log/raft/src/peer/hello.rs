@@ -6,12 +6,13 @@ use bytes::{BufMut, Bytes, BytesMut};
 use flotilla_protocol::internal::Hello;
 use flotilla_state::metadata::FormatLevel;
 use flotilla_types::{ClusterId, Incarnation, Lineage, NodeId};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::address_book::AddressBook;
+use super::affiliation::{Affiliation, Mismatch};
 use super::frame::{FrameKind, OutgoingFrame};
 use crate::codec::{DecodeError, FORMAT, Reader};
-use crate::membership::MembershipLookup;
 
 const FORMAT_VERSION: u32 = 2;
 
@@ -19,11 +20,12 @@ const FORMAT_VERSION: u32 = 2;
 pub(crate) struct Credentials {
     pub(crate) cluster: ClusterId,
     pub(crate) node: NodeId,
-    pub(crate) lineage: Lineage,
+    pub(crate) affiliation: Affiliation,
+    pub(crate) addresses: AddressBook,
+    lineage: Mutex<Lineage>,
     /// The newest start of each peer, from its greeting or from the metadata group, with the earlier starts that
     /// the peer remembered.
     known: Mutex<BTreeMap<NodeId, Lineage>>,
-    membership_lookup: RwLock<MembershipLookup>,
     /// The format level of each peer, as of its last greeting.
     format_levels: Mutex<BTreeMap<NodeId, FormatLevel>>,
     /// The nodes that were removed from the cluster.
@@ -50,7 +52,8 @@ pub(crate) enum HelloError {
     Node { expected: NodeId, found: NodeId },
     #[error(
         "the data directory of node {node} was wiped or is an old copy: it does not contain {known}, an \
-         earlier start of this node (the current one is {found}). Give the machine a new node ID"
+         earlier start of this node (the current one is {found}). To rebuild the node from the others, create \
+         the file restored.signal in this directory, and start the node again"
     )]
     OtherPast {
         node: NodeId,
@@ -68,10 +71,15 @@ pub(crate) enum HelloError {
     )]
     FoundedWithout { node: NodeId },
     #[error(
-        "node {node} belongs to another cluster with the same name. The clusters cannot be merged, and each keeps \
-         its records. Rename one of them, or remove the nodes of the other cluster from cluster.nodes"
+        "the data of node {node} belongs to another cluster with the same name than the data of node {own}. The \
+         clusters cannot be merged, and each keeps its records"
     )]
-    OtherFounding { node: NodeId },
+    OtherFounding { node: NodeId, own: NodeId },
+    #[error(
+        "another process with the node ID {node} is running in this cluster: stop that process first, or give this \
+         one another node ID"
+    )]
+    AlreadyRunning { node: NodeId },
 }
 
 impl Credentials {
@@ -79,18 +87,22 @@ impl Credentials {
         Self {
             cluster,
             node,
-            lineage,
+            affiliation: Affiliation::default(),
+            addresses: AddressBook::default(),
+            lineage: Mutex::new(lineage),
             known: Mutex::default(),
-            membership_lookup: RwLock::default(),
             format_levels: Mutex::default(),
             removed: Mutex::default(),
             rejection: watch::channel(None).0,
         }
     }
 
-    /// Sets the source of the cluster membership that is sent to peers.
-    pub(crate) fn set_membership_lookup(&self, membership_lookup: MembershipLookup) {
-        *self.membership_lookup.write() = membership_lookup;
+    pub(crate) fn lineage(&self) -> Lineage {
+        self.lineage.lock().clone()
+    }
+
+    pub(crate) fn set_lineage(&self, lineage: Lineage) {
+        *self.lineage.lock() = lineage;
     }
 
     /// The newest formats that the peer can read. `None` before its first greeting.
@@ -124,6 +136,7 @@ impl Credentials {
     /// Refuses the node from now on.
     pub(crate) fn mark_removed(&self, node: NodeId) {
         self.removed.lock().insert(node);
+        self.addresses.forget(node);
     }
 
     pub(crate) fn is_removed(&self, node: NodeId) -> bool {
@@ -131,26 +144,24 @@ impl Credentials {
     }
 
     pub(crate) fn hello(&self) -> OutgoingFrame {
-        let membership_lookup = self.membership_lookup.read();
-        let membership = membership_lookup.membership(self.node);
-        let hello = Hello {
+        let mut hello = Hello {
             format_version: FORMAT_VERSION,
             cluster: self.cluster,
             node: self.node,
-            lineage: self.lineage.clone(),
+            lineage: self.lineage(),
             format_level: FormatLevel::CURRENT.get(),
-            is_founder: membership_lookup.may_found() && membership.is_none(),
-            founding: membership.and_then(|membership| membership.founding),
+            founding: None,
+            is_founder: false,
+            has_served: false,
+            awaits_admission: false,
+            addresses: self.addresses.first_hand(self.node),
         };
+        self.affiliation.describe(&mut hello);
         OutgoingFrame::notice(FrameKind::Hello, hello.encode())
     }
 
-    /// Accepts or refuses the sender of this greeting.
-    pub(crate) fn check(
-        &self,
-        body: Bytes,
-        expected: Option<NodeId>,
-    ) -> Result<NodeId, HelloError> {
+    /// Checks a greeting without recording anything.
+    pub(crate) fn check(&self, body: Bytes, expected: Option<NodeId>) -> Result<Hello, HelloError> {
         let hello = Hello::decode(body).ok_or(HelloError::Unreadable)?;
         if hello.format_version != FORMAT_VERSION {
             return Err(HelloError::Version {
@@ -169,40 +180,44 @@ impl Credentials {
                 found: hello.node,
             });
         }
-        if self.is_removed(hello.node) {
-            return Err(HelloError::Removed { node: hello.node });
+        let (node, own) = (hello.node, self.node);
+        // This comes first, because the other refusals stop the peer. Another cluster must not be able to do that.
+        let affiliation = self.affiliation.check(&hello);
+        if affiliation == Err(Mismatch::OtherFounding) {
+            return Err(HelloError::OtherFounding { node, own });
         }
-        self.check_founding(&hello)?;
-        let mut known = self.known.lock();
-        if let Some(newest) = known.get(&hello.node).map(Lineage::current)
-            && !hello.lineage.may_follow(newest)
-        {
-            return Err(HelloError::OtherPast {
-                node: hello.node,
-                found: hello.lineage.current(),
-                known: newest,
-            });
+        if self.is_removed(node) {
+            return Err(HelloError::Removed { node });
         }
-        known.insert(hello.node, hello.lineage);
-        let format_level = FormatLevel::new(hello.format_level);
-        self.format_levels.lock().insert(hello.node, format_level);
-        Ok(hello.node)
-    }
-
-    /// Compares the founding IDs. The cluster name is not sufficient: nodes that did not know of each other may
-    /// have formed two clusters with the same name.
-    fn check_founding(&self, hello: &Hello) -> Result<(), HelloError> {
-        let node = hello.node;
-        let Some(membership) = self.membership_lookup.read().membership(node) else {
-            return Ok(());
-        };
-        if hello.is_founder && !membership.has_peer {
+        if affiliation == Err(Mismatch::FoundedWithout) {
             return Err(HelloError::FoundedWithout { node });
         }
-        match (membership.founding, hello.founding) {
-            (Some(ours), Some(theirs)) if ours != theirs => Err(HelloError::OtherFounding { node }),
-            _ => Ok(()),
+        if let Some(known) = self.newest_start(node)
+            && !hello.awaits_admission
+            && !hello.lineage.may_follow(known)
+        {
+            let found = hello.lineage.current();
+            return Err(HelloError::OtherPast { node, found, known });
         }
+        Ok(hello)
+    }
+
+    /// Records a greeting that has passed the check.
+    pub(crate) fn accept(&self, hello: &Hello) {
+        // A node that awaits admission has not replaced its earlier data directory yet, which may still return.
+        if !hello.awaits_admission {
+            self.known.lock().insert(hello.node, hello.lineage.clone());
+        }
+        let format_level = FormatLevel::new(hello.format_level);
+        self.format_levels.lock().insert(hello.node, format_level);
+        self.affiliation.note_greeting(hello);
+        let newest = self.newest_start(hello.node);
+        let newest = newest.unwrap_or_else(|| hello.lineage.current());
+        self.addresses.note_greeting(self.node, hello, newest);
+    }
+
+    fn newest_start(&self, peer: NodeId) -> Option<Incarnation> {
+        self.known.lock().get(&peer).map(Lineage::current)
     }
 }
 
@@ -241,6 +256,7 @@ impl From<&HelloError> for Farewell {
                 HelloError::OtherPast { .. }
                     | HelloError::Removed { .. }
                     | HelloError::FoundedWithout { .. }
+                    | HelloError::AlreadyRunning { .. }
             ),
             reason: error.to_string(),
         }
@@ -248,190 +264,5 @@ impl From<&HelloError> for Farewell {
 }
 
 #[cfg(test)]
-mod tests {
-    use flotilla_types::FoundingId;
-
-    use super::*;
-    use crate::membership::Membership;
-
-    const PEER: NodeId = NodeId::new(2);
-
-    fn here() -> Credentials {
-        credentials(1, 1, Lineage::first(1))
-    }
-
-    fn credentials(cluster: u8, node: u64, lineage: Lineage) -> Credentials {
-        Credentials::new(ClusterId::new([cluster; 16]), NodeId::new(node), lineage)
-    }
-
-    fn show(here: &Credentials, lineage: &Lineage) -> Result<NodeId, HelloError> {
-        let hello = credentials(1, PEER.get(), lineage.clone()).hello();
-        here.check(hello.body.into_bytes(), None)
-    }
-
-    #[test]
-    fn a_wiped_node_is_refused_under_its_old_id() {
-        for lives in 0..3 {
-            let here = here();
-            let start = |lineage: Lineage, mark| lineage.started_again(mark);
-            let before = (0..lives).fold(Lineage::first(7), start);
-            assert_eq!(show(&here, &before), Ok(PEER));
-            let refused = show(&here, &Lineage::first(8));
-            assert!(matches!(refused, Err(HelloError::OtherPast { .. })));
-        }
-    }
-
-    #[test]
-    fn an_old_copy_is_refused_once_the_node_has_started_again() {
-        let here = here();
-        let copied = Lineage::first(7).registered();
-        let original = copied.clone().started_again(8);
-        assert_eq!(show(&here, &original), Ok(PEER));
-        let mut copy = copied;
-        for mark in 9..12 {
-            copy = copy.started_again(mark);
-            let refused = show(&here, &copy);
-            assert!(matches!(refused, Err(HelloError::OtherPast { .. })));
-        }
-        assert_eq!(show(&here, &original.started_again(12)), Ok(PEER));
-    }
-
-    #[test]
-    fn registered_start_takes_precedence_over_the_presented_one() {
-        let here = here();
-        let wiped = Lineage::first(8).started_again(9).started_again(10);
-        assert_eq!(show(&here, &wiped), Ok(PEER), "nothing is known yet");
-        let registered = Lineage::first(7).registered();
-        here.expect_start(PEER, registered.current());
-        assert!(show(&here, &wiped).is_err());
-        let later = registered.clone().started_again(11);
-        assert_eq!(show(&here, &later), Ok(PEER));
-        here.expect_start(PEER, registered.current());
-        assert!(show(&here, &registered).is_err(), "a later start was seen");
-    }
-
-    #[test]
-    fn node_that_forgot_starts_before_its_registration_is_accepted() {
-        let here = here();
-        let old = Lineage::first(7);
-        here.expect_start(PEER, old.current());
-        let later = old.started_again(8).registered().started_again(9);
-        assert_eq!(show(&here, &later), Ok(PEER));
-    }
-
-    #[test]
-    fn a_node_learns_that_it_was_wiped() {
-        let there = here();
-        there.expect_start(PEER, Lineage::first(5).current());
-        let wiped = credentials(1, PEER.get(), Lineage::first(6));
-        let refused = there
-            .check(wiped.hello().body.into_bytes(), None)
-            .unwrap_err();
-        wiped.on_farewell(&Farewell {
-            is_permanent: false,
-            reason: "for another reason".to_owned(),
-        });
-        assert_eq!(*wiped.watch_rejection().borrow(), None);
-        wiped.on_farewell(&Farewell::from(&refused));
-        assert_eq!(*wiped.watch_rejection().borrow(), Some(refused.to_string()));
-    }
-
-    #[test]
-    fn a_removed_node_is_refused_and_learns_why() {
-        let here = here();
-        let peer = credentials(1, PEER.get(), Lineage::first(1));
-        assert_eq!(here.check(peer.hello().body.into_bytes(), None), Ok(PEER));
-        here.mark_removed(PEER);
-        let refused = here
-            .check(peer.hello().body.into_bytes(), None)
-            .unwrap_err();
-        assert_eq!(refused, HelloError::Removed { node: PEER });
-        peer.on_farewell(&Farewell::from(&refused));
-        assert!(peer.watch_rejection().borrow().is_some());
-    }
-
-    /// A node that forms a cluster, or belongs to one that also contains `nodes`.
-    fn membership_lookup(nodes: Option<(u64, &'static [u64])>) -> MembershipLookup {
-        MembershipLookup::new(true, move |peer| {
-            let (founding, nodes) = nodes?;
-            Some(Membership {
-                founding: Some(FoundingId::new(founding)),
-                has_peer: nodes.contains(&peer.get()),
-            })
-        })
-    }
-
-    fn greet(there: MembershipLookup, here: MembershipLookup) -> Result<NodeId, HelloError> {
-        let peer = credentials(1, PEER.get(), Lineage::first(1));
-        peer.set_membership_lookup(there);
-        let node = self::here();
-        node.set_membership_lookup(here);
-        node.check(peer.hello().body.into_bytes(), None)
-    }
-
-    #[test]
-    fn founder_left_out_of_the_founding_must_join() {
-        let founders = greet(membership_lookup(None), membership_lookup(None));
-        assert_eq!(founders, Ok(PEER));
-        let late = greet(
-            membership_lookup(None),
-            membership_lookup(Some((7, &[1, 2, 3]))),
-        );
-        assert_eq!(late, Ok(PEER), "it founded the cluster, too");
-        let refused = greet(membership_lookup(None), membership_lookup(Some((7, &[1]))));
-        assert_eq!(refused, Err(HelloError::FoundedWithout { node: PEER }));
-        assert!(Farewell::from(&refused.unwrap_err()).is_permanent);
-        let joining = greet(
-            MembershipLookup::default(),
-            membership_lookup(Some((7, &[1]))),
-        );
-        assert_eq!(joining, Ok(PEER));
-    }
-
-    #[test]
-    fn clusters_with_the_same_name_refuse_each_other() {
-        let there = || membership_lookup(Some((8, &[1, 2])));
-        let refused = greet(there(), membership_lookup(Some((7, &[1, 2]))));
-        assert_eq!(refused, Err(HelloError::OtherFounding { node: PEER }));
-        assert!(
-            !Farewell::from(&refused.unwrap_err()).is_permanent,
-            "both go on without each other"
-        );
-        assert_eq!(
-            greet(there(), membership_lookup(Some((8, &[1, 2])))),
-            Ok(PEER)
-        );
-    }
-
-    #[test]
-    fn peer_without_a_format_level_has_level_0() {
-        let here = here();
-        assert_eq!(here.format_level(PEER), None);
-        let old = Hello {
-            format_version: FORMAT_VERSION,
-            cluster: here.cluster,
-            node: PEER,
-            lineage: Lineage::first(1),
-            format_level: 0,
-            founding: None,
-            is_founder: false,
-        };
-        assert_eq!(here.check(old.encode(), None), Ok(PEER));
-        assert_eq!(here.format_level(PEER), Some(FormatLevel::new(0)));
-    }
-
-    #[test]
-    fn another_cluster_or_node_is_refused() {
-        let here = here();
-        let peer = |cluster| {
-            let hello = credentials(cluster, 2, Lineage::first(1)).hello();
-            hello.body.into_bytes()
-        };
-        let foreign = here.check(peer(9), None);
-        assert!(matches!(foreign, Err(HelloError::Cluster { .. })));
-        let other = here.check(peer(1), Some(NodeId::new(3)));
-        assert!(matches!(other, Err(HelloError::Node { .. })));
-        let garbage = here.check(Bytes::from_static(b"\xff\xff"), None);
-        assert_eq!(garbage, Err(HelloError::Unreadable));
-    }
-}
+#[path = "hello_test.rs"]
+mod tests;

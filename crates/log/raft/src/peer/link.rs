@@ -19,6 +19,7 @@ use super::connector::{ConnectError, Connector, Destination};
 use super::frame::FrameKind;
 use super::hello::Credentials;
 use super::message::{Reply, encode_claims};
+use super::opening::{CONNECT_TIMEOUT, open};
 use crate::group::{QuietClaim, RemovalProgress};
 
 /// After a peer has reported a slow or full disk, no leadership is transferred to it for this long.
@@ -45,6 +46,10 @@ pub(crate) struct PeerLink {
 impl PeerLink {
     pub(crate) fn is_up(&self) -> bool {
         *self.state().borrow() == LinkState::Up
+    }
+
+    pub(crate) fn address(&self) -> String {
+        self.address.borrow().clone()
     }
 
     /// Whether the process of the peer has responded within `timeout`.
@@ -116,7 +121,7 @@ impl PeerLink {
 
     /// Opens a separate connection for forwarded requests.
     pub(crate) async fn connect(&self) -> Result<Channel, ConnectError> {
-        let address = self.address.borrow().clone();
+        let address = self.address();
         let to = Destination {
             node: Some(self.peer),
             address: &address,
@@ -247,6 +252,19 @@ impl Links {
             address,
         };
         self.connector.connect(to).await
+    }
+
+    /// Exchanges greetings with whichever node has this address, so that each learns the addresses that the other
+    /// knows.
+    pub(crate) async fn introduce(&self, address: &str) {
+        let to = Destination {
+            node: None,
+            address,
+        };
+        let opening = open(&*self.connector, &self.credentials, to);
+        if let Ok(Err(error)) = tokio::time::timeout(CONNECT_TIMEOUT, opening).await {
+            tracing::debug!(address, %error, "cannot greet a node");
+        }
     }
 
     pub(crate) fn close(&self) {

@@ -12,6 +12,8 @@
 //! either gets its response within a timeout or fails. A request that did neither would block log purging
 //! forever.
 
+mod address_book;
+mod affiliation;
 mod clocks;
 mod connection;
 mod connector;
@@ -23,12 +25,15 @@ mod inquiry;
 mod link;
 mod message;
 mod network;
+mod opening;
 mod outage;
 mod queue;
+mod reception;
 mod server;
 mod trust;
 mod wire;
 
+pub(crate) use affiliation::{Acquaintance, Standing};
 pub(crate) use clocks::Clocks;
 pub use clocks::WallClock;
 pub(crate) use connection::LinkState;

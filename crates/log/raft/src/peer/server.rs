@@ -16,16 +16,16 @@ use tokio_util::sync::CancellationToken;
 
 use super::connection::{WRITE_DELAY, WriteBatcher};
 use super::frame::{Frame, FrameKind};
-use super::hello::{Credentials, Farewell};
+use super::hello::Credentials;
 use super::incoming_appends::{IncomingAppends, note_leader};
 use super::incoming_snapshot::IncomingSnapshot;
-use super::inquiry;
 use super::link::Links;
 use super::message::{
     Reply, RequestError, decode_append, decode_claims, decode_snapshot_head, decode_transfer,
     decode_vote_request, heartbeat_reply, verify_batches,
 };
 use super::queue::{self, FrameSender, has_priority};
+use super::reception::Reception;
 use super::wire::{self, PREFACE, PeerStream, Reader, SILENCE_MAX, Stream, WireError, Writer};
 use crate::codec::DecodeError;
 use crate::disk_strain::has_strained_disk;
@@ -81,10 +81,16 @@ impl PeerServer {
     fn run(&self, stream: Stream, proven: Option<NodeId>) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let (mut reader, mut writer) = wire::split(stream, SILENCE_MAX);
-            let greeting = self.greet(proven, &mut reader, &mut writer);
+            let reception = Reception {
+                credentials: &self.credentials,
+                links: &self.links,
+                storage: &self.storage,
+                silence_timeout: self.silence_timeout,
+            };
+            let greeting = reception.greet(proven, &mut reader, &mut writer);
             let greeting = timeout(GREETING_TIMEOUT, greeting);
-            let peer = match greeting.await {
-                Ok(Ok(Some(peer))) => peer,
+            let (peer, founding) = match greeting.await {
+                Ok(Ok(Some(hello))) => (hello.node, hello.founding),
                 // Any client may connect to this port and send anything.
                 ended => {
                     return tracing::debug!(
@@ -94,7 +100,12 @@ impl PeerServer {
                 }
             };
             tracing::debug!(%peer, "a peer has connected");
-            match self.serve_requests(peer, reader, writer).await {
+            let ended = tokio::select! {
+                biased;
+                () = self.credentials.affiliation.parted_from(founding) => Ok(()),
+                ended = self.serve_requests(peer, reader, writer) => ended,
+            };
+            match ended {
                 Err(error @ (WireError::Malformed(_) | WireError::TooLong(_))) => {
                     tracing::error!(%peer, %error, "received invalid data from a peer; closing the connection");
                 }
@@ -114,6 +125,7 @@ impl PeerServer {
             peer,
             groups: self.groups.clone(),
             links: self.links.clone(),
+            credentials: self.credentials.clone(),
             storage: self.storage.clone(),
             silence_timeout: self.silence_timeout,
             responses,
@@ -138,44 +150,6 @@ impl PeerServer {
             ended = responding => ended,
         }
     }
-
-    /// Exchanges greetings. Returns the node that has connected, or `None` if it was refused.
-    async fn greet(
-        &self,
-        proven: Option<NodeId>,
-        reader: &mut Reader,
-        writer: &mut Writer,
-    ) -> Result<Option<NodeId>, WireError> {
-        if !reader.preface().await? {
-            return Ok(None);
-        }
-        let greeting = reader.greeting().await?;
-        if let Some(first) = greeting
-            .as_ref()
-            .filter(|one| one.kind == FrameKind::Inquiry)
-        {
-            let founding = match self.groups.get(RaftGroupId::METADATA) {
-                Some(Replica::Metadata(metadata)) => metadata.watch().borrow().founding(),
-                _ => None,
-            };
-            inquiry::respond(&self.storage, founding, first, writer).await?;
-            return Ok(None);
-        }
-        let Some(greeting) = greeting.filter(|first| first.kind == FrameKind::Hello) else {
-            return Ok(None);
-        };
-        match self.credentials.check(greeting.body, proven) {
-            Ok(peer) => {
-                writer.send(self.credentials.hello().into()).await?;
-                Ok(Some(peer))
-            }
-            Err(error) => {
-                tracing::debug!(%error, "refused the connection of a peer");
-                writer.send(Farewell::from(&error).encode().into()).await?;
-                Ok(None)
-            }
-        }
-    }
 }
 
 /// One connection of a peer. Passes its requests to the groups and queues the responses.
@@ -183,6 +157,7 @@ struct Connection {
     peer: NodeId,
     groups: Arc<GroupTable>,
     links: Arc<Links>,
+    credentials: Arc<Credentials>,
     storage: Storage,
     silence_timeout: Duration,
     responses: FrameSender,
@@ -238,6 +213,11 @@ impl Connection {
             }
             FrameKind::Quiesce => return self.on_claims(&frame),
             _ => {}
+        }
+        let affiliation = &self.credentials.affiliation;
+        if frame.group == RaftGroupId::METADATA && !affiliation.serves_metadata_to(self.peer) {
+            self.refuse(&frame, RequestError::NoReplica);
+            return Ok(());
         }
         let is_repeated = matches!(frame.kind, FrameKind::Heartbeat | FrameKind::PreVote);
         if is_repeated && !has_priority(frame.group) && self.tasks.len() >= BACKLOG_MAX {
@@ -420,10 +400,6 @@ impl Connection {
 
     /// A peer may only ask for its own replica.
     fn on_membership_request(&mut self, frame: Frame, replica: Replica) {
-        // A node cannot work without the metadata, so its replica is never replaced in this way.
-        if matches!(replica, Replica::Metadata(_)) {
-            return self.refuse(&frame, RequestError::NoReplica);
-        }
         let (peer, leaves) = (self.peer, frame.kind == FrameKind::Expel);
         self.spawn_response(frame, async move {
             Reply::RemovalProgress(if leaves {

@@ -1,4 +1,4 @@
-//! Reports peers with which TLS fails.
+//! Reports peers with which TLS or the greeting fails.
 
 use std::io;
 use std::time::Duration;
@@ -7,6 +7,7 @@ use flotilla_net::Conditions;
 use flotilla_types::{ErrorChain, NodeId};
 
 const NOT_TRUSTED: &str = "peer-not-trusted";
+const REFUSED: &str = "peer-refused";
 /// Much longer than the pause between two attempts to connect. The condition of a peer that was stopped ends after it.
 const MEMORY: Duration = Duration::from_secs(10);
 
@@ -27,6 +28,13 @@ pub(super) fn note_failure(
     conditions.raise_for(NOT_TRUSTED, &format!("node {peer}"), message, MEMORY);
 }
 
+pub(super) fn note_refusal(conditions: &Conditions, peer: NodeId, address: &str, reason: &str) {
+    let message = format!("no connection with node {peer} at {address}: {reason}");
+    conditions.raise_for(REFUSED, &format!("node {peer}"), message, MEMORY);
+}
+
 pub(super) fn note_success(conditions: &Conditions, peer: NodeId) {
-    conditions.clear(NOT_TRUSTED, &format!("node {peer}"));
+    let subject = format!("node {peer}");
+    conditions.clear(NOT_TRUSTED, &subject);
+    conditions.clear(REFUSED, &subject);
 }

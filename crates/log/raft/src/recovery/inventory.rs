@@ -185,7 +185,11 @@ impl Replica {
         metadata: &MetadataState,
     ) -> Result<Option<Self>, RecoveryError> {
         let id = log.id();
-        if metadata.placement(id).is_none() || stage(notes, id).await? == Some(Stage::Parked) {
+        let is_parked = matches!(
+            stage(notes, id).await?,
+            Some(Stage::Parked | Stage::Outdated)
+        );
+        if metadata.placement(id).is_none() || is_parked {
             return Ok(None);
         }
         if metadata.is_coordinator(id) {

@@ -9,7 +9,6 @@ use tokio::sync::watch;
 
 use crate::group::{Group, Leadership, ProposeError};
 use crate::machine::MetadataCell;
-use crate::membership::Membership;
 use crate::opaque::Opaque;
 use crate::type_config::Reply;
 
@@ -89,17 +88,12 @@ impl Metadata {
         voters.map(|id| NodeId::new(*id)).collect()
     }
 
-    /// The membership of the cluster as known to this node, if the cluster has been formed.
-    pub(crate) fn membership(&self, peer: NodeId) -> Option<Membership> {
+    /// Whether the node is a voter or learner. `None` while the log is empty.
+    pub(crate) fn has_member(&self, node: NodeId) -> Option<bool> {
         let members = self.group.effective_membership();
         let mut nodes = members.nodes().map(|(id, _)| NodeId::new(*id)).peekable();
         nodes.peek()?;
-        let state = self.cell.watch();
-        let state = state.borrow();
-        Some(Membership {
-            founding: state.founding(),
-            has_peer: nodes.any(|node| node == peer) || state.node(peer).is_some(),
-        })
+        Some(nodes.any(|member| member == node))
     }
 
     pub(crate) fn group(&self) -> &Group {

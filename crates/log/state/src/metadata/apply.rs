@@ -24,6 +24,9 @@ use crate::limits::{
 /// Greater IDs are reserved for the owners of jobs.
 const PRODUCER_ID_MAX: u64 = ProducerId::OWNED - 1;
 
+/// Up to this format level, all clusters count their topics and producers from the same number.
+const LAST_LEVEL_WITH_COMMON_IDS: FormatLevel = FormatLevel::new(1);
+
 pub(super) type Effect = Result<(MetadataOutcome, Option<MetadataChange>), MetadataRejection>;
 
 impl MetadataState {
@@ -123,11 +126,23 @@ impl MetadataState {
     ) -> (MetadataOutcome, Option<MetadataChange>) {
         let is_news = level > self.format_level;
         if is_news {
+            let founding = *self.founding.get_or_insert(founding);
+            if (self.format_level..level).contains(&LAST_LEVEL_WITH_COMMON_IDS) {
+                self.move_to_own_ids(founding);
+            }
             self.format_level = level;
-            self.founding.get_or_insert(founding);
         }
         let change = is_news.then_some(MetadataChange::FormatLevel);
         (MetadataOutcome::FormatLevelRaised, change)
+    }
+
+    /// Gives later topics and producers IDs that no other cluster is likely to have. A client may outlive its cluster
+    /// and meet another one at the same addresses, which must not mistake its topics or its producer for its own.
+    fn move_to_own_ids(&mut self, founding: FoundingId) {
+        // Below 2^53, so that JavaScript reads the IDs exactly.
+        let first = (founding.get() >> 32) << 20;
+        self.next_topic = self.next_topic.max(TopicId::new(first));
+        self.next_producer = self.next_producer.max(ProducerId::new(first));
     }
 
     fn register_node(

@@ -478,3 +478,20 @@ fn empty_transaction_changes_nothing() {
     assert_eq!(applied.outcome, MetadataOutcome::DoneTogether);
     assert_eq!(applied.change, None);
 }
+
+#[test]
+fn clusters_of_format_level_2_have_different_topic_and_producer_ids() {
+    let first_ids = |level, founding| {
+        let mut state = cluster(1);
+        state.apply(&MetadataCommand::RaiseFormatLevel {
+            level: super::FormatLevel::new(level),
+            founding: flotilla_types::FoundingId::new(founding),
+        });
+        let ids = state.apply(&MetadataCommand::AllocateProducerIds { count: 1 });
+        (state.next_topic(), ids.outcome)
+    };
+    assert_eq!(first_ids(1, 7 << 32), first_ids(1, u64::MAX));
+    let (one, other) = (first_ids(2, 7 << 32), first_ids(2, u64::MAX));
+    assert!(one.0 != other.0 && one.1 != other.1);
+    assert!(other.0.get() < 1 << 53);
+}

@@ -216,7 +216,6 @@ impl MetadataRejection {
             | Self::InvalidReplicationFactor { .. }
             | Self::NodeRemoved { .. }
             | Self::ReleaseTooOld { .. }
-            | Self::OtherPast { .. }
             | Self::SchemasTooLarge { .. }
             | Self::TooManyAccessRules { .. }
             | Self::TooManyKeys
@@ -225,6 +224,7 @@ impl MetadataRejection {
             | Self::TooManySchemas { .. } => ErrorCode::InvalidArgument,
             Self::KeyExists { .. } | Self::KeyIdTaken { .. } => ErrorCode::KeyExists,
             Self::NodeFull { .. } | Self::NotEnoughNodes { .. } => ErrorCode::NotEnoughNodes,
+            Self::OtherPast { .. } => ErrorCode::StaleToken,
             Self::PlacementChanged { .. }
             | Self::WorkChanged { .. }
             | Self::SchemaChanged { .. }

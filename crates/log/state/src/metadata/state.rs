@@ -32,7 +32,7 @@ pub struct MetadataState {
     pub(super) coordinators: Vec<Partition>,
     pub(super) staged: Staged,
     pub(super) format_level: FormatLevel,
-    /// `None` until every node supports format level 1.
+    /// Set before the first node registers. A cluster of an earlier release gets it with format level 1.
     pub(super) founding: Option<FoundingId>,
     pub(super) access_version: u64,
     /// Shared, because the whole state is copied for readers.

@@ -67,13 +67,14 @@ fn only_the_starts_since_the_registered_one_are_kept() {
             let starts = lineage.starts().iter();
             starts.map(|start| start.start()).collect::<Vec<_>>()
         };
-        rig.storage().forget_earlier_starts().unwrap();
+        rig.storage().store_lineage(Lineage::first(1)).unwrap();
         assert_eq!(rig.storage().identity(), None);
         adopt(&rig);
         rig.reopen();
-        assert_eq!(numbers(&adopt(&rig)), [1, 2]);
-        rig.storage().forget_earlier_starts().unwrap();
-        rig.storage().forget_earlier_starts().unwrap();
+        let lineage = adopt(&rig);
+        assert_eq!(numbers(&lineage), [1, 2]);
+        rig.storage().store_lineage(lineage.registered()).unwrap();
+        rig.storage().store_lineage(lineage.registered()).unwrap();
         rig.reopen();
         assert_eq!(numbers(&adopt(&rig)), [2, 3]);
         rig.reopen();

@@ -52,6 +52,12 @@ pub(crate) enum NodeError {
         cluster: ClusterId,
         cluster_name: String,
     },
+    #[error("cannot delete {}", file.display())]
+    RemoveSignal {
+        file: PathBuf,
+        #[source]
+        source: io::Error,
+    },
     #[error("cannot use the tls settings")]
     Tls(#[from] flotilla_net::TlsError),
     #[error("the auth settings are invalid")]

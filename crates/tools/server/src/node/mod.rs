@@ -19,6 +19,7 @@ mod open_files;
 mod peer_links;
 mod ports;
 mod reload_signal;
+mod restored_signal;
 mod running;
 mod status;
 mod stop_signals;

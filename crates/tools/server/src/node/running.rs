@@ -1,6 +1,7 @@
 //! A running node: starts, monitors and stops its parts.
 
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use flotilla_broker::{
 };
 use flotilla_net::{Keyring, OutboundClient, PortKind, Security, Source};
 use flotilla_otlp::Tracer;
-use flotilla_raft::{RaftNode, TcpConnector, recovery};
+use flotilla_raft::{Metadata, RaftNode, TcpConnector, recovery};
 use flotilla_storage::{Storage, WritePressure};
 use flotilla_types::NodeId;
 use tokio::sync::watch;
@@ -19,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use super::error::NodeError;
 use super::grpc_port::GrpcPort;
 use super::ports::ReservedPort;
+use super::restored_signal::RestoredSignal;
 use super::status::{Parts, Status};
 use super::survivors::complete_recovery;
 use super::{connections, data_directory, peer_links};
@@ -41,7 +43,7 @@ pub(super) struct RunningNode {
 }
 
 impl RunningNode {
-    /// Starts everything. `stop` ends the wait for other survivors of a lost majority.
+    /// Starts everything. `stop` ends the wait for other nodes after a lost majority, or with a restored directory.
     pub(super) async fn start(
         config: &ServerConfig,
         (client_port, mut peer_port): (ReservedPort, ReservedPort),
@@ -53,24 +55,18 @@ impl RunningNode {
         let outbound = OutboundClient::new(config.outbound_networks.clone())?;
         status.starting("opening the data directory");
         let (storage, identity) = data_directory::open(config).await?;
+        let mut stop = pin!(stop);
         if recovery::is_pending(&storage).await? {
             status.starting("waiting for the other survivors of the recovery");
-            peer_port = complete_recovery(config, &storage, peer_port, keyring, stop).await?;
+            peer_port = complete_recovery(config, &storage, peer_port, keyring, &mut stop).await?;
         }
-        status.starting("opening the metadata group");
         let raft = RaftNode::start(
             config.raft.clone(),
             storage.clone(),
             identity,
             Arc::new(TcpConnector::new(peer_source(config), keyring.cloned())),
         );
-        let metadata = raft.open_metadata(first_voters(config)).await?;
-        // This must follow `open_metadata`, because the node sends the identity of its cluster to the peers.
-        for node in &config.cluster.nodes {
-            if node.id != config.node {
-                raft.set_peer(node.id, &node.peer.to_string(), None);
-            }
-        }
+        let metadata = open_metadata(&raft, config, status, stop).await?;
         let (pressure, room) = watch::channel(RecordRoom::Free);
         storage.on_write_pressure(Box::new(move |now| {
             pressure.send_replace(room_under(now));
@@ -180,6 +176,39 @@ impl RunningNode {
             tracing::error!(%error, "closing the storage failed");
         }
     }
+}
+
+async fn open_metadata(
+    raft: &Arc<RaftNode>,
+    config: &ServerConfig,
+    status: &Status,
+    stop: impl Future<Output = ()>,
+) -> Result<Metadata, NodeError> {
+    raft.advertise(&config.addresses.peer);
+    let others = config.cluster.nodes.iter();
+    let others: Vec<_> = others
+        .filter(|node| node.id != config.node)
+        .map(|node| (node.id, node.peer.to_string()))
+        .collect();
+    if let Some(signal) = RestoredSignal::find(&config.storage.data_dir) {
+        status.starting(
+            "restored.signal marks the data directory as an old copy: waiting for a majority of the other nodes",
+        );
+        let seeds = join(config);
+        tokio::select! {
+            result = raft.give_up_outdated(&others, &seeds) => result?,
+            () = stop => return Err(NodeError::StoppedInRecovery),
+            reason = failed(raft.failure()) => return Err(NodeError::Failed { reason }),
+        }
+        signal.remove()?;
+    }
+    status.starting("opening the metadata group");
+    let metadata = raft.open_metadata(first_voters(config)).await?;
+    // This must follow `open_metadata`, because the node sends the identity of its cluster to the peers.
+    for (peer, address) in &others {
+        raft.set_peer(*peer, address, None);
+    }
+    Ok(metadata)
 }
 
 /// The voters with which the metadata group is created. That of a running cluster already has some.

@@ -19,6 +19,9 @@ const SLOW_WRITE: Duration = Duration::from_secs(1);
 /// A disk that is slow for longer than this degrades the check `journal`.
 const SLOW_DISK: Duration = Duration::from_secs(2);
 
+/// Maximum number of Raft groups that a check names. A node with a new disk rebuilds all of them.
+const NAMED_GROUPS_MAX: usize = 20;
+
 const NO_LEADER: &str = "the metadata group has no leader that a majority of nodes confirms";
 
 pub(super) struct Status {
@@ -219,9 +222,13 @@ fn check_replicas(parked: &[RaftGroupId]) -> Check {
     let (outcome, detail) = if parked.is_empty() {
         (CheckOutcome::Healthy, "no replica is damaged".to_owned())
     } else {
-        let groups: Vec<_> = parked.iter().map(ToString::to_string).collect();
+        let named = parked.iter().take(NAMED_GROUPS_MAX);
+        let mut groups: Vec<_> = named.map(ToString::to_string).collect();
+        if parked.len() > NAMED_GROUPS_MAX {
+            groups.push("and others".to_owned());
+        }
         let detail = format!(
-            "{} replicas are damaged and being rebuilt from other nodes: raft groups {}",
+            "{} replicas are damaged or lost, and being rebuilt from other nodes: raft groups {}",
             parked.len(),
             groups.join(", ")
         );

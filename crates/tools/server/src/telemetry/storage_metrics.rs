@@ -4,7 +4,7 @@ use metrics::{describe_counter, describe_gauge, describe_histogram};
 
 #[rustfmt::skip]
 const GAUGES: [(&str, &str); 13] = [
-    ("flotilla_raft_parked_replicas", "Replicas that are damaged and wait to be rebuilt"),
+    ("flotilla_raft_parked_replicas", "Replicas that are damaged or lost, and wait to be rebuilt"),
     ("flotilla_storage_damaged_groups", "Raft groups with damaged or missing entries"),
     ("flotilla_storage_disk_free_bytes", "Free space on the volume with the data directory"),
     ("flotilla_storage_groups", "Raft groups with stored state"),
