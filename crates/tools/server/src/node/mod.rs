@@ -52,7 +52,7 @@ use crate::config::ServerConfig;
 use crate::telemetry::{MetricsRecorder, keep_metrics_small};
 use observation::{Monitored, Observation};
 use ports::{Ports, ReservedPort};
-use running::{RunningNode, security};
+use running::{GrpcPorts, RunningNode, security};
 use status::Status;
 use stop_signals::Audience;
 
@@ -89,7 +89,8 @@ pub(crate) async fn run(
     keep_certificates_fresh(config, keyring, reload_signal, &status, &tasks, &last);
 
     let tracer = start_tracing(config, &tasks, &last)?;
-    let (grpc_ports, stop) = ((ports.client, ports.peer), stop_signals.stop());
+    let (client, peer) = (ports.client, ports.peer);
+    let (grpc_ports, stop) = (GrpcPorts { client, peer }, stop_signals.stop());
     let mut node = RunningNode::start(config, grpc_ports, keyring, tracer, &status, stop).await?;
     authenticator.begin(node.broker());
     observation.report_to(&node.broker(), config, keyring.cloned());

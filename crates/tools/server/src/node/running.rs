@@ -32,6 +32,11 @@ const PORT_CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 const CLIENT_PORT: &str = "listen.client";
 pub(super) const PEER_PORT: &str = "listen.peer";
 
+pub(super) struct GrpcPorts {
+    pub(super) client: ReservedPort,
+    pub(super) peer: ReservedPort,
+}
+
 pub(super) struct RunningNode {
     storage: Storage,
     raft: Arc<RaftNode>,
@@ -46,12 +51,13 @@ impl RunningNode {
     /// Starts everything. `stop` ends the wait for other nodes after a lost majority, or with a restored directory.
     pub(super) async fn start(
         config: &ServerConfig,
-        (client_port, mut peer_port): (ReservedPort, ReservedPort),
+        ports: GrpcPorts,
         keyring: Option<&Arc<Keyring>>,
         tracer: Option<Tracer>,
         status: &Status,
         stop: impl Future<Output = ()>,
     ) -> Result<Self, NodeError> {
+        let (client_port, mut peer_port) = (ports.client, ports.peer);
         let outbound = OutboundClient::new(config.outbound_networks.clone())?;
         status.starting("opening the data directory");
         let (storage, identity) = data_directory::open(config).await?;
