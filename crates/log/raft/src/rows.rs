@@ -13,7 +13,7 @@
 //! | address | `n` node u64, under the metadata group | where that node listens for its peers | when this node learns of it; rewritten | when that node is removed |
 //! | recovery | `r`, under the metadata group | the survivors of the latest recovery, and its stage | by that recovery; rewritten | never |
 //! | inventory | `s` founding ID u64, node u64, under the metadata group | what that survivor had before the recovery | by that recovery | those of other nodes at its end, all by the next one |
-//! | replacement | `h`, under the metadata group | the founding ID, and the first group that the lost data directory cannot have had | when a directory replaces a lost or outdated one; rewritten | never |
+//! | replacement | `h`, under the metadata group | the founding ID, and the first group that the lost data directory cannot have had | when a directory replaces a lost or outdated one; rewritten | by a recovery |
 //!
 //! Integers are big-endian, so that rows are sorted by position. The letters must never change.
 

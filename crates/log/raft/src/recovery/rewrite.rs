@@ -9,7 +9,7 @@ use futures::future::try_join_all;
 use super::plan::{Continuation, Plan, log_id};
 use crate::codec::{encode_log_id, encode_vote, to_log_id, to_stored};
 use crate::log_store::{completion, wait};
-use crate::rows::{APPLIED, Image, address_key, exclusion_key, parked_key};
+use crate::rows::{APPLIED, Image, REPLACEMENT, address_key, exclusion_key, parked_key};
 use crate::type_config::{Entry, Payload, Vote};
 
 struct Rewriter<'a> {
@@ -41,6 +41,10 @@ pub(super) async fn execute(storage: &Storage, node: NodeId, plan: &Plan) -> io:
     let mut rows: Vec<_> = rows.into_iter().flatten().collect();
     let lost = plan.metadata.lost_nodes().map(address_key);
     rows.extend(lost.map(|key| Row::Delete { key }));
+    // Votes of an earlier data directory of this node do not count in the new cluster.
+    rows.push(Row::Delete {
+        key: REPLACEMENT.to_vec(),
+    });
     Ok(rows)
 }
 

@@ -28,6 +28,7 @@ mod survivors;
 pub(crate) use error::NodeError;
 pub(crate) use open_files::raise_limit as raise_open_file_limit;
 pub(crate) use reload_signal::ReloadSignal;
+pub(crate) use restored_signal::RestoredSignal;
 pub(crate) use stop_signals::StopSignals;
 pub(crate) use survivors::{peer_addresses, peer_connector};
 

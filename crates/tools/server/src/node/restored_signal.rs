@@ -9,20 +9,20 @@ use super::error::NodeError;
 const FILE_NAME: &str = "restored.signal";
 
 #[must_use]
-pub(super) struct RestoredSignal {
+pub(crate) struct RestoredSignal {
     directory: PathBuf,
 }
 
 impl RestoredSignal {
-    pub(super) fn find(directory: &Path) -> Option<Self> {
+    pub(crate) fn find(directory: &Path) -> Option<Self> {
         let is_there = directory.join(FILE_NAME).symlink_metadata().is_ok();
         is_there.then(|| Self {
             directory: directory.to_owned(),
         })
     }
 
-    /// Deletes the file durably, after the data directory itself has recorded that its replicas are outdated.
-    pub(super) fn remove(self) -> Result<(), NodeError> {
+    /// Deletes the file durably: after the data directory has recorded that its replicas are outdated, or before a recovery.
+    pub(crate) fn remove(self) -> Result<(), NodeError> {
         let file = self.directory.join(FILE_NAME);
         fs::remove_file(&file)
             .and_then(|()| File::open(&self.directory)?.sync_all())

@@ -118,6 +118,10 @@ fn recover(
     if !args.yes && !is_confirmed(&examined, global) {
         return Err(CommandError::Unconfirmed);
     }
+    // With this file, the recovered node would wait for a majority of the lost cluster.
+    if let Some(signal) = node::RestoredSignal::find(&config.storage.data_dir) {
+        signal.remove().map_err(anyhow::Error::new)?;
+    }
     let storage = Storage::open(config.storage.clone(), Seams::real())?;
     let recovered = runtime.block_on(recovery::recover(&storage, &request));
     storage.close();
