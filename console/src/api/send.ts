@@ -2,6 +2,7 @@ import { refusal, token } from '../session/token';
 import { Store } from '../store';
 import type { Call } from './call';
 import { observeClock } from './clock';
+import { observeMajority } from './majority';
 import { Problem } from './problem';
 
 /** Longer than the time limits of the node, so that the node's own error arrives first. */
@@ -38,6 +39,7 @@ export async function open(
   });
   nodeAnswers.set(true);
   observeClock(response, sentAtMs);
+  observeMajority(response);
   if (response.ok) return response;
 
   const problem = await Problem.from(response);

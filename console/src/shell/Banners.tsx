@@ -2,10 +2,13 @@ import { useQuery } from '@tanstack/preact-query';
 import { useEffect } from 'preact/hooks';
 import { clockOffsetMs } from '../api/clock';
 import { clusterQuery } from '../api/cluster';
+import { copyRead, outage } from '../api/majority';
 import { queryClient } from '../api/queries';
 import { nodeAnswers, send } from '../api/send';
 import { readSettings } from '../api/settings';
 import { duration } from '../format/numbers';
+import { sentence } from '../format/text';
+import { address } from '../routing/location';
 import { useStore } from '../store';
 import { Notice } from '../ui/Notice';
 
@@ -17,7 +20,7 @@ export function Banners() {
   const offsetMs = useStore(clockOffsetMs);
   return (
     <>
-      {!useStore(nodeAnswers) && <NodeLost />}
+      {useStore(nodeAnswers) ? <MissingMajority /> : <NodeLost />}
       {Math.abs(offsetMs) > CLOCK_WARNING_MS && (
         <Notice tone="warning">
           The clock of this computer is {duration(Math.abs(offsetMs))} {offsetMs < 0 ? 'ahead of' : 'behind'}{' '}
@@ -28,18 +31,46 @@ export function Banners() {
   );
 }
 
-function NodeLost() {
-  const cluster = useQuery({ ...clusterQuery, enabled: false }).data;
-  const others = cluster?.nodes.filter((node) => node.up && node.id !== cluster.answered_by) ?? [];
+function MissingMajority() {
+  const reason = useStore(outage);
+  const copy = useStore(copyRead);
+  const { pathname } = useStore(address);
+  if (reason) return <Outage reason={reason} />;
+  if (copy?.page !== pathname) return null;
+  return (
+    <Notice tone="warning">
+      <strong>This page may be behind.</strong> A part of it is read from a remaining replica.{' '}
+      {sentence(copy.reason)}
+    </Notice>
+  );
+}
 
+function Outage({ reason }: { reason: string }) {
+  useProbe();
+  return (
+    <Notice tone="critical">
+      <strong>Outage: this node has lost the majority of the cluster.</strong> {sentence(reason)} Changes and
+      writes that need these nodes fail. This page shows the copy of this node, which may be behind.
+    </Notice>
+  );
+}
+
+/** Asks the node regularly while a banner is shown, and reloads all data afterwards. */
+function useProbe() {
   useEffect(() => {
-    // `send` notes the outcome, which removes this banner.
+    // `send` notes the outcome, which removes the banner.
     const timer = setInterval(() => document.hidden || send(readSettings).catch(() => {}), PROBE_INTERVAL_MS);
     return () => {
       clearInterval(timer);
       void queryClient.invalidateQueries();
     };
   }, []);
+}
+
+function NodeLost() {
+  const cluster = useQuery({ ...clusterQuery, enabled: false }).data;
+  const others = cluster?.nodes.filter((node) => node.up && node.id !== cluster.answered_by) ?? [];
+  useProbe();
 
   return (
     <Notice tone="critical">

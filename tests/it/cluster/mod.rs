@@ -6,6 +6,7 @@ mod majority_lost;
 mod membership;
 mod new_addresses;
 mod overload;
+mod reads_without_majority;
 mod recover;
 mod replicas;
 mod same_name;

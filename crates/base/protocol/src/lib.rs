@@ -32,7 +32,8 @@ pub mod topics;
 mod trace_parent;
 
 pub use api_error::{
-    ApiError, ErrorFacts, LeaderHint, OffsetRange, RefusedRecord, with_bare_detail,
+    ApiError, ErrorFacts, LeaderHint, MissingMajority, OffsetRange, ReadMode, RefusedRecord,
+    with_bare_detail,
 };
 pub use connector_question::ConnectorQuestion;
 pub use connector_topics::connector_progress_topic;

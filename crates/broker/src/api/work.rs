@@ -64,12 +64,30 @@ pub(crate) async fn wait_for_work(node: &Node, known_version: u64, max_wait_ms: 
     }
 }
 
+/// Fails if a list from a copy of the metadata lacks one of the `wanted` names: it may exist all the same.
+pub(crate) fn refuse_unconfirmed<'a>(
+    kind: &str,
+    wanted: &[String],
+    listed: impl Iterator<Item = &'a String> + Clone,
+    origin: &Origin,
+) -> Result<(), ApiError> {
+    let Some(missing) = origin.missing_majority() else {
+        return Ok(());
+    };
+    let is_unlisted = |name: &&String| listed.clone().all(|listed| listed != *name);
+    match wanted.iter().find(is_unlisted) {
+        Some(name) => Err(missing.doubt(format_args!("there is no {kind} {name}"))),
+        None => Ok(()),
+    }
+}
+
 /// The last reports of the nodes that run subscriptions or connectors, by job name.
 pub(crate) async fn work_states<R>(
     jobs: &JobService,
+    origin: &Origin,
     read: impl Fn(&[u8]) -> Option<R>,
 ) -> Result<BTreeMap<String, R>, ApiError> {
-    let listed = jobs.list(&Origin::default()).await?;
+    let listed = jobs.list(&Origin::node_with(origin.copy_note())).await?;
     let owned = listed.parts.into_iter().filter(|job| job.owner.is_some());
     let reports = owned.filter_map(|job| Some((job.name, read(job.report.as_deref()?)?)));
     Ok(reports.collect())

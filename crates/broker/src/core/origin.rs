@@ -5,14 +5,15 @@
 
 use std::time::Duration;
 
-use flotilla_protocol::ApiError;
+use flotilla_protocol::{ApiError, MissingMajority, ReadMode};
 use flotilla_types::{ErrorCode, Principal};
-use tonic::Request;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
+use tonic::{Request, Response};
 
 use crate::core::auth::ValidUntil;
 use crate::core::auth::forwarded_caller::{self, HOPS};
 use crate::core::cluster_identity::ClusterIdentity;
+use crate::core::copy_note::CopyNote;
 use crate::core::status_layer::Callers;
 
 /// Respond from this node's own state, without asking other nodes.
@@ -33,6 +34,8 @@ pub(crate) struct Origin {
     caller: Principal,
     valid_until: ValidUntil,
     counts_errors: bool,
+    /// `None` if reads must fail without a majority.
+    copy_note: Option<CopyNote>,
 }
 
 impl Default for Origin {
@@ -44,6 +47,7 @@ impl Default for Origin {
             caller: Principal::node(),
             valid_until: ValidUntil::FOREVER,
             counts_errors: false,
+            copy_note: None,
         }
     }
 }
@@ -76,6 +80,7 @@ impl Origin {
             caller,
             valid_until,
             counts_errors: Callers::count_errors_of(request.extensions()),
+            copy_note: request.extensions().get().cloned(),
         }
     }
 
@@ -142,6 +147,50 @@ impl Origin {
 
     pub(crate) fn local_only(&self) -> bool {
         self.local_only
+    }
+
+    /// This node itself, for a read that accepts a copy and records it in `note`.
+    pub(crate) fn node_with(copy_note: Option<CopyNote>) -> Self {
+        Self {
+            copy_note,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn copy_note(&self) -> Option<CopyNote> {
+        self.copy_note.clone()
+    }
+
+    /// Whether a read may use a copy if there is no majority.
+    pub(crate) fn accepts_copy(&self) -> bool {
+        self.copy_note.is_some()
+    }
+
+    /// Makes the response say that it may be behind.
+    pub(crate) fn note_copy(&self, missing: &MissingMajority) {
+        if let Some(note) = &self.copy_note {
+            note.add(missing);
+        }
+    }
+
+    /// Set if this call has used a copy.
+    pub(crate) fn missing_majority(&self) -> Option<MissingMajority> {
+        self.copy_note.as_ref()?.get()
+    }
+
+    /// Lets the node that receives a forwarded read use its copy. Pass its response to [`Self::note_response`].
+    pub(crate) fn offer_copy<T>(&self, mut request: Request<T>) -> Request<T> {
+        if self.accepts_copy() {
+            ReadMode::Copy.write(request.metadata_mut().as_mut());
+        }
+        request
+    }
+
+    pub(crate) fn note_response<T>(&self, response: Response<T>) -> T {
+        if let Some(missing) = MissingMajority::read(response.metadata().as_ref()) {
+            self.note_copy(&missing);
+        }
+        response.into_inner()
     }
 
     /// Creates the forwarded request. The other node has `timeout` to respond.

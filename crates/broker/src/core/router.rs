@@ -15,9 +15,9 @@ use flotilla_types::{
 use futures::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
-use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::{errors, majority};
 
 /// An existing partition.
 #[derive(Clone, Debug)]
@@ -100,10 +100,12 @@ impl Node {
         name: &TopicName,
         index: PartitionIndex,
     ) -> Result<Located, ApiError> {
-        if let Ok(located) = locate_in(&self.state(), name, index) {
-            return Ok(located);
-        }
-        self.catch_up().await?;
+        let unknown = match locate_in(&self.state(), name, index) {
+            Ok(located) => return Ok(located),
+            Err(unknown) => unknown,
+        };
+        let caught_up = self.catch_up().await;
+        caught_up.map_err(|error| majority::unconfirmed(&unknown, error))?;
         locate_in(&self.state(), name, index)
     }
 
@@ -118,7 +120,7 @@ impl Node {
             .ok_or_else(|| errors::unknown_topic(name))
     }
 
-    /// Returns the route to the partition's leader. Waits until `deadline` for a leader.
+    /// Returns the route to the partition's leader. Waits until `deadline` for a leader, unless the majority is lost.
     pub(crate) fn route_to_leader<'a>(
         &'a self,
         located: &'a Located,
@@ -127,6 +129,7 @@ impl Node {
     ) -> BoxFuture<'a, Result<LeaderLocation, ApiError>> {
         Box::pin(async move {
             let route = self.find_leader(located, forwarding);
+            let route = majority::unless_lost(self, located.group, route);
             match timeout_at(deadline, route).await {
                 Ok(route) => route,
                 Err(_) => Err(errors::no_leader(&located.name, located.index)),
@@ -234,7 +237,8 @@ impl Node {
             if self.raft.is_parked(located.group) {
                 errors::only_replica_damaged(&located.name, located.index)
             } else {
-                errors::no_leader(&located.name, located.index)
+                let error = errors::no_leader(&located.name, located.index);
+                majority::explain(self, located.group, error)
             }
         })
     }

@@ -2,14 +2,15 @@
 //!
 //! Each error gets details in a format that the client supports. It is counted on the node that returns it to
 //! the client, not on a node that the call was forwarded to. Calls that exceed their deadline end with an error
-//! here.
+//! here. A response that was read from a copy without a majority gets its header here, too.
 
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use flotilla_protocol::{
-    ApiError, expects_bare_detail, map_status, public_method, read_timeout, with_bare_detail,
+    ApiError, ReadMode, expects_bare_detail, map_status, public_method, read_timeout,
+    with_bare_detail,
 };
 use flotilla_types::ErrorCode;
 use tokio::time::{Instant, timeout_at};
@@ -18,6 +19,7 @@ use tonic::service::Routes;
 use tonic::{Code, Status};
 use tower::Layer;
 
+use crate::core::copy_note::CopyNote;
 use crate::core::meters::{count_call, count_error};
 use crate::core::unreadable::explain_refusal;
 
@@ -79,6 +81,12 @@ where
         request.extensions_mut().insert(self.callers);
         let is_counted = Callers::count_errors_of(request.extensions());
         let is_client = self.callers != Callers::Nodes;
+        let mode = ReadMode::read(request.headers());
+        let accepts_copy = mode.map_or(is_client, |mode| mode == ReadMode::Copy);
+        let copy_note = accepts_copy.then(CopyNote::default);
+        if let Some(note) = &copy_note {
+            request.extensions_mut().insert(note.clone());
+        }
         let is_bare = expects_bare_detail(request.headers());
         // This timer starts before that of the gRPC library, which would end the call with the status
         // "cancelled".
@@ -90,13 +98,16 @@ where
         );
         let responding = self.inner.call(request);
         Box::pin(async move {
-            let Ok(response) = match deadline {
+            let Ok(mut response) = match deadline {
                 None => responding.await,
                 Some(deadline) => {
                     let responding = timeout_at(deadline, responding).await;
                     responding.unwrap_or_else(|_| Ok(too_late()))
                 }
             };
+            if let Some(missing) = copy_note.and_then(|note| note.get()) {
+                missing.write(response.headers_mut());
+            }
             if let Some(method) = method {
                 let status = response.headers().get("grpc-status");
                 count_call(

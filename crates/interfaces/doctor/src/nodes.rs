@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_client::NodeDuty;
-use flotilla_client::admin::{ClusterSurvey, NodeDescription, NodeReport};
+use flotilla_client::admin::{ClusterDescription, ClusterSurvey, NodeDescription, NodeReport};
 
 use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
@@ -30,10 +30,7 @@ const SHARED_SETTINGS: [&str; 8] = [
 pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey, reports: &[NodeReport]) {
     let cluster = &survey.cluster;
     if cluster.metadata_leader.is_none() {
-        let problem = format!(
-            "node {} reaches no majority of the nodes: topics cannot be changed",
-            cluster.answered_by
-        );
+        let problem = describe_outage(cluster);
         findings
             .add(Severity::Critical, "no-majority", problem)
             .remedy(
@@ -55,6 +52,24 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey, reports: 
         });
     }
     compare(findings, reports);
+}
+
+fn describe_outage(cluster: &ClusterDescription) -> String {
+    let down = cluster.nodes.iter().filter(|node| !node.alive);
+    let down: Vec<_> = down.map(|node| node.id.to_string()).collect();
+    let down = match down.as_slice() {
+        [] => String::new(),
+        all => format!(" (missing: {})", all.join(", ")),
+    };
+    let node = cluster.answered_by;
+    let cause = format!("node {node} reaches no majority of the nodes{down}");
+    if cluster.partitions.iter().all(|one| one.leader.is_none()) {
+        format!("total outage: {cause}; nothing can be written, and reads may be behind")
+    } else {
+        format!(
+            "outage: {cause}; topics cannot be changed, and only partitions with a leader take records"
+        )
+    }
 }
 
 fn examine_membership(

@@ -93,10 +93,15 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
                 "subscription-failing",
                 format!("subscription {name} cannot deliver{detail}; {waiting}"),
             );
-            finding.remedy(
-                "repair its endpoint, and try it; delivery continues by itself",
-                format!("flotilla subscription test {name}"),
-            );
+            if state.detail.contains("until the filter is changed") {
+                let command = format!("flotilla subscription alter {name} --config filter=FILTER");
+                finding.remedy("change its filter; delivery continues by itself", command);
+            } else {
+                finding.remedy(
+                    "repair its endpoint, and try it; delivery continues by itself",
+                    format!("flotilla subscription test {name}"),
+                );
+            }
         }
         SubscriptionPhase::Paused => {
             let finding = findings.add(

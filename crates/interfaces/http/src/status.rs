@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use flotilla_client::MissingMajority;
 use flotilla_types::{ClusterId, NodeId, Timestamp};
 
 /// Provides the status. It is called for every health request, so it must not block.
@@ -10,6 +11,11 @@ pub trait NodeStatus: Send + Sync + 'static {
 
     /// The time on which a majority of the nodes agree. `None` if the node is not running.
     fn cluster_time(&self) -> Option<Timestamp> {
+        None
+    }
+
+    /// Set while the node reaches no majority of the nodes.
+    fn missing_majority(&self) -> Option<MissingMajority> {
         None
     }
 }

@@ -20,6 +20,8 @@ const CALLERS_MAX: NonZeroUsize = NonZeroUsize::new(1_024).expect("invariant: it
 
 /// How long a record is tried if the disk of its leader is full. Its sender gets the response within 5 s.
 const FULL_DISK_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long a request is tried after the node has found that it reaches no majority.
+const NO_MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Authenticates callers.
 pub trait Authenticator: Send + Sync + 'static {
@@ -100,6 +102,7 @@ impl Callers {
     /// identity that the client sends.
     pub fn open(&self, client: Client) {
         let client = client.with_full_disk_limit(FULL_DISK_TIMEOUT);
+        let client = client.with_no_majority_limit(NO_MAJORITY_TIMEOUT);
         // A second call has the same client.
         let _ = self.shared.client.set(client);
     }

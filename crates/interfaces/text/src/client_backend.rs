@@ -4,7 +4,7 @@ use flotilla_ingress::{AuthenticationError, CallerClient, Callers, OwnedCredenti
 use std::sync::Arc;
 
 use flotilla_client::{
-    ApiError, ClientError, ErrorCode, FetchOptions, NewTopic, Publication, TopicName,
+    ApiError, ClientError, ErrorCode, FetchOptions, NewTopic, Publication, StaleReads, TopicName,
 };
 use flotilla_net::RemoteCertificate;
 use futures::FutureExt;
@@ -106,7 +106,13 @@ impl TextBackend for ClientBackend {
             wait: query.wait,
             ..FetchOptions::new(query.topic, query.partition, query.start)
         };
-        let fetched = caller.client.fetch(options).await?;
+        let stale = StaleReads::default();
+        let fetched = stale.observe(caller.client.fetch(options)).await?;
+        // Responses have no place for a warning, so a reader learns of it when it would take the end of a copy for that of the log.
+        if let Some(missing) = stale.get().filter(|_| fetched.records.is_empty()) {
+            let claim = format!("there is no record from offset {} on", fetched.next);
+            return Err(missing.doubt(claim).into());
+        }
         let records = fetched.records.into_iter().map(|record| TextRecord {
             offset: record.offset,
             value: record.value,

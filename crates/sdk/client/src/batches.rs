@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use flotilla_protocol::{FetchResponses, OffsetSpec, v1};
 use flotilla_types::{Offset, PartitionIndex, TopicName};
-use tonic::Response;
 
 use crate::ClientError;
 use crate::channels::read_status;
@@ -72,7 +71,7 @@ impl BatchReader {
                 accepts_gaps: true,
                 ..v1::FetchRequest::default()
             };
-            fetch::open(channel, &request).await.map(Response::new)
+            fetch::open(channel, &request).await
         };
         let responses = core.attempt_nth(0, OPEN_TIMEOUT, &send).await?;
         Ok(Self { responses })

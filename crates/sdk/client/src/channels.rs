@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_dial::{ClientTls, Source, connect_tcp};
-use flotilla_protocol::ApiError;
 use flotilla_protocol::limits::{
     GRPC_CONNECTION_WINDOW_BYTES, GRPC_FRAME_BYTES, GRPC_KEEPALIVE_INTERVAL_MS,
     GRPC_KEEPALIVE_TIMEOUT_MS, GRPC_STREAM_WINDOW_BYTES,
 };
+use flotilla_protocol::{ApiError, ReadMode};
 use flotilla_types::ErrorCode;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
@@ -36,6 +36,7 @@ pub type ChannelFactory = Arc<dyn Fn(&str) -> Result<NodeChannel, ClientError> +
 pub(crate) struct Channels {
     connections: Arc<Connections>,
     caller: Caller,
+    read_mode: ReadMode,
 }
 
 struct Connections {
@@ -52,13 +53,17 @@ impl Channels {
         Self {
             connections: Arc::new(connections),
             caller,
+            read_mode: ReadMode::Copy,
         }
     }
 
     /// Returns separate connections to the same nodes. Responses that the application does not read fill the
     /// flow control window of their connection, which blocks all other responses on it.
     pub(crate) fn with_own_connections(&self) -> Self {
-        Self::new(Arc::clone(&self.connections.factory), self.caller.clone())
+        Self {
+            read_mode: self.read_mode,
+            ..Self::new(Arc::clone(&self.connections.factory), self.caller.clone())
+        }
     }
 
     /// Returns the same connections, used on behalf of another caller.
@@ -66,12 +71,22 @@ impl Channels {
         Self {
             connections: Arc::clone(&self.connections),
             caller,
+            read_mode: self.read_mode,
+        }
+    }
+
+    /// Returns the same connections, for reads that fail without a majority.
+    pub(crate) fn with_confirmed_reads(&self) -> Self {
+        Self {
+            read_mode: ReadMode::Confirmed,
+            ..self.on_behalf_of(self.caller.clone())
         }
     }
 
     /// Returns the channel to this address. It connects and reconnects automatically.
     pub(crate) fn get(&self, address: &str) -> Result<NodeChannel, ClientError> {
         let channel = self.connections.get(address)?;
+        let channel = channel.with_read_mode(self.read_mode);
         Ok(channel.on_behalf_of(self.caller.clone()))
     }
 }

@@ -101,6 +101,24 @@ impl Client {
         }
     }
 
+    /// A client over the same connections that gives up a request or a record after `timeout` if the nodes report that they
+    /// reach no majority. Without this timeout, it retries until its deadline, because the missing nodes may come back.
+    #[must_use]
+    pub fn with_no_majority_limit(&self, timeout: Duration) -> Self {
+        Self {
+            core: Arc::new(self.core.with_no_majority_limit(timeout)),
+        }
+    }
+
+    /// A client over the same connections whose reads fail without a majority, instead of returning what a remaining node has.
+    /// See [`StaleReads`](crate::StaleReads).
+    #[must_use]
+    pub fn with_confirmed_reads(&self) -> Self {
+        Self {
+            core: Arc::new(self.core.with_confirmed_reads()),
+        }
+    }
+
     /// Creates a producer. Each producer has its own buffer and its own producer id for deduplication.
     pub fn producer(&self, config: ProducerConfig) -> Result<Producer, ClientError> {
         self.core.config.check_credentials()?;

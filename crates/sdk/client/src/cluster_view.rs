@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use flotilla_protocol::{ApiError, LeaderHint, v1};
+use flotilla_protocol::{ApiError, LeaderHint, MissingMajority, v1};
 use flotilla_types::{
     ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicId, TopicName, partition_of_key,
 };
@@ -24,6 +24,8 @@ pub(crate) struct TopicView {
     has_schema: bool,
     /// Sorted by partition index.
     leaders: Vec<Option<Leader>>,
+    /// The partitions that have no leader because a majority is missing.
+    lost: BTreeMap<PartitionIndex, MissingMajority>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,6 +125,20 @@ impl ClusterView {
         Ok(address.map(String::as_str))
     }
 
+    /// Why the partition has no leader, if a node has reported a missing majority.
+    pub(crate) fn missing_majority(
+        &self,
+        topic: &TopicName,
+        partition: PartitionIndex,
+    ) -> Option<&MissingMajority> {
+        self.topics.get(topic)?.as_ref().ok()?.lost.get(&partition)
+    }
+
+    pub(crate) fn has_lost_partitions(&self) -> bool {
+        let mut topics = self.topics.values().flatten();
+        topics.any(|topic| !topic.lost.is_empty())
+    }
+
     /// Whether the node at this address leads any known partition.
     pub(crate) fn leads(&self, address: &str) -> bool {
         let mut topics = self.topics.values().flatten();
@@ -197,6 +213,7 @@ impl TopicView {
         let id = TopicId::new(topic.id);
         let known = known.filter(|known| known.id == id);
         let mut leaders = Vec::with_capacity(topic.partitions.len());
+        let mut lost = BTreeMap::new();
         for (position, partition) in topic.partitions.into_iter().enumerate() {
             if partition.index as usize != position {
                 return Err(ApiError::new(
@@ -206,6 +223,10 @@ impl TopicView {
                         topic.name
                     ),
                 ));
+            }
+            let missing = partition.missing_node_ids.into_iter().map(NodeId::new);
+            if let Some(missing) = MissingMajority::of(missing) {
+                lost.insert(PartitionIndex::new(partition.index), missing);
             }
             let told = partition.leader.map(|leader| Leader {
                 node: NodeId::new(leader.node_id),
@@ -218,6 +239,7 @@ impl TopicView {
             id,
             has_schema: topic.has_schema,
             leaders,
+            lost,
         }))
     }
 }
@@ -263,6 +285,7 @@ mod tests {
                 error: None,
                 has_schema: false,
                 partitions: vec![v1::PartitionMetadata {
+                    missing_node_ids: Vec::new(),
                     index: 0,
                     leader: leader.map(|(node_id, leader_epoch)| v1::PartitionLeader {
                         node_id,

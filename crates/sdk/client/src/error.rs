@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flotilla_batch::BatchError;
-use flotilla_protocol::ApiError;
+use flotilla_protocol::{ApiError, MissingMajority};
 use flotilla_types::ErrorCode;
 
 /// Why an operation failed.
@@ -53,6 +53,11 @@ impl ClientError {
                 last,
                 ..
             } if last.code.needs_action() => last.code,
+            Self::GaveUp {
+                definite: true,
+                last,
+                ..
+            } if last.code.is_definite() && last.missing_majority().is_some() => last.code,
             Self::GaveUp { .. } => ErrorCode::Timeout,
             Self::Batch(error) => error.code(),
             Self::Closed { .. } => ErrorCode::ShuttingDown,
@@ -88,6 +93,11 @@ impl ClientError {
             | Self::Doubtful { last: error } => Some(error),
             Self::Batch(_) | Self::Closed { .. } | Self::InvalidArgument { .. } => None,
         }
+    }
+
+    /// Set if the operation needs a majority that is not reachable.
+    pub fn missing_majority(&self) -> Option<&MissingMajority> {
+        self.api_error()?.missing_majority()
     }
 
     /// Converts the error to the form in which nodes return errors.

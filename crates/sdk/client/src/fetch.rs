@@ -7,7 +7,9 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use flotilla_batch::{BatchError, Record, RecordBatch};
 use flotilla_protocol::limits::{FETCH_BYTES_DEFAULT, GRPC_MESSAGE_BYTES_MAX};
-use flotilla_protocol::{ApiError, FetchResponses, OffsetSpec, Pieces, fetch_request, v1};
+use flotilla_protocol::{
+    ApiError, FetchResponses, MissingMajority, OffsetSpec, Pieces, fetch_request, v1,
+};
 use flotilla_types::limits::FETCH_BYTES_MAX;
 use flotilla_types::{NodeId, Offset, PartitionIndex, TopicName};
 use tokio::time::Instant;
@@ -114,9 +116,10 @@ async fn look(
     wait: Duration,
 ) -> Result<FetchedRecords, ClientError> {
     let send = |channel, _| async move {
-        let responses = open(channel, &options.request(wait)).await?;
+        let opened = open(channel, &options.request(wait)).await?;
+        let (headers, responses, extensions) = opened.into_parts();
         let fetched = read_responses(options, responses).await?;
-        Ok(Response::new(fetched))
+        Ok(Response::from_parts(headers, fetched, extensions))
     };
     let Some(replica) = options.replica else {
         return core.call(Repeat::Always, send).await;
@@ -131,12 +134,17 @@ async fn look(
 pub(crate) async fn open(
     mut channel: NodeChannel,
     request: &v1::FetchRequest,
-) -> Result<FetchResponses, Status> {
+) -> Result<Response<FetchResponses>, Status> {
     let failed = |error: tonic::transport::Error| Status::from_error(error.into());
     let ready = poll_fn(|context| channel.poll_ready(context)).await;
     ready.map_err(failed)?;
     let response = channel.call(fetch_request(request)).await.map_err(failed)?;
-    FetchResponses::open(response, GRPC_MESSAGE_BYTES_MAX)
+    let missing = MissingMajority::read(response.headers());
+    let mut opened = Response::new(FetchResponses::open(response, GRPC_MESSAGE_BYTES_MAX)?);
+    if let Some(missing) = missing {
+        missing.write(opened.metadata_mut().as_mut());
+    }
+    Ok(opened)
 }
 
 /// Parses the batches of a response. A batch is copied only if it arrived in several pieces.

@@ -81,6 +81,7 @@ mod producer;
 mod publish;
 mod scheduled;
 mod services;
+mod stale_reads;
 #[cfg(test)]
 mod tests;
 mod unreachable;
@@ -121,6 +122,7 @@ pub use services::{
     ServiceList, ServiceMessage, ServiceMessages, ServiceQuery, ServiceRegistry, ServiceReply,
     ServiceTraffic, TrafficKind,
 };
+pub use stale_reads::StaleReads;
 
 pub use flotilla_batch::{Compression, Header};
 pub use flotilla_config::TopicConfig;
@@ -130,8 +132,8 @@ pub use flotilla_config::{
 pub use flotilla_dial::{ClientTls, ClientTlsFiles, KeyFiles, TlsError};
 pub use flotilla_kbroker_config::{KavakConfig, KavakError};
 pub use flotilla_protocol::{
-    ApiError, ErrorFacts, LeaderHint, MESSAGE_ID_HEADER, OffsetRange, OffsetSpec, TraceParent,
-    dead_letter_topic,
+    ApiError, ErrorFacts, LeaderHint, MESSAGE_ID_HEADER, MissingMajority, OffsetRange, OffsetSpec,
+    TraceParent, dead_letter_topic,
 };
 pub use flotilla_types::{
     ErrorCode, FencingToken, Generation, GroupId, InstanceId, JobName, MemberId, NodeDuty, NodeId,

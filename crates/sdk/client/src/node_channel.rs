@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use flotilla_protocol::ReadMode;
 use flotilla_types::Principal;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
@@ -28,6 +29,7 @@ pub type LocalNode = BoxCloneSyncService<Request, Response, Infallible>;
 pub struct NodeChannel {
     transport: Transport,
     caller: Caller,
+    read_mode: ReadMode,
 }
 
 #[derive(Clone, Debug)]
@@ -54,11 +56,16 @@ impl NodeChannel {
         Self {
             transport: Transport::Local(node),
             caller: Caller::default(),
+            read_mode: ReadMode::Copy,
         }
     }
 
     pub(crate) fn on_behalf_of(self, caller: Caller) -> Self {
         Self { caller, ..self }
+    }
+
+    pub(crate) fn with_read_mode(self, read_mode: ReadMode) -> Self {
+        Self { read_mode, ..self }
     }
 }
 
@@ -67,6 +74,7 @@ impl From<Channel> for NodeChannel {
         Self {
             transport: Transport::Connection(channel),
             caller: Caller::default(),
+            read_mode: ReadMode::Copy,
         }
     }
 }
@@ -107,6 +115,9 @@ impl Service<Request> for NodeChannel {
 
     fn call(&mut self, mut request: Request) -> Self::Future {
         self.caller.identify(&mut request);
+        if self.read_mode == ReadMode::Confirmed {
+            self.read_mode.write(request.headers_mut());
+        }
         match &mut self.transport {
             Transport::Connection(channel) => Box::pin(channel.call(request)),
             Transport::Local(node) => {

@@ -1,6 +1,7 @@
 //! The client commands.
 
 use clap::Subcommand;
+use flotilla_client::StaleReads;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
@@ -121,13 +122,16 @@ pub enum ClientCommand {
 ///
 /// It requires a multi-threaded runtime, because writing the output can block.
 pub fn run(command: ClientCommand, global: GlobalOptions, mut io: Io) -> BoxFuture<'static, Exit> {
-    Box::pin(async move {
+    Box::pin(StaleReads::default().observe(async move {
         if global.no_input {
             io.user = None;
         }
         let ended = dispatch(command, &global, &mut io).await;
         io.output.clear_progress();
         let ended = ended.and_then(|exit| io.output.flush().map(|()| exit));
+        if ended.is_ok() {
+            io.output.warn_if_behind();
+        }
         match ended {
             Ok(exit) => exit,
             Err(error) if error.is_broken_pipe() => Exit::Done,
@@ -138,7 +142,7 @@ pub fn run(command: ClientCommand, global: GlobalOptions, mut io: Io) -> BoxFutu
                 error.exit()
             }
         }
-    })
+    }))
 }
 
 async fn dispatch(

@@ -18,6 +18,11 @@ use crate::values;
 /// The default port of nodes for clients.
 const CLIENT_PORT: u16 = 7_400;
 
+/// How long a request is tried after the nodes have found that they reach no majority.
+const NO_MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
+/// A longer `--timeout` also applies to the wait for a majority.
+const USUAL_TIMEOUT_MAX: Duration = Duration::from_secs(30);
+
 #[derive(Args, Clone, Debug)]
 pub struct GlobalOptions {
     /// Addresses of nodes for the first connection. One reachable node is enough. The default port is 7400
@@ -111,7 +116,18 @@ pub struct GlobalOptions {
 }
 
 impl GlobalOptions {
+    /// A client that fails promptly without a majority, unless the user has chosen to wait longer than usual.
     pub(crate) async fn connect(&self) -> Result<Client, CommandError> {
+        let client = self.connect_patiently().await?;
+        Ok(if self.timeout > USUAL_TIMEOUT_MAX {
+            client
+        } else {
+            client.with_no_majority_limit(NO_MAJORITY_TIMEOUT)
+        })
+    }
+
+    /// A client that waits for a missing majority as long as its timeouts allow.
+    pub(crate) async fn connect_patiently(&self) -> Result<Client, CommandError> {
         let operation = format!("connect to {}", self.nodes().join(","));
         let mut config = self.client_config()?;
         config.credentials = self.credentials()?;

@@ -2,6 +2,9 @@
 
 use flotilla_types::ErrorCode;
 
+pub(crate) const MISSING_MAJORITY: &str = "start the missing nodes, or repair the network between the nodes; `doctor` shows \
+     what else can be done";
+
 /// The hint for a connection that failed because of TLS. Only the text of the error identifies the cause.
 pub(crate) fn about_encryption(message: &str) -> Option<&'static str> {
     const PATTERNS: [(&str, &str); 4] = [

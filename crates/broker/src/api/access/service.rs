@@ -10,11 +10,12 @@ use flotilla_state::access::{
     AccessAction, AccessKey, AccessRule, Explanation, KeyHash, KeyId, Resource, ScramDigests,
 };
 use flotilla_state::metadata::{FormatLevel, MetadataCommand};
-use flotilla_types::{CallerCredentials, ErrorCode, KeyName, Principal};
+use flotilla_types::{CallerCredentials, ErrorCode, KeyName, Principal, RaftGroupId};
 use tokio::time::Instant;
 
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::majority;
 use crate::core::metadata::Accepted;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -198,7 +199,12 @@ impl Call for v1::ListRulesRequest {
 }
 
 impl LocalCall for v1::ListRulesRequest {
-    async fn handle(self, service: &AccessService, _: Origin) -> Result<Self::Response, ApiError> {
+    async fn handle(
+        self,
+        service: &AccessService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        majority::note_if_missing(&service.node, RaftGroupId::METADATA, &origin);
         let state = service.node.state();
         let rules = state.access_rules().iter().map(ToString::to_string);
         Ok(v1::ListRulesResponse {
@@ -344,7 +350,12 @@ impl Call for v1::ListKeysRequest {
 }
 
 impl LocalCall for v1::ListKeysRequest {
-    async fn handle(self, service: &AccessService, _: Origin) -> Result<Self::Response, ApiError> {
+    async fn handle(
+        self,
+        service: &AccessService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        majority::note_if_missing(&service.node, RaftGroupId::METADATA, &origin);
         let state = service.node.state();
         let keys = state.access_keys().iter().map(|key| v1::AccessKey {
             name: key.name.to_string(),

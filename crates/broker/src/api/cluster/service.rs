@@ -285,7 +285,7 @@ fn may_retry(error: &ApiError, origin: &Origin) -> bool {
         error.code,
         ErrorCode::NotLeader | ErrorCode::LeaderNotAvailable
     );
-    no_leader && !origin.is_node()
+    no_leader && !origin.is_node() && error.missing_majority().is_none()
 }
 
 pub(super) fn leader_message(leadership: Leadership) -> Option<v1::PartitionLeader> {

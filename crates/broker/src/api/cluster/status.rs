@@ -14,6 +14,7 @@ use futures::StreamExt;
 use futures::future::join_all;
 
 use super::service::leader_message;
+use crate::core::majority;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
@@ -66,7 +67,7 @@ async fn replica_status(
 ) -> v1::PartitionStatus {
     let leadership = node.raft.confirmed_leadership(partition.raft_group());
     status.leader = leadership.and_then(leader_message);
-    if !partition.is_leader() {
+    if !partition.is_leader() && majority::missing(node, partition.raft_group()).is_none() {
         return status;
     }
     let log_start = node.log_start(&partition, topic).await;
@@ -74,6 +75,10 @@ async fn replica_status(
     status.high_watermark = Some(partition.high_watermark().get());
     status.stored_bytes = Some(partition.stored_bytes());
     status.compaction = compaction_status(node, &partition, topic);
+    if !partition.is_leader() {
+        // Without a majority, the offsets are those of this copy.
+        return status;
+    }
     let progress = partition.progress();
     for replica in &mut status.replicas {
         let known = progress

@@ -10,9 +10,12 @@ use flotilla_types::{ErrorCode, PrincipalKind, Timestamp, WorkName};
 use super::change::{alter_connector, create_connector, delete_connector, unknown};
 use super::{messages, questions, topics, work_id};
 use crate::api::jobs::JobService;
-use crate::api::work::{finish_request, request_work, wait_for_work, work_states};
+use crate::api::work::{
+    finish_request, refuse_unconfirmed, request_work, wait_for_work, work_states,
+};
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::majority;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
@@ -194,10 +197,13 @@ impl LocalCall for v1::ListConnectorsRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         service.node.refuse_when_stopping()?;
-        service.node.catch_up().await?;
+        majority::catch_up_to_read(&service.node, &origin).await?;
         let mut connectors = service.list(&origin, &self.names, false);
+        let listed = connectors.iter().map(|one| &one.name);
+        refuse_unconfirmed("connector", &self.names, listed, &origin)?;
         if !connectors.is_empty() {
-            let mut states = work_states(&service.jobs, v1::ConnectorState::from_bytes).await?;
+            let mut states =
+                work_states(&service.jobs, &origin, v1::ConnectorState::from_bytes).await?;
             for connector in &mut connectors {
                 let name = messages::read_name(&connector.name)?;
                 connector.state = states.remove(connector_progress_topic(&name).as_str());

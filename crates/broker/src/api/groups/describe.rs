@@ -39,6 +39,7 @@ impl CoordinatorCall for v1::GetCommittedOffsetsRequest {
     type Subject = GroupId;
     const MAY_REPEAT: bool = true;
     const ONLY_READS: bool = true;
+    const READS_COPY: bool = true;
 
     fn subject(&self) -> &str {
         &self.group_id
@@ -90,6 +91,7 @@ impl CoordinatorCall for v1::DescribeGroupRequest {
     type Subject = GroupId;
     const MAY_REPEAT: bool = true;
     const ONLY_READS: bool = true;
+    const READS_COPY: bool = true;
 
     fn subject(&self) -> &str {
         &self.group_id
@@ -207,6 +209,7 @@ impl Listing for v1::GroupSummary {
 pub(super) fn list_message(listed: Listed<v1::GroupSummary>) -> v1::ListGroupsResponse {
     let mut groups = listed.parts;
     groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+    groups.dedup_by(|a, b| a.group_id == b.group_id);
     v1::ListGroupsResponse {
         groups,
         coordinators: listed.coordinators as u32,

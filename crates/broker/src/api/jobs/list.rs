@@ -30,6 +30,13 @@ impl Listing for v1::Job {
         }))
     }
 
+    /// Without reports, because no owner can have renewed them.
+    fn copied(node: &Node, sessions: &Sessions, coordinator: &Coordinator) -> Option<Vec<Self>> {
+        let mut jobs = Self::led(node, sessions, coordinator)?;
+        jobs.iter_mut().for_each(|job| job.report = None);
+        Some(jobs)
+    }
+
     fn request() -> Self::Request {
         v1::ListJobsRequest {}
     }
@@ -47,6 +54,7 @@ impl Listing for v1::Job {
 pub(super) fn list_response(listed: Listed<v1::Job>) -> Response<v1::ListJobsResponse> {
     listed.into_response(|mut jobs| {
         jobs.sort_by(|a, b| a.name.cmp(&b.name));
+        jobs.dedup_by(|a, b| a.name == b.name);
         v1::ListJobsResponse { jobs }
     })
 }

@@ -29,6 +29,7 @@ use crate::api::jobs::JobService;
 use crate::api::subscriptions::{start_offsets, work_id};
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::majority;
 use crate::core::metadata::level_for_factors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -305,9 +306,11 @@ impl LocalCall for v1::ExportManifestRequest {
     async fn handle(
         self,
         service: &ManifestService,
-        _: Origin,
+        origin: Origin,
     ) -> Result<Self::Response, ApiError> {
-        let state = service.caught_up().await?;
+        service.node.refuse_when_stopping()?;
+        majority::catch_up_to_read(&service.node, &origin).await?;
+        let state = service.node.state();
         let manifest = write_manifest(&state)?;
         refuse_large_export(&manifest)?;
         Ok(v1::ExportManifestResponse {

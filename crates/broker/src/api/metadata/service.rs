@@ -12,9 +12,9 @@ use flotilla_types::{ErrorCode, LeaderEpoch, RaftGroupId, TopicName};
 
 use super::producer_ids::ProducerIds;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
-use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::{errors, majority};
 
 pub(crate) struct MetadataService {
     node: Arc<Node>,
@@ -91,6 +91,7 @@ impl LocalCall for v1::GetMetadataRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         service.node.refuse_when_stopping()?;
+        majority::note_if_missing(&service.node, RaftGroupId::METADATA, &origin);
         let topics = match self.nodes_only {
             true if self.topics.is_empty() => Vec::new(),
             true => return Err(nodes_only_with_topics()),
@@ -176,12 +177,11 @@ pub(crate) async fn find_topics(
         Ok(()) => Ok(find_all(&node.state())),
         Err(error) => Ok(found
             .into_iter()
-            .map(|(name, found)| {
-                if is_unknown(&found) {
-                    (name, Err(error.clone()))
-                } else {
-                    (name, found)
+            .map(|(name, found)| match &found {
+                Err(unknown) if is_unknown(&found) => {
+                    (name, Err(majority::unconfirmed(unknown, error.clone())))
                 }
+                _ => (name, found),
             })
             .collect()),
     }
@@ -217,6 +217,7 @@ pub(crate) fn known_leader(
     group: RaftGroupId,
     leaders: &Leaders,
 ) -> Option<v1::PartitionLeader> {
+    majority::require(node, group).ok()?;
     let elsewhere = || leaders.elsewhere.get(&group).copied();
     let leadership = leadership_here(node, group).or_else(elsewhere)?;
     Some(v1::PartitionLeader {
@@ -240,7 +241,7 @@ pub(crate) fn partition_messages(
     partitions
         .map(|(partition, index)| {
             let leader = known_leader(node, partition.raft_group, leaders);
-            partition_message(index, partition, leader)
+            partition_message(node, index, partition, leader)
         })
         .collect()
 }
@@ -250,12 +251,16 @@ fn is_unknown(found: &Result<Topic, ApiError>) -> bool {
 }
 
 fn partition_message(
+    node: &Node,
     index: u32,
     partition: &Partition,
     leader: Option<v1::PartitionLeader>,
 ) -> v1::PartitionMetadata {
+    let missing = majority::missing(node, partition.raft_group).filter(|_| leader.is_none());
+    let missing = missing.into_iter().flat_map(|missing| missing.nodes);
     v1::PartitionMetadata {
         index,
+        missing_node_ids: missing.map(|node| node.get()).collect(),
         leader,
         replicas: partition.replicas.iter().map(|node| node.get()).collect(),
     }
@@ -263,7 +268,11 @@ fn partition_message(
 
 /// All nodes except removed ones, and whether this node has a connection to them.
 pub(crate) fn node_messages(node: &Node) -> Vec<v1::Node> {
-    let connected = node.raft.connected_peers();
+    let mut connected = node.raft.connected_peers();
+    // Without a majority, a node that waits for its data cannot serve clients.
+    if let Some(missing) = majority::missing(node, RaftGroupId::METADATA) {
+        connected.retain(|peer| !missing.nodes.contains(peer));
+    }
     let state = node.state();
     let members = state
         .nodes()

@@ -3,6 +3,7 @@
 //! Any replica can serve records, but only the leader knows the end of the log. A client that was told that a
 //! record is stored must find it on every node. Therefore, if a request depends on the end of the log, a
 //! follower asks the leader for it, and then serves the records from its own replica as it catches up.
+//! Without a majority, the end of this replica takes its place: see [`majority`].
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,16 +20,16 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tonic::{Status, Streaming};
 
 use super::fetch_request::FetchOptions;
-use super::list_offsets::{list_offsets, offset_at_leader};
+use super::list_offsets::{list_offsets, offset_at_leader, offset_in};
 use super::lost_position;
 use super::plain_responses::PlainResponses;
 use super::reader::{Reader, Span};
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
-use crate::core::errors;
 use crate::core::node::{Node, shutting_down};
 use crate::core::origin::Origin;
 use crate::core::peers::FetchChannel;
 use crate::core::router::{Forwarding, LeaderLocation, Located};
+use crate::core::{errors, majority};
 
 /// Maximum time that a fetch waits for a leader, or for this node to open the partition.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -68,7 +69,7 @@ impl FetchService {
         if partition.lacks_records() {
             return self.forward(request, &located, options, origin).await;
         }
-        let span = self.span(&partition, &located, options).await?;
+        let span = self.span(&partition, &located, options, origin).await?;
         let name = options.name.clone();
         let reader = Reader::new(self.node.clone(), partition, located, options, span);
         Ok(self.while_allowed(reader.into_stream(), origin, &name))
@@ -182,13 +183,18 @@ impl FetchService {
         request.max_bytes = options.bytes_max as u32;
         request.plain_records = false;
         request.accepts_gaps = options.accepts_gaps;
-        let request = origin.forward_stream(request, self.node.peers.cluster());
+        let request = origin.offer_copy(origin.forward_stream(request, self.node.peers.cluster()));
         let client = FetchClient::new(channel.channel.clone());
         let mut client = client.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
         self.node.meters.forwarded.increment(1);
         let response = client.fetch(request).await;
         let responses = response.map_err(|status| self.node.peers.failed_to_read(peer, &status))?;
-        let responses = relay(self.node.clone(), peer, channel, responses.into_inner());
+        let responses = relay(
+            self.node.clone(),
+            peer,
+            channel,
+            origin.note_response(responses),
+        );
         Ok(self.while_allowed(responses, origin, &options.name))
     }
 
@@ -198,6 +204,7 @@ impl FetchService {
         partition: &Partition,
         located: &Located,
         options: &FetchOptions,
+        origin: &Origin,
     ) -> Result<Span, ApiError> {
         let log_start = self.node.log_start(partition, located.topic).await?;
         let start = match options.start {
@@ -207,13 +214,17 @@ impl FetchService {
         };
         let here_end = partition.high_watermark();
         let end_is_here = options.end_offset.is_some_and(|end| end <= here_end);
+        let look_up = |spec| self.look_up(partition, located, spec, origin);
         let log_end = match start {
-            Some(start) if start <= here_end && (options.follow || end_is_here) => here_end,
-            _ => self.leader_offset(located, OffsetSpec::Latest).await?,
+            Some(start) if start <= here_end && (options.follow || end_is_here) => {
+                majority::note_if_missing(&self.node, located.group, origin);
+                here_end
+            }
+            _ => look_up(OffsetSpec::Latest).await?,
         };
         let start = match (start, options.start) {
             (Some(start), _) => start,
-            (None, spec @ OffsetSpec::Timestamp(_)) => self.leader_offset(located, spec).await?,
+            (None, spec @ OffsetSpec::Timestamp(_)) => look_up(spec).await?,
             (None, _) => log_end,
         };
         // The record that matches the timestamp may have been appended in the meantime.
@@ -221,18 +232,37 @@ impl FetchService {
             OffsetSpec::Timestamp(_) => log_end.max(start),
             _ => log_end,
         };
+        if let Some(missing) = origin.missing_majority().filter(|_| start > log_end) {
+            return Err(missing.doubt(format_args!(
+                "offset {start} is after the end of the log at offset {log_end}"
+            )));
+        }
         check_start(start, log_start, log_end)?;
         let from_log_start = matches!(options.start, OffsetSpec::Earliest);
         Ok(Span {
             start,
             log_end,
             from_log_start,
+            is_copy: origin.missing_majority().is_some(),
         })
     }
 
-    async fn leader_offset(&self, located: &Located, spec: OffsetSpec) -> Result<Offset, ApiError> {
+    /// Asks the leader for an offset, or this replica if there is no majority.
+    async fn look_up(
+        &self,
+        partition: &Partition,
+        located: &Located,
+        spec: OffsetSpec,
+        origin: &Origin,
+    ) -> Result<Offset, ApiError> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
-        offset_at_leader(&self.node, located, spec, &Origin::default(), deadline).await
+        match offset_at_leader(&self.node, located, spec, &Origin::default(), deadline).await {
+            Ok(offset) => Ok(offset),
+            Err(error) => {
+                majority::use_copy(&self.node, located.group, origin, error)?;
+                offset_in(&self.node, partition, located.topic, spec).await
+            }
+        }
     }
 }
 

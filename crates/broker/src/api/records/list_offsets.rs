@@ -1,4 +1,5 @@
-//! Looks up the start and end offsets of logs, and offsets by timestamp, at the partition leaders.
+//! Looks up the start and end offsets of logs, and offsets by timestamp, at the partition leaders, or at a
+//! remaining replica if there is no majority.
 
 use std::time::Duration;
 
@@ -12,10 +13,10 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Request;
 
 use super::surplus_limit::{self, Limit};
-use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::router::{Forwarding, LeaderLocation, Located};
+use crate::core::{errors, majority};
 
 /// Timeout for all partitions, including the search for their leaders.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -95,7 +96,12 @@ async fn partition_offset(
 ) -> v1::PartitionOffset {
     let offset = async {
         let located = node.locate(name, PartitionIndex::new(partition)).await?;
-        ask_leader(node, &located, wanted, origin, deadline).await
+        match ask_leader(node, &located, wanted, origin, deadline).await {
+            Err(error) if !wanted.after_deletion => {
+                Box::pin(ask_copy(node, &located, wanted, origin, error)).await
+            }
+            offset => offset,
+        }
     };
     let (offset, error) = match offset.await {
         Ok(offset) => (offset.map(Offset::get), None),
@@ -136,13 +142,15 @@ async fn ask_leader(
     loop {
         let offset = match node.route_to_leader(located, forwarding, deadline).await {
             Ok(LeaderLocation::Here(partition)) => {
-                offset_here(node, &partition, located.topic, wanted, deadline).await
+                let offset = offset_here(node, &partition, located.topic, wanted, deadline);
+                majority::unless_lost(node, located.group, offset).await
             }
             Ok(LeaderLocation::At(leader)) => {
                 let timeout = deadline.saturating_duration_since(Instant::now());
                 let request = ask_for(located, wanted);
                 let request = origin.forward(request, node.peers.cluster(), timeout);
-                offset_at(node, leader, request).await
+                let offset = offset_at(node, leader, request, origin);
+                majority::unless_lost(node, located.group, offset).await
             }
             Err(error) => Err(error),
         };
@@ -152,13 +160,36 @@ async fn ask_leader(
         let may_retry = matches!(
             error.code,
             ErrorCode::NotLeader | ErrorCode::LeaderNotAvailable | ErrorCode::ShuttingDown
-        );
+        ) && majority::lost(node, located.group, &error).is_none();
         if origin.is_node() || !may_retry || Instant::now() + RETRY_DELAY >= deadline {
             return Err(error);
         }
         node.refuse_when_stopping()?;
         sleep(RETRY_DELAY).await;
     }
+}
+
+/// Looks up the offset in a remaining replica if `error` reports a missing majority. Otherwise returns `error`.
+async fn ask_copy(
+    node: &Node,
+    located: &Located,
+    wanted: Wanted,
+    origin: &Origin,
+    error: ApiError,
+) -> Result<Option<Offset>, ApiError> {
+    if !origin.accepts_copy() || majority::lost(node, located.group, &error).is_none() {
+        return Err(error);
+    }
+    let here = node.raft.partition(located.group);
+    if let Some(copy) = here.filter(|copy| node.has_replica(located) && !copy.lacks_records()) {
+        majority::use_copy(node, located.group, origin, error)?;
+        let offset = offset_in(node, &copy, located.topic, wanted.spec).await;
+        return offset.map(Some);
+    }
+    let replica = node.route_to_replica(located, Forwarding::of(origin, false));
+    let replica = replica.await.map_err(|_| error)?;
+    let request = origin.forward(ask_for(located, wanted), node.peers.cluster(), TIMEOUT);
+    offset_at(node, replica, origin.offer_copy(request), origin).await
 }
 
 /// A newly elected leader waits until it has applied everything that earlier leaders acknowledged. For the
@@ -193,7 +224,18 @@ async fn offset_here(
         });
         return Ok(config.and_then(|config| partition.surplus_end(&config)));
     }
-    let offset = match wanted.spec {
+    let offset = offset_in(node, partition, topic, wanted.spec).await;
+    offset.map(Some)
+}
+
+/// Looks up an offset in what this replica has applied.
+pub(super) async fn offset_in(
+    node: &Node,
+    partition: &Partition,
+    topic: TopicId,
+    spec: OffsetSpec,
+) -> Result<Offset, ApiError> {
+    let offset = match spec {
         OffsetSpec::Earliest => node.log_start(partition, topic).await?,
         OffsetSpec::Latest => partition.high_watermark(),
         OffsetSpec::Timestamp(timestamp) => {
@@ -203,13 +245,14 @@ async fn offset_here(
         }
         OffsetSpec::Offset(offset) => offset,
     };
-    Ok(Some(offset))
+    Ok(offset)
 }
 
 async fn offset_at(
     node: &Node,
     leader: NodeId,
     request: Request<v1::ListOffsetsRequest>,
+    origin: &Origin,
 ) -> Result<Option<Offset>, ApiError> {
     let channel = node.peers.channel(leader).await?;
     node.meters.forwarded.increment(1);
@@ -217,7 +260,11 @@ async fn offset_at(
         .list_offsets(request)
         .await
         .map_err(|status| node.peers.failed_to_read(leader, &status))?;
-    let response = response.into_inner().offsets.pop().unwrap_or_default();
+    let response = origin
+        .note_response(response)
+        .offsets
+        .pop()
+        .unwrap_or_default();
     match response.error {
         Some(error) => Err(error.into()),
         None => Ok(response.offset.map(Offset::new)),

@@ -85,6 +85,18 @@ pub(crate) fn read_own(
     start: OffsetSpec,
     until: ReadUntil,
 ) -> BoxStream<'static, Result<v1::FetchedRecord, ApiError>> {
+    read_own_for(node, &Origin::default(), topic, partition, start, until)
+}
+
+/// Like [`read_own`], but from a copy without a majority if the caller accepts that.
+pub(crate) fn read_own_for(
+    node: &Arc<Node>,
+    caller: &Origin,
+    topic: &TopicName,
+    partition: PartitionIndex,
+    start: OffsetSpec,
+    until: ReadUntil,
+) -> BoxStream<'static, Result<v1::FetchedRecord, ApiError>> {
     let request = v1::FetchRequest {
         topic: topic.to_string(),
         partition: partition.get(),
@@ -96,11 +108,12 @@ pub(crate) fn read_own(
         ..v1::FetchRequest::default()
     };
     let service = FetchService::new(Arc::clone(node));
+    let reader = Origin::node_with(caller.copy_note());
     let responses = stream::once(async move {
         let responses = match until {
             ReadUntil::NewLeader => service.respond_at_leader(request).await?,
             ReadUntil::FirstRecord | ReadUntil::HighWatermark => {
-                service.respond(request, &Origin::default()).await?
+                service.respond(request, &reader).await?
             }
         };
         Ok::<_, ApiError>(responses.map_err(ApiError::from))

@@ -268,6 +268,7 @@ impl Pipeline {
             .node
             .route_to_leader(&located, forwarding, arrival.deadline);
         let route = route.await.map_err(|error| match error.code {
+            _ if error.missing_majority().is_some() => Outcome::Failed(error),
             ErrorCode::LeaderNotAvailable => Outcome::Elsewhere(error),
             _ => Outcome::Failed(error),
         })?;

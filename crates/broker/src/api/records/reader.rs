@@ -21,9 +21,9 @@ use tonic::Status;
 
 use super::fetch_request::FetchOptions;
 use super::gaps;
-use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::router::Located;
+use crate::core::{errors, majority};
 use crate::limits::GRPC_RECEIVED_BYTES_DEFAULT;
 
 /// Maximum time for this replica to catch up with the leader.
@@ -46,6 +46,8 @@ pub(crate) struct Span {
     pub(crate) log_end: Offset,
     /// Start at the log start offset, even if it changes before the first record is read.
     pub(crate) from_log_start: bool,
+    /// There is no majority, and the client is told that this replica may be behind.
+    pub(crate) is_copy: bool,
 }
 
 /// Where a fetch ends.
@@ -75,6 +77,7 @@ pub(crate) struct Reader {
     records_left: Option<u64>,
     /// The first available record was requested, so the position follows the log start offset.
     from_log_start: bool,
+    is_copy: bool,
     has_responded: bool,
     /// Time spent waiting for this replica since the last response.
     waited: Duration,
@@ -115,6 +118,7 @@ impl Reader {
             wait: options.wait,
             records_left: options.records_max,
             from_log_start: span.from_log_start,
+            is_copy: span.is_copy,
             has_responded: false,
             waited: Duration::ZERO,
             accepts_gaps: options.accepts_gaps,
@@ -197,6 +201,7 @@ impl Reader {
         match self.end {
             End::At(_) => self.wait_for_replica().await,
             // The first response is sent immediately, so that the client learns its position.
+            End::Follow(_) if !self.has_responded && self.is_copy => Ok(()),
             End::Follow(_) if !self.has_responded => self.require_leader(),
             End::Follow(_) if self.wait_readable(self.wait).await? => Ok(()),
             End::Follow(_) if lags => {
@@ -235,10 +240,11 @@ impl Reader {
         if leadership.is_some_and(|now| now.leader.is_some()) {
             return Ok(());
         }
-        Err(ApiError::new(
+        let error = ApiError::new(
             ErrorCode::LeaderNotAvailable,
             "this node knows no leader of the partition: continue at another node",
-        ))
+        );
+        Err(majority::explain(&self.node, self.located.group, error))
     }
 
     /// Waits until there is a record at the position. Returns false if there is none within `wait`.

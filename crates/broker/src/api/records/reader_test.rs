@@ -24,6 +24,7 @@ fn options(follow: bool, wait_ms: u64, end_offset: Option<u64>) -> FetchOptions 
 
 fn span(start: u64, log_end: u64) -> Span {
     Span {
+        is_copy: false,
         start: Offset::new(start),
         log_end: Offset::new(log_end),
         from_log_start: false,

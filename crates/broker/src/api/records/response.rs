@@ -82,6 +82,7 @@ impl Outcome {
         };
         let error = ApiError::from(error);
         match error.code {
+            _ if error.missing_majority().is_some() => Self::Failed(error),
             ErrorCode::NotLeader | ErrorCode::LeaderNotAvailable | ErrorCode::ShuttingDown => {
                 Self::Elsewhere(error)
             }

@@ -14,6 +14,7 @@ use super::{Judgement, judge};
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::errors;
+use crate::core::majority;
 use crate::core::metadata::Proposed;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -161,9 +162,17 @@ impl Call for v1::ListSchemasRequest {
 }
 
 impl LocalCall for v1::ListSchemasRequest {
-    async fn handle(self, service: &SchemaService, _: Origin) -> Result<Self::Response, ApiError> {
+    async fn handle(
+        self,
+        service: &SchemaService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
         let name = TopicName::parse(&self.topic)?;
-        let topic = service.topic(&name).await?;
+        service.node.refuse_when_stopping()?;
+        majority::catch_up_to_read(&service.node, &origin).await?;
+        let state = service.node.state();
+        let topic = state.topic_named(&name);
+        let topic = topic.ok_or_else(|| errors::unknown_topic(&name))?;
         let versions = (1..)
             .zip(&topic.schemas)
             .map(|(version, schema)| v1::SchemaVersion {

@@ -230,6 +230,7 @@ impl CoordinatorCall for v1::GetServiceRequest {
     type Subject = ServiceType;
     const MAY_REPEAT: bool = true;
     const ONLY_READS: bool = true;
+    const READS_COPY: bool = true;
 
     fn subject(&self) -> &str {
         &self.r#type

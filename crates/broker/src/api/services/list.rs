@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::limits::JOB_WAIT_MS_MAX;
-use flotilla_protocol::{ApiError, v1};
+use flotilla_protocol::{ApiError, MissingMajority, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::Resource;
 use flotilla_types::ServiceType;
@@ -20,14 +20,16 @@ use tonic::{Request, Response, Status};
 use super::descriptions::{VersionRange, service_message};
 use super::service::RegistryService;
 use crate::core::coordinators::{Coordinated, Listed, Listing, list_coordinated};
+use crate::core::copy_note::CopyNote;
+use crate::core::majority;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
 /// Minimum time between two lists.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// All services, sorted by type.
-type Collected = Result<Arc<[v1::Service]>, ApiError>;
+/// All services, sorted by type, and whether they were read from copies.
+type Collected = Result<(Arc<[v1::Service]>, Option<MissingMajority>), ApiError>;
 
 /// The last list, and when its collection began.
 #[derive(Default)]
@@ -78,7 +80,12 @@ pub(super) async fn list(
     let deadline = Instant::now() + wait;
     loop {
         node.refuse_when_stopping()?;
-        let all = registry.list.next(node).await?;
+        let (all, missing) = registry.list.next(node).await?;
+        match missing {
+            Some(missing) if origin.accepts_copy() => origin.note_copy(&missing),
+            Some(missing) => return Err(missing.error("the services cannot be listed")),
+            None => {}
+        }
         let is_wanted = |service: &&v1::Service| {
             (request.r#type.is_empty() || service.r#type == request.r#type)
                 && node.sees(origin, Resource::Service(&service.r#type))
@@ -113,16 +120,17 @@ impl SharedList {
 }
 
 async fn collect(node: &Node) -> Collected {
+    let reader = Origin::node_with(Some(CopyNote::default()));
     // This node may not know yet that there are coordinators.
     if node.state().coordinators().is_empty() {
-        node.catch_up().await?;
+        majority::catch_up_to_read(node, &reader).await?;
     }
-    let listed = list_coordinated::<v1::Service>(node, &(), &Origin::default()).await?;
+    let listed = list_coordinated::<v1::Service>(node, &(), &reader).await?;
     let mut services = listed.parts;
     // While a leader changes, two nodes can respond for its coordinator.
     services.sort_by(|a, b| a.r#type.cmp(&b.r#type).then(b.revision.cmp(&a.revision)));
     services.dedup_by(|a, b| a.r#type == b.r#type);
-    Ok(services.into())
+    Ok((services.into(), reader.missing_majority()))
 }
 
 /// Nodes of different releases may compute different values. A caller then gets one response without a change.

@@ -13,7 +13,7 @@ use flotilla_protocol::v1::{self, TrafficKind};
 use flotilla_protocol::{ApiError, OffsetSpec};
 use flotilla_state::access::Resource;
 use flotilla_types::limits::RECORD_BYTES_MAX;
-use flotilla_types::{PartitionIndex, ServiceType};
+use flotilla_types::{PartitionIndex, RaftGroupId, ServiceType};
 use futures::TryStreamExt;
 use metrics::{Counter, Histogram, Unit, counter, describe_counter, describe_histogram, histogram};
 use parking_lot::Mutex;
@@ -21,8 +21,9 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use super::message_service::MessageService;
-use crate::api::records::{ReadUntil, read_own};
+use crate::api::records::{ReadUntil, read_own_for};
 use crate::core::errors;
+use crate::core::majority;
 use crate::core::metadata::{InternalTopic, require_topics};
 use crate::core::origin::Origin;
 use crate::limits::SERVICE_GRAPH_PERIOD_MS_MAX;
@@ -236,8 +237,13 @@ pub(super) async fn graph(
             "the traffic between services is kept for 24 hours: use a shorter period",
         ));
     }
-    store(messaging).await?;
-    node.catch_up().await?;
+    // Without a majority, the latest counts stay in memory until they can be stored.
+    let stored = node.state().topic_named(&traffic_topic()).cloned();
+    let group = stored.and_then(|topic| topic.raft_groups().next());
+    if majority::missing(node, group.unwrap_or(RaftGroupId::METADATA)).is_none() {
+        store(messaging).await?;
+    }
+    majority::catch_up_to_read(node, origin).await?;
     let mut sums: BTreeMap<Edge, Counts> = BTreeMap::new();
     if node.state().topic_named(&traffic_topic()).is_some() {
         let since = node.now().minus_millis(
@@ -248,8 +254,9 @@ pub(super) async fn graph(
             }
             .into(),
         );
-        let mut records = read_own(
+        let mut records = read_own_for(
             node,
+            origin,
             &traffic_topic(),
             PARTITION,
             OffsetSpec::Timestamp(since),

@@ -14,11 +14,13 @@ use super::rewind::check_rewind;
 use super::{check_endpoint, check_filter, checked, messages, seal, trace, work_id};
 use crate::api::jobs::JobService;
 use crate::api::work::{
-    CHANGE_TIMEOUT, finish_request, request_work, wait_for_work, wait_until_applied, work_states,
+    CHANGE_TIMEOUT, finish_request, refuse_unconfirmed, request_work, wait_for_work,
+    wait_until_applied, work_states,
 };
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::errors;
+use crate::core::majority;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
@@ -246,10 +248,13 @@ impl LocalCall for v1::ListSubscriptionsRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         service.node.refuse_when_stopping()?;
-        service.node.catch_up().await?;
+        majority::catch_up_to_read(&service.node, &origin).await?;
         let mut subscriptions = service.list(&origin, &self.names, false)?;
+        let listed = subscriptions.iter().map(|one| &one.name);
+        refuse_unconfirmed("subscription", &self.names, listed, &origin)?;
         if !subscriptions.is_empty() {
-            let mut states = work_states(&service.jobs, v1::SubscriptionState::from_bytes).await?;
+            let mut states =
+                work_states(&service.jobs, &origin, v1::SubscriptionState::from_bytes).await?;
             for subscription in &mut subscriptions {
                 let name = messages::read_name(&subscription.name)?;
                 subscription.state = states.remove(progress_topic(&name).as_str());

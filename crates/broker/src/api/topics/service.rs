@@ -9,7 +9,7 @@ use flotilla_protocol::v1::topic_description::Result as Description;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataCommand, Topic};
-use flotilla_types::{ErrorCode, TopicName};
+use flotilla_types::{ErrorCode, RaftGroupId, TopicName};
 use tokio::time::{Instant, timeout};
 
 use super::first_leaders::wait_for_leaders;
@@ -17,6 +17,7 @@ use crate::api::metadata::{Leaders, find_leaders, find_topics, partition_message
 use crate::api::subscriptions::{has_dead_letters, refuse_compaction};
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::majority;
 use crate::core::metadata::{Accepted, level_for_factors, with_chosen_factor};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -218,6 +219,7 @@ impl LocalCall for v1::DescribeTopicsRequest {
     ) -> Result<Self::Response, ApiError> {
         service.node.refuse_when_stopping()?;
         let found = find_topics(&service.node, &self.names, &origin).await?;
+        majority::note_if_missing(&service.node, RaftGroupId::METADATA, &origin);
         let known: Vec<_> = found
             .iter()
             .filter_map(|(_, found)| found.as_ref().ok())
@@ -263,7 +265,7 @@ impl LocalCall for v1::ListTopicsRequest {
         service.node.refuse_when_stopping()?;
         // A client that was told that a topic exists must find it on every node, even on one that has just
         // started.
-        service.node.catch_up().await?;
+        majority::catch_up_to_read(&service.node, &origin).await?;
         let state = service.node.state();
         let shows_internal = self.include_internal;
         let sees = |topic: &&Topic| {

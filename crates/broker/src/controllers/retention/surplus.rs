@@ -22,6 +22,7 @@ use crate::api::records::surplus_limit::{Limit, with_limit};
 use crate::api::subscriptions::read_work;
 use crate::api::work::work_states;
 use crate::core::node::Node;
+use crate::core::origin::Origin;
 use crate::core::parts::RecordRoom;
 
 /// The subscriptions of each topic, by the names of their jobs.
@@ -86,7 +87,7 @@ pub(crate) async fn delete(
         return;
     }
     // Without the reports, nothing counts as saved.
-    let states = work_states(jobs, v1::SubscriptionState::from_bytes).await;
+    let states = work_states(jobs, &Origin::default(), v1::SubscriptionState::from_bytes).await;
     let states = states.unwrap_or_default();
     for surplus in surpluses {
         let jobs = subscribed.0.get(&surplus.id.topic).into_iter().flatten();

@@ -12,10 +12,10 @@ use tonic::{Request, Response, Status};
 
 use super::{ApiService, Call, Route};
 use crate::core::coordinators::{Coordinated, coordinator_of, no_leader};
-use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::router::choose_replica;
+use crate::core::{errors, majority};
 
 /// Timeout of a call in addition to its wait time.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,6 +34,8 @@ pub(crate) trait CoordinatorCall: Call + Clone + Sync {
     /// Whether the call proposes nothing. The leadership must then be confirmed first, because a former leader
     /// would not notice that it has been replaced.
     const ONLY_READS: bool = false;
+    /// Whether the call only describes the replicated state, so that any replica can handle it without a majority.
+    const READS_COPY: bool = false;
 
     /// The name of the object.
     fn subject(&self) -> &str;
@@ -47,7 +49,7 @@ pub(crate) trait CoordinatorCall: Call + Clone + Sync {
     fn note_waited(&mut self, _waited: Duration) {}
 
     /// Processes the call. This node leads the coordinator and has applied everything that earlier leaders
-    /// committed.
+    /// committed, unless the call [reads a copy](Self::READS_COPY).
     fn handle(
         self,
         service: &Self::Service,
@@ -91,20 +93,17 @@ async fn call_coordinator<C: CoordinatorCall>(
     loop {
         // The coordinator may be moved while the call waits.
         let placed = coordinator_of(node, &subject, deadline).await?;
-        let mut call = call.clone();
-        call.note_waited(began.elapsed());
-        let result = match find_leader(node, &placed, origin, &subject, deadline).await {
-            Ok(CoordinatorLocation::Here(coordinator)) => {
-                let handled = handle_here(service, call, &coordinator, &subject);
-                let in_time = timeout_at(deadline, handled).await;
-                in_time.unwrap_or_else(|_| Err(not_in_time(&subject)))
+        let group = placed.raft_group;
+        let mut attempted = call.clone();
+        attempted.note_waited(began.elapsed());
+        match attempt(service, attempted, &placed, &subject, origin, deadline).await {
+            Err(error) if majority::lost(node, group, &error).is_some() => {
+                let Some(copy) = node.raft.coordinator(group).filter(|_| C::READS_COPY) else {
+                    return Err(error);
+                };
+                majority::use_copy(node, group, origin, error)?;
+                return Box::pin(call.handle(service, &copy, subject)).await;
             }
-            Ok(CoordinatorLocation::At(leader)) => {
-                forward(node, leader, call, origin, deadline).await
-            }
-            Err(error) => Err(error),
-        };
-        match result {
             Err(error)
                 if may_repeat::<C>(&error, origin) && Instant::now() + RETRY_DELAY < deadline =>
             {
@@ -113,6 +112,35 @@ async fn call_coordinator<C: CoordinatorCall>(
             }
             result => return result,
         }
+    }
+}
+
+/// Processes or forwards the call once.
+async fn attempt<C: CoordinatorCall>(
+    service: &C::Service,
+    call: C,
+    placed: &Partition,
+    subject: &C::Subject,
+    origin: &Origin,
+    deadline: Instant,
+) -> Result<C::Response, ApiError> {
+    let (node, group) = (service.node(), placed.raft_group);
+    let location = find_leader(node, placed, origin, subject, deadline);
+    let location = majority::unless_lost(node, group, location).await?;
+    let handled = Box::pin(async {
+        match location {
+            CoordinatorLocation::Here(coordinator) => {
+                let handled = handle_here(service, call, &coordinator, subject);
+                let in_time = timeout_at(deadline, handled).await;
+                in_time.unwrap_or_else(|_| Err(not_in_time(subject)))
+            }
+            CoordinatorLocation::At(leader) => forward(node, leader, call, origin, deadline).await,
+        }
+    });
+    if C::READS_COPY {
+        majority::unless_lost(node, group, handled).await
+    } else {
+        majority::change_unless_lost(node, group, handled).await
     }
 }
 
@@ -151,10 +179,13 @@ async fn forward<C: CoordinatorCall>(
     let channel = node.peers.channel(leader).await?;
     let client = C::Subject::client(channel);
     let timeout = deadline.saturating_duration_since(Instant::now());
-    let request = origin.forward(call, node.peers.cluster(), timeout);
+    let mut request = origin.forward(call, node.peers.cluster(), timeout);
+    if C::READS_COPY {
+        request = origin.offer_copy(request);
+    }
     node.meters.forwarded.increment(1);
     match C::forward(request, client).await {
-        Ok(response) => Ok(response.into_inner()),
+        Ok(response) => Ok(origin.note_response(response)),
         Err(status) if C::MAY_REPEAT => Err(node.peers.failed_to_read(leader, &status)),
         Err(status) => Err(node.peers.failed(leader, &status)),
     }

@@ -29,7 +29,12 @@ impl<S: ApiService> Dispatcher<S> {
         let origin = Origin::of(&request);
         let call = request.into_inner();
         self.0.check_available().await?;
-        let response = route(&*self.0, call, origin).await?;
+        let copy_note = origin.copy_note();
+        let response = route(&*self.0, call, origin).await;
+        let response = response.map_err(|error| match copy_note {
+            Some(note) => note.qualify(error),
+            None => error,
+        })?;
         if let Some(noted) = noted {
             noted.amend(|change| C::amend_audit(change, &response));
         }

@@ -10,10 +10,10 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::{ApiService, Call, Route};
-use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::router::{Forwarding, LeaderLocation};
+use crate::core::{errors, majority};
 
 /// How long a call may take, the search for the leader included.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -79,6 +79,9 @@ async fn call_leader<C: LeaderCall>(
             },
         };
         match result {
+            Err(error) if majority::lost(node, located.group, &error).is_some() => {
+                return Err(error);
+            }
             Err(error) if may_retry(&error, origin) && Instant::now() + RETRY_DELAY < deadline => {
                 node.refuse_when_stopping()?;
                 sleep(RETRY_DELAY).await;

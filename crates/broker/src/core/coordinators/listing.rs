@@ -1,16 +1,19 @@
 //! Lists of groups, jobs or services, collected from the leaders of all coordinators.
+//!
+//! For a coordinator without a majority, the first of its replicas that is not absent takes the place of the leader.
 
 use std::time::Duration;
 
-use flotilla_protocol::ApiError;
+use flotilla_protocol::{ApiError, MissingMajority};
 use flotilla_raft::Coordinator;
-use flotilla_types::{ErrorCode, NodeId};
+use flotilla_types::{ErrorCode, NodeId, RaftGroupId};
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::placement::coordinators_here;
+use crate::core::majority;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
@@ -36,6 +39,11 @@ pub(crate) trait Listing: Sized + Send + 'static {
     /// The items of one coordinator. `None` if this node cannot provide them yet.
     fn led(node: &Node, source: &Self::Source, coordinator: &Coordinator) -> Option<Vec<Self>>;
 
+    /// The items of a coordinator without a majority, from this node's replica.
+    fn copied(node: &Node, source: &Self::Source, coordinator: &Coordinator) -> Option<Vec<Self>> {
+        Self::led(node, source, coordinator)
+    }
+
     fn request() -> Self::Request;
 
     /// Requests the items of the coordinators that another node leads.
@@ -51,7 +59,15 @@ pub(crate) struct Listed<T> {
     pub(crate) coordinators: usize,
 }
 
-/// Returns the items of all coordinators, unordered. If another node asks, returns only those of the
+/// A coordinator without a majority.
+struct Lost {
+    group: RaftGroupId,
+    missing: MissingMajority,
+    /// The node whose copy is listed. `None` if all replicas are absent.
+    copy: Option<NodeId>,
+}
+
+/// Returns the items of all coordinators, unordered and possibly repeated. If another node asks, returns only those of the
 /// coordinators that this node leads.
 pub(crate) async fn list_coordinated<T: Listing>(
     node: &Node,
@@ -61,19 +77,34 @@ pub(crate) async fn list_coordinated<T: Listing>(
     let deadline = Instant::now() + LIST_TIMEOUT;
     loop {
         let mut listed = list_led(node, source).await;
+        let lost = lost_coordinators(node);
+        let uses_copies = origin.accepts_copy() && !lost.is_empty();
+        if uses_copies {
+            add_copies(node, source, &lost, &mut listed);
+        }
         if origin.local_only() {
             return Ok(listed);
         }
+        let reader = Origin::node_with(origin.copy_note().filter(|_| uses_copies));
         let peers = node.raft.connected_peers().into_iter();
-        let responses = join_all(peers.map(|peer| ask_for_list(node, peer))).await;
+        let responses = join_all(peers.map(|peer| ask_for_list(node, peer, &reader))).await;
         for theirs in responses {
             let theirs: Listed<T> = theirs;
             listed.parts.extend(theirs.parts);
             listed.coordinators += theirs.coordinators;
         }
         let all = node.state().coordinators().len();
-        if listed.coordinators >= all {
+        let without_copy = lost.iter().filter(|lost| lost.copy.is_none()).count();
+        if uses_copies && listed.coordinators + without_copy >= all {
+            lost.iter().for_each(|lost| origin.note_copy(&lost.missing));
             return Ok(listed);
+        }
+        if listed.coordinators >= all {
+            majority::note_if_missing(node, RaftGroupId::METADATA, origin);
+            return Ok(listed);
+        }
+        if let Some(lost) = lost.first().filter(|_| !uses_copies) {
+            return Err(lost.missing.error("a coordinator has no leader"));
         }
         if Instant::now() + RETRY_DELAY >= deadline {
             let message = format!(
@@ -81,7 +112,11 @@ pub(crate) async fn list_coordinated<T: Listing>(
                  a majority of the nodes is available",
                 all - listed.coordinators
             );
-            return Err(ApiError::new(ErrorCode::LeaderNotAvailable, message));
+            let error = ApiError::new(ErrorCode::LeaderNotAvailable, message);
+            return Err(match lost.first() {
+                Some(lost) => majority::explain(node, lost.group, error),
+                None => error,
+            });
         }
         node.refuse_when_stopping()?;
         sleep(RETRY_DELAY).await;
@@ -108,11 +143,38 @@ async fn list_led<T: Listing>(node: &Node, source: &T::Source) -> Listed<T> {
     listed
 }
 
-async fn ask_for_list<T: Listing>(node: &Node, peer: NodeId) -> Listed<T> {
+fn lost_coordinators(node: &Node) -> Vec<Lost> {
+    let (state, absent) = (node.state(), node.raft.absent_peers());
+    let lost = state.coordinators().iter().filter_map(|placed| {
+        let group = placed.raft_group;
+        let mut missing = majority::missing(node, group)?;
+        let copy = placed.replicas.iter().find(|id| !absent.contains(id));
+        missing.is_incomplete = copy.is_none();
+        Some(Lost {
+            group,
+            missing,
+            copy: copy.copied(),
+        })
+    });
+    lost.collect()
+}
+
+fn add_copies<T: Listing>(node: &Node, source: &T::Source, lost: &[Lost], listed: &mut Listed<T>) {
+    let here = lost.iter().filter(|lost| lost.copy == Some(node.id));
+    for coordinator in here.filter_map(|lost| node.raft.coordinator(lost.group)) {
+        if let Some(copied) = T::copied(node, source, &coordinator) {
+            listed.coordinators += 1;
+            listed.parts.extend(copied);
+        }
+    }
+}
+
+async fn ask_for_list<T: Listing>(node: &Node, peer: NodeId, reader: &Origin) -> Listed<T> {
     let Ok(channel) = node.peers.channel(peer).await else {
         return Listed::default();
     };
     let request = Origin::ask_only(T::request(), node.peers.cluster(), ASK_TIMEOUT);
+    let request = reader.offer_copy(request);
     T::ask(request, channel).await.unwrap_or_else(|status| {
         let error = node.peers.failed_to_read(peer, &status);
         tracing::debug!(%peer, %error, "cannot get the groups or jobs of a node");

@@ -10,15 +10,16 @@ use flotilla_protocol::internal::v1::metadata_link_client::MetadataLinkClient;
 use flotilla_protocol::internal::v1::propose_response::Outcome;
 use flotilla_raft::ProposeError;
 use flotilla_state::metadata::{MetadataCommand, MetadataOutcome};
-use flotilla_types::{ErrorChain, ErrorCode, FoundingId, NodeId, ProducerId, TopicId};
+use flotilla_types::{ErrorChain, ErrorCode, FoundingId, NodeId, ProducerId, RaftGroupId, TopicId};
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::placing::await_first_zones;
-use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::{errors, majority};
 
+const GROUP: RaftGroupId = RaftGroupId::METADATA;
 /// Delay between two attempts to find the leader.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Timeout for asking the leader for its metadata version.
@@ -77,9 +78,13 @@ impl Node {
                 let result = if leader == self.id {
                     self.propose_here(command, deadline).await
                 } else {
-                    self.propose_at(leader, command, deadline).await
+                    let proposed = self.propose_at(leader, command, deadline);
+                    majority::change_unless_lost(self, GROUP, proposed).await
                 };
                 match result {
+                    Err(error) if majority::lost(self, GROUP, &error).is_some() => {
+                        return Err(error);
+                    }
                     Err(error)
                         if is_leader_missing(&error) && Instant::now() + RETRY_DELAY < deadline =>
                     {
@@ -103,7 +108,8 @@ impl Node {
             }
             self.metadata.propose(command).await
         };
-        let outcome = match timeout_at(deadline, proposing).await {
+        let proposed = async { Ok(timeout_at(deadline, proposing).await) };
+        let outcome = match majority::change_unless_lost(self, GROUP, proposed).await? {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(error)) => return Err(self.not_proposed(&error)),
             Err(_) => {
@@ -201,7 +207,8 @@ impl Node {
         let known = self
             .metadata
             .wait_leadership(|leadership| leadership.leader.is_some());
-        let leadership = timeout_at(deadline, known).await;
+        let known = async { Ok(timeout_at(deadline, known).await) };
+        let leadership = majority::unless_lost(self, GROUP, known).await?;
         let leader = leadership
             .ok()
             .flatten()
@@ -223,7 +230,10 @@ impl Node {
                 if leader == self.id {
                     return self.settled_version(deadline).await.map(drop);
                 }
-                match self.version_at(leader, deadline).await {
+                match majority::unless_lost(self, GROUP, self.version_at(leader, deadline)).await {
+                    Err(error) if majority::lost(self, GROUP, &error).is_some() => {
+                        return Err(error);
+                    }
                     Ok(version) => return self.wait_for_version(version, deadline).await,
                     Err(error) if Instant::now() + RETRY_DELAY >= deadline => return Err(error),
                     Err(_) => sleep(RETRY_DELAY).await,
@@ -240,7 +250,8 @@ impl Node {
             self.metadata.wait_settled().await?;
             self.metadata.confirm_leading().await
         };
-        match timeout_at(deadline, settled).await {
+        let settled = async { Ok(timeout_at(deadline, settled).await) };
+        match majority::unless_lost(self, GROUP, settled).await? {
             Ok(Ok(())) => Ok(self.state().version()),
             Ok(Err(_)) | Err(_) => Err(ApiError::new(
                 ErrorCode::LeaderNotAvailable,

@@ -1,4 +1,5 @@
 //! The layers that every request passes, on the HTTP port and on the port for Kafka Connect.
 
+pub(crate) mod majority;
 pub(crate) mod meters;
 pub(crate) mod origins;

@@ -15,8 +15,9 @@ use crate::problem::{Problem, ProblemCode};
 const ALL: &str = "*";
 const METHODS: HeaderValue = HeaderValue::from_static("GET, HEAD, POST, PUT, PATCH, DELETE");
 /// The response headers that a page can read.
-const EXPOSED: HeaderValue =
-    HeaderValue::from_static("Location, Retry-After, WWW-Authenticate, Accept-Encoding");
+const EXPOSED: HeaderValue = HeaderValue::from_static(
+    "Location, Retry-After, WWW-Authenticate, Accept-Encoding, Flotilla-May-Be-Behind, Flotilla-No-Majority",
+);
 /// Time for which a browser caches a preflight response, in seconds.
 const MAX_AGE: HeaderValue = HeaderValue::from_static("7200");
 /// Only browsers set this header. Pages cannot change it.

@@ -36,8 +36,8 @@ use self::health::{health, livez, readyz};
 use self::metrics::metrics;
 use self::records::{fetch, publish, publish_many, search, tail};
 use crate::console;
-use crate::middleware::meters;
 use crate::middleware::origins::check_origin;
+use crate::middleware::{majority, meters};
 use crate::problem::{method_not_allowed, route_not_found};
 use crate::state::HttpState;
 use crate::status::NodeStatus;
@@ -81,7 +81,7 @@ pub(crate) fn router(state: &HttpState, status: Arc<dyn NodeStatus>, text: Metri
     let node_routes = Router::new()
         .route("/readyz", get(readyz))
         .route("/health", get(health))
-        .with_state(status);
+        .with_state(Arc::clone(&status));
     Router::new()
         .route("/livez", get(livez))
         .route("/metrics", get(metrics))
@@ -94,6 +94,7 @@ pub(crate) fn router(state: &HttpState, status: Arc<dyn NodeStatus>, text: Metri
         .method_not_allowed_fallback(method_not_allowed)
         // Handlers read bodies themselves, with separate limits.
         .layer(DefaultBodyLimit::disable())
+        .layer(from_fn_with_state(status, majority::report))
         .layer(from_fn_with_state(origins, check_origin))
         .layer(from_fn(meters::count))
 }

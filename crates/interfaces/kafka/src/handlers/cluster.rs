@@ -25,6 +25,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) struct Brokers {
     pub(super) cluster_id: String,
     pub(super) brokers: Vec<Broker>,
+    /// The nodes that this one does not reach.
+    down: Vec<NodeId>,
 }
 
 pub(super) struct Broker {
@@ -45,6 +47,8 @@ impl Brokers {
         loop {
             let (cluster_id, nodes) = client.admin().list_kafka_nodes_with_zones().await?;
             let listener = call.session.config.listener;
+            let down = nodes.iter().filter(|node| !node.alive);
+            let down = down.map(|node| node.id).collect();
             let brokers = nodes
                 .into_iter()
                 .filter_map(|(node, zone)| read_broker(node, zone, listener));
@@ -53,6 +57,7 @@ impl Brokers {
                 return Ok(Self {
                     cluster_id,
                     brokers,
+                    down,
                 });
             }
             if Instant::now() >= deadline {
@@ -62,6 +67,14 @@ impl Brokers {
             }
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// The broker that serves reads of a partition with these replicas, if too many of them are down to elect a leader.
+    pub(super) fn remaining_replica(&self, replicas: &[NodeId]) -> Option<i32> {
+        let down = replicas.iter().filter(|id| self.down.contains(id));
+        let is_lost = 2 * down.count() >= replicas.len();
+        let mut numbers = replicas.iter().copied().map(number);
+        numbers.find(|replica| is_lost && self.has(*replica))
     }
 
     pub(super) fn has(&self, node: i32) -> bool {

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use flotilla_batch::empty_batch;
 use flotilla_client::{
-    BatchQuery, BatchReader, Client, ClientError, Offset, PartitionIndex, StoredBatches, TopicName,
+    BatchQuery, BatchReader, Client, ClientError, Offset, PartitionIndex, StaleReads,
+    StoredBatches, TopicName,
 };
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
@@ -100,7 +101,11 @@ pub(super) async fn handle(
     }
     let partitions = topics.iter_mut().flat_map(|(_, partitions)| partitions);
     let reading = read_all(client, partitions.collect(), &limits);
-    call.unless_closing(reading).await;
+    let stale = StaleReads::default();
+    call.unless_closing(stale.observe(reading)).await;
+    if stale.get().is_some() && call.session.take_redirect() {
+        redirect_waiting(&mut topics);
+    }
     let partitions = topics.iter_mut().flat_map(|(_, partitions)| partitions);
     let read = partitions.filter_map(|partition| partition.read.as_mut().ok());
     limit_size(read.map(|read| &mut read.pieces), limits.bytes_max);
@@ -114,6 +119,15 @@ fn read_limits(request: &mut Reader) -> Read<Limits> {
         bytes_min: (request.i32()?.max(1) as usize).min(RESPONSE_BYTES_MAX),
         bytes_max: (request.i32()?.max(1) as usize).min(RESPONSE_BYTES_MAX),
     })
+}
+
+/// Makes the client ask for the leaders of the partitions in which it has read everything.
+fn redirect_waiting(topics: &mut [Topic]) {
+    for partition in topics.iter_mut().flat_map(|(_, partitions)| partitions) {
+        if partition.read.as_ref().is_ok_and(|read| read.bytes() == 0) {
+            partition.read = Err(KafkaError::NOT_LEADER_OR_FOLLOWER);
+        }
+    }
 }
 
 fn read_partition(request: &mut Reader, version: i16) -> Read<PartitionRequest> {

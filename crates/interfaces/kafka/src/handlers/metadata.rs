@@ -321,13 +321,16 @@ fn write_partition(
     let leader = partition
         .leader
         .filter(|leader| brokers.has(number(leader.node)));
-    let error = match leader {
+    // Clients read only from a leader. Without an epoch, they do not compare their position with the end of its copy.
+    let node = leader.map(|leader| number(leader.node));
+    let node = node.or_else(|| brokers.remaining_replica(&partition.replicas));
+    let error = match node {
         Some(_) => KafkaError::NONE,
         None => KafkaError::LEADER_NOT_AVAILABLE,
     };
     response.i16(error.0);
     response.i32(partition.index.get() as i32);
-    response.i32(leader.map_or(NO_NODE, |leader| number(leader.node)));
+    response.i32(node.unwrap_or(NO_NODE));
     if version >= LEADER_EPOCH_SINCE {
         response.i32(leader.map_or(-1, |leader| leader.epoch.get() as i32));
     }

@@ -1,7 +1,8 @@
 //! ListOffsets and OffsetForLeaderEpoch.
 
 use flotilla_client::{
-    Client, ClientError, FetchOptions, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicName,
+    Client, ClientError, FetchOptions, Offset, OffsetSpec, PartitionIndex, StaleReads, Timestamp,
+    TopicName,
 };
 
 use super::{Call, Handled};
@@ -106,7 +107,12 @@ async fn look_up(client: &Client, name: &str, index: i32, timestamp: i64) -> Fou
         records_max: 1,
         ..FetchOptions::new(topic, partition, OffsetSpec::Offset(offset))
     };
-    let fetched = client.fetch(options).await.map_err(of)?;
+    let stale = StaleReads::default();
+    let fetched = stale.observe(client.fetch(options)).await.map_err(of)?;
+    // A copy cannot show that there is no such record.
+    if fetched.records.is_empty() && stale.get().is_some() {
+        return Err(KafkaError::NOT_LEADER_OR_FOLLOWER);
+    }
     Ok(fetched.records.first().map_or((NONE, NONE), |record| {
         (record.offset.get() as i64, record.timestamp.as_millis())
     }))
@@ -143,6 +149,8 @@ pub(super) async fn of_epochs(
         request.end()?;
         Ok((name, partitions))
     })?;
+    // A client that has read beyond the end of a copy would conclude that the log was truncated.
+    let client = &client.with_confirmed_reads();
     let mut found = Vec::with_capacity(topics.len());
     for (name, partitions) in topics {
         let mut ends = Vec::with_capacity(partitions.len());

@@ -26,6 +26,8 @@ use crate::session::topic_ids::TopicNames;
 
 /// After this time, the credentials are checked again: a token may have expired.
 const REAUTHENTICATION_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a client that waits at the end of a copy is sent to look for a leader, which other nodes may have.
+const REDIRECT_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) struct Session {
     pub(crate) config: Arc<KafkaConfig>,
@@ -37,6 +39,7 @@ pub(crate) struct Session {
     pub(crate) address: SocketAddr,
     callers: Callers,
     state: Mutex<State>,
+    redirected_at: Mutex<Instant>,
 }
 
 /// The credentials of the client.
@@ -64,6 +67,16 @@ impl Credentials {
 }
 
 impl Session {
+    /// Whether it is time to tell the client again that this node is not the leader.
+    pub(crate) fn take_redirect(&self) -> bool {
+        let mut redirected_at = self.redirected_at.lock();
+        let is_due = redirected_at.elapsed() >= REDIRECT_INTERVAL;
+        if is_due {
+            *redirected_at = Instant::now();
+        }
+        is_due
+    }
+
     pub(crate) fn new(
         config: Arc<KafkaConfig>,
         callers: Callers,
@@ -79,6 +92,7 @@ impl Session {
             config,
             topic_names: TopicNames::default(),
             recoveries: KnownRecoveries::default(),
+            redirected_at: Mutex::new(Instant::now()),
             member_ids,
             produce_order: Mutex::default(),
             address,

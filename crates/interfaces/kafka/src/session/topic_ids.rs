@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flotilla_client::{Client, ClientError, TopicId, TopicName};
+use flotilla_client::{Client, ClientError, StaleReads, TopicId, TopicName};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -58,11 +58,15 @@ impl TopicNames {
         }
         let asked_at = Instant::now();
         loop {
-            let listed = client.admin().list_topics().await?.into_iter();
+            let (admin, stale) = (client.admin(), StaleReads::default());
+            let listed = stale.observe(admin.list_topics()).await?.into_iter();
             let names: HashMap<_, _> = listed.map(|topic| (topic.id, topic.name)).collect();
             let name = names.get(&id).cloned();
             let is_newer = names.keys().all(|known| *known < id);
             *self.known.lock() = Some((Instant::now(), names));
+            if let Some(missing) = stale.get().filter(|_| name.is_none()) {
+                return Err(missing.doubt("there is no topic with this id").into());
+            }
             if name.is_some() || !is_newer || asked_at.elapsed() > PROPAGATION_TIMEOUT {
                 return Ok(name);
             }

@@ -1,11 +1,12 @@
 //! The other nodes: their addresses, their availability, and the groups that they lead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use flotilla_protocol::MissingMajority;
 use flotilla_storage::Row;
 use flotilla_types::{Incarnation, NodeId, RaftGroupId};
 use futures::StreamExt;
@@ -18,7 +19,7 @@ use super::{OpenGroupError, RaftNode, quiesce};
 use crate::blocking::blocking;
 use crate::config::RaftConfig;
 use crate::group::{Group, Leadership, UNCONFIRMED_MAX};
-use crate::peer::{Clocks, ConnectError, LinkState, PeerLink, WallClock};
+use crate::peer::{Absences, Attendance, Clocks, ConnectError, LinkState, PeerLink, WallClock};
 use crate::replica::{GroupTable, Replica};
 use crate::rows::{address_key, all_address_keys, position_of};
 
@@ -150,11 +151,14 @@ impl RaftNode {
     fn watch_peer(&self, link: &Arc<PeerLink>) {
         let mut tasks = self.tasks.lock();
         let state = link.state();
-        tasks.spawn(watch_state(link.peer, state, self.groups.clone()));
+        let absences = self.links.absences.clone();
+        tasks.spawn(watch_state(link.peer, state, self.groups.clone(), absences));
         tasks.spawn(keep_pinging(
             Arc::downgrade(link),
             self.groups.clone(),
             self.links.clocks.clone(),
+            self.links.absences.clone(),
+            Attendance::new(link.peer, self.config.leadership_doubt()),
             self.config.clone(),
         ));
     }
@@ -215,9 +219,48 @@ impl RaftNode {
         super::replication::led_groups(self)
     }
 
-    /// The peers that are connected.
+    /// The peers that are connected, without those that hang: their connections stay open for a while.
     pub fn connected_peers(&self) -> Vec<NodeId> {
-        self.peers_where(PeerLink::is_up)
+        let hanging = self.links.absences.unresponsive.get();
+        self.peers_where(|link| link.is_up() && !hanging.contains(&link.peer))
+    }
+
+    /// The peers that have not responded for some seconds, or only without their data.
+    pub fn absent_peers(&self) -> BTreeSet<NodeId> {
+        self.links.absences.absent.get()
+    }
+
+    pub fn watch_absent_peers(&self) -> watch::Receiver<BTreeSet<NodeId>> {
+        self.links.absences.absent.watch()
+    }
+
+    /// The absent voters of a group, if the others are no majority. `placed` are the voters for a node without a replica.
+    pub fn missing_majority(
+        &self,
+        group: RaftGroupId,
+        placed: &[NodeId],
+    ) -> Option<MissingMajority> {
+        let replica = self.groups.get(group);
+        let group = replica.as_ref().map(|replica| replica.group());
+        let voters = group.map(Group::voters).filter(|voters| !voters.is_empty());
+        let voters = voters.as_deref().unwrap_or(placed);
+        let absent = self.absent_peers();
+        let missing = voters.iter().filter(|voter| absent.contains(voter));
+        let missing = MissingMajority::of(missing.copied())?;
+        let doubt = self.config.leadership_doubt();
+        let is_lost = 2 * missing.nodes.len() >= voters.len()
+            && !group.is_some_and(|group| group.is_confirmed_leader(doubt));
+        is_lost.then_some(missing)
+    }
+
+    /// Whether a request for the leader of a group can go to another node, which may reach more nodes than this one.
+    pub fn can_forward_to_leader(&self, group: RaftGroupId, placed: &[NodeId]) -> bool {
+        let absent = self.absent_peers();
+        let is_reachable = |node: &NodeId| *node != self.node && !absent.contains(node);
+        match self.groups.get(group) {
+            Some(replica) => replica.group().leadership().leader.iter().any(is_reachable),
+            None => placed.iter().any(is_reachable),
+        }
     }
 
     /// The peers whose processes have responded recently.
@@ -272,13 +315,19 @@ pub(super) fn most_advanced(group: &Group, connected: &[NodeId]) -> Option<NodeI
 }
 
 /// Reacts to changes of the connection to the peer.
-async fn watch_state(peer: NodeId, mut state: watch::Receiver<LinkState>, groups: Arc<GroupTable>) {
+async fn watch_state(
+    peer: NodeId,
+    mut state: watch::Receiver<LinkState>,
+    groups: Arc<GroupTable>,
+    absences: Arc<Absences>,
+) {
     let mut was_up = false;
     loop {
         let now = *state.borrow_and_update();
         match now {
             LinkState::Up => {
                 was_up = true;
+                absences.note_connected(peer);
                 on_connected(peer, &groups).await;
             }
             LinkState::Gone if was_up => {
@@ -343,6 +392,8 @@ async fn keep_pinging(
     link: Weak<PeerLink>,
     groups: Arc<GroupTable>,
     clocks: Arc<Clocks>,
+    absences: Arc<Absences>,
+    mut attendance: Attendance,
     config: RaftConfig,
 ) {
     let mut pings = interval(config.ping_interval());
@@ -351,8 +402,11 @@ async fn keep_pinging(
     loop {
         pings.tick().await;
         let Some(link) = link.upgrade() else { return };
-        match link.ping(clocks.ping(), config.silence_timeout()).await {
-            Ok(()) => responded_at = Some(Instant::now()),
+        let timeout = attendance.ping_timeout(config.silence_timeout());
+        let pinged = link.ping(clocks.ping(), timeout).await;
+        attendance.note_ping(pinged.as_ref().ok().copied(), &absences);
+        match pinged {
+            Ok(_) => responded_at = Some(Instant::now()),
             // A lost connection may be restored quickly.
             Err(error)
                 if responded_at.is_some_and(|at| at.elapsed() >= config.silence_timeout()) =>

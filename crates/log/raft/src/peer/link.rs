@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
+use super::absence::Absences;
 use super::clocks::Clocks;
 use super::connection::{ConnectionError, ConnectionKind, Dialer, LinkState, PeerConnection};
 use super::connector::{ConnectError, Connector, Destination};
@@ -75,12 +76,13 @@ impl PeerLink {
             .map_or(Duration::ZERO, |at| at.elapsed())
     }
 
-    /// Sends a ping with the time of this node, and waits for the response.
+    /// Sends a ping with the time of this node, and waits for the response. Returns whether the peer takes part in
+    /// the metadata group.
     pub(crate) async fn ping(
         &self,
         clock: Bytes,
         timeout: Duration,
-    ) -> Result<(), ConnectionError> {
+    ) -> Result<bool, ConnectionError> {
         let group = RaftGroupId::METADATA;
         let response = self.control.send(FrameKind::Ping, group, 0, clock);
         let reply = Reply::decode(response.await?.within(timeout).await?);
@@ -95,7 +97,7 @@ impl PeerLink {
             *self.returned_at.lock() = now;
         }
         *self.heard_at.lock() = now;
-        Ok(())
+        Ok(!matches!(reply, Ok(Reply::Refused(_))))
     }
 
     /// Whether the disk of the peer was slow or full recently. The condition is remembered, because an overloaded
@@ -160,6 +162,7 @@ pub(crate) struct Links {
     credentials: Arc<Credentials>,
     connector: Arc<dyn Connector>,
     pub(crate) clocks: Arc<Clocks>,
+    pub(crate) absences: Arc<Absences>,
     pub(crate) conditions: Conditions,
     inner: Mutex<Inner>,
 }
@@ -177,6 +180,7 @@ impl Links {
             credentials,
             connector,
             clocks: Arc::default(),
+            absences: Arc::default(),
             conditions: Conditions::default(),
             inner: Mutex::default(),
         }

@@ -12,6 +12,7 @@
 //! either gets its response within a timeout or fails. A request that did neither would block log purging
 //! forever.
 
+mod absence;
 mod address_book;
 mod affiliation;
 mod clocks;
@@ -33,6 +34,7 @@ mod server;
 mod trust;
 mod wire;
 
+pub(crate) use absence::{Absences, Attendance};
 pub(crate) use affiliation::{Acquaintance, Standing};
 pub(crate) use clocks::Clocks;
 pub use clocks::WallClock;

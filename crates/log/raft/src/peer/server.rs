@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::affiliation::Standing;
 use super::connection::{WRITE_DELAY, WriteBatcher};
 use super::frame::{Frame, FrameKind};
 use super::hello::Credentials;
@@ -203,7 +204,10 @@ impl Connection {
             FrameKind::Ping => {
                 let clocks = &self.links.clocks;
                 clocks.on_ping(self.peer, &frame.body);
-                let reply = if has_strained_disk(&self.storage) || clocks.is_off() {
+                // Earlier releases take any response to a ping as a sign of life.
+                let reply = if self.credentials.affiliation.standing() != Standing::Member {
+                    Reply::Refused(RequestError::NoReplica)
+                } else if has_strained_disk(&self.storage) || clocks.is_off() {
                     Reply::HereAndStrained
                 } else {
                     Reply::Here

@@ -1,6 +1,7 @@
 //! The fetcher task of one partition: keeps a fetch stream open, preferably to the leader or to a replica in
 //! the zone of the client, and forwards the records.
 
+use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use flotilla_protocol::{ApiError, FetchResponses, OffsetSpec, v1};
 use flotilla_types::{ErrorCode, Offset, TopicId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
+use tonic::Response;
 use tracing::debug;
 
 use super::config::{ConsumerConfig, OutOfRange, Until};
@@ -17,7 +19,7 @@ use super::near::NearReplica;
 use crate::awake::AwakeClock;
 use crate::backoff::Backoff;
 use crate::channels::{Channels, is_unconnected, read_status};
-use crate::core::Core;
+use crate::core::{Core, copies};
 use crate::deadline;
 use crate::fetch;
 use crate::metadata::{RequestTarget, UNKNOWN_TOPIC_TIMEOUT};
@@ -101,11 +103,20 @@ impl Fetcher {
 
     /// Fetches until the end position is reached.
     async fn fetch(&mut self) -> Result<(), Break> {
-        let (route, mut responses) = self.open().await?;
+        let (route, opened) = self.open().await?;
+        let mut is_first_of_copy = copies::missing_majority(&opened).is_some();
+        let mut responses = copies::accept(opened);
         loop {
             let response = timeout(2 * self.silence_max(), responses.message()).await;
             match response {
-                Ok(Ok(Some(response))) => self.on_response(response).await?,
+                Ok(Ok(Some(response))) => {
+                    // A copy without a majority responds each time, also when it has nothing more. That is no progress.
+                    let is_progress = !take(&mut is_first_of_copy) || !response.batches.is_empty();
+                    self.on_response(response).await?;
+                    if is_progress {
+                        self.note_progress();
+                    }
+                }
                 Ok(Ok(None)) if self.has_reached_end() => return Ok(()),
                 Ok(Ok(None)) => return Err(broken("the node closed the stream")),
                 Ok(Err(status)) => return Err(read_status(&route.address, &status).into()),
@@ -128,7 +139,7 @@ impl Fetcher {
     }
 
     /// Opens the stream, and returns which node it uses.
-    async fn open(&mut self) -> Result<(RequestTarget, FetchResponses), ApiError> {
+    async fn open(&mut self) -> Result<(RequestTarget, Response<FetchResponses>), ApiError> {
         let PartitionName { topic, partition } = &self.source;
         let metadata = &self.core.metadata;
         let view = metadata.topic(topic, self.look_up_deadline()).await;
@@ -145,7 +156,7 @@ impl Fetcher {
             address: address.to_owned(),
             no_forward: true,
         });
-        let Some(route) = near.or(metadata.route(topic, *partition)?) else {
+        let Some(route) = near.or(metadata.route_to_read(topic, *partition)?) else {
             return Err(ApiError::new(
                 ErrorCode::LeaderNotAvailable,
                 format!("no leader is known for partition {topic}/{partition}"),
@@ -160,7 +171,13 @@ impl Fetcher {
         let request = self.request(route.no_forward);
         let opening = timeout(2 * self.silence_max(), fetch::open(channel, &request));
         match opening.await {
-            Ok(Ok(responses)) => Ok((route, responses)),
+            Ok(Ok(opened)) => {
+                let request = &self.request(false);
+                let send = |channel, _| fetch::open(channel, request);
+                let best = copies::best_response(&self.core, address, opened, &send);
+                let best = Box::pin(best).await?;
+                Ok((route, best))
+            }
             Ok(Err(status)) => {
                 if is_unconnected(&status) {
                     metadata.note_unreachable(address);
@@ -222,8 +239,6 @@ impl Fetcher {
     }
 
     async fn on_response(&mut self, response: v1::FetchResponse) -> Result<(), Break> {
-        self.failing_since = None;
-        self.backoff.reset();
         self.last_recovery = Some(response.last_recovery);
         if self.config.until == Until::HighWatermark && self.end.is_none() {
             self.end = Some(Offset::new(response.high_watermark));
@@ -255,9 +270,14 @@ impl Fetcher {
         if !waits_for_first || self.end.is_some_and(|end| next >= end) {
             self.position = OffsetSpec::Offset(next);
         }
-        // Set only now, because waiting for the consumer does not count.
-        self.quiet_since = self.clock.now();
         Ok(())
+    }
+
+    /// Called after a response is handed over, because waiting for the consumer does not count.
+    fn note_progress(&mut self) {
+        self.failing_since = None;
+        self.backoff.reset();
+        self.quiet_since = self.clock.now();
     }
 
     /// Waits for space in the prefetch budget. A response that is larger than the budget uses all of it.

@@ -30,7 +30,7 @@ use crate::awake::AwakeClock;
 use crate::backoff::Backoff;
 use crate::channels::Channels;
 use crate::core::Core;
-use crate::{ClientError, ConsumerRecord, PartitionName};
+use crate::{ClientError, ConsumerRecord, PartitionName, StaleReads};
 
 /// Maximum number of responses that wait for `poll`. Their total size is limited by `prefetch_bytes`.
 const QUEUE_MAX: usize = 256;
@@ -270,7 +270,9 @@ impl Consumer {
                 OffsetSpec::Offset(offset) => Some(offset),
                 OffsetSpec::Earliest | OffsetSpec::Latest | OffsetSpec::Timestamp(_) => None,
             },
-            fetcher: Some(AbortOnDropHandle::new(tokio::spawn(fetcher.run()))),
+            fetcher: Some(AbortOnDropHandle::new(tokio::spawn(
+                StaleReads::current().observe(fetcher.run()),
+            ))),
             has_failed: false,
         };
         self.assigned.insert(source, assigned);

@@ -1,5 +1,6 @@
 //! The state that all handles of a client share, and how calls are sent and retried.
 
+pub(crate) mod copies;
 mod service_leaders;
 
 use std::fmt::Debug;
@@ -30,6 +31,7 @@ pub(crate) struct Core {
     pub(crate) zone: Option<Arc<str>>,
     service_leaders: ServiceLeaders,
     full_disk_timeout: Option<Duration>,
+    no_majority_timeout: Option<Duration>,
 }
 
 /// Whether a call may be retried if it is unknown whether it was applied.
@@ -59,6 +61,7 @@ impl Core {
             service_leaders: ServiceLeaders::default(),
             full_disk_timeout: None,
             zone: None,
+            no_majority_timeout: None,
         }
     }
 
@@ -68,6 +71,7 @@ impl Core {
         Self {
             full_disk_timeout: self.full_disk_timeout,
             zone: self.zone.clone(),
+            no_majority_timeout: self.no_majority_timeout,
             ..Self::new(config, channels)
         }
     }
@@ -88,6 +92,22 @@ impl Core {
         }
     }
 
+    /// The same while a majority is missing.
+    pub(crate) fn with_no_majority_limit(&self, timeout: Duration) -> Self {
+        Self {
+            no_majority_timeout: Some(timeout),
+            ..self.share()
+        }
+    }
+
+    /// Uses the same connections and metadata, for reads that fail without a majority.
+    pub(crate) fn with_confirmed_reads(&self) -> Self {
+        Self {
+            channels: Arc::new(self.channels.with_confirmed_reads()),
+            ..self.share()
+        }
+    }
+
     fn share(&self) -> Self {
         Self {
             config: self.config.clone(),
@@ -96,17 +116,17 @@ impl Core {
             zone: self.zone.clone(),
             service_leaders: ServiceLeaders::default(),
             full_disk_timeout: self.full_disk_timeout,
+            no_majority_timeout: self.no_majority_timeout,
         }
     }
 
-    /// How long to retry after an error with this code, if the usual timeout is `timeout`.
-    pub(crate) fn timeout_after(&self, code: ErrorCode, timeout: Duration) -> Duration {
-        match self.full_disk_timeout {
-            Some(full_disk_timeout) if code == ErrorCode::DiskFull => {
-                timeout.min(full_disk_timeout)
-            }
-            _ => timeout,
-        }
+    /// How long to retry after this error, if the usual timeout is `timeout`.
+    pub(crate) fn timeout_after(&self, error: &ApiError, timeout: Duration) -> Duration {
+        let limit = match error.code {
+            ErrorCode::DiskFull => self.full_disk_timeout,
+            _ => error.missing_majority().and(self.no_majority_timeout),
+        };
+        limit.map_or(timeout, |limit| limit.min(timeout))
     }
 
     /// The deadline of a call or metadata request that starts now.
@@ -185,10 +205,15 @@ impl Core {
                     }
                     Repeat::IfDefinite => left,
                 };
-                let error = match self.attempt(address, timeout, &send).await {
+                // A node that is reported as missing may hang. It gets the call only if it responds to a probe.
+                if last.missing_majority().is_some() && !self.metadata.responds(address).await {
+                    continue;
+                }
+                let error = match self.send_once(address, timeout, &send).await {
                     Ok(response) => {
                         self.metadata.keep_fresh();
-                        return Ok(response);
+                        let best = copies::best_response(self, address, response, &send);
+                        return Ok(copies::accept(Box::pin(best).await?));
                     }
                     Err(error) => error,
                 };
@@ -196,9 +221,12 @@ impl Core {
                 if !error.code.is_retryable() || !may_repeat {
                     return Err(error.into());
                 }
-                last = error;
+                // That other nodes do not respond is only a consequence of a missing majority.
+                if last.missing_majority().is_none() || error.missing_majority().is_some() {
+                    last = error;
+                }
             }
-            let timeout = self.timeout_after(last.code, Duration::MAX);
+            let timeout = self.timeout_after(&last, Duration::MAX);
             let deadline = deadline.min(deadline::after(started, timeout));
             if !backoff.pause_until(deadline).await {
                 return Err(ClientError::GaveUp {
@@ -221,12 +249,26 @@ impl Core {
         F: Fn(NodeChannel, Duration) -> Fut,
         Fut: Future<Output = Result<Response<T>, Status>>,
     {
+        let response = self.send_once(address, timeout, send).await;
+        response.map(copies::accept)
+    }
+
+    async fn send_once<T, F, Fut>(
+        &self,
+        address: &str,
+        timeout: Duration,
+        send: &F,
+    ) -> Result<Response<T>, ApiError>
+    where
+        F: Fn(NodeChannel, Duration) -> Fut,
+        Fut: Future<Output = Result<Response<T>, Status>>,
+    {
         let channel = self
             .channels
             .get(address)
             .map_err(|error| ApiError::new(ErrorCode::LeaderNotAvailable, error.to_string()))?;
         match time::timeout(timeout, send(channel, timeout)).await {
-            Ok(Ok(response)) => Ok(response.into_inner()),
+            Ok(Ok(response)) => Ok(response),
             Ok(Err(status)) => Err(read_status(address, &status)),
             Err(_) => Err(ApiError::new(
                 ErrorCode::Timeout,

@@ -400,7 +400,9 @@ impl GroupConsumer {
         topics: BTreeSet<TopicName>,
     ) -> Result<BTreeMap<PartitionName, offsets::CommittedOffset>, ClientError> {
         let topics: Vec<_> = topics.into_iter().collect();
-        offsets::committed(&self.core, &self.config.group, &topics, self.deadline()).await
+        // The offsets of a copy could be older than those of the previous member.
+        let core = self.core.with_confirmed_reads();
+        offsets::committed(&core, &self.config.group, &topics, self.deadline()).await
     }
 
     /// Checks that the membership that was applied last is still the current one.

@@ -333,7 +333,7 @@ impl Session {
     /// Reports a failure to the consumer if it has lasted for this long.
     fn report_lasting_error(&mut self, timeout: Duration, last: ApiError) {
         let waited = self.clock.now().saturating_sub(self.waiting_since);
-        if waited < timeout {
+        if waited < self.core.timeout_after(&last, timeout) {
             return;
         }
         self.waiting_since = self.clock.now();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_protocol::{ApiError, v1};
+use flotilla_protocol::{ApiError, ErrorFacts, v1};
 use flotilla_types::ErrorCode;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -349,7 +349,7 @@ impl Sender {
 
     fn expire(&mut self, last: &ApiError) {
         let now = Instant::now();
-        let timeout = self.core.timeout_after(last.code, self.delivery_timeout);
+        let timeout = self.core.timeout_after(last, self.delivery_timeout);
         self.window.expire(now, timeout, last);
         // The batches in the partition queue are younger, and expire only after the window is empty.
         if self.window.is_empty()
@@ -382,8 +382,10 @@ fn refusal(error: &ApiError, in_doubt: bool) -> ClientError {
 fn not_available(error: ClientError) -> ApiError {
     match error {
         ClientError::Api(error) if error.code.is_definite() => error,
-        ClientError::GaveUp { last, .. } => {
-            ApiError::new(ErrorCode::LeaderNotAvailable, last.message)
+        ClientError::GaveUp { mut last, .. } => {
+            last.code = ErrorCode::LeaderNotAvailable;
+            last.facts = ErrorFacts::None;
+            last
         }
         error => ApiError::new(ErrorCode::LeaderNotAvailable, error.to_string()),
     }

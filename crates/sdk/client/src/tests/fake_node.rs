@@ -86,6 +86,7 @@ fn describe(state: &State, node: usize, name: &str) -> v1::TopicMetadata {
         partitions: (0..)
             .zip(leaders)
             .map(|(index, (leader, leader_epoch))| v1::PartitionMetadata {
+                missing_node_ids: Vec::new(),
                 index,
                 leader: leader.map(|leader| v1::PartitionLeader {
                     node_id: node_id(leader).get(),

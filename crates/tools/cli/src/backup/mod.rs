@@ -15,7 +15,9 @@ pub(crate) use save::BackupArgs;
 pub(crate) use save::run as save;
 
 use flotilla_client::TopicName;
+use serde::Serialize;
 
+use self::catalog::Gaps;
 use crate::error::CommandError;
 use crate::output::{Output, OutputFormat};
 
@@ -25,6 +27,7 @@ struct Progress<'a> {
     topics: usize,
     records: u64,
     shown_at: Instant,
+    gaps: Gaps,
 }
 
 impl<'a> Progress<'a> {
@@ -34,6 +37,7 @@ impl<'a> Progress<'a> {
             topics: 0,
             records: 0,
             shown_at: Instant::now(),
+            gaps: Gaps::default(),
         }
     }
 
@@ -55,18 +59,39 @@ impl<'a> Progress<'a> {
             output,
             topics,
             records,
+            gaps,
             ..
         } = self;
         output.clear_progress();
+        gaps.warn(output);
+        let mut remark = String::new();
+        if gaps.may_be_behind.is_some() {
+            remark += "; made without a majority, may be behind";
+        }
+        if !gaps.unread.is_empty() {
+            remark += "; incomplete";
+        }
         match format {
             OutputFormat::Table => output.line(format_args!(
-                "{result}: topics: {topics}, records: {records}"
+                "{result}: topics: {topics}, records: {records}{remark}"
             )),
-            OutputFormat::Json => output.json(
-                &serde_json::json!({ "result": result, "topics": topics, "records": records }),
-            ),
+            OutputFormat::Json => output.json(&Summary {
+                records,
+                result,
+                topics,
+                gaps,
+            }),
         }
     }
+}
+
+#[derive(Serialize)]
+struct Summary<'a> {
+    records: u64,
+    result: &'a str,
+    topics: usize,
+    #[serde(flatten)]
+    gaps: Gaps,
 }
 
 /// Runs file operations while the client continues to send and receive.

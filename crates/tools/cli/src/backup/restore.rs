@@ -50,6 +50,7 @@ pub(crate) async fn run(args: RestoreArgs, context: Context<'_>) -> Result<Exit,
     let Catalog {
         mut topics,
         access_rules,
+        gaps,
         ..
     } = Catalog::read(&args.directory)?;
     if let Some(name) = args
@@ -73,6 +74,7 @@ pub(crate) async fn run(args: RestoreArgs, context: Context<'_>) -> Result<Exit,
         remove_existing(&client.admin(), &mut topics, args.skip_existing).await?;
     }
     let mut progress = Progress::new(output);
+    progress.gaps = gaps.clone();
     for topic in &topics {
         read_topic(&args.directory, topic, &mut progress, None).await?;
     }
@@ -82,6 +84,7 @@ pub(crate) async fn run(args: RestoreArgs, context: Context<'_>) -> Result<Exit,
             .map(|()| Exit::Done);
     };
     let mut progress = Progress::new(progress.output);
+    progress.gaps = gaps;
     for topic in &topics {
         restore_topic(&client, &args, topic, &mut progress).await?;
     }

@@ -1,6 +1,6 @@
 //! `backup`: reads a running cluster.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::{DirBuilder, File};
 use std::io::Write;
 use std::os::unix::fs::DirBuilderExt;
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use flotilla_client::{
     Admin, Client, ClientError, ConsumerConfig, ErrorCode, ExportedManifest, Offset, OffsetSpec,
-    OutOfRange, PartitionIndex, PartitionName, TopicName, TopicSpec, Until,
+    OutOfRange, PartitionIndex, PartitionName, StaleReads, TopicName, TopicSpec, Until,
 };
 
 use super::catalog::{Catalog, FORMAT, SavedPartition, SavedTopic};
@@ -34,11 +34,18 @@ pub struct BackupArgs {
 type Offsets = BTreeMap<String, Offset>;
 
 pub(crate) async fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, CommandError> {
+    // A backup has its own warnings.
+    let saved = Box::pin(save(args, context));
+    StaleReads::default().observe(saved).await
+}
+
+async fn save(args: BackupArgs, context: Context<'_>) -> Result<Exit, CommandError> {
     let Context { global, output, .. } = context;
     let (client, began_at) = (global.connect().await?, global.now().to_rfc_3339());
     let admin = client.admin();
+    let (mut progress, mut topics) = (Progress::new(output), Vec::new());
     // Offsets are read before records. After a restore, a group then repeats records and skips none.
-    let mut offsets = committed_offsets(&admin)
+    let mut offsets = committed_offsets(&admin, &mut progress.gaps.unread)
         .await
         .map_err(CommandError::cluster("read the offsets of the groups"))?;
     let exported = admin
@@ -51,7 +58,6 @@ pub(crate) async fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, 
         .await
         .map_err(CommandError::cluster("read the access rules"))?;
     begin(&args.directory, &exported)?;
-    let (mut progress, mut topics) = (Progress::new(output), Vec::new());
     for (number, spec) in specs.into_iter().enumerate() {
         let schemas = admin
             .list_schemas(&spec.name)
@@ -68,30 +74,38 @@ pub(crate) async fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, 
             schemas: schemas.into_iter().map(|version| version.schema).collect(),
             partitions: Vec::new(),
         };
+        let unreachable = unreachable_partitions(&admin, &spec.name).await;
         for index in 0..spec.partitions.unwrap_or(1) {
             let name = PartitionName::new(spec.name.clone(), PartitionIndex::new(index));
             let (offsets, path) = (
                 offsets.remove(&name).unwrap_or_default(),
                 topic.file(&args.directory, index),
             );
-            topic
-                .partitions
-                .push(save_partition(&client, &name, &offsets, &path, &mut progress).await?);
+            let source = (!unreachable.contains(&name.partition)).then_some(&client);
+            let saved = save_partition(source, &name, &offsets, &path, &mut progress);
+            topic.partitions.push(saved.await?);
         }
         topics.push(topic);
         progress.topics += 1;
     }
+    progress.gaps.may_be_behind = StaleReads::so_far().map(|missing| missing.to_string());
+    let is_complete = progress.gaps.unread.is_empty();
     Catalog {
         format: FORMAT,
         cluster_id: exported.cluster_id,
         began_at,
         topics,
         access_rules,
+        gaps: progress.gaps.clone(),
     }
     .write(&args.directory)?;
     progress.output.note("a backup has no scheduled messages, messages of services, progress of subscriptions and connectors, keys or secrets");
     progress.finish("saved", global.output)?;
-    Ok(Exit::Done)
+    Ok(if is_complete {
+        Exit::Done
+    } else {
+        Exit::Partial
+    })
 }
 
 fn choose<'a>(
@@ -102,9 +116,13 @@ fn choose<'a>(
         .iter()
         .find(|name| all.iter().all(|spec| spec.name != **name))
     {
-        Some(name) => Err(CommandError::usage(format!(
-            "topic {name} does not exist, or is internal"
-        ))),
+        Some(name) => {
+            let claim = format!("topic {name} does not exist, or is internal");
+            Err(match StaleReads::so_far() {
+                Some(missing) => CommandError::cluster("save")(missing.doubt(claim).into()),
+                None => CommandError::usage(claim),
+            })
+        }
         None => Ok(all
             .iter()
             .filter(|spec| names.is_empty() || names.contains(&spec.name))
@@ -126,11 +144,22 @@ fn begin(directory: &Path, exported: &ExportedManifest) -> Result<(), CommandErr
     written.map_err(CommandError::cannot_write(&path))
 }
 
-async fn committed_offsets(admin: &Admin) -> Result<HashMap<PartitionName, Offsets>, ClientError> {
+async fn committed_offsets(
+    admin: &Admin,
+    unread: &mut Vec<String>,
+) -> Result<HashMap<PartitionName, Offsets>, ClientError> {
     let mut offsets: HashMap<_, Offsets> = HashMap::new();
-    for summary in admin.list_groups().await? {
+    let groups = admin.list_groups().await?;
+    if StaleReads::so_far().is_some_and(|missing| missing.is_incomplete) {
+        unread.push("the groups whose coordinators have no reachable replica".to_owned());
+    }
+    for summary in groups {
         let committed = match admin.committed_offsets(&summary.group, &[]).await {
             Err(error) if error.code() == ErrorCode::UnknownGroup => continue,
+            Err(error) if error.missing_majority().is_some() => {
+                unread.push(format!("the offsets of group {}", summary.group));
+                continue;
+            }
             committed => committed?,
         };
         for one in committed {
@@ -143,8 +172,18 @@ async fn committed_offsets(admin: &Admin) -> Result<HashMap<PartitionName, Offse
     Ok(offsets)
 }
 
+/// The partitions without any reachable replica. Other errors show when a partition is read.
+async fn unreachable_partitions(admin: &Admin, topic: &TopicName) -> BTreeSet<PartitionIndex> {
+    let listed = admin.list_offsets(topic, &[], OffsetSpec::Earliest).await;
+    let listed = listed.unwrap_or_default().into_iter();
+    let is_lost = |error: &ClientError| error.missing_majority().is_some();
+    let lost = listed.filter(|one| one.offset.as_ref().is_err_and(is_lost));
+    lost.map(|one| one.partition).collect()
+}
+
+/// Without a client, the partition is saved as empty and noted as unread.
 async fn save_partition(
-    client: &Client,
+    client: Option<&Client>,
     name: &PartitionName,
     offsets: &Offsets,
     path: &Path,
@@ -157,15 +196,30 @@ async fn save_partition(
         out_of_range: OutOfRange::Earliest,
         ..ConsumerConfig::default()
     };
-    let mut consumer = client.consumer(config).map_err(failed())?;
-    consumer.assign(&name.topic, name.partition, OffsetSpec::Earliest);
+    let consumer = client.map(|client| client.consumer(config)).transpose();
+    let mut consumer = consumer.map_err(failed())?;
+    if let Some(consumer) = &mut consumer {
+        consumer.assign(&name.topic, name.partition, OffsetSpec::Earliest);
+    }
     let mut writer = RecordWriter::create(path).map_err(CommandError::cannot_write(path))?;
     let mut saved = SavedPartition {
         records: 0,
         groups: offsets.keys().map(|group| (group.clone(), 0)).collect(),
     };
     loop {
-        let records = consumer.poll(POLL_MAX).await.map_err(failed())?;
+        let polled = match &mut consumer {
+            Some(consumer) => Some(consumer.poll(POLL_MAX).await),
+            None => None,
+        };
+        let records = match polled {
+            Some(Ok(records)) => records,
+            Some(Err(error)) if error.missing_majority().is_none() => return Err(failed()(error)),
+            Some(Err(_)) | None => {
+                let part = format!("records of partition {name}, which has no reachable replica");
+                progress.gaps.unread.push(part);
+                Vec::new()
+            }
+        };
         if records.is_empty() {
             blocking(|| writer.finish())
                 .await

@@ -165,6 +165,9 @@ impl CommandError {
 
     pub(crate) fn hint(&self) -> Option<&'static str> {
         match self {
+            Self::Cluster { source, .. } if source.missing_majority().is_some() => {
+                Some(hint::MISSING_MAJORITY)
+            }
             Self::Cluster { source, hint, .. } => hint
                 .or_else(|| hint::about_encryption(&self.message()))
                 .or_else(|| hint::of(source.code())),

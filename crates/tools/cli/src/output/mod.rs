@@ -10,6 +10,7 @@ use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal, Write};
 
 use clap::ValueEnum;
+use flotilla_client::StaleReads;
 use serde::Serialize;
 
 use crate::error::CommandError;
@@ -43,6 +44,7 @@ pub struct Output {
     progress_is_shown: bool,
     /// Whether the cursor is behind a question. The next note then starts a new line.
     question_is_open: bool,
+    has_warned_of_copy: bool,
 }
 
 impl Output {
@@ -59,6 +61,7 @@ impl Output {
             notes: Box::new(stderr),
             progress_is_shown: false,
             question_is_open: false,
+            has_warned_of_copy: false,
         }
     }
 
@@ -71,6 +74,7 @@ impl Output {
             notes_is_terminal: false,
             progress_is_shown: false,
             question_is_open: false,
+            has_warned_of_copy: false,
         }
     }
 
@@ -114,6 +118,16 @@ impl Output {
         }
         // An error cannot be reported if stderr is closed.
         let _ = writeln!(self.notes, "{text}");
+    }
+
+    /// Warns once if the command has read a copy without a majority.
+    pub(crate) fn warn_if_behind(&mut self) {
+        if let Some(missing) = StaleReads::so_far().filter(|_| !self.has_warned_of_copy) {
+            self.has_warned_of_copy = true;
+            self.note(format_args!(
+                "warning: this is read from a copy that may be behind: {missing}"
+            ));
+        }
     }
 
     /// Writes a question. The user enters the reply on the same line.

@@ -167,6 +167,7 @@ pub(super) async fn print_records(
             () = interrupt.raised() => return Ok(Exit::Interrupted),
             records = source.poll(records_max) => records.map_err(ConsumeError::Cluster)?,
         };
+        output.warn_if_behind();
         for missed in source.take_missed() {
             output.note(format_args!("warning: {}", describe_missed(&missed)));
         }

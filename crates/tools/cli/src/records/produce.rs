@@ -70,7 +70,10 @@ fn open(args: &ProduceArgs, io: &mut Io) -> Result<Lines, CommandError> {
 
 /// Reads the description of the topic, so that a wrong name is an error before the first line is read.
 async fn prepare(args: &ProduceArgs, global: &GlobalOptions) -> Result<Producer, CommandError> {
-    let client = global.connect().await?;
+    let client = match args.batching.delivery_timeout {
+        Some(_) => global.connect_patiently().await?,
+        None => global.connect().await?,
+    };
     let operation = format!("write to topic {}", args.topic);
     let described = client.admin().describe_topic(&args.topic).await;
     described.map_err(CommandError::cluster(operation.clone()))?;

@@ -247,6 +247,8 @@ async fn run_internal_clients(
     let partitions = broker.watch_schedule();
     if let Some(client) = callers::connect(broker.clone(), &stop).await {
         callers.open(client.clone());
+        // Workers decide what to deliver and to delete by what they read.
+        let client = client.with_confirmed_reads();
         let schedule = ScheduleConfig {
             node: push.node,
             clock: Arc::clone(&push.clock),

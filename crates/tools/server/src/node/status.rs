@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use flotilla_client::MissingMajority;
 use flotilla_http::{Check, CheckOutcome, NodeStatus, StatusReport};
 use flotilla_net::{Condition, Conditions};
 use flotilla_raft::RaftNode;
@@ -137,6 +138,13 @@ impl NodeStatus for Status {
     fn cluster_time(&self) -> Option<Timestamp> {
         match &*self.phase.read() {
             Phase::Running(parts) => Some((parts.clock)()),
+            Phase::Starting(_) | Phase::Stopping => None,
+        }
+    }
+
+    fn missing_majority(&self) -> Option<MissingMajority> {
+        match &*self.phase.read() {
+            Phase::Running(parts) => parts.raft.missing_majority(RaftGroupId::METADATA, &[]),
             Phase::Starting(_) | Phase::Stopping => None,
         }
     }

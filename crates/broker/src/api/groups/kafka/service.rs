@@ -148,12 +148,13 @@ impl Call for internal::DescribeKafkaGroupRequest {
 
 /// Implements the route of each call: the method of [`LedGroup`] and of the gRPC client has the given name.
 macro_rules! coordinator_calls {
-    ($($name:ident($request:ident), reads first: $reads:literal;)*) => {
+    ($($name:ident($request:ident), reads first: $reads:literal $(, reads a copy: $copy:literal)?;)*) => {
         $(impl CoordinatorCall for internal::$request {
             type Subject = KafkaGroupId;
 
             const MAY_REPEAT: bool = true;
             const ONLY_READS: bool = $reads;
+            $(const READS_COPY: bool = $copy;)?
 
             fn subject(&self) -> &str {
                 &self.group_id
@@ -196,7 +197,7 @@ coordinator_calls! {
     leave(KafkaLeaveRequest), reads first: true;
     commit(KafkaCommitRequest), reads first: false;
     delete_offsets(DeleteOffsetsRequest), reads first: false;
-    describe(DescribeKafkaGroupRequest), reads first: true;
+    describe(DescribeKafkaGroupRequest), reads first: true, reads a copy: true;
 }
 
 impl Coordinated for KafkaGroupId {

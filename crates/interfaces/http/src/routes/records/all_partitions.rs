@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use flotilla_client::{
     ConsumerConfig, ConsumerRecord, FetchOptions, FetchedRecords, Offset, OffsetSpec,
-    PartitionIndex, TopicName,
+    PartitionIndex, StaleReads, TopicName,
 };
 use flotilla_ingress::CallerClient;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::positions::Positions;
+use super::reachable;
 use crate::problem::Problem;
 
 /// The partition to which an offset applies if no partition is given.
@@ -36,6 +37,7 @@ pub(crate) async fn fetch(
     options: FetchOptions,
     seen: Option<Positions>,
 ) -> Result<(FetchedRecords, Positions), Problem> {
+    let earlier = seen.clone().unwrap_or_default();
     let mut reading = Reading {
         caller,
         topic: options.topic.clone(),
@@ -45,12 +47,28 @@ pub(crate) async fn fetch(
         bytes_left: options.bytes_max,
     };
     // The response needs the offsets of the first partition even if it has no records.
-    let mut first = reading.read_some(FIRST).await?;
+    let mut first = if reading.positions.0.contains_key(&FIRST) {
+        reading.read_some(FIRST).await?
+    } else {
+        FetchedRecords {
+            records: Vec::new(),
+            start: Offset::ZERO,
+            next: Offset::ZERO,
+            log_start: Offset::ZERO,
+            high_watermark: Offset::ZERO,
+        }
+    };
     reading.read().await?;
     if reading.records.is_empty() && !options.wait.is_zero() {
         let waited = closing.run_until_cancelled(reading.wait(options.wait));
         waited.await.transpose()?;
         reading.read().await?;
+    }
+    if StaleReads::so_far().is_some_and(|missing| missing.is_incomplete) {
+        // The reader continues in these partitions when they are back.
+        for (partition, offset) in earlier.0 {
+            reading.positions.0.entry(partition).or_insert(offset);
+        }
     }
     first.next = reading
         .positions
@@ -70,7 +88,7 @@ async fn begin(
     seen: Option<Positions>,
 ) -> Result<Positions, Problem> {
     let admin = caller.client.admin();
-    let listed = admin.list_offsets(&options.topic, &[], options.start);
+    let listed = reachable::list_offsets(&admin, &options.topic, &[], options.start);
     let mut positions = Positions::default();
     for listed in listed.await? {
         let seen = seen.as_ref().and_then(|seen| seen.0.get(&listed.partition));
@@ -87,7 +105,7 @@ impl Reading<'_> {
     /// Reads the existing records, up to the limits.
     async fn read(&mut self) -> Result<(), Problem> {
         let admin = self.caller.client.admin();
-        let ends = admin.list_offsets(&self.topic, &[], OffsetSpec::Latest);
+        let ends = reachable::list_offsets(&admin, &self.topic, &[], OffsetSpec::Latest);
         for listed in ends.await? {
             let (partition, end) = (listed.partition, listed.offset?);
             while self.records_left > 0

@@ -6,6 +6,7 @@ mod json_payload;
 pub(crate) mod positions;
 pub(crate) mod publish;
 pub(crate) mod publish_many;
+mod reachable;
 pub(crate) mod record;
 pub(super) mod search;
 pub(super) mod tail;

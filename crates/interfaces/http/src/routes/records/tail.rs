@@ -8,8 +8,8 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use flotilla_client::{
-    Client, Consumer, ConsumerConfig, ConsumerRecord, ErrorCode, Offset, OffsetSpec, OutOfRange,
-    PartitionIndex, TopicName,
+    Client, ClientError, Consumer, ConsumerConfig, ConsumerRecord, ErrorCode, Offset, OffsetSpec,
+    OutOfRange, PartitionIndex, StaleReads, TopicName,
 };
 use flotilla_ingress::{Callers, OwnedCredentials};
 use futures::{Stream, StreamExt, stream};
@@ -19,6 +19,7 @@ use utoipa::IntoParams;
 
 use super::fetch::read_offset_spec;
 use super::positions::Positions;
+use super::reachable;
 use super::record::RecordBody;
 use crate::extract::{Caller, InPath, InQuery, topic_name};
 use crate::problem::{Problem, ProblemBody};
@@ -233,7 +234,7 @@ async fn begin(
         OffsetSpec::Offset(_) => OffsetSpec::Latest,
         end => end,
     };
-    for listed in admin.list_offsets(topic, &partitions, end_of_log).await? {
+    for listed in reachable::list_offsets(&admin, topic, &partitions, end_of_log).await? {
         let offset = match (seen.0.get(&listed.partition), from) {
             (Some(offset), _) => *offset,
             // The partition was added after that event, so it is read from the start. Deleted records are skipped.
@@ -269,5 +270,8 @@ fn no_later_than(offset: Offset, high_watermark: Offset) -> Result<Offset, Probl
     }
     let detail =
         format!("offset {offset} does not exist yet: the next record gets offset {high_watermark}");
-    Err(Problem::of_code(ErrorCode::OffsetOutOfRange, detail))
+    Err(match StaleReads::so_far() {
+        Some(missing) => ClientError::from(missing.doubt(detail)).into(),
+        None => Problem::of_code(ErrorCode::OffsetOutOfRange, detail),
+    })
 }

@@ -201,7 +201,9 @@ fn write_outcomes(
 }
 
 async fn committed(client: &Client, id: &str) -> Committed {
+    // A consumer would skip or repeat records if it started from the offsets of a copy, and cannot be warned.
     match client
+        .with_confirmed_reads()
         .admin()
         .committed_offsets(&parse_group(id)?, &[])
         .await

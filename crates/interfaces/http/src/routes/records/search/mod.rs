@@ -20,6 +20,7 @@ use self::conditions::{Conditions, FoundRecordBody};
 use self::scan::{Order, Scan, Source};
 use self::selector::Selector;
 use super::positions::Positions;
+use super::reachable;
 use crate::extract::{Caller, InPath, InQuery, read_time, topic_name};
 use crate::problem::{Problem, ProblemBody};
 use crate::state::HttpState;
@@ -125,7 +126,7 @@ impl SearchQuery {
     async fn scans(&self, admin: &Admin, topic: &TopicName) -> Result<Vec<Scan>, Problem> {
         let partitions = Vec::from_iter(self.partition.map(PartitionIndex::new));
         let list = async |spec| {
-            let listed = admin.list_offsets(topic, &partitions, spec).await?;
+            let listed = reachable::list_offsets(admin, topic, &partitions, spec).await?;
             let listed = listed
                 .into_iter()
                 .map(|one| Ok((one.partition, one.offset?)));

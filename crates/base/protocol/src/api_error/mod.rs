@@ -4,6 +4,8 @@
 //! `ErrorDetail` within a response. A status without details was not created by a Flotilla service: the
 //! transport failed, and the outcome of the call is unknown.
 
+mod missing_majority;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,6 +13,7 @@ use flotilla_types::{ErrorCode, LeaderEpoch, NodeId, Offset};
 use prost::Message;
 use tonic::{Code, Status};
 
+pub use self::missing_majority::{MissingMajority, ReadMode};
 use crate::{rich_status, v1};
 
 /// Why a request was refused or failed.
@@ -22,6 +25,7 @@ pub struct ApiError {
     pub message: String,
     pub facts: ErrorFacts,
     refused_records: Arc<[RefusedRecord]>,
+    missing_majority: Option<Arc<MissingMajority>>,
 }
 
 /// A record of a request with several that a node refuses.
@@ -68,6 +72,7 @@ impl ApiError {
             message: message.into(),
             facts: ErrorFacts::None,
             refused_records: Arc::default(),
+            missing_majority: None,
         }
     }
 
@@ -81,6 +86,18 @@ impl ApiError {
     /// not name them, as nodes of the first release. A status does not have them.
     pub fn refused_records(&self) -> &Arc<[RefusedRecord]> {
         &self.refused_records
+    }
+
+    #[must_use]
+    pub fn with_missing_majority(mut self, missing: MissingMajority) -> Self {
+        self.missing_majority = Some(Arc::new(missing));
+        self
+    }
+
+    /// Set if the request needs a majority that the node has not reached for some seconds. Unlike an election, this does not
+    /// end until the missing nodes are back.
+    pub fn missing_majority(&self) -> Option<&MissingMajority> {
+        self.missing_majority.as_deref()
     }
 
     #[must_use]
@@ -176,6 +193,8 @@ impl From<Status> for ApiError {
 impl From<ApiError> for v1::ErrorDetail {
     fn from(error: ApiError) -> Self {
         let (code, _) = on_the_wire(error.code);
+        let missing = error.missing_majority.iter().flat_map(|it| &it.nodes);
+        let missing_node_ids = missing.map(|node| node.get()).collect();
         let (leader, offsets) = match error.facts {
             ErrorFacts::None => (None, None),
             ErrorFacts::Leader(leader) => (Some(leader.into()), None),
@@ -188,6 +207,7 @@ impl From<ApiError> for v1::ErrorDetail {
             retryable: error.code.is_retryable(),
             leader,
             offsets,
+            missing_node_ids,
             refused_records: error
                 .refused_records
                 .iter()
@@ -206,8 +226,10 @@ impl From<v1::ErrorDetail> for ApiError {
             (None, Some(offsets)) => ErrorFacts::Offsets(offsets.into()),
             (None, None) => ErrorFacts::None,
         };
+        let missing = detail.missing_node_ids.into_iter().map(NodeId::new);
         Self {
             code,
+            missing_majority: MissingMajority::of(missing).map(Arc::new),
             message: detail.message,
             facts,
             refused_records: detail.refused_records.into_iter().map(Into::into).collect(),

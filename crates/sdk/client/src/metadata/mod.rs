@@ -1,18 +1,19 @@
 //! Keeps the [`ClusterView`] up to date. Metadata is requested when it is needed, by one task at a time.
 
+mod request;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::limits::{GRPC_MESSAGE_BYTES_MAX, TOPICS_PER_REQUEST_MAX};
-use flotilla_protocol::v1::metadata_client::MetadataClient;
 use flotilla_protocol::{ApiError, LeaderHint, v1};
 use flotilla_types::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName};
 use parking_lot::{Mutex, RwLock};
-use tokio::time::{self, Instant, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
+use self::request::ask;
 use crate::backoff::Backoff;
-use crate::channels::{Channels, read_status};
+use crate::channels::Channels;
 use crate::cluster_view::{ClusterView, TopicView};
 use crate::deadline::share_of;
 use crate::unreachable::Unreachable;
@@ -21,6 +22,8 @@ use crate::{ClientConfig, ClientError, Routing};
 /// How long to retry if a topic or a partition is unknown. Nodes may not know it yet after its creation or after
 /// their start.
 pub(crate) const UNKNOWN_TOPIC_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for a node that is reported as missing to show that it runs.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Metadata {
@@ -173,7 +176,11 @@ impl Metadata {
         let leader = view.leader_address(topic, partition)?;
         let forwarding_node = match (self.config.routing, leader) {
             (Routing::ThroughBootstrap, _) => self.addresses().into_iter().next(),
-            (Routing::ToLeaders, None) => return Ok(None),
+            (Routing::ToLeaders, None) => {
+                let missing = view.missing_majority(topic, partition);
+                let what = format_args!("partition {partition} of topic {topic} has no leader");
+                return missing.map_or(Ok(None), |missing| Err(missing.error(what)));
+            }
             (Routing::ToLeaders, Some(leader)) => self.forwarding_node(leader),
         };
         let through = forwarding_node.map(|address| RequestTarget {
@@ -186,6 +193,36 @@ impl Metadata {
                 no_forward: true,
             })
         }))
+    }
+
+    /// Like [`route`](Self::route). Without a majority, the node that has reported this serves the read or forwards it.
+    pub(crate) fn route_to_read(
+        &self,
+        topic: &TopicName,
+        partition: PartitionIndex,
+    ) -> Result<Option<RequestTarget>, ApiError> {
+        match self.route(topic, partition) {
+            Err(error) if error.missing_majority().is_some() => {
+                let source = self.known.read().source.clone();
+                Ok(source.map(|address| RequestTarget {
+                    address,
+                    no_forward: false,
+                }))
+            }
+            route => route,
+        }
+    }
+
+    /// Whether the node at this address responds promptly. If not, it is marked as unreachable.
+    pub(crate) async fn responds(&self, address: &str) -> bool {
+        if self.is_unreachable(address) {
+            return false;
+        }
+        let asked = ask(&self.channels, address, &BTreeSet::new(), PROBE_TIMEOUT).await;
+        if asked.is_err() {
+            self.note_unreachable(address);
+        }
+        asked.is_ok()
     }
 
     /// Marks the node at this address as unreachable. Until it can be reached again, requests for it are sent
@@ -321,7 +358,13 @@ impl Metadata {
                     Ok(()) => return Ok(()),
                     Err(error) => last = error,
                 },
-                Err(error) => last = error,
+                Err(error) => {
+                    // Otherwise each refresh would wait for a node that hangs, before it asks the one that has failed.
+                    if error.code == ErrorCode::Timeout && self.view().has_lost_partitions() {
+                        self.note_unreachable(address);
+                    }
+                    last = error;
+                }
             }
         }
         Err(last)
@@ -344,7 +387,8 @@ impl Metadata {
         }
         addresses.sort_by_key(|address| {
             let failed = known.failed.iter().position(|failed| failed == address);
-            (failed, known.ignorant.as_ref() == Some(address))
+            let is_ignorant = known.ignorant.as_ref() == Some(address);
+            (self.unreachable.contains(address), failed, is_ignorant)
         });
         addresses
     }
@@ -385,7 +429,12 @@ impl Metadata {
                 ),
             };
             let is_unknown = error.code == ErrorCode::UnknownTopic;
-            let may_pass = if is_unknown {
+            let is_unconfirmed = error.missing_majority().is_some();
+            if is_unconfirmed {
+                let mut known = self.known.write();
+                known.ignorant = known.source.clone();
+            }
+            let may_pass = if is_unknown || is_unconfirmed {
                 started.elapsed() < UNKNOWN_TOPIC_TIMEOUT
             } else {
                 error.code.is_retryable()
@@ -432,34 +481,5 @@ impl Known {
     fn note_failure(&mut self, address: &str) {
         self.failed.retain(|failed| failed != address);
         self.failed.push(address.to_owned());
-    }
-}
-
-async fn ask(
-    channels: &Channels,
-    address: &str,
-    topics: &BTreeSet<TopicName>,
-    timeout: Duration,
-) -> Result<v1::GetMetadataResponse, ApiError> {
-    let channel = channels
-        .get(address)
-        .map_err(|error| ApiError::new(ErrorCode::LeaderNotAvailable, error.to_string()))?;
-    let mut client = MetadataClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-    // An empty list requests all topics, unless only the nodes are needed.
-    let request = v1::GetMetadataRequest {
-        nodes_only: topics.is_empty(),
-        topics: if topics.len() > TOPICS_PER_REQUEST_MAX {
-            Vec::new()
-        } else {
-            topics.iter().map(TopicName::to_string).collect()
-        },
-    };
-    match time::timeout(timeout, client.get_metadata(request)).await {
-        Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(read_status(address, &status)),
-        Err(_) => Err(ApiError::new(
-            ErrorCode::Timeout,
-            format!("node {address} does not answer"),
-        )),
     }
 }

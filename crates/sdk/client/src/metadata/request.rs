@@ -1,0 +1,41 @@
+//! One request for metadata to one node.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use flotilla_protocol::limits::{GRPC_MESSAGE_BYTES_MAX, TOPICS_PER_REQUEST_MAX};
+use flotilla_protocol::v1::metadata_client::MetadataClient;
+use flotilla_protocol::{ApiError, v1};
+use flotilla_types::{ErrorCode, TopicName};
+use tokio::time;
+
+use crate::channels::{Channels, read_status};
+
+pub(super) async fn ask(
+    channels: &Channels,
+    address: &str,
+    topics: &BTreeSet<TopicName>,
+    timeout: Duration,
+) -> Result<v1::GetMetadataResponse, ApiError> {
+    let channel = channels
+        .get(address)
+        .map_err(|error| ApiError::new(ErrorCode::LeaderNotAvailable, error.to_string()))?;
+    let mut client = MetadataClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
+    // An empty list requests all topics, unless only the nodes are needed.
+    let request = v1::GetMetadataRequest {
+        nodes_only: topics.is_empty(),
+        topics: if topics.len() > TOPICS_PER_REQUEST_MAX {
+            Vec::new()
+        } else {
+            topics.iter().map(TopicName::to_string).collect()
+        },
+    };
+    match time::timeout(timeout, client.get_metadata(request)).await {
+        Ok(Ok(response)) => Ok(response.into_inner()),
+        Ok(Err(status)) => Err(read_status(address, &status)),
+        Err(_) => Err(ApiError::new(
+            ErrorCode::Timeout,
+            format!("node {address} does not answer"),
+        )),
+    }
+}
