@@ -20,9 +20,9 @@ use crate::stop_check::{STOP_CHECK_TIMEOUT, wait_until_stoppable};
 /// Time for which the remaining nodes accept writes before one of them loses power.
 const HEAD_START: Duration = Duration::from_secs(2);
 /// Slow followers pause for longer than the lease of a leader, run for a moment, and repeat this.
-const FOLLOWER_PAUSE: Duration = Duration::from_millis(1_200);
-const FOLLOWER_RUN: Duration = Duration::from_millis(500);
-const FOLLOWER_PAUSE_COUNT: u32 = 3;
+const FOLLOWER_STOP_TIME: Duration = Duration::from_millis(1_200);
+const FOLLOWER_RUN_TIME: Duration = Duration::from_millis(500);
+const SLOW_ROUND_COUNT: u32 = 3;
 /// Timeout for other nodes to take over all partitions.
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Free space that remains on a full disk, in bytes.
@@ -230,9 +230,9 @@ impl Site {
     async fn slow_followers(&mut self, leader: NodeId) -> anyhow::Result<(Vec<NodeId>, String)> {
         let mut followers = self.cluster.ids();
         followers.retain(|id| *id != leader);
-        for _ in 0..FOLLOWER_PAUSE_COUNT {
+        for _ in 0..SLOW_ROUND_COUNT {
             let paused = followers.iter().try_for_each(|id| self.cluster.pause(*id));
-            sleep(FOLLOWER_PAUSE).await;
+            sleep(FOLLOWER_STOP_TIME).await;
             // No node may stay paused, even if another one could not be paused.
             for id in &followers {
                 if self.cluster.node_mut(*id)?.status() == Status::Paused {
@@ -240,9 +240,9 @@ impl Site {
                 }
             }
             paused?;
-            sleep(FOLLOWER_RUN).await;
+            sleep(FOLLOWER_RUN_TIME).await;
         }
-        let what = format!("paused {} {FOLLOWER_PAUSE_COUNT} times", names(&followers));
+        let what = format!("paused {} {SLOW_ROUND_COUNT} times", names(&followers));
         Ok((Vec::new(), what))
     }
 

@@ -28,7 +28,7 @@ use super::arrival::Arrival;
 use super::forward::Forward;
 use super::intake::ResponseSender;
 use super::produce::ProduceService;
-use super::response::{Outcome, Response, Stored};
+use super::response::{Outcome, Response, Stored, not_checked_in_time, timed_out};
 use super::retry_gate::RetryGate;
 use super::submission::{Submission, SubmitError};
 use super::unknown_producer::UnknownProducer;
@@ -486,21 +486,6 @@ fn too_late(arrival: &Arrival) -> ApiError {
         let message = "the request waited too long for earlier requests of its stream, and was not applied: retry it";
         ApiError::new(ErrorCode::Overloaded, message)
     })
-}
-
-fn not_checked_in_time() -> ApiError {
-    ApiError::new(
-        ErrorCode::Overloaded,
-        "the node could not check the records in time, and has stored none: retry later, or send \
-         smaller requests",
-    )
-}
-
-fn timed_out() -> ApiError {
-    ApiError::new(
-        ErrorCode::Timeout,
-        "a majority did not confirm the batch in time: it may still be stored",
-    )
 }
 
 #[cfg(test)]

@@ -149,6 +149,21 @@ impl RecordPlace {
     }
 }
 
+pub(super) fn not_checked_in_time() -> ApiError {
+    ApiError::new(
+        ErrorCode::Overloaded,
+        "the node could not check the records in time, and has stored none: retry later, or send \
+         smaller requests",
+    )
+}
+
+pub(super) fn timed_out() -> ApiError {
+    ApiError::new(
+        ErrorCode::Timeout,
+        "a majority did not confirm the batch in time: it may still be stored",
+    )
+}
+
 fn stored_message(correlation_id: u64, partition: u32, stored: Stored) -> v1::ProduceResponse {
     let records = stored.records.into_iter();
     v1::ProduceResponse {

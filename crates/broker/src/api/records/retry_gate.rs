@@ -18,7 +18,7 @@ use flotilla_types::ErrorCode;
 use tokio::time::Instant;
 
 /// A request that arrives this long after the last refusal was not in transit at the time of the refusal.
-const PAUSE: Duration = Duration::from_millis(50);
+const TRANSIT_MAX: Duration = Duration::from_millis(50);
 /// Time after a failure at which the gate opens for a client that neither pauses nor retries.
 const CLOSED_MAX: Duration = Duration::from_secs(1);
 /// Number of bytes at each end of a value by which a retry is recognised. This includes the checksum of a batch.
@@ -38,11 +38,11 @@ enum State {
     #[default]
     Unused,
     Open,
-    Closed(Failure),
+    Closed(ClosedGate),
 }
 
 #[derive(Debug)]
-struct Failure {
+struct ClosedGate {
     /// The response to the requests behind the failed one.
     refusal: ApiError,
     first_failed_at: Instant,
@@ -92,16 +92,16 @@ impl RetryGate {
     pub(super) fn admit(&mut self, request: &Succession, now: Instant) -> Result<(), ApiError> {
         self.is_pipelined |= request.is_pipelined;
         let pause = if self.is_pipelined {
-            PAUSE
+            TRANSIT_MAX
         } else {
             Duration::ZERO
         };
-        if let State::Closed(failure) = &mut self.state
-            && failure.precedes(request, pause)
+        if let State::Closed(closed) = &mut self.state
+            && closed.precedes(request, pause)
         {
-            failure.last_refused_at = now;
-            failure.note_retry(request, ErrorCode::LeaderNotAvailable);
-            return Err(failure.refusal.clone());
+            closed.last_refused_at = now;
+            closed.note_retry(request, ErrorCode::LeaderNotAvailable);
+            return Err(closed.refusal.clone());
         }
         if matches!(self.state, State::Unused) && request.relation == Relation::AfterPrevious {
             let message = "the batch was not stored, because the outcome of the previous batch for its partition is \
@@ -118,7 +118,7 @@ impl RetryGate {
             return;
         }
         if !self.is_closed() {
-            self.state = State::Closed(Failure {
+            self.state = State::Closed(ClosedGate {
                 refusal: refusal(error),
                 first_failed_at: now,
                 last_failed_at: now,
@@ -127,15 +127,15 @@ impl RetryGate {
                 has_definite: false,
             });
         }
-        if let State::Closed(failure) = &mut self.state {
-            failure.last_failed_at = now;
-            failure.last_refused_at = now;
-            failure.note_retry(request, error.code);
+        if let State::Closed(closed) = &mut self.state {
+            closed.last_failed_at = now;
+            closed.last_refused_at = now;
+            closed.note_retry(request, error.code);
         }
     }
 }
 
-impl Failure {
+impl ClosedGate {
     fn precedes(&self, request: &Succession, pause: Duration) -> bool {
         match request.relation {
             Relation::Independent => false,

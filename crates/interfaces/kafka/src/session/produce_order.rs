@@ -21,7 +21,7 @@ use crate::codec::errors::KafkaError;
 
 /// If the connection has waited this long for requests since the last error, no earlier batch is in transit. The default of
 /// `retry.backoff.ms` is 100.
-const PAUSE: Duration = Duration::from_millis(50);
+const TRANSIT_MAX: Duration = Duration::from_millis(50);
 /// Time after an error at which the connection of a producer that neither pauses nor retries is closed.
 const REFUSING_MAX: Duration = Duration::from_secs(2);
 /// Number of partitions from which on old failures are removed.
@@ -31,7 +31,7 @@ const SAMPLE_BYTES: usize = 64;
 
 #[derive(Default)]
 pub(crate) struct ProduceOrder {
-    /// The partitions with unanswered batches or a failure. The key is a hash, because names can be long.
+    /// The partitions with pending batches or a failure. The key is a hash, because names can be long.
     partitions: HashMap<u64, Run>,
     hasher: RandomState,
     run_count: u64,
@@ -60,19 +60,19 @@ pub(crate) struct Turn {
 #[derive(Default)]
 struct Run {
     id: u64,
-    unanswered: usize,
-    /// Those of the unanswered batches that were sent to the broker.
+    pending: usize,
+    /// Those of the pending batches that were sent to the broker.
     sent: usize,
-    failure: Option<Failure>,
+    failure: Option<FailedRun>,
 }
 
-struct Failure {
+struct FailedRun {
     /// The response to later batches.
     refusal: KafkaError,
     /// The first error that the producer was sent: its time, and the fingerprint of its batch.
     reported: Option<(Instant, u64)>,
     /// The value of `waited` at the last response.
-    answered_at: Duration,
+    responded_at: Duration,
 }
 
 impl ProduceOrder {
@@ -96,9 +96,9 @@ impl ProduceOrder {
         let fingerprint = self.hasher.hash_one(batch.get(..SAMPLE_BYTES));
         let waited = self.waited_until(now);
         let run = self.partitions.entry(partition).or_default();
-        self.is_pipelined |= run.unanswered > 0;
+        self.is_pipelined |= run.pending > 0;
         let pause = if self.is_pipelined {
-            PAUSE
+            TRANSIT_MAX
         } else {
             Duration::ZERO
         };
@@ -109,7 +109,7 @@ impl ProduceOrder {
                 ..Run::default()
             };
         }
-        run.unanswered += 1;
+        run.pending += 1;
         let order = match &run.failure {
             Some(failure) => {
                 self.must_close |= failure.is_old(now);
@@ -148,18 +148,18 @@ impl ProduceOrder {
         let Some(run) = self.run_of(turn) else {
             return;
         };
-        run.unanswered -= 1;
+        run.pending -= 1;
         run.sent -= usize::from(turn.is_sent);
         let error = error.filter(|error| turn.is_retried_after(*error));
         if let Some(error) = error {
             run.fail(turn, error);
         }
         if let Some(failure) = &mut run.failure {
-            failure.answered_at = waited;
+            failure.responded_at = waited;
             if error.is_some() {
                 failure.reported.get_or_insert((now, turn.fingerprint));
             }
-        } else if run.unanswered == 0 {
+        } else if run.pending == 0 {
             self.partitions.remove(&turn.partition);
         }
     }
@@ -180,7 +180,7 @@ impl ProduceOrder {
         }
         self.partitions.retain(|_, run| {
             let failure = run.failure.as_ref();
-            run.unanswered > 0 || failure.is_some_and(|failure| !failure.is_old(now))
+            run.pending > 0 || failure.is_some_and(|failure| !failure.is_old(now))
         });
         self.sweep_at = 2 * self.partitions.len();
     }
@@ -190,12 +190,12 @@ impl Run {
     /// Whether a batch that arrives now starts a new run.
     fn has_ended(&self, fingerprint: u64, waited: Duration, pause: Duration) -> bool {
         let Some(failure) = &self.failure else {
-            return self.unanswered == 0;
+            return self.pending == 0;
         };
         let is_retry = failure
             .reported
             .is_some_and(|(_, failed)| failed == fingerprint);
-        is_retry || (self.unanswered == 0 && waited >= failure.answered_at + pause)
+        is_retry || (self.pending == 0 && waited >= failure.responded_at + pause)
     }
 
     fn fail(&mut self, turn: &Turn, error: KafkaError) {
@@ -209,15 +209,15 @@ impl Run {
             // Producers know after this error that the batch was not stored, and send it again.
             _ => KafkaError::NOT_LEADER_OR_FOLLOWER,
         };
-        self.failure.get_or_insert(Failure {
+        self.failure.get_or_insert(FailedRun {
             refusal,
             reported: None,
-            answered_at: Duration::ZERO,
+            responded_at: Duration::ZERO,
         });
     }
 }
 
-impl Failure {
+impl FailedRun {
     fn is_old(&self, now: Instant) -> bool {
         self.reported
             .is_some_and(|(reported_at, _)| now >= reported_at + REFUSING_MAX)
@@ -303,13 +303,13 @@ mod tests {
     #[test]
     fn pause_counts_after_the_last_error_and_only_while_nothing_is_queued() {
         let (mut connection, second) = Connection::after_failure();
-        connection.wait(PAUSE);
+        connection.wait(TRANSIT_MAX);
         connection.respond(&second, TIMED_OUT);
-        connection.now += PAUSE;
+        connection.now += TRANSIT_MAX;
         let third = connection.send(3);
         assert_eq!(third.order, REFUSED);
         connection.respond(&third, REFUSED.err());
-        connection.wait(PAUSE);
+        connection.wait(TRANSIT_MAX);
         assert_eq!(connection.send(4).order, Ok(BatchOrder::Independent));
     }
 

@@ -11,6 +11,7 @@
 
 mod chain;
 mod compaction;
+mod extra;
 mod fencing;
 mod ledger;
 mod retention;
@@ -24,8 +25,7 @@ use std::sync::Arc;
 use flotilla_batch::RecordBatch;
 use flotilla_state::partition::{
     Admission, FirstBatchRule, IdAdmission, IdentifiedRecord, Outcome, PartitionCommand,
-    PartitionState, Rejection, Stamp, encode_append, encode_identified_append,
-    encode_positioned_append, encode_resumed_append,
+    PartitionState, Rejection, Stamp,
 };
 use flotilla_types::{Defect, LogIndex, Offset, RaftGroupId, SourcePosition, Term, Timestamp};
 use futures::future::BoxFuture;
@@ -33,6 +33,7 @@ use tokio::sync::oneshot;
 
 pub use self::chain::AppendChain;
 pub use self::compaction::{CompactionError, CompactionPlan};
+use self::extra::Extra;
 pub use self::fencing::Fenced;
 use self::ledger::{Ledger, PendingProposal};
 use self::ticket::{Accepted, appended};
@@ -60,17 +61,6 @@ pub struct Partition {
     appender: Opaque<Appender>,
     /// The chain of the batches that are submitted through this handle.
     chain: Option<AppendChain>,
-}
-
-/// What is stored in the same entry as a batch.
-#[derive(Clone, Copy)]
-enum Extra<'a> {
-    None,
-    /// Message IDs, and for how many milliseconds they are remembered.
-    Ids(u32, &'a [IdentifiedRecord]),
-    Position(&'a SourcePosition),
-    /// That the producer may start at any sequence.
-    Resumed,
 }
 
 struct Appender {
@@ -412,14 +402,7 @@ impl Partition {
             base_offset,
             leader_epoch: term.to_leader_epoch(),
         };
-        let command = match extra {
-            Extra::None => encode_append(batch, stamp),
-            Extra::Resumed => encode_resumed_append(batch, stamp),
-            Extra::Ids(window_ms, records) => {
-                encode_identified_append(batch, stamp, window_ms, records)
-            }
-            Extra::Position(position) => encode_positioned_append(batch, stamp, position),
-        };
+        let command = extra.encode(batch, stamp);
         {
             let mut ledger = self.appender.ledger.entries.lock();
             let pending = &mut ledger.pending;
