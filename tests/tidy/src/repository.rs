@@ -182,9 +182,7 @@ const LAYERED_DIRECTORIES: &[&str] = &[
 
 fn manifests() -> Vec<Manifest> {
     let files = Workspace::here().files(&["Cargo.toml"]).into_iter();
-    // The crate that compiles openraft has the dependencies and the lints of openraft.
-    let is_ours = |path: &str| path.starts_with("crates/") && !path.contains("/openraft/");
-    let files = files.filter(|file| is_ours(&file.path));
+    let files = files.filter(|file| file.path.starts_with("crates/"));
     files.map(|file| Manifest::parse(&file).unwrap()).collect()
 }
 

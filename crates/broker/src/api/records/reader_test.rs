@@ -19,6 +19,7 @@ fn options(follow: bool, wait_ms: u64, end_offset: Option<u64>) -> FetchOptions 
         no_forward: false,
         plain_records: false,
         accepts_gaps: true,
+        last_recovery: None,
     }
 }
 

@@ -202,17 +202,7 @@ impl Connection {
     fn on_frame(&mut self, frame: Frame) -> Result<(), DecodeError> {
         match frame.kind {
             FrameKind::Ping => {
-                let clocks = &self.links.clocks;
-                clocks.on_ping(self.peer, &frame.body);
-                // Earlier releases take any response to a ping as a sign of life.
-                let reply = if self.credentials.affiliation.standing() != Standing::Member {
-                    Reply::Refused(RequestError::NoReplica)
-                } else if has_strained_disk(&self.storage) || clocks.is_off() {
-                    Reply::HereAndStrained
-                } else {
-                    Reply::Here
-                };
-                self.respond(&frame, &reply);
+                self.on_ping(&frame);
                 return Ok(());
             }
             FrameKind::Quiesce => return self.on_claims(&frame),
@@ -305,6 +295,20 @@ impl Connection {
         }
         self.refuse(&frame, RequestError::NoReplica);
         Ok(())
+    }
+
+    fn on_ping(&mut self, frame: &Frame) {
+        let clocks = &self.links.clocks;
+        clocks.on_ping(self.peer, &frame.body);
+        // Earlier releases take any response to a ping as a sign of life.
+        let reply = if self.credentials.affiliation.standing() != Standing::Member {
+            Reply::Refused(RequestError::NoReplica)
+        } else if has_strained_disk(&self.storage) || clocks.is_off() {
+            Reply::HereAndStrained
+        } else {
+            Reply::Here
+        };
+        self.respond(frame, &reply);
     }
 
     /// Compares the claims of a peer about idle groups with the state of the groups on this node.

@@ -92,18 +92,22 @@ impl MetadataState {
         let (outcome, change) =
             effect.unwrap_or_else(|rejection| (MetadataOutcome::Rejected(rejection), None));
         if let Some(change) = &change {
-            self.version = self.version.saturating_add(1);
-            let step = u64::from(change.concerns_topics());
-            self.topics_version = self.topics_version.saturating_add(step);
-            if change.concerns_topics() {
-                self.staged.clear();
-            }
-            let step = u64::from(change.concerns_placement());
-            self.placement_version = self.placement_version.saturating_add(step);
-            let step = u64::from(change.concerns_access());
-            self.access_version = self.access_version.saturating_add(step);
+            self.count_change(change);
         }
         Applied { outcome, change }
+    }
+
+    fn count_change(&mut self, change: &MetadataChange) {
+        self.version = self.version.saturating_add(1);
+        let step = u64::from(change.concerns_topics());
+        self.topics_version = self.topics_version.saturating_add(step);
+        if change.concerns_topics() {
+            self.staged.clear();
+        }
+        let step = u64::from(change.concerns_placement());
+        self.placement_version = self.placement_version.saturating_add(step);
+        let step = u64::from(change.concerns_access());
+        self.access_version = self.access_version.saturating_add(step);
     }
 
     /// Refuses a node whose release does not support the format level of the cluster.
