@@ -81,12 +81,15 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         Defect::SnapshotOfLatest => &["dense", "replica-equality"],
         Defect::CommitUnfenced => &["old-generation"],
         Defect::DropDeletions => &["dense", "durable-reads", "int-poll-skip", "poll-skip"],
-        Defect::OvertakeRefused => &["send-order"],
+        // The simulation has no producer without sequence numbers. `make chaos-defects` detects this one.
+        Defect::OvertakeRefused => &[],
     }
 }
 
 fn names() -> impl Iterator<Item = &'static str> {
-    Defect::ALL.iter().map(|defect| defect.name())
+    let all = Defect::ALL.iter();
+    let detectable = all.filter(|defect| !signs(**defect).is_empty());
+    detectable.map(|defect| defect.name())
 }
 
 fn is_noticed(name: &'static str, arguments: &DefectsArguments) -> anyhow::Result<bool> {
