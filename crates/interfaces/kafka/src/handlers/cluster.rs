@@ -47,8 +47,8 @@ impl Brokers {
         loop {
             let (cluster_id, nodes) = client.admin().list_kafka_nodes_with_zones().await?;
             let listener = call.session.config.listener;
-            let down = nodes.iter().filter(|node| !node.alive);
-            let down = down.map(|node| node.id).collect();
+            let down = nodes.iter().filter(|(node, _)| !node.alive);
+            let down = down.map(|(node, _)| node.id).collect();
             let brokers = nodes
                 .into_iter()
                 .filter_map(|(node, zone)| read_broker(node, zone, listener));
