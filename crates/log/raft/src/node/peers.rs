@@ -292,11 +292,13 @@ impl RaftNode {
             if *leader == self.node && !group.is_quiet() {
                 return group.is_confirmed_leader(self.config.leadership_doubt());
             }
-            let heard = if *leader == self.node {
+            let mut heard = if *leader == self.node {
                 self.responsive_peers()
             } else {
                 self.connected_peers()
             };
+            let absent = self.absent_peers();
+            heard.retain(|peer| !absent.contains(peer));
             let hears_leader = *leader == self.node || heard.contains(leader);
             hears_leader && group.is_majority(|voter| heard.contains(&voter))
         });

@@ -48,11 +48,18 @@ where
     let mut asking = FuturesUnordered::new();
     for other in others {
         asking.push(async move {
+            // A node with an empty disk would return empty lists without a mark.
+            if !core.metadata.responds(&other).await {
+                return None;
+            }
             let response = core.send_once(&other, ASK_TIMEOUT, send).await;
-            (other, response)
+            Some((other, response))
         });
     }
-    while let Some((other, result)) = asking.next().await {
+    while let Some(asked) = asking.next().await {
+        let Some((other, result)) = asked else {
+            continue;
+        };
         match result {
             Ok(confirmed) if missing_majority(&confirmed).is_none() => return Ok(confirmed),
             Ok(_) => {}

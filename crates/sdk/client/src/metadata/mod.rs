@@ -213,7 +213,8 @@ impl Metadata {
         }
     }
 
-    /// Whether the node at this address responds promptly. If not, it is marked as unreachable.
+    /// Whether the node at this address responds promptly and knows its cluster. One that waits with an empty disk does not.
+    /// If there is no response, the node is marked as unreachable.
     pub(crate) async fn responds(&self, address: &str) -> bool {
         if self.is_unreachable(address) {
             return false;
@@ -222,7 +223,7 @@ impl Metadata {
         if asked.is_err() {
             self.note_unreachable(address);
         }
-        asked.is_ok()
+        asked.is_ok_and(|response| !response.nodes.is_empty())
     }
 
     /// Marks the node at this address as unreachable. Until it can be reached again, requests for it are sent
