@@ -11,28 +11,26 @@ use crate::core::node::Node;
 /// which supports it.
 const LEVEL: FormatLevel = FormatLevel::new(1);
 
-impl Node {
-    /// On the leader of a cluster without nodes, commits its founding ID and the format level of its founders.
-    pub(super) async fn found_if_new(&self) -> Result<(), ProposeError> {
-        let is_new = || {
-            let state = self.state();
-            state.founding().is_none() && state.nodes().len() == 0
-        };
-        if !is_new() {
-            return Ok(());
-        }
-        // A leader that has just been elected may not have applied the log yet.
-        self.metadata.wait_settled().await?;
-        let peers = self.metadata.voters().into_iter();
-        let level = peers
-            .filter(|peer| *peer != self.id)
-            .map(|peer| self.raft.format_level(peer).unwrap_or(LEVEL))
-            .fold(FormatLevel::CURRENT, FormatLevel::min);
-        if is_new() && level >= LEVEL {
-            let founding = FoundingId::new(random());
-            let command = MetadataCommand::RaiseFormatLevel { level, founding };
-            self.metadata.propose(&command).await?;
-        }
-        Ok(())
+/// On the leader of a cluster without nodes, commits its founding ID and the format level of its founders.
+pub(super) async fn found_if_new(node: &Node) -> Result<(), ProposeError> {
+    let is_new = || {
+        let state = node.state();
+        state.founding().is_none() && state.nodes().len() == 0
+    };
+    if !is_new() {
+        return Ok(());
     }
+    // A leader that has just been elected may not have applied the log yet.
+    node.metadata.wait_settled().await?;
+    let peers = node.metadata.voters().into_iter();
+    let level = peers
+        .filter(|peer| *peer != node.id)
+        .map(|peer| node.raft.format_level(peer).unwrap_or(LEVEL))
+        .fold(FormatLevel::CURRENT, FormatLevel::min);
+    if is_new() && level >= LEVEL {
+        let founding = FoundingId::new(random());
+        let command = MetadataCommand::RaiseFormatLevel { level, founding };
+        node.metadata.propose(&command).await?;
+    }
+    Ok(())
 }

@@ -104,7 +104,7 @@ impl Node {
     ) -> Result<Proposed, ApiError> {
         let proposing = async {
             if matches!(command, MetadataCommand::RegisterNode { .. }) {
-                self.found_if_new().await?;
+                found_if_new(self).await?;
             }
             self.metadata.propose(command).await
         };
