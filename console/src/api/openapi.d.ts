@@ -137,6 +137,12 @@ export interface components {
         DiagnosisBody: {
             findings: components["schemas"]["FindingBody"][];
         };
+        DutyChangeBody: {
+            after: string;
+            before: string;
+            /** Format: int64 */
+            node: number;
+        };
         EdgeBody: {
             /** Format: int64 */
             count: number;
@@ -147,6 +153,13 @@ export interface components {
             /** Format: double */
             mean_ms?: number | null;
             to: string;
+        };
+        FactorChangeBody: {
+            /** Format: int32 */
+            after: number;
+            /** Format: int32 */
+            before: number;
+            topic: string;
         };
         FetchedBody: {
             /** Format: int64 */
@@ -276,6 +289,24 @@ export interface components {
             timeline: components["schemas"]["TimelineEventBody"][];
             topic: string;
         };
+        MoveBody: {
+            /** Format: int32 */
+            coordinator?: number | null;
+            from: number[];
+            /** Format: int64 */
+            lag_entries?: number | null;
+            /** Format: int32 */
+            partition?: number | null;
+            /** Format: int32 */
+            raft_group: number;
+            /** Format: int64 */
+            stored_bytes?: number | null;
+            to: number[];
+            topic?: string | null;
+        };
+        MovesBody: {
+            moves: components["schemas"]["MoveBody"][];
+        };
         NewConnectorBody: {
             config: {
                 [key: string]: string;
@@ -331,6 +362,7 @@ export interface components {
             name: string;
             /** Format: int32 */
             partitions?: number | null;
+            replicas?: number[][] | null;
             /** Format: int32 */
             replication_factor?: number | null;
         };
@@ -353,6 +385,7 @@ export interface components {
             /** Format: int64 */
             uptime_ms?: number | null;
             version?: string | null;
+            zone?: string | null;
         };
         OffsetBody: {
             /** Format: int64 */
@@ -409,6 +442,15 @@ export interface components {
         };
         /** Format: binary */
         Payload: string;
+        PlacementChangeBody: {
+            applied: boolean;
+            duties: components["schemas"]["DutyChangeBody"][];
+            moves: components["schemas"]["MoveBody"][];
+            /** Format: int64 */
+            placement_version: number;
+            replication_factors: components["schemas"]["FactorChangeBody"][];
+            warnings: string[];
+        };
         ProblemBody: {
             code: string;
             definite: boolean;
@@ -431,6 +473,17 @@ export interface components {
             /** Format: int32 */
             partition: number;
             topic: string;
+        };
+        ReassignmentBody: {
+            cancel?: boolean;
+            /** Format: int32 */
+            partition: number;
+            replicas?: number[] | null;
+            topic: string;
+        };
+        ReassignmentsBody: {
+            dry_run?: boolean;
+            partitions: components["schemas"]["ReassignmentBody"][];
         };
         RecordBody: {
             headers: components["schemas"]["HeaderBody"][];
@@ -471,9 +524,19 @@ export interface components {
         };
         ReplicaBody: {
             /** Format: int64 */
+            lag_bytes?: number | null;
+            /** Format: int64 */
             lag_entries?: number | null;
             /** Format: int64 */
+            lag_ms?: number | null;
+            /** Format: int64 */
             node: number;
+            state: string;
+        };
+        ReplicationFactorBody: {
+            dry_run?: boolean;
+            /** Format: int32 */
+            replication_factor: number;
         };
         ResultBody: {
             /** Format: int64 */
@@ -578,6 +641,18 @@ export interface components {
             };
             status: string;
         };
+        StopCheckBody: {
+            can_stop: boolean;
+            /** Format: int64 */
+            node: number;
+            obstacles: components["schemas"]["StopObstacleBody"][];
+        };
+        StopObstacleBody: {
+            code: string;
+            groups: string[];
+            lasting: boolean;
+            reason: string;
+        };
         SubjectBody: {
             kind: string;
             name: string;
@@ -674,6 +749,7 @@ export interface components {
             partitions: components["schemas"]["PartitionBody"][];
             /** Format: int32 */
             replication_factor: number;
+            warnings?: string[] | null;
         };
         TopicChangeBody: {
             config?: {

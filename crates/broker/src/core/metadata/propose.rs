@@ -14,6 +14,7 @@ use flotilla_types::{ErrorChain, ErrorCode, FoundingId, NodeId, ProducerId, Raft
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::founding::found_if_new;
 use super::placing::await_first_zones;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
