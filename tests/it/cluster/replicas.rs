@@ -43,7 +43,7 @@ async fn sizes(client: &Client, topic: &TopicName) -> (u32, Vec<usize>) {
 }
 
 async fn run(cluster: &Cluster, command: &str) -> CommandOutcome {
-    let line = format!("{command} --bootstrap {}", cluster.bootstrap_argument());
+    let line = format!("{command} {}", cluster.bootstrap_argument());
     flotilla(&line.split(' ').collect::<Vec<_>>(), "").await
 }
 
@@ -94,7 +94,13 @@ async fn replication_factors_change_during_writes() {
     let key = admin.create_key("shop").await.unwrap();
     let rules = vec!["key:shop alter topic:orders".to_owned()];
     admin.change_access_rules(rules, Vec::new()).await.unwrap();
-    let settings = [("auth.enabled", "true".to_owned())];
+    let key_file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&key_file, &guarded.administrator).unwrap();
+    let key_path = format!("{:?}", key_file.path().display().to_string());
+    let settings = [
+        ("auth.enabled", "true".to_owned()),
+        ("auth.bootstrap_key_file", key_path),
+    ];
     let second = guarded.cluster.start_joining(&settings).await;
     let third = guarded.cluster.start_joining(&settings).await;
     let shop = guarded.client(&key).await.unwrap();
