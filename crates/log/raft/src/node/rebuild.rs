@@ -423,7 +423,7 @@ async fn rebuild(node: Weak<RaftNode>, spec: GroupSpec) {
                     tracing::error!(
                         %group,
                         replicas = spec.replicas.len(),
-                        "a damaged or lost replica cannot be rebuilt, because there are too few other replicas to \
+                        "a damaged replica cannot be rebuilt, because there are too few other replicas to \
                          continue without it. No data was deleted. Restore the data directory from a backup, or \
                          delete the topic"
                     );
