@@ -92,6 +92,13 @@ async fn replica_that_lacks_few_large_entries_is_not_healthy() {
         .then_some(())
     })
     .await;
+    // This check is up to four seconds old.
+    let http = cluster.node(THIRD).http_address();
+    until("the node is degraded", TIMEOUT, async || {
+        let health = get(&http, "/health").await.ok()?.json();
+        (health["status"] == "degraded").then_some(())
+    })
+    .await;
     assert_eq!(
         command(&cluster, "cluster status --check").await.code,
         Some(1)
@@ -101,11 +108,6 @@ async fn replica_that_lacks_few_large_entries_is_not_healthy() {
             .await
             .stdout
             .contains("lags behind")
-    );
-    let http = cluster.node(THIRD).http_address();
-    assert_eq!(
-        get(&http, "/health").await.unwrap().json()["status"],
-        "degraded"
     );
     let refused = get(&http, "/v1/cluster/nodes/2/can-stop").await.unwrap();
     assert!(

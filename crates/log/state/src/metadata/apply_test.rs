@@ -483,7 +483,7 @@ fn empty_transaction_changes_nothing() {
 fn clusters_of_format_level_2_have_different_topic_and_producer_ids() {
     let first_ids = |level, founding| {
         let mut state = cluster(1);
-        state.apply(&MetadataCommand::RaiseFormatLevel {
+        let _ = state.apply(&MetadataCommand::RaiseFormatLevel {
             level: super::FormatLevel::new(level),
             founding: flotilla_types::FoundingId::new(founding),
         });
