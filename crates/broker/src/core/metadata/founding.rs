@@ -31,7 +31,10 @@ pub(super) async fn found_if_new(node: &Node) -> Result<(), ProposeError> {
         let founding = FoundingId::new(random());
         let command = MetadataCommand::RaiseFormatLevel { level, founding };
         node.metadata.propose(&command).await?;
-        tracing::info!(%level, "formed a cluster at the format level of its nodes: the cluster now uses its formats");
+        // The registrations of several founders arrive at once, and only the first ID counts.
+        if node.state().founding() == Some(founding) {
+            tracing::info!(%level, "formed a cluster at the format level of its nodes: the cluster now uses its formats");
+        }
     }
     Ok(())
 }
