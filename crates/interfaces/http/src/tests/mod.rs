@@ -140,6 +140,8 @@ const OPERATIONS: &[&str] = &[
     "get /v1/access/keys",
     "get /v1/access/rules",
     "get /v1/cluster",
+    "get /v1/cluster/moves",
+    "get /v1/cluster/nodes/{node}/can-stop",
     "get /v1/cluster/partitions",
     "get /v1/connectors",
     "get /v1/connectors/{name}",
@@ -169,6 +171,7 @@ const OPERATIONS: &[&str] = &[
     "post /publish/{topic}",
     "post /scheduled/{topic}",
     "post /v1/access/tests",
+    "post /v1/cluster/moves",
     "post /v1/connectors",
     "post /v1/connectors/{name}/copy-again",
     "post /v1/connectors/{name}/pause",
@@ -184,7 +187,9 @@ const OPERATIONS: &[&str] = &[
     "post /v1/topics/{topic}/records",
     "post /v1/topics/{topic}/schemas",
     "put /broker/services/{type}/instances/{id}",
+    "put /v1/cluster/replication-factor",
     "put /v1/groups/{group}/offsets",
+    "put /v1/topics/{topic}/replication-factor",
 ];
 
 #[tokio::test]
