@@ -259,25 +259,7 @@ fn play(
             model.forget_silent();
             payload
         }
-        Entry::Trim { percent } => {
-            let log_start = model.next_offset * percent / 100;
-            let command = PartitionCommand::TrimTo {
-                log_start: Offset::new(log_start),
-            };
-            let payload = command.encode(now);
-            let outcome = apply(state, index, &payload);
-            if log_start > model.next_offset {
-                assert!(matches!(
-                    outcome,
-                    Outcome::Rejected(Rejection::TrimBeyondEnd { .. })
-                ));
-            } else {
-                model.log_start = model.log_start.max(log_start);
-                let log_start = Offset::new(model.log_start);
-                assert_eq!(outcome, Outcome::Trimmed { log_start });
-            }
-            payload
-        }
+        Entry::Trim { percent } => trim(model, model.next_offset * percent / 100, state, index),
         Entry::Close => {
             let payload = PartitionCommand::CloseSegment.encode(now);
             assert_eq!(apply(state, index, &payload), Outcome::SegmentClosed);
@@ -293,6 +275,31 @@ fn play(
             payload
         }
     }
+}
+
+fn trim(
+    model: &mut Model,
+    log_start: u64,
+    state: &mut PartitionState,
+    index: LogIndex,
+) -> bytes::Bytes {
+    let now = millis(model.now_ms);
+    let command = PartitionCommand::TrimTo {
+        log_start: Offset::new(log_start),
+    };
+    let payload = command.encode(now);
+    let outcome = apply(state, index, &payload);
+    if log_start > model.next_offset {
+        assert!(matches!(
+            outcome,
+            Outcome::Rejected(Rejection::TrimBeyondEnd { .. })
+        ));
+    } else {
+        model.log_start = model.log_start.max(log_start);
+        let log_start = Offset::new(model.log_start);
+        assert_eq!(outcome, Outcome::Trimmed { log_start });
+    }
+    payload
 }
 
 fn apply(state: &mut PartitionState, index: LogIndex, payload: &bytes::Bytes) -> Outcome {
