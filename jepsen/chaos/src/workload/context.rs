@@ -133,16 +133,16 @@ impl WorkloadContext {
         self.addresses.lock().http.clone()
     }
 
-    /// A new client. Its timeouts are so short that its results show outages.
+    /// A new client. Its timeouts are so short that its results show outages. Like all clients of a run, it refuses the copy
+    /// of a node without a majority, because the checks take each read as a claim about the whole cluster.
     pub fn client(&self) -> anyhow::Result<Client> {
         self.client_with(RequestTimeouts::Usual)
     }
 
     /// A client with the default timeouts, to prepare a workload while others already load the cluster.
     pub(super) fn setup_client(&self) -> anyhow::Result<Client> {
-        Ok(Client::unconnected(ClientConfig::new(
-            self.client_addresses(),
-        ))?)
+        let config = ClientConfig::new(self.client_addresses());
+        Ok(Client::unconnected(config)?.with_confirmed_reads())
     }
 
     pub(super) fn client_with(&self, timeouts: RequestTimeouts) -> anyhow::Result<Client> {
@@ -154,7 +154,7 @@ impl WorkloadContext {
             deadline,
             ..config(self.client_addresses())
         };
-        Ok(Client::unconnected(config)?)
+        Ok(Client::unconnected(config)?.with_confirmed_reads())
     }
 
     /// A new client that sends all requests to the node at this address.
@@ -163,7 +163,7 @@ impl WorkloadContext {
             routing: Routing::ThroughBootstrap,
             ..config(vec![address.to_owned()])
         };
-        Ok(Client::unconnected(config)?)
+        Ok(Client::unconnected(config)?.with_confirmed_reads())
     }
 
     pub(super) fn process(&self, client: ClientKind) -> ProcessLog {
