@@ -1,6 +1,6 @@
 /** Each page of the shop's console, with a text that shows that its data has arrived. */
 export const SHOP_PAGES = [
-  ['', /billing has no members/],
+  ['', /dead letters in topic/i],
   ['/nodes', 'Partition 2'],
   ['/nodes/2', 'Partition 2'],
   ['/topics', 'payments'],

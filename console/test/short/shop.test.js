@@ -102,7 +102,8 @@ describe('a shop', () => {
     );
 
     await page.getByRole('link', { name: 'Overview' }).click();
-    await link(page, 'Open group billing').click();
+    // A group counts as stopped when its oldest unread record has been in the log for a minute.
+    await link(page, 'Open group billing').click({ timeout: 150_000 });
     const committed = async () =>
       (await cluster.get('/v1/groups/billing')).partitions.map((lag) => lag.committed_offset);
     const reset = await preview(page, 'Reset offsets', { 'Continue at': 'latest' });
