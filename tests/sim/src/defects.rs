@@ -82,7 +82,11 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         Defect::CommitUnfenced => &["old-generation"],
         Defect::DropDeletions => &["dense", "durable-reads", "int-poll-skip", "poll-skip"],
         // The simulation has no producer without sequence numbers. `make chaos-defects` detects this one.
-        Defect::OvertakeRefused => &[],
+        Defect::OvertakeRefused
+        | Defect::ForeignClusterAccepted
+        | Defect::EmptyDiskVotes
+        | Defect::OldCopyTrusted
+        | Defect::FormClusterAlone => &[],
     }
 }
 

@@ -69,6 +69,14 @@ defects! {
     DropDeletions = "drop-deletions",
     /// A leader appends the later batches of a stream after it has refused an earlier one.
     OvertakeRefused = "overtake-refused",
+    /// A node accepts a peer whose data belongs to another cluster with the same name.
+    ForeignClusterAccepted = "foreign-cluster-accepted",
+    /// A node whose disk was wiped votes and acknowledges at once, without admission and rebuild.
+    EmptyDiskVotes = "empty-disk-votes",
+    /// A data directory that is declared to be an old copy is used as it is.
+    OldCopyTrusted = "old-copy-trusted",
+    /// A node with an empty disk that starts before the others forms a cluster without a majority.
+    FormClusterAlone = "form-cluster-alone",
 }
 
 /// The injected defect, counted from 1, or 0 for none.

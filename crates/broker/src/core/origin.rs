@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use flotilla_protocol::{ApiError, MissingMajority, ReadMode};
-use flotilla_types::{ErrorCode, Principal};
+use flotilla_types::{Defect, ErrorCode, Principal};
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Request, Response};
 
@@ -101,6 +101,7 @@ impl Origin {
         }
         if let Some((theirs, ours)) = text(headers, FOUNDING).zip(cluster.founding)
             && theirs.parse() != Ok(ours.get())
+            && !Defect::ForeignClusterAccepted.is_planted()
         {
             return Err(ApiError::new(
                 ErrorCode::ClusterMismatch,

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flotilla_types::{FoundingId, Incarnation, Lineage, NodeId, RaftGroupId};
+use flotilla_types::{Defect, FoundingId, Incarnation, Lineage, NodeId, RaftGroupId};
 use futures::future::{BoxFuture, join_all};
 use tokio::time::{Instant, sleep};
 
@@ -55,6 +55,7 @@ impl RaftNode {
     pub fn is_replacing(&self) -> bool {
         let replacement = *self.replacement.lock();
         replacement.is_some_and(|replacement| replacement.first_new_group.is_none())
+            || Defect::EmptyDiskVotes.is_planted()
     }
 
     /// Returns to the metadata group with an empty replica, although the cluster knows an earlier data directory of
@@ -109,7 +110,8 @@ impl RaftNode {
     ) -> BoxFuture<'a, Result<(), OpenGroupError>> {
         Box::pin(async move {
             let id = RaftGroupId::METADATA;
-            if self.is_empty(id) && self.stored_groups().is_empty() {
+            let is_new = self.is_empty(id) && self.stored_groups().is_empty();
+            if is_new || Defect::OldCopyTrusted.is_planted() {
                 return Ok(());
             }
             let (cell, _) = self.recall_cluster().await?;
@@ -133,6 +135,7 @@ impl RaftNode {
         let replacement = *self.replacement.lock();
         Ok(
             replacement.is_some_and(|replacement| replacement.concerns(id))
+                && !Defect::EmptyDiskVotes.is_planted()
                 && self.is_empty(id)
                 && self.stored_exclusion(id).await?.is_none(),
         )

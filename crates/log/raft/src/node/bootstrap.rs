@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use flotilla_types::NodeId;
+use flotilla_types::{Defect, NodeId};
 use futures::future::BoxFuture;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
@@ -67,7 +67,9 @@ impl RaftNode {
         self.tasks.lock().spawn(async move {
             let others = founders.len() - 1;
             let all = wait_forming(&node, &founders, others);
-            if tokio::time::timeout(timeout, all).await.is_err() {
+            if tokio::time::timeout(timeout, all).await.is_err()
+                && !Defect::FormClusterAlone.is_planted()
+            {
                 tracing::info!("waiting for a majority of cluster.nodes");
                 wait_forming(&node, &founders, founders.len() / 2).await;
             }

@@ -14,7 +14,7 @@
 use std::collections::BTreeSet;
 
 use flotilla_protocol::internal::Hello;
-use flotilla_types::{FoundingId, NodeId};
+use flotilla_types::{Defect, FoundingId, NodeId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
@@ -89,11 +89,12 @@ impl Affiliation {
             own.get_or_insert(founding);
             is_first
         });
-        self.founding() == Some(founding)
+        self.founding() == Some(founding) || Defect::ForeignClusterAccepted.is_planted()
     }
 
     /// Returns when this node turns out to belong to another cluster than a peer that greeted with `theirs`.
     pub(crate) async fn parted_from(&self, theirs: Option<FoundingId>) {
+        let theirs = theirs.filter(|_| !Defect::ForeignClusterAccepted.is_planted());
         let differs = |ours: &Option<FoundingId>| ours.zip(theirs).is_some_and(|(a, b)| a != b);
         // This cannot fail: the sender is a field of this type.
         let _ = self.founding.subscribe().wait_for(differs).await;
@@ -197,6 +198,9 @@ impl Affiliation {
         if hello.founding.is_none() && !hello.has_served {
             self.facts.lock().forming.insert(hello.node);
         } else if !self.is_forming(hello.node) {
+            if Defect::EmptyDiskVotes.is_planted() {
+                self.decide(Standing::Member);
+            }
             self.decide(Standing::Outside);
         }
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::{BufMut, Bytes, BytesMut};
 use flotilla_protocol::internal::Hello;
 use flotilla_state::metadata::FormatLevel;
-use flotilla_types::{ClusterId, Incarnation, Lineage, NodeId};
+use flotilla_types::{ClusterId, Defect, Incarnation, Lineage, NodeId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -184,6 +184,9 @@ impl Credentials {
         // This comes first, because the other refusals stop the peer. Another cluster must not be able to do that.
         let affiliation = self.affiliation.check(&hello);
         if affiliation == Err(Mismatch::OtherFounding) {
+            if Defect::ForeignClusterAccepted.is_planted() {
+                return Ok(hello);
+            }
             return Err(HelloError::OtherFounding { node, own });
         }
         if self.is_removed(node) {
