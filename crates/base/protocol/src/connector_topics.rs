@@ -2,8 +2,10 @@
 
 use flotilla_types::{TopicName, WorkName};
 
+pub(crate) const PROGRESS: &str = "_flotilla.connector.";
+
 /// Internal topic with the progress of the capture. The job of the connector has the same name.
 pub fn connector_progress_topic(connector: &WorkName) -> TopicName {
-    TopicName::parse(&format!("_flotilla.connector.{connector}"))
+    TopicName::parse(&format!("{PROGRESS}{connector}"))
         .expect("invariant: a topic name can be longer than the name of a connector")
 }

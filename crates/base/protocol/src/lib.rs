@@ -16,6 +16,7 @@ mod fetch_stream;
 mod grpc_timeout;
 mod hello;
 mod history;
+mod internal_use;
 pub mod limits;
 mod manifest_parts;
 mod methods;
@@ -42,6 +43,7 @@ pub use fetch_stream::{
 };
 pub use grpc_timeout::{read_timeout, write_timeout};
 pub use history::{HISTORY_PERIOD, history_topic};
+pub use internal_use::InternalUse;
 pub use methods::public_method;
 pub use offset_spec::OffsetSpec;
 pub use pieces::{Pieces, PiecesWriter};

@@ -2,6 +2,8 @@
 
 use flotilla_types::{TopicName, WorkName};
 
+pub(crate) const PROGRESS: &str = "_flotilla.subscription.";
+
 /// Topic for the messages that could not be delivered.
 pub fn dead_letter_topic(subscription: &WorkName) -> TopicName {
     topic_name(&format!("{subscription}_errors"))
@@ -9,7 +11,7 @@ pub fn dead_letter_topic(subscription: &WorkName) -> TopicName {
 
 /// Internal topic with the progress of the delivery. The job of the subscription has the same name.
 pub fn progress_topic(subscription: &WorkName) -> TopicName {
-    topic_name(&format!("_flotilla.subscription.{subscription}"))
+    topic_name(&format!("{PROGRESS}{subscription}"))
 }
 
 /// Internal topic with the latest delivery attempts of all subscriptions.

@@ -9,6 +9,8 @@ mod defect;
 mod error_chain;
 mod error_code;
 mod ids;
+#[doc(hidden)]
+pub mod internal_names;
 mod key_hash;
 pub mod limits;
 mod lineage;

@@ -173,8 +173,13 @@ impl Maintenance {
     }
 
     async fn distribute(&self, coordinator: &Coordinator, epoch: LeaderEpoch) {
+        for id in self.sessions.take_with_new_callers(coordinator) {
+            self.distributed
+                .lock()
+                .remove(&(coordinator.raft_group(), id));
+        }
         for (id, basis) in self.not_distributed(coordinator, epoch) {
-            if rebalance(&self.node, coordinator, &id, None).await {
+            if rebalance(&self.node, &self.sessions, coordinator, &id, None).await {
                 let group = (coordinator.raft_group(), id);
                 self.distributed.lock().insert(group, basis);
             }

@@ -6,11 +6,11 @@
 use flotilla_protocol::ApiError;
 use flotilla_protocol::services::{service_of_dead_letters, service_of_group, service_of_inbox};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_types::{ErrorCode, Principal, PrincipalKind};
+use flotilla_types::{ErrorCode, Principal, PrincipalKind, RaftGroupId};
 
-use crate::core::audit;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::{internal_access, majority};
 
 impl Node {
     /// Fails if no rule allows the operation, or if the caller's credentials are no longer valid.
@@ -30,24 +30,34 @@ impl Node {
         Err(ApiError::new(ErrorCode::PermissionDenied, message))
     }
 
-    /// A rule for all topics must not allow anyone to add entries to the audit log, or to remove them.
-    /// Returns the reason if the caller may not do this to the audit log, whatever the rules for topics say.
-    pub(crate) fn audit_log_refusal(
-        &self,
-        caller: &Principal,
-        action: AccessAction,
-        resource: Resource<'_>,
-    ) -> Option<&'static str> {
-        let is_log = matches!(resource, Resource::Topic(audit::TOPIC));
-        if !is_log || self.authenticator.is_none() || caller.kind() == PrincipalKind::Node {
-            return None;
+    /// Fails for a caller to whom no rule applies. For costly calls whose results depend on the caller.
+    pub(crate) fn require_some_rule(&self, origin: &Origin) -> Result<(), ApiError> {
+        let caller = origin.caller();
+        self.require_valid_credentials(origin)?;
+        if self.may_everything(caller) || self.state().access_rules().mention(caller) {
+            return Ok(());
         }
-        match action {
-            AccessAction::Consume | AccessAction::Describe => None,
-            AccessAction::Publish => Some("only nodes can publish to the audit log"),
-            _ if self.may(caller, AccessAction::Alter, Resource::Access) => None,
-            _ => Some("changing the audit log needs the right to alter access"),
+        let message =
+            format!("{caller} is not allowed to describe anything: no access rule applies to it");
+        Err(ApiError::new(ErrorCode::PermissionDenied, message))
+    }
+
+    /// A node that starts passes through earlier versions of the metadata, with rules and keys that were removed since. Only
+    /// a node that has data, and no majority to ask, decides from what it has.
+    pub(crate) fn require_current_rules(&self, origin: &Origin) -> Result<(), ApiError> {
+        let has_only_its_copy = || {
+            majority::missing(self, RaftGroupId::METADATA).is_some()
+                && !self.raft.stored_groups().is_empty()
+        };
+        if self.may_everything(origin.caller()) || *self.registered.borrow() || has_only_its_copy()
+        {
+            return Ok(());
         }
+        let message = format!(
+            "node {} is starting, and does not have the current access rules yet: retry, or use another node",
+            self.id
+        );
+        Err(ApiError::new(ErrorCode::LeaderNotAvailable, message))
     }
 
     /// A call may last longer than the token, certificate or API key with which it was started.
@@ -74,13 +84,14 @@ impl Node {
         action: AccessAction,
         resource: Resource<'_>,
     ) -> bool {
-        if self.audit_log_refusal(caller, action, resource).is_some() {
+        if internal_access::refusal(self, caller, action, resource).is_some() {
             return false;
         }
         self.may_everything(caller)
             || (self.missing_scope(caller, action).is_none()
                 && self.state().access_rules().allows(caller, action, resource))
             || self.owned_service(caller, action, resource).is_some()
+            || internal_access::is_shown_with_cluster(self, caller, action, resource)
     }
 
     /// The caller's own service, if its instances need this access for their inbox.
@@ -121,7 +132,7 @@ impl Node {
         action: AccessAction,
         resource: Resource<'_>,
     ) -> String {
-        if let Some(reason) = self.audit_log_refusal(caller, action, resource) {
+        if let Some(reason) = internal_access::refusal(self, caller, action, resource) {
             return reason.to_owned();
         }
         match self.missing_scope(caller, action) {
@@ -129,6 +140,7 @@ impl Node {
             None if !resource.kind().takes(action) => {
                 "only an administrator can do that".to_owned()
             }
+            None if resource.is_internal() => internal_access::NOT_NAMED.to_owned(),
             None => "no access rule allows it".to_owned(),
         }
     }

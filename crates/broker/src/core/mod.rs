@@ -12,6 +12,7 @@ pub(crate) mod config;
 pub(crate) mod coordinators;
 pub(crate) mod copy_note;
 pub(crate) mod errors;
+pub(crate) mod internal_access;
 pub(crate) mod leaders_elsewhere;
 pub(crate) mod majority;
 pub(crate) mod metadata;

@@ -1,28 +1,63 @@
 //! The state of a cluster at one time.
 
 use flotilla_client::admin::{ClusterSurvey, NodeReport, Surveyor};
-use flotilla_client::{ClientError, Timestamp};
+use flotilla_client::{Admin, ClientError, ErrorCode, Timestamp};
 
 use crate::findings::{Finding, Findings, Severity};
-use crate::{conditions, nodes, placement, recoveries, topics, work};
+use crate::{access_rules, conditions, nodes, placement, recoveries, topics, work};
 
 #[derive(Debug)]
 pub struct Examination {
     pub survey: ClusterSurvey,
     pub nodes: Result<Vec<NodeReport>, ClientError>,
+    /// Empty if the caller may not list them.
+    rules: Result<Vec<String>, ClientError>,
+    scope: Scope,
+}
+
+/// What is examined.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Scope {
+    Cluster,
+    /// Only the topics, groups, subscriptions, connectors and services that the caller may describe.
+    Visible,
 }
 
 impl Examination {
     /// Takes a survey while the nodes describe themselves.
     pub async fn take(
+        admin: &Admin,
         surveyor: &mut Surveyor,
         nodes: impl Future<Output = Result<Vec<NodeReport>, ClientError>>,
         now: Timestamp,
     ) -> Result<Self, ClientError> {
-        let (survey, nodes) = tokio::join!(Box::pin(surveyor.survey(now)), nodes);
+        let (survey, nodes, rules) = tokio::join!(
+            Box::pin(surveyor.survey(now)),
+            nodes,
+            admin.list_access_rules()
+        );
+        let rules = match rules {
+            Err(error) if error.code() == ErrorCode::PermissionDenied => Ok(Vec::new()),
+            rules => rules,
+        };
         Ok(Self {
             survey: survey?,
             nodes,
+            rules,
+            scope: Scope::Cluster,
+        })
+    }
+
+    /// `surveyor` must come from [`Admin::visible_surveyor`].
+    pub async fn take_visible(
+        surveyor: &mut Surveyor,
+        now: Timestamp,
+    ) -> Result<Self, ClientError> {
+        Ok(Self {
+            survey: Box::pin(surveyor.survey(now)).await?,
+            nodes: Ok(Vec::new()),
+            rules: Ok(Vec::new()),
+            scope: Scope::Visible,
         })
     }
 
@@ -33,17 +68,22 @@ impl Examination {
             &mut findings,
             survey.conditions.as_deref().unwrap_or_default(),
         );
-        nodes::examine(
-            &mut findings,
-            survey,
-            self.nodes.as_deref().unwrap_or_default(),
-        );
+        if self.scope == Scope::Cluster {
+            let reports = self.nodes.as_deref().unwrap_or_default();
+            nodes::examine(&mut findings, survey, reports);
+        }
         topics::examine(&mut findings, survey);
         crate::replication::examine(&mut findings, &survey.replication);
         placement::examine(&mut findings, survey);
         work::examine(&mut findings, survey);
         let recoveries = survey.recoveries.as_deref();
         recoveries::examine(&mut findings, survey, recoveries.unwrap_or_default());
+        let has_services = survey.services.iter().any(|list| !list.services.is_empty());
+        access_rules::examine(
+            &mut findings,
+            self.rules.as_deref().unwrap_or_default(),
+            has_services,
+        );
         for (part, error) in [
             ("nodes", self.nodes.as_ref().err()),
             ("conditions of the nodes", survey.conditions.as_ref().err()),
@@ -53,6 +93,7 @@ impl Examination {
             ("connectors", survey.connectors.as_ref().err()),
             ("services", survey.services.as_ref().err()),
             ("recoveries", recoveries.err()),
+            ("access rules", self.rules.as_ref().err()),
         ] {
             if let Some(error) = error {
                 let problem = format!(

@@ -2,6 +2,7 @@
 //!
 //! It uses the public client, so it sees what its caller may see. It does not know how findings are shown.
 
+mod access_rules;
 mod conditions;
 mod duration;
 mod examination;
@@ -14,5 +15,5 @@ mod topics;
 mod work;
 
 pub use conditions::findings_of_failure;
-pub use examination::Examination;
+pub use examination::{Examination, Scope};
 pub use findings::{Finding, Remedy, Severity, Subject};

@@ -24,8 +24,8 @@ pub use crate::administration::{
     ReplicaChange, ReplicaGoal,
 };
 pub use crate::administration::{
-    FirstRecord, GroupReplication, NodeCondition, ReplicaLag, ReplicaState, ReplicatedGroup,
-    Replication, StopCheck, StopObstacle, StopObstacleKind,
+    Export, FirstRecord, GroupReplication, NodeCondition, ReplicaLag, ReplicaState,
+    ReplicatedGroup, Replication, StopCheck, StopObstacle, StopObstacleKind,
 };
 #[doc(hidden)]
 pub use crate::administration::{KafkaNode, NearReplicas, TopicSettings};

@@ -145,10 +145,10 @@ pub use flotilla_types::{
 #[doc(hidden)]
 pub use batches::{BatchQuery, BatchReader, StoredBatches};
 #[doc(hidden)]
-pub use flotilla_protocol::{attempts_topic, progress_topic};
+pub use flotilla_protocol::{InternalUse, attempts_topic, progress_topic};
 #[doc(hidden)]
 pub use flotilla_types::{
-    CallerCredentials, CallerCredentials as Shown, bearer, keep_freed_memory,
+    CallerCredentials, CallerCredentials as Shown, bearer, internal_names, keep_freed_memory,
 };
 #[doc(hidden)]
 pub use node_channel::LocalNode;

@@ -80,7 +80,11 @@ pub(crate) fn total(index: &Index) -> ScheduleAnswer {
 }
 
 fn list(index: &Index, partition: PartitionIndex, list: &ListWaiting) -> ScheduleAnswer {
-    let is_wanted = |topic: &TopicName| list.topic.is_empty() || topic.as_str() == list.topic;
+    let is_wanted = |topic: &TopicName| {
+        let mut among = list.among.iter();
+        (list.topic.is_empty() || topic.as_str() == list.topic)
+            && (list.among.is_empty() || among.any(|name| name == topic.as_str()))
+    };
     let limit = list.limit as usize;
     let (mut next, mut waiting) = (Vec::new(), BTreeMap::new());
     let topics = index.counts().filter(|(topic, _)| is_wanted(topic));

@@ -10,6 +10,7 @@ use flotilla_client::{
 };
 use flotilla_protocol::internal::v1::WaitingMessage;
 use flotilla_protocol::limits::PACKED_BATCH_BYTES_MAX;
+use flotilla_protocol::{ApiError, InternalUse};
 
 use crate::context::Context;
 use crate::index::{Id, Round};
@@ -126,6 +127,11 @@ impl Publishing {
         let topic = self.round.topic.clone();
         let mut writer = match self.writer.take() {
             Some(writer) => Ok(writer),
+            // Earlier releases let clients write the waiting messages, and choose any target.
+            None if InternalUse::is_written_by_nodes(topic.as_str()) => {
+                let message = format!("topic {topic} is internal, and takes no scheduled messages");
+                Err(ApiError::new(ErrorCode::InvalidArgument, message).into())
+            }
             None => {
                 let owner = context.ownership.producer_owner();
                 let opened = context

@@ -15,10 +15,10 @@ use tokio::time::Instant;
 
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
-use crate::core::majority;
 use crate::core::metadata::Accepted;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::{internal_access, majority};
 
 /// Timeout for a decision of the metadata group.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -69,19 +69,33 @@ impl AccessService {
             let message = format!("the action {action} does not apply to {resource}");
             return Err(invalid(&message));
         }
-        Ok(self.judge(principal, action, resource))
+        self.node.require_current_rules(origin)?;
+        Ok(self.judge(principal, action, resource, origin))
     }
 
-    fn judge(&self, principal: Principal, action: AccessAction, resource: Resource<'_>) -> Tested {
+    fn judge(
+        &self,
+        principal: Principal,
+        action: AccessAction,
+        resource: Resource<'_>,
+        origin: &Origin,
+    ) -> Tested {
         let allowed = self.node.may(&principal, action, resource);
         let state = self.node.state();
-        let explanation = state.access_rules().explain(&principal, action, resource);
+        let mut explanation = state.access_rules().explain(&principal, action, resource);
+        if let Explanation::Denied { nearest } = &mut explanation
+            && !self.node.sees(origin, Resource::Access)
+        {
+            nearest.retain(|near| near.rule.principal().matches(origin.caller()));
+        }
         let (rule, reason) = match (&self.node.authenticator, &explanation) {
             (None, _) => (
                 None,
                 "auth.enabled is off: everything is allowed".to_owned(),
             ),
-            _ if let Some(reason) = self.node.audit_log_refusal(&principal, action, resource) => {
+            _ if let Some(reason) =
+                internal_access::refusal(&self.node, &principal, action, resource) =>
+            {
                 (None, reason.to_owned())
             }
             _ if self.node.may_everything(&principal) => (
@@ -95,7 +109,13 @@ impl AccessService {
                 None,
                 format!("it may own service:{service}, whose instances need this"),
             ),
-            (_, Explanation::Denied { nearest }) if !nearest.is_empty() => {
+            _ if allowed && resource.is_internal() => (
+                None,
+                "it may describe the cluster, to which this belongs".to_owned(),
+            ),
+            (_, Explanation::Denied { nearest })
+                if !nearest.is_empty() && !resource.is_internal() =>
+            {
                 let near: Vec<_> = nearest.iter().map(|near| near.rule.to_string()).collect();
                 let reason = format!("no rule allows it; similar rules: {}", near.join(", "));
                 (None, reason)

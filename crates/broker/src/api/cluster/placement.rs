@@ -11,9 +11,11 @@ use flotilla_types::ErrorCode;
 use tokio::time::Instant;
 
 use super::messages::write_plan;
+use super::viewer::Viewer;
 use crate::core::errors;
 use crate::core::metadata::await_zones_of_live_nodes;
 use crate::core::node::Node;
+use crate::core::origin::Origin;
 use crate::core::replication::Reports;
 
 /// Timeout for a decision of the metadata group.
@@ -31,6 +33,7 @@ pub(crate) async fn change_placement(
     node: &Node,
     goal: ReplicaGoal,
     request: PlanOptions,
+    origin: &Origin,
 ) -> Result<v1::ChangePlacementResponse, ApiError> {
     let goal = Arc::new(goal);
     let may_shrink = matches!(*goal, ReplicaGoal::Factors(_) | ReplicaGoal::FactorOfAll(_));
@@ -44,9 +47,16 @@ pub(crate) async fn change_placement(
         let nodes = availability(node, may_shrink).await;
         let state = node.state();
         refuse_other_version(request.if_placement_version, &state)?;
-        let plan = plan_placement(state.clone(), goal.clone(), nodes).await?;
+        let mut plan = plan_placement(state.clone(), goal.clone(), nodes).await?;
+        let viewer = Viewer { node, origin };
+        viewer.warnings(&mut plan.warnings);
+        let respond = |version| {
+            let mut response = write_plan(&state, &plan, version);
+            viewer.plan(&mut response);
+            response
+        };
         if request.dry_run || plan.is_empty() {
-            return Ok(write_plan(&state, &plan, plan.placement_version));
+            return Ok(respond(plan.placement_version));
         }
         match propose_placement(node, &goal, &plan, deadline).await {
             Err(error) if error.code == ErrorCode::VersionConflict => {
@@ -56,7 +66,7 @@ pub(crate) async fn change_placement(
             }
             result => {
                 let after = plan.placement_version.saturating_add(1);
-                return result.map(|()| write_plan(&state, &plan, after));
+                return result.map(|()| respond(after));
             }
         }
     }

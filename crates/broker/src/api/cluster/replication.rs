@@ -11,7 +11,7 @@ use flotilla_state::metadata::MetadataState;
 use flotilla_types::{NodeId, RaftGroupId};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::ClusterService;
+use super::{ClusterService, Viewer};
 use crate::api::metadata::MetadataLinkService;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::node::Node;
@@ -28,6 +28,9 @@ impl Call for v1::DescribeReplicationRequest {
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
+        if self.visible_only {
+            return Access::PerItem;
+        }
         Access::Needs(AccessAction::Describe, Resource::Cluster)
     }
 
@@ -37,9 +40,14 @@ impl Call for v1::DescribeReplicationRequest {
 }
 
 impl LocalCall for v1::DescribeReplicationRequest {
-    async fn handle(self, service: &ClusterService, _: Origin) -> Result<Self::Response, ApiError> {
+    async fn handle(
+        self,
+        service: &ClusterService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
         let node = service.node();
         node.refuse_when_stopping()?;
+        node.require_some_rule(&origin)?;
         let deadline = Instant::now() + SETTLING_TIMEOUT;
         let reports = Reports::collect(node, ReportReplicationRequest::default()).await;
         let mut groups = describe_groups(node, &reports);
@@ -61,7 +69,7 @@ impl LocalCall for v1::DescribeReplicationRequest {
         }
         let (state, voters) = (node.state(), node.metadata.voters());
         let unregistered = voters.into_iter().filter(|id| state.node(*id).is_none());
-        Ok(v1::DescribeReplicationResponse {
+        let mut replication = v1::DescribeReplicationResponse {
             groups: groups.into_values().collect(),
             unregistered_nodes: unregistered.map(NodeId::get).collect(),
             earlier_release_nodes: reports
@@ -69,7 +77,17 @@ impl LocalCall for v1::DescribeReplicationRequest {
                 .into_iter()
                 .map(NodeId::get)
                 .collect(),
-        })
+        };
+        let viewer = Viewer {
+            node,
+            origin: &origin,
+        };
+        if self.visible_only {
+            viewer.visible_replication(&mut replication);
+        } else {
+            viewer.replication(&mut replication);
+        }
+        Ok(replication)
     }
 }
 

@@ -15,6 +15,7 @@ use super::messages::{read_goal, write_moves_under_way, write_node_statuses};
 use super::nodes::NodeReporter;
 use super::placement::{PlanOptions, change_placement};
 use super::status::{all_statuses, confirmed_metadata_leader, own_statuses};
+use super::viewer::Viewer;
 use crate::api::metadata::node_messages;
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
@@ -114,6 +115,9 @@ impl Call for v1::DescribeClusterRequest {
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
+        if self.visible_only {
+            return Access::PerItem;
+        }
         Access::Needs(AccessAction::Describe, Resource::Cluster)
     }
 
@@ -130,6 +134,7 @@ impl LocalCall for v1::DescribeClusterRequest {
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         node.refuse_when_stopping()?;
+        node.require_some_rule(&origin)?;
         // An operator may stop a node because it is reported as drained. A node that has just started and does
         // not know the latest metadata must not report that.
         let is_current = origin.local_only()
@@ -140,7 +145,7 @@ impl LocalCall for v1::DescribeClusterRequest {
             all_statuses(node).await
         };
         let metadata_leader = confirmed_metadata_leader(node);
-        Ok(v1::DescribeClusterResponse {
+        let mut cluster = v1::DescribeClusterResponse {
             cluster_id: node.peers.cluster().to_string(),
             node_id: node.id.get(),
             nodes: node_messages(node),
@@ -148,7 +153,17 @@ impl LocalCall for v1::DescribeClusterRequest {
             partitions,
             node_statuses: write_node_statuses(&state, &node.metadata.voters()),
             moves: write_moves_under_way(&state),
-        })
+        };
+        let viewer = Viewer {
+            node,
+            origin: &origin,
+        };
+        if self.visible_only {
+            viewer.visible_cluster(&mut cluster);
+        } else {
+            viewer.cluster(&mut cluster);
+        }
+        Ok(cluster)
     }
 }
 
@@ -172,8 +187,11 @@ impl LocalCall for v1::DescribeNodesRequest {
         service: &ClusterService,
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
-        let nodes =
-            super::nodes::describe(&service.node, service.reporter.get(), self, &origin).await;
+        let (node, origin) = (&service.node, &origin);
+        let mut nodes = super::nodes::describe(node, service.reporter.get(), self, origin).await;
+        for report in &mut nodes {
+            Viewer { node, origin }.metrics(&mut report.metrics);
+        }
         Ok(v1::DescribeNodesResponse { nodes })
     }
 }
@@ -222,13 +240,17 @@ impl Call for v1::ChangePlacementRequest {
 }
 
 impl LocalCall for v1::ChangePlacementRequest {
-    async fn handle(self, service: &ClusterService, _: Origin) -> Result<Self::Response, ApiError> {
+    async fn handle(
+        self,
+        service: &ClusterService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
         let goal = ReplicaGoal::Nodes(read_goal(self.goal)?);
         let options = PlanOptions {
             dry_run: self.dry_run,
             if_placement_version: self.if_placement_version,
         };
-        change_placement(&service.node, goal, options).await
+        change_placement(&service.node, goal, options, &origin).await
     }
 }
 

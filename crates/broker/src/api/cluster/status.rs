@@ -120,7 +120,7 @@ async fn ask_for_statuses(node: &Node, peer: NodeId) -> Vec<v1::PartitionStatus>
     let Ok(channel) = node.peers.channel(peer).await else {
         return Vec::new();
     };
-    let request = v1::DescribeClusterRequest {};
+    let request = v1::DescribeClusterRequest::default();
     let request = Origin::ask_only(request, node.peers.cluster(), ASK_TIMEOUT);
     let mut client =
         ClusterAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);

@@ -40,6 +40,7 @@ impl Call for v1::CommitOffsetsRequest {
     type Response = v1::CommitOffsetsResponse;
     type Route = ToCoordinator;
 
+    /// Each offset also needs `Consume` on its topic.
     fn access(&self) -> Access<'_> {
         Access::Needs(AccessAction::Consume, Resource::Group(&self.group_id))
     }
@@ -79,6 +80,7 @@ impl CoordinatorCall for v1::CommitOffsetsRequest {
         service: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
+        origin: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         let member = if self.member_id.is_empty() {
@@ -95,7 +97,7 @@ impl CoordinatorCall for v1::CommitOffsetsRequest {
         }
         let deadline = Instant::now() + CHECK_TIMEOUT;
         let checked = futures::stream::iter(self.offsets.clone())
-            .map(|commit| check(node.clone(), commit, deadline))
+            .map(|commit| check(node.clone(), origin.clone(), commit, deadline))
             .buffered(CHECKS_MAX);
         let checked: Vec<Result<OffsetCommit, ApiError>> = checked.collect().await;
         let missed = self
@@ -150,9 +152,10 @@ impl CoordinatorCall for v1::CommitOffsetsRequest {
     }
 }
 
-/// Checks that the partition and the offset exist.
+/// Checks that the caller may consume the topic, and that the partition and the offset exist.
 async fn check(
     node: Arc<Node>,
+    origin: Origin,
     commit: v1::OffsetCommit,
     deadline: Instant,
 ) -> Result<OffsetCommit, ApiError> {
@@ -164,6 +167,11 @@ async fn check(
         )));
     }
     let name = TopicName::parse(&commit.topic)?;
+    node.allow(
+        &origin,
+        AccessAction::Consume,
+        Resource::Topic(&commit.topic),
+    )?;
     let located = node
         .locate(&name, PartitionIndex::new(commit.partition))
         .await?;

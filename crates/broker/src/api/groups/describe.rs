@@ -15,11 +15,13 @@ use super::kafka::summary;
 use super::membership::propose;
 use super::messages::{knows_committed_topics, member_messages, offset_messages};
 use super::service::GroupService;
+use super::topic_access::hidden;
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
 use crate::core::coordinators::{Coordinated, Listed, Listing};
 use crate::core::errors;
 use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 impl Call for v1::GetCommittedOffsetsRequest {
     type Service = GroupService;
@@ -50,6 +52,7 @@ impl CoordinatorCall for v1::GetCommittedOffsetsRequest {
         service: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
+        origin: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         let metadata = node.state();
@@ -62,6 +65,16 @@ impl CoordinatorCall for v1::GetCommittedOffsetsRequest {
             let topics: BTreeSet<_> = self.topics.iter().collect();
             offsets.retain(|offset| topics.contains(&offset.topic));
         }
+        let topics = offsets
+            .iter()
+            .map(|offset| &offset.topic)
+            .chain(&self.topics);
+        let topics = topics.cloned().collect();
+        let hidden = hidden(node, origin, topics).await;
+        for topic in self.topics.iter().filter(|topic| hidden.contains(*topic)) {
+            node.allow(origin, AccessAction::Describe, Resource::Topic(topic))?;
+        }
+        offsets.retain(|offset| !hidden.contains(&offset.topic));
         Ok(v1::GetCommittedOffsetsResponse { offsets })
     }
 
@@ -102,16 +115,26 @@ impl CoordinatorCall for v1::DescribeGroupRequest {
         service: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
+        origin: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         let metadata = node.state();
-        look(coordinator, &group, |group| v1::DescribeGroupResponse {
+        let mut described = look(coordinator, &group, |group| v1::DescribeGroupResponse {
             group_id: self.group_id.clone(),
             generation: group.generation().get(),
             members: member_messages(&metadata, group),
             offsets: offset_messages(&metadata, group),
             coordinator_node_id: node.id.get(),
-        })
+        })?;
+        let sees = |topic: &String| node.sees(origin, Resource::Topic(topic));
+        described.offsets.retain(|offset| sees(&offset.topic));
+        for member in &mut described.members {
+            if let Some(assignment) = &mut member.assignment {
+                assignment.partitions.retain(|held| sees(&held.topic));
+                assignment.revoked.retain(|held| sees(&held.topic));
+            }
+        }
+        Ok(described)
     }
 
     async fn forward(
@@ -149,6 +172,7 @@ impl CoordinatorCall for v1::DeleteGroupRequest {
         _: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
+        _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let command = CoordinatorCommand::DeleteGroup {
             group: group.clone(),

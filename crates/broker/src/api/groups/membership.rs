@@ -18,22 +18,24 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::messages::{assignment_message, knows_topics_of, read_held};
+use super::pattern_rights::note_caller;
 use super::rebalance::{matcher, rebalance};
 use super::service::GroupService;
-use crate::api::sessions::{Session, read_client_name, read_session_timeout};
+use crate::api::sessions::{Session, Sessions, read_client_name, read_session_timeout};
 use crate::core::call::{
     Access, Audit, Call, CoordinatorCall, RESPONSE_TIMEOUT, ToCoordinator, not_leader,
     remaining_wait_ms,
 };
 use crate::core::errors;
 use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 impl Call for v1::JoinGroupRequest {
     type Service = GroupService;
     type Response = v1::JoinGroupResponse;
     type Route = ToCoordinator;
 
-    /// Access to topics that match a pattern is checked when they are fetched.
+    /// A pattern matches only the topics that the caller may consume.
     fn access(&self) -> Access<'_> {
         let topics = self.subscription.iter().flat_map(|named| &named.topics);
         let mut resources = vec![Resource::Group(&self.group_id)];
@@ -62,6 +64,7 @@ impl CoordinatorCall for v1::JoinGroupRequest {
         service: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
+        origin: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         let member = MemberId::parse(&self.member_id)?;
@@ -79,9 +82,10 @@ impl CoordinatorCall for v1::JoinGroupRequest {
         propose(coordinator, &command).await.map(drop)?;
         let (session, _) = require_member(coordinator, &group, &member)?;
         service.sessions.note_heartbeat(coordinator, session);
+        note_caller(&service.sessions, coordinator, &group, &member, origin);
         tracing::info!(%group, %member, "member joined a consumer group");
         let newcomer = start.map(|start| (&member, start));
-        rebalance(node, coordinator, &group, newcomer).await;
+        rebalance(node, &service.sessions, coordinator, &group, newcomer).await;
         Ok(v1::JoinGroupResponse {
             session_timeout_ms,
             assignment: Some(assignment_of(node, coordinator, &group, &member)?),
@@ -133,11 +137,13 @@ impl CoordinatorCall for v1::HeartbeatRequest {
         service: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
+        origin: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         let member = MemberId::parse(&self.member_id)?;
         let (session, session_timeout) = require_member(coordinator, &group, &member)?;
         service.sessions.note_heartbeat(coordinator, session);
+        note_caller(&service.sessions, coordinator, &group, &member, origin);
         if !self.released.is_empty() {
             let command = CoordinatorCommand::Release {
                 group: group.clone(),
@@ -199,10 +205,11 @@ impl CoordinatorCall for v1::LeaveGroupRequest {
         service: &GroupService,
         coordinator: &Coordinator,
         group: GroupId,
+        _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         let member = MemberId::parse(&self.member_id)?;
-        leave(node, coordinator, &group, &member).await?;
+        leave(node, &service.sessions, coordinator, &group, &member).await?;
         Ok(v1::LeaveGroupResponse {})
     }
 
@@ -217,6 +224,7 @@ impl CoordinatorCall for v1::LeaveGroupRequest {
 /// Removes a member, and assigns its partitions to the others.
 pub(super) async fn leave(
     node: &Node,
+    sessions: &Sessions,
     coordinator: &Coordinator,
     group: &GroupId,
     member: &MemberId,
@@ -228,7 +236,7 @@ pub(super) async fn leave(
     };
     propose(coordinator, &command).await.map(drop)?;
     tracing::info!(%group, %member, "member left its consumer group");
-    rebalance(node, coordinator, group, None).await;
+    rebalance(node, sessions, coordinator, group, None).await;
     Ok(())
 }
 

@@ -8,9 +8,11 @@ mod describe;
 mod kafka;
 mod membership;
 mod messages;
+mod pattern_rights;
 mod rebalance;
 mod service;
 mod settle;
+mod topic_access;
 
 pub(crate) use rebalance::rebalance;
 pub(crate) use service::GroupService;

@@ -12,7 +12,9 @@ use flotilla_state::metadata::{MetadataState, Topic};
 use flotilla_types::{GroupId, MemberId, PartitionId, PartitionIndex};
 use regex::{Regex, RegexBuilder};
 
+use super::pattern_rights::PatternRights;
 use super::settle::{Newcomer, settle};
+use crate::api::sessions::Sessions;
 use crate::core::node::Node;
 
 /// Memory that a compiled pattern may take. Bytes.
@@ -25,13 +27,15 @@ type Subscriptions = Vec<(MemberId, Subscription)>;
 /// offsets of new partitions. Returns false if it must be tried again, which the maintenance loop does.
 pub(crate) async fn rebalance(
     node: &Node,
+    sessions: &Sessions,
     coordinator: &Coordinator,
     id: &GroupId,
     newcomer: Option<Newcomer<'_>>,
 ) -> bool {
     // The same metadata is used for both steps, so that every assigned partition has a start offset.
     let metadata = node.state();
-    settle(node, &metadata, coordinator, id, newcomer).await;
+    let rights = PatternRights::of(node, sessions, coordinator, id);
+    settle(node, &metadata, &rights, coordinator, id, newcomer).await;
     let read = coordinator.look(|state| {
         // The members of a classic group assign the partitions themselves.
         let group = state.group(id).filter(|group| group.classic().is_none())?;
@@ -50,7 +54,9 @@ pub(crate) async fn rebalance(
     let Some((based_on, subscriptions, current, range_order)) = read else {
         return true;
     };
-    let wanted = wanted(&metadata, &subscriptions);
+    // A member that has joined in the meantime must not lose what its own call has assigned to it.
+    let rights = PatternRights::of(node, sessions, coordinator, id);
+    let wanted = wanted(&metadata, &subscriptions, &rights);
     let shares = match range_order {
         Some(order) => assignment::assign_ranges(&wanted, &Vec::from_iter(&order)),
         None => assignment::assign(&wanted, &current),
@@ -89,8 +95,12 @@ fn range_order(group: &Group) -> Option<Vec<MemberId>> {
 }
 
 /// The topics that each member subscribes to, according to the current metadata.
-fn wanted(metadata: &MetadataState, subscriptions: &Subscriptions) -> Shares {
-    let mut matched: BTreeMap<&str, BTreeSet<PartitionId>> = BTreeMap::new();
+fn wanted(
+    metadata: &MetadataState,
+    subscriptions: &Subscriptions,
+    rights: &PatternRights<'_>,
+) -> Shares {
+    let mut matched: BTreeMap<&str, Vec<&Topic>> = BTreeMap::new();
     let wanted = subscriptions.iter().map(|(id, subscription)| {
         let partitions = match subscription {
             Subscription::Topics(topics) => {
@@ -100,11 +110,11 @@ fn wanted(metadata: &MetadataState, subscriptions: &Subscriptions) -> Shares {
             // Cached, because many members have the same pattern.
             Subscription::Pattern(pattern) => matched
                 .entry(pattern)
-                .or_insert_with(|| {
-                    let topics = matching(metadata, pattern);
-                    topics.into_iter().flat_map(partitions_of).collect()
-                })
-                .clone(),
+                .or_insert_with(|| matching(metadata, pattern))
+                .iter()
+                .filter(|topic| rights.allows(id, topic))
+                .flat_map(|topic| partitions_of(topic))
+                .collect(),
         };
         (id.clone(), partitions)
     });

@@ -13,6 +13,7 @@ use flotilla_types::{GroupId, MemberId, Offset, PartitionId};
 use futures::StreamExt;
 use tokio::time::Instant;
 
+use super::pattern_rights::PatternRights;
 use super::rebalance::{matching, partitions_of};
 use crate::api::records::offset_at_leader;
 use crate::core::node::Node;
@@ -45,6 +46,7 @@ struct Open {
 pub(super) async fn settle(
     node: &Node,
     metadata: &MetadataState,
+    rights: &PatternRights<'_>,
     coordinator: &Coordinator,
     id: &GroupId,
     newcomer: Option<Newcomer<'_>>,
@@ -59,7 +61,10 @@ pub(super) async fn settle(
     let matched: BTreeMap<_, _> = interests
         .into_iter()
         .map(|interest| {
-            let topics = topics_of(metadata, &interest);
+            let mut topics = topics_of(metadata, &interest);
+            if let Interest::Pattern(pattern) = &interest {
+                topics.retain(|topic| rights.allows_any(pattern, topic));
+            }
             (interest, topics)
         })
         .collect();

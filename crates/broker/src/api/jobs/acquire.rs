@@ -24,6 +24,7 @@ use crate::core::call::{
 };
 use crate::core::errors;
 use crate::core::node::{Node, shutting_down};
+use crate::core::origin::Origin;
 
 impl Call for v1::AcquireJobRequest {
     type Service = JobService;
@@ -60,6 +61,7 @@ impl CoordinatorCall for v1::AcquireJobRequest {
         service: &JobService,
         coordinator: &Coordinator,
         job: JobName,
+        _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         if self.max_wait_ms > JOB_WAIT_MS_MAX {

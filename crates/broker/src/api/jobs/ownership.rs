@@ -15,6 +15,7 @@ use crate::api::sessions::Session;
 use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
 use crate::core::errors;
 use crate::core::node::Node;
+use crate::core::origin::Origin;
 use crate::limits::JOB_REPORT_BYTES_MAX;
 
 impl Call for v1::RenewJobRequest {
@@ -45,6 +46,7 @@ impl CoordinatorCall for v1::RenewJobRequest {
         service: &JobService,
         coordinator: &Coordinator,
         job: JobName,
+        _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         let owner = MemberId::parse(&self.owner_id)?;
@@ -103,6 +105,7 @@ impl CoordinatorCall for v1::ReleaseJobRequest {
         service: &JobService,
         coordinator: &Coordinator,
         job: JobName,
+        _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         let owner = MemberId::parse(&self.owner_id)?;

@@ -28,6 +28,7 @@ use crate::core::call::{
 };
 use crate::core::errors;
 use crate::core::node::{Node, shutting_down};
+use crate::core::origin::Origin;
 use crate::limits::{JOB_QUESTION_BYTES_MAX, JOB_QUESTIONS_MAX, JOB_RESPONSE_BYTES_MAX};
 
 /// The open questions to the owners of jobs whose coordinators this node leads.
@@ -184,6 +185,7 @@ impl CoordinatorCall for v1::AskOwnerRequest {
         service: &JobService,
         coordinator: &Coordinator,
         job: JobName,
+        _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         check_wait(self.max_wait_ms)?;
@@ -242,6 +244,7 @@ impl CoordinatorCall for v1::TakeQuestionsRequest {
         service: &JobService,
         coordinator: &Coordinator,
         job: JobName,
+        _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         check_wait(self.max_wait_ms)?;
@@ -295,6 +298,7 @@ impl CoordinatorCall for v1::AnswerQuestionRequest {
         service: &JobService,
         _: &Coordinator,
         job: JobName,
+        _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         check_bytes("the answer", &self.answer, JOB_RESPONSE_BYTES_MAX)?;
         service.questions.reply(&job, self.number, self.answer);

@@ -14,6 +14,7 @@
 //! The replication slots of deleted connectors are dropped before the command is proposed: afterwards, no node knows their
 //! databases.
 
+mod access;
 mod connectors;
 #[cfg(test)]
 mod connectors_test;

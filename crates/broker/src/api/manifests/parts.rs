@@ -5,7 +5,7 @@ use std::time::Duration;
 use flotilla_protocol::limits::MANIFEST_BYTES_MAX;
 use flotilla_protocol::v1::manifest_part::Part;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_state::access::{AccessAction, Resource};
+use flotilla_state::access::Resource;
 use flotilla_types::ErrorCode;
 use tokio::time::timeout;
 use tonic::Streaming;
@@ -36,9 +36,9 @@ impl Call for Streaming<v1::ManifestPart> {
     type Response = AppliedParts;
     type Route = Local;
 
-    /// The same as for `ApplyManifest`. It depends on the first part, and is checked before the second one is read.
+    /// The same as for `ApplyManifest`. A caller without any rule is refused before the second part is read.
     fn access(&self) -> Access<'_> {
-        Access::AfterLookup
+        Access::PerItem
     }
 
     fn audit(&self) -> Audit {
@@ -61,9 +61,7 @@ impl LocalCall for Streaming<v1::ManifestPart> {
         let Part::Request(mut request) = first.map_err(|_| too_slow())?? else {
             return Err(invalid("the first part of a manifest must be the request"));
         };
-        service
-            .node()
-            .allow(&origin, needed_action(&request), Resource::Cluster)?;
+        service.node().require_some_rule(&origin)?;
         // The semaphore is never closed.
         let _turn = service.receiving.acquire().await;
         if let Some(manifest) = &mut request.manifest {
@@ -76,15 +74,6 @@ impl LocalCall for Streaming<v1::ManifestPart> {
             response,
             is_dry_run,
         })
-    }
-}
-
-/// What a request needs on the cluster.
-pub(super) fn needed_action(request: &v1::ApplyManifestRequest) -> AccessAction {
-    if request.dry_run {
-        AccessAction::Describe
-    } else {
-        AccessAction::Alter
     }
 }
 

@@ -2,13 +2,14 @@
 //! subscriptions and connectors.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use flotilla_cdc_config::TopicPatterns;
 use flotilla_config::TopicConfig;
 use flotilla_protocol::ApiError;
 use flotilla_secrets::SecretKeys;
 use flotilla_state::metadata::{
-    Availability, FormatLevel, MetadataCommand, MetadataOutcome, MetadataState, Topic,
+    Availability, FormatLevel, MetadataCommand, MetadataOutcome, MetadataState, Topic, WorkId,
 };
 use flotilla_types::{Timestamp, TopicName};
 
@@ -20,6 +21,7 @@ use super::wanted::{Wanted, WantedTopic, invalid};
 use super::work::WorkChange;
 use crate::api::schemas::judge;
 use crate::api::subscriptions::refuse_compacted_dead_letters;
+use crate::api::topics::refuse_compacted_internal;
 use crate::core::errors;
 use crate::core::metadata::with_chosen_factor;
 
@@ -50,6 +52,7 @@ pub(super) struct Plan {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rules<'a> {
     pub(super) prune: bool,
+    pub(super) spared: &'a Spared,
     pub(super) default_replication_factor: u32,
     /// For replication factors that change.
     pub(super) nodes: &'a Availability,
@@ -61,6 +64,13 @@ pub(super) struct Rules<'a> {
     pub(super) secret_keys: Option<&'a SecretKeys>,
     /// For each existing topic that gets a new subscription.
     pub(super) ends: &'a TopicEnds,
+}
+
+/// What is not pruned, because it belongs to others.
+#[derive(Debug, Default)]
+pub(super) struct Spared {
+    pub(super) topics: BTreeSet<TopicName>,
+    pub(super) work: BTreeSet<WorkId>,
 }
 
 /// The changes to one topic.
@@ -112,13 +122,14 @@ impl Plan {
         };
         let mut rehearsal = state.clone();
         if rules.prune {
-            plan.prune_work(wanted, &mut rehearsal)?;
+            plan.prune_work(wanted, rules.spared, &mut rehearsal)?;
             let is_named = |topic: &&Topic| wanted.topics.contains_key(&topic.name);
             let of_subscriptions = kept_dead_letter_topics(wanted, &rehearsal);
             let of_connectors = kept_topics(wanted, &rehearsal);
             let may_go = |topic: &&Topic| {
                 let is_kept = |names: &TopicPatterns| names.matches(topic.name.as_str());
                 !is_named(topic)
+                    && !rules.spared.topics.contains(&topic.name)
                     && !of_subscriptions.contains(&topic.name)
                     && !of_connectors.iter().any(is_kept)
             };
@@ -267,6 +278,7 @@ fn update(
     wanted: &WantedTopic,
     rules: &Rules<'_>,
 ) -> Result<Option<Step>, ApiError> {
+    refuse_compacted_internal(topic, wanted.config.cleanup_policy)?;
     let mut fields = Vec::new();
     let before = topic.replication_factor;
     // Its command is made for all topics together.

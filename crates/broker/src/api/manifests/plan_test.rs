@@ -12,7 +12,7 @@ use flotilla_types::{ErrorCode, Lineage, NodeAddresses, NodeId, Timestamp, Topic
 use proptest::prelude::*;
 
 use super::messages::{Versions, write_manifest, write_plan};
-use super::plan::{Plan, Rules};
+use super::plan::{Plan, Rules, Spared};
 use super::subscriptions::TopicEnds;
 use super::wanted::Wanted;
 
@@ -23,6 +23,10 @@ const BOOLEANS: &str = r#"{"type":"boolean"}"#;
 
 pub(super) const KEEP: Rules<'static> = Rules {
     prune: false,
+    spared: &Spared {
+        topics: BTreeSet::new(),
+        work: BTreeSet::new(),
+    },
     default_replication_factor: 3,
     nodes: &Availability {
         live: BTreeSet::new(),

@@ -17,9 +17,9 @@ use futures::{StreamExt, TryStreamExt};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use super::access;
 use super::factors::changed_factors;
 use super::messages::{Versions, write_manifest, write_plan};
-use super::parts::needed_action;
 use super::plan::{ChangeKind, Plan, Rules};
 use super::subscriptions::TopicEnds;
 use super::wanted::{Wanted, invalid};
@@ -75,6 +75,7 @@ impl ManifestService {
         // A missing manifest must not be treated as an empty one: with `prune`, that would delete all topics.
         let manifest = request.manifest;
         let mut manifest = manifest.ok_or_else(|| invalid("the request has no manifest"))?;
+        access::allow_names(&self.node, origin, &manifest)?;
         let topics = manifest.topics.iter_mut();
         // Invalid names are refused below.
         let topics = topics.filter(|topic| TopicName::parse(&topic.name).is_ok());
@@ -99,9 +100,8 @@ impl ManifestService {
             } else {
                 self.ends(&state, &wanted, origin).await?
             };
-            let creator = origin.caller().to_string();
             let (plan, entries) = self
-                .plan(state, wanted.clone(), request.prune, creator, ends)
+                .plan(state, wanted.clone(), request.prune, origin, ends)
                 .await?;
             if Instant::now() >= deadline && !request.dry_run {
                 return Err(not_in_time());
@@ -116,6 +116,7 @@ impl ManifestService {
                 let before = plan.before;
                 return Ok(write_plan(plan, before));
             }
+            access::allow_topic_changes(&self.node, origin, &plan)?;
             self.allow_work(&plan, &wanted, origin)?;
             if plan.deleted_connectors().next().is_some() {
                 self.drop_slots(&plan).await?;
@@ -214,18 +215,21 @@ impl ManifestService {
         state: Arc<MetadataState>,
         wanted: Arc<Wanted>,
         prune: bool,
-        creator: String,
+        origin: &Origin,
         ends: TopicEnds,
     ) -> Result<(Plan, Vec<MetadataCommand>), ApiError> {
         let default_replication_factor = self.node.default_replication_factor();
         let now = self.node.now();
         let format_level = self.node.settled_format_level().await;
         let secret_keys = self.node.config.secret_keys.clone();
+        let creator = origin.caller().to_string();
+        let spared = prune.then(|| access::spared(&self.node, origin, &state, &wanted));
         let changes_factors = !changed_factors(&state, &wanted).is_empty();
         let nodes = availability(&self.node, changes_factors).await;
         self.compute(move || {
             let rules = Rules {
                 prune,
+                spared: &spared.unwrap_or_default(),
                 default_replication_factor,
                 nodes: &nodes,
                 now,
@@ -293,8 +297,9 @@ impl Call for v1::ExportManifestRequest {
     type Response = v1::ExportManifestResponse;
     type Route = Local;
 
+    /// The response has only what the caller may describe.
     fn access(&self) -> Access<'_> {
-        Access::Needs(AccessAction::Describe, Resource::Cluster)
+        Access::PerItem
     }
 
     fn audit(&self) -> Audit {
@@ -309,14 +314,17 @@ impl LocalCall for v1::ExportManifestRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         service.node.refuse_when_stopping()?;
+        service.node.require_some_rule(&origin)?;
         majority::catch_up_to_read(&service.node, &origin).await?;
         let state = service.node.state();
-        let manifest = write_manifest(&state)?;
+        let mut manifest = write_manifest(&state)?;
+        let is_partial = access::retain_visible(&service.node, &origin, &mut manifest);
         refuse_large_export(&manifest)?;
         Ok(v1::ExportManifestResponse {
             manifest: Some(manifest),
             etag: Versions::of(&state).to_etag(),
             cluster_id: service.node.peers.cluster().to_string(),
+            is_partial,
         })
     }
 }
@@ -326,10 +334,9 @@ impl Call for v1::ApplyManifestRequest {
     type Response = v1::ApplyManifestResponse;
     type Route = Local;
 
-    /// A manifest can contain any topic. Each subscription and connector that changes is checked in addition, see
-    /// [`ManifestService::allow_work`].
+    /// `Describe` on everything in the manifest, and for each change what its own call needs.
     fn access(&self) -> Access<'_> {
-        Access::Needs(needed_action(self), Resource::Cluster)
+        Access::PerItem
     }
 
     fn audit(&self) -> Audit {

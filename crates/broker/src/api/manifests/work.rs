@@ -6,7 +6,7 @@ use flotilla_protocol::ApiError;
 use flotilla_state::metadata::{MetadataCommand, MetadataState, WorkCommand, WorkId, WorkKind};
 use flotilla_types::WorkName;
 
-use super::plan::{ChangeKind, Field, Plan, rehearse};
+use super::plan::{ChangeKind, Field, Plan, Spared, rehearse};
 use super::wanted::Wanted;
 use crate::api::{connectors, subscriptions};
 use crate::core::errors;
@@ -33,6 +33,7 @@ impl Plan {
     pub(super) fn prune_work(
         &mut self,
         wanted: &Wanted,
+        spared: &Spared,
         rehearsal: &mut MetadataState,
     ) -> Result<(), ApiError> {
         for kind in [WorkKind::Subscription, WorkKind::Connector] {
@@ -40,7 +41,7 @@ impl Plan {
                 continue;
             };
             let present = rehearsal.work().of_kind(kind).map(|(id, _)| id);
-            let gone = present.filter(|id| !named.contains(&id.name));
+            let gone = present.filter(|id| !named.contains(&id.name) && !spared.work.contains(id));
             for id in gone.cloned().collect::<Vec<_>>() {
                 let topics = match kind {
                     WorkKind::Subscription => subscriptions::topics::to_delete(rehearsal, &id.name),

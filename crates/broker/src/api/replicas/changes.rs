@@ -57,7 +57,11 @@ impl Call for v1::SetReplicationFactorRequest {
 }
 
 impl LocalCall for v1::SetReplicationFactorRequest {
-    async fn handle(self, service: &ReplicaService, _: Origin) -> Result<Self::Response, ApiError> {
+    async fn handle(
+        self,
+        service: &ReplicaService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
         let factor = self.replication_factor;
         let goal = if self.all_topics {
             ReplicaGoal::FactorOfAll(factor)
@@ -73,7 +77,7 @@ impl LocalCall for v1::SetReplicationFactorRequest {
         let node = &service.node;
         node.require_level(ReplicaCommand::LEVEL, "changes of the replication factor")
             .await?;
-        let change = Some(change_placement(node, goal, options).await?);
+        let change = Some(change_placement(node, goal, options, &origin).await?);
         Ok(v1::SetReplicationFactorResponse { change })
     }
 }
@@ -113,7 +117,11 @@ impl Call for v1::ReassignPartitionsRequest {
 }
 
 impl LocalCall for v1::ReassignPartitionsRequest {
-    async fn handle(self, service: &ReplicaService, _: Origin) -> Result<Self::Response, ApiError> {
+    async fn handle(
+        self,
+        service: &ReplicaService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
         let assignments = self.reassignments.iter().map(read_assignment);
         let goal = ReplicaGoal::Reassign(assignments.collect::<Result<_, _>>()?);
         let options = PlanOptions {
@@ -123,7 +131,7 @@ impl LocalCall for v1::ReassignPartitionsRequest {
         let node = &service.node;
         node.require_level(ReplicaCommand::LEVEL, "chosen replicas")
             .await?;
-        let change = Some(change_placement(node, goal, options).await?);
+        let change = Some(change_placement(node, goal, options, &origin).await?);
         Ok(v1::ReassignPartitionsResponse { change })
     }
 }

@@ -10,7 +10,7 @@ use flotilla_state::metadata::{GroupRisk, MetadataState};
 use flotilla_types::TopicName;
 
 use super::{ReplicaService, refuse_many};
-use crate::api::cluster::{all_statuses, subject, write_moves_under_way};
+use crate::api::cluster::{Viewer, all_statuses, subject, write_moves_under_way};
 use crate::api::metadata::node_messages;
 use crate::core::call::{Access, Audit, Call, Local, LocalCall};
 use crate::core::errors;
@@ -48,9 +48,11 @@ impl LocalCall for v1::ListMovesRequest {
         node.catch_up().await?;
         let state = node.state();
         let sees_all = node.sees(&origin, Resource::Cluster);
+        // It can move any partition that it names, and must be able to wait for that.
+        let moves_any = node.may(origin.caller(), AccessAction::Alter, Resource::Cluster);
         for topic in &self.topics {
             let name = TopicName::parse(topic)?;
-            if !sees_all {
+            if !moves_any {
                 node.allow(&origin, AccessAction::Describe, Resource::Topic(topic))?;
             }
             let known = state.topic_named(&name);
@@ -70,11 +72,18 @@ impl LocalCall for v1::ListMovesRequest {
         }
         let statuses = all_statuses(node).await.1;
         let statuses: BTreeMap<_, _> = statuses.iter().map(|one| (one.raft_group, one)).collect();
-        let moves = moves.into_iter().map(|placement| {
+        let viewer = Viewer {
+            node,
+            origin: &origin,
+        };
+        let moves = moves.into_iter().map(|mut placement| {
+            let is_hidden = viewer.hide_move(&mut placement);
             let status = statuses.get(&placement.raft_group);
             v1::MoveStatus {
                 lag_entries: status.and_then(|status| lag_entries(&placement, status)),
-                stored_bytes: status.and_then(|status| status.stored_bytes),
+                stored_bytes: status
+                    .and_then(|status| status.stored_bytes)
+                    .filter(|_| !is_hidden),
                 placement: Some(placement),
             }
         });
@@ -99,13 +108,26 @@ impl Call for v1::ListPlacementRisksRequest {
 }
 
 impl LocalCall for v1::ListPlacementRisksRequest {
-    async fn handle(self, service: &ReplicaService, _: Origin) -> Result<Self::Response, ApiError> {
+    async fn handle(
+        self,
+        service: &ReplicaService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         node.refuse_when_stopping()?;
         let state = node.state();
         let risks = state.placement_risks(&node.metadata.lasting_voters());
+        let viewer = Viewer {
+            node,
+            origin: &origin,
+        };
+        let risks = risks.iter().map(|risk| {
+            let mut message = write_risk(&state, risk);
+            viewer.hide_risk(&mut message, risk.raft_group.get());
+            message
+        });
         Ok(v1::ListPlacementRisksResponse {
-            risks: risks.iter().map(|risk| write_risk(&state, risk)).collect(),
+            risks: risks.collect(),
             nodes: node_messages(node),
         })
     }

@@ -7,6 +7,7 @@
 //!
 //! The owners publish the messages. They are not in this crate, because they use the public API.
 
+mod listing;
 mod load;
 mod place;
 mod questions;

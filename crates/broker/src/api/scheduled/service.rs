@@ -1,26 +1,24 @@
 //! The `ScheduledMessages` service.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use flotilla_config::limits::SCHEDULED_DELAY_MS_MAX;
+use flotilla_protocol::internal::v1::WaitingMessage;
 use flotilla_protocol::internal::v1::schedule_question::Question;
-use flotilla_protocol::internal::v1::{ListWaiting, ScheduleAnswer, WaitingMessage};
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::v1::schedule_message_request::Due;
-use flotilla_protocol::{ApiError, MESSAGE_ID_HEADER, OffsetSpec, scheduled_topic, v1};
+use flotilla_protocol::{ApiError, InternalUse, MESSAGE_ID_HEADER, scheduled_topic, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, MessageId, Offset, PartitionIndex, Timestamp, TopicName};
 use futures::future::try_join_all;
-use tokio::time::Instant;
 
+use super::listing::Listing;
 use super::load::ScheduleLoad;
 use super::place::{Place, unknown};
 use super::questions::{REPLY_TIMEOUT_MS, ask};
 use super::topics::require_schedule;
 use crate::api::jobs::JobService;
-use crate::api::records::{ProduceService, offset_at_leader, record_bytes};
+use crate::api::records::{ProduceService, record_bytes};
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::errors;
@@ -32,8 +30,6 @@ use crate::limits::{SCHEDULED_LIST_MAX, SCHEDULED_MESSAGE_BYTES_MAX, SCHEDULED_P
 const LIST_DEFAULT: u32 = 100;
 /// Timeout to find out when a message is due that was scheduled twice.
 const FIND_TIMEOUT_MS: u32 = 1_000;
-/// Timeout to find the end of the log.
-const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) struct ScheduledService {
     node: Arc<Node>,
@@ -58,6 +54,11 @@ impl ScheduledService {
     ) -> Result<v1::ScheduleMessageResponse, ApiError> {
         let node = &self.node;
         let topic = TopicName::parse(&request.topic)?;
+        if InternalUse::is_written_by_nodes(topic.as_str()) {
+            return Err(errors::invalid(format!(
+                "topic {topic} is internal, and takes no scheduled messages: use another topic"
+            )));
+        }
         let record = request.record;
         let mut record = record.ok_or_else(|| errors::invalid("the request has no record"))?;
         let partition = PartitionIndex::new(request.partition.unwrap_or(0));
@@ -142,59 +143,25 @@ impl ScheduledService {
             return Ok(v1::ListScheduledMessagesResponse::default());
         }
         let partitions = (0..SCHEDULED_PARTITIONS).map(PartitionIndex::new);
-        let replies = partitions.map(|partition| {
-            let topic = request.topic.clone();
-            self.list_partition(partition, topic, limit)
-        });
-        let sees = |topic: &str| self.node.sees(origin, Resource::Topic(topic));
+        let listing = Listing {
+            node: &self.node,
+            jobs: &self.jobs,
+            origin,
+            topic: &request.topic,
+            limit,
+        };
+        let replies = partitions.map(|partition| listing.of_partition(partition));
         let mut messages = Vec::new();
-        let mut waiting = BTreeMap::new();
+        let mut waiting = 0;
         for reply in try_join_all(replies).await? {
             messages.extend(reply.messages);
-            for (topic, count) in reply.waiting {
-                *waiting.entry(topic).or_insert(0) += count;
-            }
+            waiting += reply.waiting.values().sum::<u64>();
         }
-        messages.retain(|message| sees(&message.topic));
-        waiting.retain(|topic, _| topic.is_empty() || sees(topic));
         messages.sort_by(|left, right| {
             (left.due_ms, &left.scheduled_id).cmp(&(right.due_ms, &right.scheduled_id))
         });
         messages.truncate(limit as usize);
-        Ok(v1::ListScheduledMessagesResponse {
-            messages,
-            waiting: waiting.values().sum(),
-        })
-    }
-
-    async fn list_partition(
-        &self,
-        partition: PartitionIndex,
-        topic: String,
-        limit: u32,
-    ) -> Result<ScheduleAnswer, ApiError> {
-        let located = self.node.locate(&scheduled_topic(), partition).await?;
-        let deadline = Instant::now() + LIST_TIMEOUT;
-        let end = offset_at_leader(
-            &self.node,
-            &located,
-            OffsetSpec::Latest,
-            &Origin::default(),
-            deadline,
-        )
-        .await?;
-        let list = ListWaiting {
-            topic,
-            limit,
-            end: end.get(),
-        };
-        ask(
-            &self.jobs,
-            partition,
-            Question::List(list),
-            REPLY_TIMEOUT_MS,
-        )
-        .await
+        Ok(v1::ListScheduledMessagesResponse { messages, waiting })
     }
 
     async fn cancel(&self, id: &str, origin: &Origin) -> Result<(), ApiError> {
@@ -341,7 +308,10 @@ impl Call for v1::ListScheduledMessagesRequest {
 
     /// The response has only the messages for topics that the caller may describe.
     fn access(&self) -> Access<'_> {
-        Access::PerItem
+        match self.topic.as_str() {
+            "" => Access::PerItem,
+            topic => Access::Needs(AccessAction::Describe, Resource::Topic(topic)),
+        }
     }
 
     fn audit(&self) -> Audit {

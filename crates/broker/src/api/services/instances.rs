@@ -21,6 +21,7 @@ use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
 use crate::core::errors;
 use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// The sessions of all instances, with their leases in milliseconds.
 pub(crate) fn leases(services: &Services) -> impl Iterator<Item = (Session, u32)> {
@@ -63,6 +64,7 @@ impl CoordinatorCall for v1::RegisterInstanceRequest {
         registry: &RegistryService,
         coordinator: &Coordinator,
         service: ServiceType,
+        _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &registry.node;
         let lease_ms = read_session_timeout(self.lease_ms).map_err(|_| {
@@ -123,6 +125,7 @@ impl CoordinatorCall for v1::RenewInstanceRequest {
         registry: &RegistryService,
         coordinator: &Coordinator,
         service: ServiceType,
+        _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &registry.node;
         let (key, error) = (read_key(self.lease)?, read_error(self.error));
@@ -191,6 +194,7 @@ impl CoordinatorCall for v1::DeregisterInstanceRequest {
         registry: &RegistryService,
         coordinator: &Coordinator,
         service: ServiceType,
+        _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &registry.node;
         let key = read_key(self.lease)?;
@@ -241,6 +245,7 @@ impl CoordinatorCall for v1::GetServiceRequest {
         _: &RegistryService,
         coordinator: &Coordinator,
         service: ServiceType,
+        _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let range = VersionRange::parse(&self.version_range)?;
         let name = service.as_str();
@@ -290,6 +295,7 @@ impl CoordinatorCall for v1::DeleteServiceRequest {
         registry: &RegistryService,
         coordinator: &Coordinator,
         service: ServiceType,
+        _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &registry.node;
         // The inbox is deleted first, so that the call can be repeated if this fails.

@@ -185,8 +185,12 @@ impl Call for v1::ReportServiceTrafficRequest {
 }
 
 impl LocalCall for v1::ReportServiceTrafficRequest {
-    async fn handle(self, service: &MessageService, _: Origin) -> Result<Self::Response, ApiError> {
-        traffic::report(&service.traffic, &self)?;
+    async fn handle(
+        self,
+        service: &MessageService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        traffic::report(service, &self, &origin)?;
         Ok(v1::ReportServiceTrafficResponse {})
     }
 }

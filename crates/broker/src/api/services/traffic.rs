@@ -201,8 +201,9 @@ async fn store(messaging: &MessageService) -> Result<(), ApiError> {
 }
 
 pub(super) fn report(
-    traffic: &Traffic,
+    messaging: &MessageService,
     request: &v1::ReportServiceTrafficRequest,
+    origin: &Origin,
 ) -> Result<(), ApiError> {
     let service = ServiceType::parse(&request.r#type)?;
     let is_own = |(edge, _): &(Edge, Counts)| match edge.kind {
@@ -220,8 +221,22 @@ pub(super) fn report(
             "a service can report up to {SERVICE_GRAPH_EDGES_MAX} counts, of its own direct calls and of messages to itself"
         )));
     }
-    for (edge, counts) in reported {
-        traffic.add(edge, counts);
+    // Nodes cannot verify a report, so it counts only for services that the caller knows of.
+    let sees = |service: &ServiceType| {
+        messaging
+            .node
+            .sees(origin, Resource::Service(service.as_str()))
+    };
+    for (mut edge, mut counts) in reported {
+        edge.from = edge.from.filter(sees);
+        if !sees(&edge.to) {
+            edge.to = other(edge.kind).to;
+        }
+        if edge.kind == TrafficKind::Message {
+            // The nodes count the messages themselves. A service reports only its dead letters.
+            (counts.count, counts.duration_us) = (0, 0);
+        }
+        messaging.traffic.add(edge, counts);
     }
     Ok(())
 }

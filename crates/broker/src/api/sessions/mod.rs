@@ -5,13 +5,13 @@ mod fields;
 
 pub(crate) use fields::{read_client_name, read_session_timeout};
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_raft::Coordinator;
 use flotilla_types::{
-    Generation, GroupId, JobName, LeaderEpoch, MemberId, RaftGroupId, ServiceType,
+    Generation, GroupId, JobName, LeaderEpoch, MemberId, Principal, RaftGroupId, ServiceType,
 };
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -80,6 +80,10 @@ struct Led {
     heard: HashMap<Session, Instant>,
     /// The last report of each job owner.
     reports: HashMap<JobName, Bytes>,
+    /// The last caller of each member with a pattern. Its rights decide what the pattern matches.
+    callers: HashMap<Session, Principal>,
+    /// The groups in which such a caller has become known or has changed.
+    with_new_callers: HashSet<GroupId>,
 }
 
 /// A session in the coordinator's state, and its session timeout.
@@ -124,6 +128,8 @@ impl Sessions {
                 silent.push(session);
             }
         }
+        led.callers
+            .retain(|session, _| led.heard.contains_key(session));
         silent
     }
 
@@ -138,6 +144,37 @@ impl Sessions {
     pub(crate) fn note_heartbeat(&self, coordinator: &Coordinator, session: Session) {
         let led = CoordinatorEpoch::of(coordinator);
         self.note(led, session, Instant::now());
+    }
+
+    /// Records on whose behalf a member of this group acts.
+    pub(crate) fn note_caller(
+        &self,
+        coordinator: &Coordinator,
+        group: &GroupId,
+        session: Session,
+        caller: &Principal,
+    ) {
+        let led = CoordinatorEpoch::of(coordinator);
+        let mut sessions = self.led.lock();
+        let led = led_in(&mut sessions, led);
+        if led.callers.get(&session) != Some(caller) {
+            led.callers.insert(session, caller.clone());
+            led.with_new_callers.insert(group.clone());
+        }
+    }
+
+    /// `None` until the member has called this leader.
+    pub(crate) fn caller(&self, coordinator: &Coordinator, session: &Session) -> Option<Principal> {
+        let led = CoordinatorEpoch::of(coordinator);
+        let mut sessions = self.led.lock();
+        led_in(&mut sessions, led).callers.get(session).cloned()
+    }
+
+    /// The groups whose callers have changed since the last call.
+    pub(crate) fn take_with_new_callers(&self, coordinator: &Coordinator) -> HashSet<GroupId> {
+        let led = CoordinatorEpoch::of(coordinator);
+        let mut sessions = self.led.lock();
+        std::mem::take(&mut led_in(&mut sessions, led).with_new_callers)
     }
 
     /// Stores the report of a job owner, for the list of jobs.
@@ -161,11 +198,14 @@ fn led_in(led: &mut HashMap<RaftGroupId, Led>, leadership: CoordinatorEpoch) -> 
         epoch,
         heard: HashMap::new(),
         reports: HashMap::new(),
+        callers: HashMap::new(),
+        with_new_callers: HashSet::new(),
     });
     if known.epoch != epoch {
         known.epoch = epoch;
         known.heard.clear();
         known.reports.clear();
+        known.callers.clear();
     }
     known
 }

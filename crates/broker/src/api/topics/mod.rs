@@ -8,4 +8,4 @@ mod find_record;
 mod first_leaders;
 mod service;
 
-pub(crate) use service::TopicService;
+pub(crate) use service::{TopicService, refuse_compacted_internal};

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_config::CleanupPolicy;
 use flotilla_protocol::topics::{parse_config, write_config};
 use flotilla_protocol::v1::topic_description::Result as Description;
 use flotilla_protocol::{ApiError, v1};
@@ -75,16 +76,11 @@ impl TopicService {
         let policy = parse_config(&request.set)?.cleanup_policy;
         let (set, unset) = read_changes(request.set, request.reset)?;
         let state = self.node.state();
-        let is_internal = state
-            .topic_named(&name)
-            .is_some_and(|topic| topic.is_internal);
         if has_dead_letters(&state, &name) {
             refuse_compaction(&name, policy)?;
         }
-        if policy.compacts() && is_internal {
-            let message =
-                format!("topic {name} belongs to the cluster, which needs all of its records");
-            return Err(ApiError::new(ErrorCode::ConfigInvalid, message));
+        if let Some(topic) = state.topic_named(&name) {
+            refuse_compacted_internal(topic, policy)?;
         }
         let command = MetadataCommand::AlterTopic {
             name: name.clone(),
@@ -354,6 +350,20 @@ impl LocalCall for v1::DeleteTopicRequest {
         service.delete(self).await?;
         Ok(v1::DeleteTopicResponse {})
     }
+}
+
+pub(crate) fn refuse_compacted_internal(
+    topic: &Topic,
+    policy: CleanupPolicy,
+) -> Result<(), ApiError> {
+    if policy.compacts() && topic.is_internal {
+        let message = format!(
+            "topic {} belongs to the cluster, which needs all of its records",
+            topic.name
+        );
+        return Err(ApiError::new(ErrorCode::ConfigInvalid, message));
+    }
+    Ok(())
 }
 
 type Changes = (Vec<(String, String)>, Vec<String>);

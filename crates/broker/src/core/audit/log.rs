@@ -16,7 +16,7 @@ use super::change::Change;
 use super::repeats::Repeats;
 use crate::core::node::Node;
 
-pub(crate) const TOPIC: &str = "_flotilla.audit";
+pub(crate) const TOPIC: &str = flotilla_types::internal_names::AUDIT_TOPIC;
 const DROPPED: &str = "flotilla_audit_dropped_total";
 /// Further entries are only in the log of the node.
 const WAITING_MAX: usize = 1_000;

@@ -55,6 +55,7 @@ pub(crate) trait CoordinatorCall: Call + Clone + Sync {
         service: &Self::Service,
         coordinator: &Coordinator,
         subject: Self::Subject,
+        origin: &Origin,
     ) -> impl Future<Output = Result<Self::Response, ApiError>> + Send;
 
     fn forward(
@@ -102,7 +103,7 @@ async fn call_coordinator<C: CoordinatorCall>(
                     return Err(error);
                 };
                 majority::use_copy(node, group, origin, error)?;
-                return Box::pin(call.handle(service, &copy, subject)).await;
+                return Box::pin(call.handle(service, &copy, subject, origin)).await;
             }
             Err(error)
                 if may_repeat::<C>(&error, origin) && Instant::now() + RETRY_DELAY < deadline =>
@@ -130,7 +131,7 @@ async fn attempt<C: CoordinatorCall>(
     let handled = Box::pin(async {
         match location {
             CoordinatorLocation::Here(coordinator) => {
-                let handled = handle_here(service, call, &coordinator, subject);
+                let handled = handle_here(service, call, &coordinator, subject, origin);
                 let in_time = timeout_at(deadline, handled).await;
                 in_time.unwrap_or_else(|_| Err(not_in_time(subject)))
             }
@@ -159,6 +160,7 @@ async fn handle_here<C: CoordinatorCall>(
     call: C,
     coordinator: &Coordinator,
     subject: &C::Subject,
+    origin: &Origin,
 ) -> Result<C::Response, ApiError> {
     let settled = if C::ONLY_READS {
         coordinator.confirm_leading().await
@@ -166,7 +168,8 @@ async fn handle_here<C: CoordinatorCall>(
         coordinator.wait_settled().await
     };
     settled.map_err(|error| errors::from_propose(&error))?;
-    call.handle(service, coordinator, subject.clone()).await
+    call.handle(service, coordinator, subject.clone(), origin)
+        .await
 }
 
 async fn forward<C: CoordinatorCall>(

@@ -67,6 +67,9 @@ fn note_change<C: Call>(request: &Request<C>) -> Option<Noted> {
 }
 
 fn check_access(node: &Node, origin: &Origin, access: Access<'_>) -> Result<(), ApiError> {
+    if !matches!(access, Access::Anyone | Access::PeerPort) {
+        node.require_current_rules(origin)?;
+    }
     match access {
         Access::Needs(action, resource) => node.allow(origin, action, resource),
         Access::NeedsAll(rules) => rules

@@ -121,10 +121,10 @@ pub(crate) async fn test(
 }
 
 /// For responses that do not come from a call with the rights of the caller.
-pub(crate) async fn require_describe_cluster(caller: &CallerClient) -> Result<(), Problem> {
+pub(crate) async fn require_describe(caller: &CallerClient, resource: &str) -> Result<(), Problem> {
     let question = AccessQuestion {
         action: "describe".to_owned(),
-        resource: "cluster".to_owned(),
+        resource: resource.to_owned(),
         ..AccessQuestion::default()
     };
     let access = caller.client.admin().test_access(question).await?;
@@ -132,7 +132,7 @@ pub(crate) async fn require_describe_cluster(caller: &CallerClient) -> Result<()
         return Ok(());
     }
     let detail = format!(
-        "{} is not allowed to describe cluster: {}",
+        "{} is not allowed to describe {resource}: {}",
         access.principal, access.reason
     );
     Err(Problem::of_code(ErrorCode::PermissionDenied, detail))

@@ -8,7 +8,7 @@ use flotilla_client::admin::{HistoryQuery, HistorySeries};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::access::require_describe_cluster;
+use super::access::require_describe;
 use crate::extract::{Caller, InQuery};
 use crate::problem::{Problem, ProblemBody};
 use crate::state::HttpState;
@@ -57,7 +57,8 @@ pub(crate) struct SeriesBody {
 
 /// Read the history of the cluster.
 ///
-/// It has one step a minute. The caller must be allowed to describe the cluster.
+/// It has one step a minute. The caller gets the series of what it may describe. Without `metric`, and for a metric of the whole
+/// cluster, it must be allowed to describe the cluster.
 #[utoipa::path(
     get,
     operation_id = "read_history",
@@ -76,7 +77,9 @@ pub(crate) async fn read(
     Caller(caller): Caller,
     InQuery(query): InQuery<SeriesQuery>,
 ) -> Result<Json<HistoryBody>, Problem> {
-    require_describe_cluster(&caller).await?;
+    if query.metric.as_deref().is_none_or(is_of_cluster) {
+        require_describe(&caller, "cluster").await?;
+    }
     let period = Duration::from_millis(query.period_ms.unwrap_or(PERIOD_MS_DEFAULT).into());
     if query.top.is_some() && query.metric.is_none() {
         return Err(Problem::invalid("top requires metric"));
@@ -84,12 +87,15 @@ pub(crate) async fn read(
     let mut history = caller
         .node
         .admin()
-        .history(&HistoryQuery {
-            period,
-            now: state.status.cluster_time(),
-            metric: query.metric,
-            name: query.name,
-        })
+        .history_for(
+            &HistoryQuery {
+                period,
+                now: state.status.cluster_time(),
+                metric: query.metric,
+                name: query.name,
+            },
+            &caller.client.admin(),
+        )
         .await?;
     if let Some(count) = query.top {
         keep_largest(&mut history.series, count);
@@ -113,6 +119,19 @@ pub(crate) async fn read(
         series: series.collect(),
         truncated: history.is_truncated,
     }))
+}
+
+fn is_of_cluster(metric: &str) -> bool {
+    let mut of_named = [
+        "topic_",
+        "group_",
+        "subscription_",
+        "connector_",
+        "service_",
+        "dead_letters",
+    ]
+    .into_iter();
+    !of_named.any(|start| metric.starts_with(start))
 }
 
 fn keep_largest(series: &mut Vec<HistorySeries>, count: usize) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flotilla_client::admin::Surveyor;
 use flotilla_client::{ClientError, Principal, Timestamp};
-use flotilla_doctor::Examination;
+use flotilla_doctor::{Examination, Scope};
 use flotilla_ingress::CallerClient;
 use lru::LruCache;
 use tokio::time::Instant;
@@ -15,7 +15,7 @@ const AGE_MAX: Duration = Duration::from_secs(5);
 const CALLERS_MAX: NonZeroUsize = NonZeroUsize::new(32).expect("invariant: it is not zero");
 
 /// One for each caller, because callers see different groups, subscriptions and connectors.
-pub(crate) struct Examinations(parking_lot::Mutex<LruCache<Principal, Arc<Shared>>>);
+pub(crate) struct Examinations(parking_lot::Mutex<LruCache<(Principal, Scope), Arc<Shared>>>);
 
 /// It is locked during an examination, so that concurrent requests wait for its result.
 type Shared = tokio::sync::Mutex<Examiner>;
@@ -33,24 +33,36 @@ impl Examinations {
     pub(crate) async fn recent(
         &self,
         caller: &CallerClient,
+        scope: Scope,
         now: Timestamp,
     ) -> Result<Arc<Examination>, ClientError> {
         let admin = caller.client.admin();
-        let shared = Arc::clone(self.0.lock().get_or_insert_ref(&caller.principal, || {
-            let surveyor = admin.surveyor();
-            Arc::new(
-                Examiner {
-                    surveyor,
-                    last: None,
-                }
-                .into(),
-            )
-        }));
+        let shared = Arc::clone(self.0.lock().get_or_insert(
+            (caller.principal.clone(), scope),
+            || {
+                let surveyor = match scope {
+                    Scope::Cluster => admin.surveyor(),
+                    Scope::Visible => admin.visible_surveyor(),
+                };
+                Arc::new(
+                    Examiner {
+                        surveyor,
+                        last: None,
+                    }
+                    .into(),
+                )
+            },
+        ));
         let Examiner { surveyor, last } = &mut *shared.lock().await;
         if let Some((_, recent)) = last.as_ref().filter(|(at, _)| at.elapsed() < AGE_MAX) {
             return Ok(Arc::clone(recent));
         }
-        let examination = Examination::take(surveyor, admin.describe_nodes(), now).await?;
+        let examination = match scope {
+            Scope::Cluster => {
+                Examination::take(&admin, surveyor, admin.describe_nodes(), now).await?
+            }
+            Scope::Visible => Examination::take_visible(surveyor, now).await?,
+        };
         Ok(Arc::clone(
             &last.insert((Instant::now(), Arc::new(examination))).1,
         ))

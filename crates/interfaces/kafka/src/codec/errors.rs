@@ -78,6 +78,11 @@ impl KafkaError {
     pub(crate) fn of_read(error: &ClientError) -> Self {
         match Self::of(error) {
             Self::LEADER_NOT_AVAILABLE | Self::REQUEST_TIMED_OUT => Self::NOT_LEADER_OR_FOLLOWER,
+            // The node closes the connection at a later request, and the next sign-in gets the reason.
+            Self::SASL_AUTHENTICATION_FAILED if error.code().is_retryable() => {
+                Self::NOT_LEADER_OR_FOLLOWER
+            }
+            Self::SASL_AUTHENTICATION_FAILED => Self::TOPIC_AUTHORIZATION_FAILED,
             known @ (Self::OFFSET_OUT_OF_RANGE
             | Self::UNKNOWN_TOPIC_OR_PARTITION
             | Self::NOT_LEADER_OR_FOLLOWER

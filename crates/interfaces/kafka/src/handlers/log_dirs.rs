@@ -71,7 +71,7 @@ pub(super) async fn describe(
 }
 
 async fn read_sizes(call: &Call, client: &Client) -> Result<Sizes, KafkaError> {
-    let described = client.admin().describe_cluster().await;
+    let described = client.admin().describe_visible_partitions().await;
     let described = described.map_err(|error| KafkaError::of(&error))?;
     let mut sizes = Sizes::new();
     for partition in described.partitions {

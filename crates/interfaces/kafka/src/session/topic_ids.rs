@@ -59,7 +59,10 @@ impl TopicNames {
         let asked_at = Instant::now();
         loop {
             let (admin, stale) = (client.admin(), StaleReads::default());
-            let listed = stale.observe(admin.list_topics()).await?.into_iter();
+            let listed = stale
+                .observe(admin.list_topics_with_internal())
+                .await?
+                .into_iter();
             let names: HashMap<_, _> = listed.map(|topic| (topic.id, topic.name)).collect();
             let name = names.get(&id).cloned();
             let is_newer = names.keys().all(|known| *known < id);

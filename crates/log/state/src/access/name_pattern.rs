@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use flotilla_types::Principal;
+use flotilla_types::internal_names::{AUDIT_TOPIC, PREFIX};
 
 use super::AccessRuleError;
 
@@ -68,6 +69,18 @@ impl NamePattern {
                 _ => None,
             },
             _ => None,
+        }
+    }
+
+    /// Whether the pattern may match this reserved name. It must spell out the prefix, so that neither a wildcard nor the name
+    /// or a claim of a caller reaches it by accident. Only the audit log can be matched by a wildcard.
+    pub(super) fn reaches_internal(&self, name: &str) -> bool {
+        let start = self.runs.first().and_then(|run| run.first());
+        let has_prefix = matches!(start, Some(Part::Text(text)) if text.starts_with(PREFIX));
+        if name == AUDIT_TOPIC {
+            has_prefix || self.runs.iter().all(Vec::is_empty)
+        } else {
+            has_prefix && self.runs.len() == 1
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use flotilla_types::internal_names::PREFIX;
 use flotilla_types::{GroupId, JobName, NameError, Principal, ServiceType, TopicName};
 
 use super::{AccessAction, AccessRuleError, NamePattern};
@@ -160,6 +161,11 @@ impl<'a> Resource<'a> {
         }
     }
 
+    /// Whether this is a topic, a group or a job with a name that the cluster reserves for itself.
+    pub fn is_internal(self) -> bool {
+        matches!(self, Self::Topic(name) | Self::Group(name) | Self::Job(name) if name.starts_with(PREFIX))
+    }
+
     /// The name, or an empty string for kinds without names.
     pub const fn name(self) -> &'a str {
         match self {
@@ -204,7 +210,10 @@ impl ResourcePattern {
 
     /// Whether the pattern matches this resource for this principal.
     pub fn matches(&self, resource: Resource<'_>, principal: &Principal) -> bool {
-        let matches = |name: &NamePattern| name.matches(resource.name(), principal);
+        let matches = |name: &NamePattern| {
+            (!resource.is_internal() || name.reaches_internal(resource.name()))
+                && name.matches(resource.name(), principal)
+        };
         self.kind == resource.kind() && self.name.as_ref().is_none_or(matches)
     }
 }

@@ -75,6 +75,12 @@ impl AccessRules {
         self.allows(principal, AccessAction::Describe, resource)
     }
 
+    /// Whether any rule applies to the principal.
+    pub fn mention(&self, principal: &Principal) -> bool {
+        let mut granted = self.index.about(principal);
+        granted.any(|granted| !granted.literal.is_empty() || !granted.open.is_empty())
+    }
+
     /// Adds a rule. Returns whether it is new.
     pub fn grant(&mut self, rule: AccessRule) -> bool {
         let rule = Arc::new(rule);

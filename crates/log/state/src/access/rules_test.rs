@@ -228,3 +228,34 @@ fn requested_resources_parse_from_strings() {
         assert!(Resource::parse(text).is_err(), "{text}");
     }
 }
+
+#[test]
+fn wildcards_and_templates_do_not_reach_internal_names() {
+    let caller = subject("key:_flotilla");
+    for (resource, asked, expected) in [
+        ("topic:*", "topic:_flotilla.audit", true),
+        ("topic:_flotilla.*", "topic:_flotilla.audit", true),
+        ("topic:*.audit", "topic:_flotilla.audit", false),
+        ("topic:{name}.audit", "topic:_flotilla.audit", false),
+        ("topic:*", "topic:_flotilla.scheduled", false),
+        ("topic:_*", "topic:_flotilla.scheduled", false),
+        ("topic:_*", "topic:_schemas", true),
+        ("topic:_flotilla.*", "topic:_flotilla.service.a", false),
+        (
+            "topic:_flotilla.service.a",
+            "topic:_flotilla.service.a",
+            true,
+        ),
+        (
+            "topic:_flotilla.service.{name}",
+            "topic:_flotilla.service._flotilla",
+            true,
+        ),
+        ("group:*", "group:_flotilla.service.a", false),
+        ("job:*", "job:_flotilla.scheduled.0", false),
+    ] {
+        let rules = rules(&[&format!("key:* all {resource}")]);
+        let is_allowed = allows(&rules, &caller, &format!("describe {asked}"));
+        assert_eq!(is_allowed, expected, "{resource} for {asked}");
+    }
+}

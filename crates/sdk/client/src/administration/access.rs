@@ -121,6 +121,16 @@ impl Admin {
         })
     }
 
+    /// Whether the caller may perform an action on a resource, both in the form of a rule.
+    pub(crate) async fn may(&self, action: &str, resource: &str) -> Result<bool, ClientError> {
+        let question = AccessQuestion {
+            action: action.to_owned(),
+            resource: resource.to_owned(),
+            ..AccessQuestion::default()
+        };
+        Ok(self.test_access(question).await?.allowed)
+    }
+
     /// Reports which checks a token passes on the node that responds.
     pub async fn explain_token(&self, token: &str) -> Result<TokenExplanation, ClientError> {
         let request = v1::ExplainTokenRequest {

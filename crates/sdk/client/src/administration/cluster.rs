@@ -16,6 +16,14 @@ use super::placement::{PlacementMove, read_duty, read_move};
 use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel};
 
+/// How much of the cluster a description covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    Cluster,
+    /// Only what the caller may describe.
+    Visible,
+}
+
 /// The current state of nodes, leaders and partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterDescription {
@@ -189,14 +197,32 @@ impl Admin {
         self.core.call(Repeat::Always, send).await
     }
 
-    /// Describes nodes and partitions, with data from all reachable nodes.
+    /// Describes nodes and partitions, with data from all reachable nodes. The partitions of topics that the caller may not
+    /// describe have the topic `_flotilla.hidden`, and no offsets or sizes.
     pub async fn describe_cluster(&self) -> Result<ClusterDescription, ClientError> {
-        read_cluster(self.ask_for_cluster().await?)
+        self.describe_in(Scope::Cluster).await
     }
 
-    pub(crate) async fn ask_for_cluster(&self) -> Result<v1::DescribeClusterResponse, ClientError> {
+    /// Like [`describe_cluster`](Self::describe_cluster), but needs no rule for the cluster. It has only the partitions that the
+    /// caller may describe, and neither moves nor the nodes' numbers of replicas.
+    pub async fn describe_visible_partitions(&self) -> Result<ClusterDescription, ClientError> {
+        self.describe_in(Scope::Visible).await
+    }
+
+    pub(crate) async fn describe_in(
+        &self,
+        scope: Scope,
+    ) -> Result<ClusterDescription, ClientError> {
+        read_cluster(self.ask_for_cluster(scope).await?)
+    }
+
+    pub(crate) async fn ask_for_cluster(
+        &self,
+        scope: Scope,
+    ) -> Result<v1::DescribeClusterResponse, ClientError> {
+        let visible_only = scope == Scope::Visible;
         let send = |channel, timeout| {
-            let request = within(timeout, v1::DescribeClusterRequest {});
+            let request = within(timeout, v1::DescribeClusterRequest { visible_only });
             async move { cluster_client(channel).describe_cluster(request).await }
         };
         self.core.call(Repeat::Always, send).await

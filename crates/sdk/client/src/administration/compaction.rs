@@ -3,7 +3,7 @@
 use flotilla_protocol::ApiError;
 use flotilla_types::{PartitionIndex, Timestamp, TopicName};
 
-use super::Admin;
+use super::{Admin, Scope};
 use crate::ClientError;
 
 /// A partition of a compacted topic. Its sizes are those of the record batches, in bytes.
@@ -21,9 +21,9 @@ pub struct CompactionDescription {
 }
 
 impl Admin {
-    /// Describes the partitions of all compacted topics whose leaders can be reached.
+    /// Describes the partitions of the compacted topics that the caller may describe, if their leaders can be reached.
     pub async fn describe_compaction(&self) -> Result<Vec<CompactionDescription>, ClientError> {
-        let response = self.ask_for_cluster().await?;
+        let response = self.ask_for_cluster(Scope::Visible).await?;
         let partitions = response.partitions.into_iter();
         let compacted = partitions.filter_map(|partition| {
             let status = partition.compaction?;

@@ -100,6 +100,15 @@ pub struct ExportedManifest {
     pub cluster_id: String,
 }
 
+/// The result of [`Admin::export`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Export {
+    pub exported: ExportedManifest,
+    /// The cluster has further topics, subscriptions or connectors, which the caller may not describe.
+    pub is_partial: bool,
+}
+
 /// Options for applying a manifest.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ApplyOptions {
@@ -171,18 +180,27 @@ pub struct FieldChange {
 }
 
 impl Admin {
-    /// Returns the cluster's current topics, subscriptions and connectors as a manifest.
+    /// Returns the current topics, subscriptions and connectors that the caller may describe, as a manifest.
     pub async fn export_manifest(&self) -> Result<ExportedManifest, ClientError> {
+        Ok(self.export().await?.exported)
+    }
+
+    /// Like [`export_manifest`](Self::export_manifest), and also says whether that is everything.
+    pub async fn export(&self) -> Result<Export, ClientError> {
         let send = |channel, timeout| {
             let request = within(timeout, v1::ExportManifestRequest {});
             async move { manifest_client(channel).export_manifest(request).await }
         };
         let response = self.core.call(Repeat::Always, send).await?;
         let manifest = response.manifest;
-        Ok(ExportedManifest {
+        let exported = ExportedManifest {
             manifest: read_manifest(manifest.ok_or_else(|| ClientError::missing("the manifest"))?)?,
             etag: response.etag,
             cluster_id: response.cluster_id,
+        };
+        Ok(Export {
+            exported,
+            is_partial: response.is_partial,
         })
     }
 

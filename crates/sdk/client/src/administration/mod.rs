@@ -30,6 +30,7 @@ pub use access::{
     AccessAnswer, AccessQuestion, ChangedRules, KeySummary, TokenExplanation, TokenFinding,
 };
 pub use cluster::KafkaNode;
+pub(crate) use cluster::Scope;
 pub use cluster::{
     ClusterDescription, NodeDescription, NodeHoldings, PartitionDescription, PartitionLeader,
     ReplicaDescription,
@@ -44,7 +45,7 @@ pub use first_record::FirstRecord;
 pub use group_lag::PartitionLag;
 pub use groups::{GroupDescription, GroupMember, GroupSummary};
 pub use manifests::{
-    AppliedManifest, ApplyOptions, ConnectorSpec, ExportedManifest, FieldChange, Manifest,
+    AppliedManifest, ApplyOptions, ConnectorSpec, Export, ExportedManifest, FieldChange, Manifest,
     SubscriptionSpec, TopicChange, TopicChangeKind, TopicSpec, WorkChange,
 };
 pub use nodes::{NodeCondition, NodeReport};

@@ -10,7 +10,7 @@ use flotilla_types::{NodeId, PartitionIndex, RaftGroupId, TopicName};
 use tonic::{Code, Response};
 
 use super::cluster::{cluster_client, read_nodes};
-use super::{Admin, ClusterDescription, PartitionDescription, ReplicaDescription};
+use super::{Admin, ClusterDescription, PartitionDescription, ReplicaDescription, Scope};
 use crate::core::{Repeat, within};
 use crate::{ClientError, PartitionName};
 
@@ -89,8 +89,25 @@ impl Admin {
         &self,
         cluster: &ClusterDescription,
     ) -> Result<Replication, ClientError> {
+        self.replication_in(Scope::Cluster, cluster).await
+    }
+
+    /// The replicas of the partitions of [`describe_visible_partitions`](Self::describe_visible_partitions).
+    pub async fn describe_visible_replication(
+        &self,
+        partitions: &ClusterDescription,
+    ) -> Result<Replication, ClientError> {
+        self.replication_in(Scope::Visible, partitions).await
+    }
+
+    pub(crate) async fn replication_in(
+        &self,
+        scope: Scope,
+        cluster: &ClusterDescription,
+    ) -> Result<Replication, ClientError> {
+        let visible_only = scope == Scope::Visible;
         let send = |channel, timeout| async move {
-            let request = within(timeout, v1::DescribeReplicationRequest {});
+            let request = within(timeout, v1::DescribeReplicationRequest { visible_only });
             match cluster_client(channel).describe_replication(request).await {
                 Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
                 response => response.map(|response| response.map(Some)),

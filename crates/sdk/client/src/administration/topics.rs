@@ -179,8 +179,24 @@ impl Admin {
 
     /// Lists all topics, sorted by name.
     pub async fn list_topics(&self) -> Result<Vec<TopicSummary>, ClientError> {
+        self.ask_for_topics(v1::ListTopicsRequest::default()).await
+    }
+
+    /// Also lists the internal topics that the caller may describe. Only for interfaces of a node.
+    #[doc(hidden)]
+    pub async fn list_topics_with_internal(&self) -> Result<Vec<TopicSummary>, ClientError> {
+        self.ask_for_topics(v1::ListTopicsRequest {
+            include_internal: true,
+        })
+        .await
+    }
+
+    async fn ask_for_topics(
+        &self,
+        request: v1::ListTopicsRequest,
+    ) -> Result<Vec<TopicSummary>, ClientError> {
         let send = |channel, timeout| {
-            let request = within(timeout, v1::ListTopicsRequest::default());
+            let request = within(timeout, request);
             async move { topic_client(channel).list_topics(request).await }
         };
         let response = self.core.call(Repeat::Always, send).await?;

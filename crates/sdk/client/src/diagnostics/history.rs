@@ -7,6 +7,7 @@ use flotilla_protocol::internal::v1::{HistoryMetric, HistoryPoint};
 use flotilla_protocol::{HISTORY_PERIOD, OffsetSpec, history_topic};
 use flotilla_types::{ErrorCode, PartitionIndex, Timestamp};
 
+use super::history_filter::HistoryFilter;
 use crate::administration::Admin;
 use crate::fetch::fetch;
 use crate::publish::publish_one;
@@ -64,8 +65,27 @@ pub struct Trend {
 }
 
 impl Admin {
-    /// The caller must be allowed to consume the topic `_flotilla.history`.
+    /// With authentication, the caller must be an administrator. Others get their part from `GET /v1/history`.
     pub async fn history(&self, query: &HistoryQuery) -> Result<History, ClientError> {
+        self.read_history(query, None).await
+    }
+
+    /// Only the series of what the caller of `viewer` may describe. Only for interfaces of a node.
+    #[doc(hidden)]
+    pub async fn history_for(
+        &self,
+        query: &HistoryQuery,
+        viewer: &Self,
+    ) -> Result<History, ClientError> {
+        self.read_history(query, HistoryFilter::of(viewer).await?)
+            .await
+    }
+
+    async fn read_history(
+        &self,
+        query: &HistoryQuery,
+        mut filter: Option<HistoryFilter<'_>>,
+    ) -> Result<History, ClientError> {
         if query.period > HISTORY_PERIOD {
             return Err(ClientError::invalid(
                 "the history is kept for 24 hours: use a shorter period",
@@ -86,7 +106,11 @@ impl Admin {
             };
             for record in &fetched.records {
                 let point = record.value.as_deref().and_then(HistoryPoint::from_bytes);
-                collected.add(record.timestamp, point.unwrap_or_default(), query);
+                let mut point = point.unwrap_or_default();
+                if let Some(filter) = &mut filter {
+                    filter.apply(&mut point, query.metric.as_deref()).await?;
+                }
+                collected.add(record.timestamp, point, query);
             }
             if fetched.records.is_empty() || fetched.next >= fetched.high_watermark {
                 break;

@@ -4,6 +4,7 @@
 mod capture_trace;
 mod delivery_trace;
 mod history;
+mod history_filter;
 mod message_position;
 mod message_search;
 mod service_trace;

@@ -8,13 +8,14 @@ use flotilla_protocol::services::{
     INSTANCES_PARTITION, service_of_dead_letters, service_of_group, service_of_inbox,
 };
 use flotilla_protocol::{dead_letter_topic, schedule_dead_letter_topic};
+use flotilla_types::internal_names::HIDDEN_TOPIC;
 use flotilla_types::{ErrorCode, GroupId, Offset, RaftGroupId, Timestamp, TopicName};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{sleep, timeout};
 
 use crate::administration::{
     Admin, ClusterDescription, ConnectorDescription, FirstRecord, GroupDescription, NodeCondition,
-    PartitionDescription, PlacementRisks, Recovery, Replication, SubscriptionDescription,
+    PartitionDescription, PlacementRisks, Recovery, Replication, Scope, SubscriptionDescription,
 };
 use crate::{ApiError, ClientError, ServiceList, ServiceQuery, ServiceRegistry};
 
@@ -28,6 +29,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub struct Surveyor {
     admin: Admin,
+    scope: Scope,
     first_records: HashMap<(RaftGroupId, Offset), Option<FirstRecord>>,
 }
 
@@ -106,35 +108,47 @@ struct Reader<'a> {
 type Topics<'a> = BTreeMap<&'a TopicName, &'a [PartitionDescription]>;
 
 impl Admin {
+    /// Its surveys need the right to describe the cluster.
     pub fn surveyor(&self) -> Surveyor {
         Surveyor {
             admin: self.clone(),
+            scope: Scope::Cluster,
             first_records: HashMap::new(),
+        }
+    }
+
+    /// Its surveys need no rule for the cluster. They have only the topics, groups, subscriptions, connectors and services that
+    /// the caller may describe, and no placement, conditions or recoveries.
+    pub fn visible_surveyor(&self) -> Surveyor {
+        Surveyor {
+            scope: Scope::Visible,
+            ..self.surveyor()
         }
     }
 }
 
 impl Surveyor {
-    /// Ages are relative to `now`. The caller must be allowed to describe the cluster, and gets ages of the topics that it may describe.
+    /// Ages are relative to `now`. The caller gets the figures of what it may describe.
     pub async fn survey(&mut self, now: Timestamp) -> Result<ClusterSurvey, ClientError> {
         let (admin, all) = (&self.admin, ServiceQuery::default());
         let registry = ServiceRegistry::new(Arc::clone(admin.core()));
         let (placement, groups, subscriptions, connectors, services, conditions, recoveries) = tokio::join!(
-            in_time("replicas", admin.list_placement_risks()),
+            self.of_cluster("replicas", admin.list_placement_risks()),
             in_time("consumer groups", groups(admin)),
             in_time("subscriptions", admin.list_subscriptions()),
             in_time("connectors", admin.list_connectors()),
             in_time("services", registry.list(&all)),
-            in_time("conditions", admin.list_node_conditions()),
-            in_time("recoveries", admin.list_recoveries()),
+            self.of_cluster("conditions", admin.list_node_conditions()),
+            self.of_cluster("recoveries", admin.list_recoveries()),
         );
         // After the groups, so that no committed offset is above its high watermark.
-        let cluster = admin.describe_cluster().await?;
-        let replication = admin.describe_replication(&cluster).await?;
+        let cluster = admin.describe_in(self.scope).await?;
+        let replication = admin.replication_in(self.scope, &cluster).await?;
         let topics: BTreeMap<_, _> = (cluster
             .partitions
             .chunk_by(|one, next| one.topic == next.topic))
         .map(|partitions| (&partitions[0].topic, partitions))
+        .filter(|(topic, _)| topic.as_str() != HIDDEN_TOPIC)
         .collect();
         let readers = readers(groups.as_deref().unwrap_or_default(), &topics);
         let starts: Vec<_> = topics
@@ -184,6 +198,18 @@ impl Surveyor {
             conditions,
             recoveries,
         })
+    }
+
+    /// A part that only a survey of the whole cluster has.
+    async fn of_cluster<T: Default>(
+        &self,
+        what: &str,
+        list: impl Future<Output = Result<T, ClientError>>,
+    ) -> Result<T, ClientError> {
+        match self.scope {
+            Scope::Cluster => in_time(what, list).await,
+            Scope::Visible => Ok(T::default()),
+        }
     }
 
     async fn read_first_records(&mut self, positions: Vec<Position<'_>>) {

@@ -48,10 +48,7 @@ async fn save(args: BackupArgs, context: Context<'_>) -> Result<Exit, CommandErr
     let mut offsets = committed_offsets(&admin, &mut progress.gaps.unread)
         .await
         .map_err(CommandError::cluster("read the offsets of the groups"))?;
-    let exported = admin
-        .export_manifest()
-        .await
-        .map_err(CommandError::cluster("read the configuration"))?;
+    let exported = configuration(&admin, &args, &mut progress.gaps.unread).await?;
     let specs = choose(&exported.manifest.topics, &args.topics)?;
     let access_rules = admin
         .list_access_rules()
@@ -108,6 +105,21 @@ async fn save(args: BackupArgs, context: Context<'_>) -> Result<Exit, CommandErr
     })
 }
 
+async fn configuration(
+    admin: &Admin,
+    args: &BackupArgs,
+    unread: &mut Vec<String>,
+) -> Result<ExportedManifest, CommandError> {
+    let export = admin.export().await;
+    let export = export.map_err(CommandError::cluster("read the configuration"))?;
+    if export.is_partial && args.topics.is_empty() {
+        unread.push(
+            "the topics, subscriptions and connectors that the caller may not describe".to_owned(),
+        );
+    }
+    Ok(export.exported)
+}
+
 fn choose<'a>(
     all: &'a [TopicSpec],
     names: &[TopicName],
@@ -117,7 +129,9 @@ fn choose<'a>(
         .find(|name| all.iter().all(|spec| spec.name != **name))
     {
         Some(name) => {
-            let claim = format!("topic {name} does not exist, or is internal");
+            let claim = format!(
+                "topic {name} does not exist, or is internal, or the caller may not describe it"
+            );
             Err(match StaleReads::so_far() {
                 Some(missing) => CommandError::cluster("save")(missing.doubt(claim).into()),
                 None => CommandError::usage(claim),

@@ -44,6 +44,6 @@ async fn examine(
     nodes: impl Future<Output = Result<Vec<NodeReport>, ClientError>>,
     global: &GlobalOptions,
 ) -> Result<Examination, CommandError> {
-    let examination = Examination::take(&mut admin.surveyor(), nodes, global.now()).await;
+    let examination = Examination::take(admin, &mut admin.surveyor(), nodes, global.now()).await;
     examination.map_err(CommandError::cluster("examine the cluster"))
 }

@@ -115,10 +115,12 @@ pub(crate) async fn diff(args: DiffArgs, context: Context<'_>) -> Result<Exit, C
 pub(crate) async fn export(args: ExportArgs, context: Context<'_>) -> Result<Exit, CommandError> {
     let Context { global, output, .. } = context;
     let admin = global.admin().await?;
-    let exported = admin
-        .export_manifest()
-        .await
-        .map_err(CommandError::cluster("export the topics"))?;
+    let export = admin.export().await;
+    let export = export.map_err(CommandError::cluster("export the topics"))?;
+    if export.is_partial {
+        output.note("the file has only what you may describe: another caller must not apply it with --prune");
+    }
+    let exported = export.exported;
     let text = export::write(&exported, global.output);
     if export::has_secrets(&exported.manifest) {
         output.note(export::SECRETS_NOTE);

@@ -184,7 +184,7 @@ async fn describe(
         }
         return Err(last);
     }
-    let cluster = admin.describe_cluster().await;
+    let cluster = admin.describe_visible_partitions().await;
     let cluster = cluster.map_err(CommandError::cluster("read the offsets of the partitions"))?;
     let is_compacted = |topic: &TopicDescription| CleanupPolicy::of(&topic.config).compacts();
     let compactions = if found.iter().any(is_compacted) {

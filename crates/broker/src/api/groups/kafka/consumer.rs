@@ -9,6 +9,7 @@ use flotilla_types::Generation;
 use super::led_group::{KafkaCallError, LedGroup};
 use super::messages::{partition_messages, read_applicant, read_claim, read_partitions};
 use crate::api::groups::membership::read_subscription;
+use crate::api::groups::pattern_rights::note_caller;
 use crate::api::groups::rebalance;
 
 impl LedGroup<'_> {
@@ -17,6 +18,9 @@ impl LedGroup<'_> {
         request: internal::ConsumerHeartbeatRequest,
     ) -> Result<internal::ConsumerHeartbeatResponse, KafkaCallError> {
         let mut claim = read_claim(request.claim.clone())?;
+        for topic in request.topics.iter().flat_map(|topics| &topics.names) {
+            self.require_consume(topic)?;
+        }
         if claim.generation.get() == 0 {
             claim.generation = self.join_consumer(&claim, &request).await?;
         } else if request.topics.is_some() || request.pattern.is_some() {
@@ -34,6 +38,7 @@ impl LedGroup<'_> {
             Ok(releases || !consumer.is_informed(member))
         })?;
         self.note_heartbeat(&claim.member);
+        self.note_caller(&claim);
         if has_news {
             let claim = claim.clone();
             self.propose(KafkaCommand::Reconcile { claim, owned })
@@ -67,7 +72,8 @@ impl LedGroup<'_> {
         })
         .await?;
         tracing::info!(group = %self.id, member = %claim.member, "member joined a consumer group");
-        rebalance(self.node, self.coordinator, &self.id, None).await;
+        self.note_caller(claim);
+        rebalance(self.node, self.sessions, self.coordinator, &self.id, None).await;
         Ok(self.look(|group| {
             let consumer = group.kafka_member(&claim.member, None)?.consumer();
             Ok(consumer.ok_or(KafkaRejection::UnknownMember)?.epoch)
@@ -82,15 +88,25 @@ impl LedGroup<'_> {
         let before = self.look(|group| Ok(group.consumer_member(claim)?.0.subscription.clone()))?;
         let subscription = changed(before.clone(), request)?;
         if subscription != before {
-            let claim = claim.clone();
             self.propose(KafkaCommand::Subscribe {
-                claim,
+                claim: claim.clone(),
                 subscription,
             })
             .await?;
-            rebalance(self.node, self.coordinator, &self.id, None).await;
+            self.note_caller(claim);
+            rebalance(self.node, self.sessions, self.coordinator, &self.id, None).await;
         }
         Ok(())
+    }
+
+    fn note_caller(&self, claim: &MemberClaim) {
+        note_caller(
+            self.sessions,
+            self.coordinator,
+            &self.id,
+            &claim.member,
+            self.origin,
+        );
     }
 }
 

@@ -2,6 +2,7 @@
 
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::v1;
+use flotilla_state::access::Resource;
 use flotilla_state::groups::kafka::{Assignor, GroupProtocol, Phase};
 use flotilla_state::groups::{Group, Member};
 use flotilla_state::metadata::MetadataState;
@@ -35,11 +36,21 @@ impl LedGroup<'_> {
                     assignor: assignor(group).to_owned(),
                     members: members
                         .map(|(id, member)| member_message(&metadata, group, id, member))
+                        .map(|member| self.without_hidden(member))
                         .collect(),
                     ..Default::default()
                 }
             },
         )?)
+    }
+
+    fn without_hidden(&self, mut member: internal::KafkaGroupMember) -> internal::KafkaGroupMember {
+        let sees = |of: &internal::TopicPartitions| {
+            self.node.sees(self.origin, Resource::Topic(&of.topic))
+        };
+        member.partitions.retain(sees);
+        member.target.retain(sees);
+        member
     }
 }
 

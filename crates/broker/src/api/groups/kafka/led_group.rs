@@ -5,6 +5,7 @@ use std::time::Duration;
 use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_raft::Coordinator;
+use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::kafka::{KafkaCommand, KafkaRejection};
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, Group};
 use flotilla_types::{GroupId, MemberId};
@@ -13,6 +14,7 @@ use tokio::time::Instant;
 use crate::api::groups::membership::{leave, propose, require_member, wait_for_change};
 use crate::api::sessions::Sessions;
 use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// Maximum time for which one call waits for other members. It is below the timeout of the call.
 const WAIT_MAX: Duration = Duration::from_secs(3);
@@ -23,11 +25,14 @@ pub(super) struct LedGroup<'a> {
     pub(super) sessions: &'a Sessions,
     pub(super) coordinator: &'a Coordinator,
     pub(super) id: GroupId,
+    pub(super) origin: &'a Origin,
 }
 
 pub(super) enum KafkaCallError {
     /// Becomes a part of the response.
     Refused(KafkaRejection),
+    /// Also a part of the response, because Kafka's clients distinguish it from a denial for the group.
+    TopicDenied,
     Error(ApiError),
 }
 
@@ -60,7 +65,14 @@ impl LedGroup<'_> {
         if request.comes_back {
             self.propose(KafkaCommand::Suspend { member }).await?;
         } else {
-            leave(self.node, self.coordinator, &self.id, &member).await?;
+            leave(
+                self.node,
+                self.sessions,
+                self.coordinator,
+                &self.id,
+                &member,
+            )
+            .await?;
         }
         Ok(internal::KafkaOutcome::default())
     }
@@ -80,6 +92,12 @@ impl LedGroup<'_> {
                 "invariant: the outcome is of the kind of its command, not {outcome:?}"
             ),
         }
+    }
+
+    pub(super) fn require_consume(&self, topic: &str) -> Result<(), KafkaCallError> {
+        let (caller, topic) = (self.origin.caller(), Resource::Topic(topic));
+        let may = self.node.may(caller, AccessAction::Consume, topic);
+        may.then_some(()).ok_or(KafkaCallError::TopicDenied)
     }
 
     /// Reads the group on behalf of a member.

@@ -6,6 +6,7 @@ use flotilla_types::{Offset, PartitionId, PartitionIndex, TopicId};
 
 use super::led_group::{KafkaCallError, LedGroup};
 use super::messages::{read_claim, read_partitions};
+use crate::core::errors;
 
 impl LedGroup<'_> {
     pub(super) async fn commit(
@@ -16,6 +17,7 @@ impl LedGroup<'_> {
             .claim
             .map(|claim| read_claim(Some(claim)))
             .transpose()?;
+        self.require_consume_all(&request.offsets)?;
         let member = claim.as_ref().map(|claim| claim.member.clone());
         let commits = request.offsets.into_iter().map(|commit| KafkaCommit {
             partition: PartitionId {
@@ -33,6 +35,23 @@ impl LedGroup<'_> {
             self.note_heartbeat(&member);
         }
         Ok(internal::KafkaOutcome::default())
+    }
+
+    fn require_consume_all(&self, offsets: &[internal::KafkaOffset]) -> Result<(), KafkaCallError> {
+        if self.node.may_everything(self.origin.caller()) {
+            return Ok(());
+        }
+        let metadata = self.node.state();
+        for of_topic in offsets.chunk_by(|one, next| one.topic_id == next.topic_id) {
+            let id = TopicId::new(of_topic[0].topic_id);
+            match metadata.topic(id) {
+                Some(topic) => self.require_consume(topic.name.as_str())?,
+                // Its offsets are removed anyway.
+                None if metadata.was_deleted(id) => {}
+                None => return Err(errors::metadata_lags().into()),
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn delete_offsets(

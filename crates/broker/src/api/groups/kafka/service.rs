@@ -18,6 +18,7 @@ use crate::api::groups::GroupService;
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
 use crate::core::coordinators::Coordinated;
+use crate::core::origin::Origin;
 
 /// A group whose calls are forwarded with this service.
 #[derive(Clone)]
@@ -165,18 +166,19 @@ macro_rules! coordinator_calls {
                 service: &GroupService,
                 coordinator: &Coordinator,
                 KafkaGroupId(id): KafkaGroupId,
+                origin: &Origin,
             ) -> Result<Self::Response, ApiError> {
                 let (node, sessions) = (&service.node, &service.sessions);
-                let group = LedGroup { node, sessions, coordinator, id };
-                match group.$name(self).await {
-                    Ok(response) => Ok(response),
-                    Err(KafkaCallError::Error(error)) => Err(error),
-                    Err(KafkaCallError::Refused(refusal)) => {
-                        let mut response = Self::Response::default();
-                        response.set_refusal(refusal_message(refusal));
-                        Ok(response)
-                    }
-                }
+                let group = LedGroup { node, sessions, coordinator, id, origin };
+                let refusal = match group.$name(self).await {
+                    Ok(response) => return Ok(response),
+                    Err(KafkaCallError::Error(error)) => return Err(error),
+                    Err(KafkaCallError::Refused(refusal)) => refusal_message(refusal),
+                    Err(KafkaCallError::TopicDenied) => internal::Refusal::TopicDenied,
+                };
+                let mut response = Self::Response::default();
+                response.set_refusal(refusal);
+                Ok(response)
             }
 
             async fn forward(

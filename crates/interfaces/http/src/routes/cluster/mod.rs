@@ -9,8 +9,8 @@ use flotilla_api_json::{ClusterFindingBody, ReplicaBody};
 use flotilla_client::admin::{
     ClusterDescription, NodeDescription, PartitionDescription, Replication,
 };
-use flotilla_client::{ErrorCode, NodeId, Offset};
-use flotilla_doctor::Examination;
+use flotilla_client::{ErrorCode, NodeId, Offset, TopicName};
+use flotilla_doctor::{Examination, Scope};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -18,7 +18,7 @@ use self::bodies::{
     ClusterBody, DeadLettersBody, GroupLagBody, NodeBody, PartitionCountsBody, PartitionStatusBody,
     PartitionsBody, TopicSizeBody,
 };
-use super::access::require_describe_cluster;
+use super::access::require_describe;
 use crate::extract::{Caller, InQuery};
 use crate::problem::{Problem, ProblemBody};
 use crate::state::HttpState;
@@ -34,15 +34,24 @@ pub(crate) struct PartitionsQuery {
     node: Option<u64>,
 }
 
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct ExamineQuery {
+    /// Only the topics, groups, subscriptions, connectors and services that the caller may describe, without nodes. This needs no
+    /// rule for the cluster.
+    visible_only: Option<bool>,
+}
+
 /// Examine the cluster.
 ///
 /// The response has the findings of `flotilla doctor`, and can be 5 seconds old. The caller must be allowed to describe the
-/// cluster.
+/// cluster, except with `visible_only`.
 #[utoipa::path(
     get,
     operation_id = "examine_cluster",
     path = "/v1/cluster",
     tag = "cluster",
+    params(ExamineQuery),
     responses(
         (status = 200, description = "The state of the cluster", body = ClusterBody),
         (status = "default", description = "Error", body = ProblemBody, content_type = "application/problem+json"),
@@ -51,13 +60,19 @@ pub(crate) struct PartitionsQuery {
 pub(crate) async fn examine(
     State(state): State<HttpState>,
     Caller(caller): Caller,
+    InQuery(query): InQuery<ExamineQuery>,
 ) -> Result<Json<ClusterBody>, Problem> {
-    require_describe_cluster(&caller).await?;
+    let scope = if query.visible_only == Some(true) {
+        Scope::Visible
+    } else {
+        require_describe(&caller, "cluster").await?;
+        Scope::Cluster
+    };
     let now = state.status.cluster_time().ok_or_else(|| {
         let detail = "the node is starting or stopping: ask another one".to_owned();
         Problem::of_code(ErrorCode::LeaderNotAvailable, detail)
     })?;
-    let examination = state.examinations.recent(&caller, now).await?;
+    let examination = state.examinations.recent(&caller, scope, now).await?;
     let (survey, cluster) = (&examination.survey, &examination.survey.cluster);
     let partitions = cluster
         .partitions
@@ -88,7 +103,7 @@ pub(crate) async fn examine(
             topic: letters.topic.to_string(),
             waiting: letters.waiting,
         });
-    let nodes = cluster.nodes.iter();
+    let nodes = cluster.nodes.iter().filter(|_| scope == Scope::Cluster);
     Ok(Json(ClusterBody {
         cluster_id: cluster.cluster_id.to_string(),
         answered_by: cluster.answered_by.get(),
@@ -109,7 +124,7 @@ pub(crate) async fn examine(
 
 /// List partitions with their leaders and replicas.
 ///
-/// The caller must be allowed to describe the cluster.
+/// The caller must be allowed to describe the cluster, or with `topic`, this topic.
 #[utoipa::path(
     get,
     operation_id = "list_partitions",
@@ -126,8 +141,18 @@ pub(crate) async fn partitions(
     InQuery(query): InQuery<PartitionsQuery>,
 ) -> Result<Json<PartitionsBody>, Problem> {
     let admin = caller.client.admin();
-    let cluster = admin.describe_cluster().await?;
-    let replication = admin.describe_replication(&cluster).await?;
+    let (cluster, replication) = if let Some(topic) = &query.topic {
+        if TopicName::parse(topic).is_ok() {
+            require_describe(&caller, &format!("topic:{topic}")).await?;
+        }
+        let visible = admin.describe_visible_partitions().await?;
+        let replication = admin.describe_visible_replication(&visible).await?;
+        (visible, replication)
+    } else {
+        let cluster = admin.describe_cluster().await?;
+        let replication = admin.describe_replication(&cluster).await?;
+        (cluster, replication)
+    };
     let selected = cluster.partitions.iter().filter(|partition| {
         let mut nodes = partition.replicas.iter().map(|replica| replica.node.get());
         query
