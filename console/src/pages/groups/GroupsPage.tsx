@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/preact-query';
 import type { Bodies } from '../../api/call';
-import { clusterQuery, type GroupLag } from '../../api/cluster';
+import { type GroupLag, useVisibleCluster } from '../../api/cluster';
 import { groupsQuery } from '../../api/groups';
 import { count, duration, largest, sum } from '../../format/numbers';
 import { links } from '../../routing/links';
@@ -31,7 +31,7 @@ const COLUMNS: Column<Row>[] = [
 
 export function GroupsPage() {
   const query = useQuery(groupsQuery);
-  const lags = Map.groupBy(useQuery(clusterQuery).data?.lags ?? [], (lag) => lag.group);
+  const lags = Map.groupBy(useVisibleCluster().data?.lags ?? [], (lag) => lag.group);
   return (
     <Page title="Consumer groups">
       <Loaded query={query}>

@@ -1,6 +1,5 @@
-import { useQuery } from '@tanstack/preact-query';
 import { useState } from 'preact/hooks';
-import { clusterQuery, type Finding } from '../../api/cluster';
+import { type Finding, useVisibleCluster } from '../../api/cluster';
 import { count } from '../../format/numbers';
 import { oneLine, sentence } from '../../format/text';
 import { links } from '../../routing/links';
@@ -44,7 +43,7 @@ export function Findings({ findings }: { findings: Finding[] }) {
 
 /** The findings about one thing, for its own page. */
 export function FindingsAbout({ kind, name }: { kind: string; name: string }) {
-  const findings = useQuery(clusterQuery).data?.findings.filter(
+  const findings = useVisibleCluster().data?.findings.filter(
     ({ subject }) => subject?.kind === kind && subject.name === name,
   );
   if (!findings?.length) return null;

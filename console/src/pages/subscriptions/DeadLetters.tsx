@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/preact-query';
-import { clusterQuery } from '../../api/cluster';
+import { useVisibleCluster } from '../../api/cluster';
 import { hasCode } from '../../api/problem';
 import { POLL_MS, polled } from '../../api/queries';
 import { searchRecords, type TopicRecord } from '../../api/records';
@@ -39,9 +39,7 @@ export function DeadLetters({ subscription }: { subscription: Subscription }) {
   const { name, open_requests: requests, held_dead_letters: held } = subscription;
   const topic = deadLetterTopic(name);
   const sample = useQuery(polled(searchRecords(topic, { limit: SAMPLE_RECORDS }), POLL_MS.list));
-  const waiting = useQuery(clusterQuery).data?.dead_letters.find(
-    (letters) => letters.topic === topic,
-  )?.waiting;
+  const waiting = useVisibleCluster().data?.dead_letters.find((letters) => letters.topic === topic)?.waiting;
   if (hasCode(sample.error, 'UNKNOWN_TOPIC')) return NO_DEAD_LETTERS;
   return (
     <Loaded query={sample}>

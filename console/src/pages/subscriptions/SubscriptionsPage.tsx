@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/preact-query';
-import { clusterQuery } from '../../api/cluster';
+import { useVisibleCluster } from '../../api/cluster';
 import { deadLetterTopic, type Subscription, subscriptionsQuery } from '../../api/subscriptions';
 import { ChangeButton } from '../../changes/ChangeButton';
 import { count, seconds } from '../../format/numbers';
@@ -23,7 +23,7 @@ export const SUBSCRIPTION_COLUMNS: Column<Subscription>[] = [
 export function SubscriptionsPage() {
   const query = useQuery(subscriptionsQuery);
   const waiting = new Map(
-    useQuery(clusterQuery).data?.dead_letters.map((letters) => [letters.topic, letters.waiting]),
+    useVisibleCluster().data?.dead_letters.map((letters) => [letters.topic, letters.waiting]),
   );
   const deadLetters = numberColumn<Subscription>(
     'Dead letters',

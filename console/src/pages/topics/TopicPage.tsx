@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/preact-query';
-import { clusterQuery } from '../../api/cluster';
+import { useVisibleCluster } from '../../api/cluster';
 import type { TopicRecord } from '../../api/records';
 import { isInternal, type Topic, topicQuery } from '../../api/topics';
 import { ChangeButton } from '../../changes/ChangeButton';
@@ -63,7 +63,7 @@ export function TopicPage({ name, tab }: Route) {
 }
 
 function Summary({ topic }: { topic: Topic }) {
-  const size = useQuery(clusterQuery).data?.topics.find(({ name }) => name === topic.name);
+  const size = useVisibleCluster().data?.topics.find(({ name }) => name === topic.name);
   const parts = [counted(topic.partitions.length, 'partition'), counted(topic.replication_factor, 'replica')];
   if (size?.records != null) parts.push(counted(size.records, 'record'), bytes(size.stored_bytes));
   return <span class="muted">{parts.join(' · ')}</span>;

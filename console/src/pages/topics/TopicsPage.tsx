@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/preact-query';
 import type { Bodies } from '../../api/call';
-import { type Cluster, clusterQuery } from '../../api/cluster';
+import { type Cluster, useVisibleCluster } from '../../api/cluster';
 import { isInternal, topicsQuery } from '../../api/topics';
 import { ChangeButton } from '../../changes/ChangeButton';
 import { bytes, count, duration } from '../../format/numbers';
@@ -19,7 +19,7 @@ type Row = Bodies['TopicLine'];
 export function TopicsPage() {
   const query = useQuery(topicsQuery);
   // The list works without the right to describe the cluster. It then has no sizes.
-  const cluster = useQuery(clusterQuery).data;
+  const cluster = useVisibleCluster().data;
   const show = useParameter('show') === 'internal' ? 'internal' : '';
   const views = (
     <Choice

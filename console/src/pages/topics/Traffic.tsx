@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/preact-query';
-import { clusterQuery } from '../../api/cluster';
+import { useVisibleCluster } from '../../api/cluster';
 import { subscriptionsQuery } from '../../api/subscriptions';
 import { Charts, HistoryChart } from '../../charts/HistoryChart';
 import { highest } from '../../charts/lines';
@@ -26,7 +26,7 @@ export function Traffic({ topic }: { topic: string }) {
         />
       </Charts>
       <Section title="Consumer groups">
-        <Loaded query={useQuery(clusterQuery)}>
+        <Loaded query={useVisibleCluster()}>
           {({ lags }) => (
             <Table
               id="groups"
