@@ -40,7 +40,7 @@ async fn step(connection: &mut Connection, message: String) -> Result<String, St
     }
 }
 
-async fn plain(cluster: &Cluster, password: &str) -> Result<Connection, String> {
+pub(crate) async fn plain(cluster: &Cluster, password: &str) -> Result<Connection, String> {
     let mut connection = begin(cluster, "PLAIN").await;
     step(&mut connection, format!("\0anyone\0{password}")).await?;
     Ok(connection)

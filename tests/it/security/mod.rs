@@ -2,5 +2,6 @@
 
 pub(crate) mod access;
 mod audit;
+mod teams;
 mod tls;
 pub(crate) mod tokens;
