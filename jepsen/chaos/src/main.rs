@@ -1,6 +1,7 @@
 //! `chaos run` runs workloads and faults on local processes (three by default) or on the containers of a compose
 //! file. `chaos figure` runs the measurements for the guarantees.
 
+use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -49,6 +50,9 @@ struct Run {
     seconds: u64,
     #[arg(long, default_value_t = 3)]
     nodes: usize,
+    /// Number of zones, to which the nodes are assigned in turn. Default: the nodes have no zones.
+    #[arg(long)]
+    zones: Option<NonZeroU64>,
     /// How nodes are run.
     #[arg(long, value_enum, default_value_t = WorldKind::Full)]
     world: WorldKind,
@@ -79,15 +83,15 @@ struct Run {
 
 #[derive(Debug, clap::Args)]
 struct FigureRun {
-    /// `all`, or: planned-move, one-way, slow-leader-disk, power-cuts, leader-kills, corruption-live,
-    /// corruption-single, corruption-offline, soak.
+    /// `all`, or: planned-move, one-way, slow-leader-disk, power-cuts, leader-kills, lost-majority,
+    /// corruption-live, corruption-single, corruption-offline, soak.
     #[arg(required = true, value_name = "FIGURE")]
     figures: Vec<String>,
     /// Seed of all random decisions.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Number of times that the fault of a figure is injected; for one-way, slow-leader-disk and soak, the duration in
-    /// seconds; for `alerts`, the seconds without faults; for rolling-restart, the backlog in MiB.
+    /// seconds; for `alerts`, the seconds without faults; for rolling-restart and lost-majority, the backlog in MiB.
     /// Default: the number that the figure requires.
     #[arg(long)]
     rounds: Option<u32>,
@@ -148,20 +152,28 @@ async fn execute(command: &Command) -> anyhow::Result<ExitCode> {
 
 async fn start_run(run: &Run) -> anyhow::Result<ExitCode> {
     let (nodes, seed) = (run.nodes, run.seed);
+    let options = NodeOptions {
+        clocks: Clocks::Shared,
+        zones: run.zones,
+        settings: run.settings.clone(),
+    };
     match run.world {
         WorldKind::Full => {
             let options = NodeOptions {
                 clocks: clocks(&run.faults)?,
-                settings: run.settings.clone(),
+                ..options
             };
             let world = FullWorld::start_with(&broker()?, nodes, seed, &options).await?;
             Box::pin(run_and_report(run, &world)).await
         }
         WorldKind::Processes => {
-            let world = FullWorld::on_directories(&broker()?, nodes, seed).await?;
+            let world = FullWorld::on_directories(&broker()?, nodes, seed, &options).await?;
             Box::pin(run_and_report(run, &world)).await
         }
         WorldKind::Containers => {
+            if run.zones.is_some() {
+                bail!("--zones does not apply to containers: the compose file has their settings");
+            }
             refuse_impossible(&run.faults, &ContainerWorld::FAULT_KINDS)?;
             let world = ContainerWorld::start(&run.compose_file).await?;
             let count = world.node_count();
@@ -272,7 +284,7 @@ fn refuse_impossible(wanted: &[FaultKind], possible: &[FaultKind]) -> anyhow::Re
         let names: Vec<_> = possible.iter().map(|kind| kind.name()).collect();
         let names = names.join(", ");
         bail!(
-            "{kind} cannot happen in this world, only {names}: see --world, whether this is root, and whether \
+            "{kind} cannot happen in this world, only {names}: see --world, --nodes, --zones, whether this is root, and whether \
              control groups (version 1) are mounted"
         );
     }

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use anyhow::bail;
 use flotilla_chaos_cluster::NodeId;
-use flotilla_client::{Client, ClientConfig};
+use flotilla_client::{Admin, Client, ClientConfig};
 use tokio::time::{sleep, timeout};
 
 /// How long a rolling restart among other faults waits for one node.
@@ -28,4 +29,17 @@ pub(crate) async fn wait_until_stoppable(
         }
     };
     Ok(timeout(limit, Box::pin(waiting)).await.is_ok())
+}
+
+/// Fails with the reason unless any one of these nodes can be stopped now.
+pub(crate) async fn require_redundancy(admin: &Admin, nodes: &[NodeId]) -> anyhow::Result<()> {
+    for node in nodes {
+        let id = flotilla_client::NodeId::new(node.get());
+        let check = Box::pin(admin.check_stop(id)).await?;
+        if let Some(obstacle) = check.obstacles.first() {
+            let (reason, groups) = (&obstacle.reason, obstacle.groups.join(", "));
+            bail!("{} cannot be stopped: {reason}: {groups}", node.name());
+        }
+    }
+    Ok(())
 }

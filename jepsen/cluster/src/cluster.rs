@@ -41,6 +41,8 @@ pub struct Cluster {
 pub struct ClusterOptions {
     /// Number of nodes at the start.
     pub nodes: u64,
+    /// Number of zones, to which the nodes are assigned in turn. `None`: the nodes have no zones.
+    pub zones: Option<NonZeroU64>,
     /// The `flotilla` binary.
     pub binary: PathBuf,
     /// Directory for all files of the cluster. It is created if it does not exist, and must be empty otherwise.
@@ -111,7 +113,11 @@ impl Cluster {
             retired: BTreeSet::new(),
         };
         for id in ids {
-            cluster.build(id).await?;
+            let zone = cluster
+                .options
+                .zones
+                .map(|zones| (id.get() - 1) % zones + 1);
+            cluster.build(id, zone).await?;
         }
         cluster.write_settings()?;
         for node in &mut cluster.nodes {
@@ -122,9 +128,18 @@ impl Cluster {
 
     /// Starts an additional node, which asks the others to let it join. Its ID was never used before.
     pub async fn add_node(&mut self) -> Result<NodeId, ClusterError> {
+        self.add_node_in(None).await
+    }
+
+    /// As [`add_node`](Self::add_node), in the zone of this node, which may be retired.
+    pub async fn add_node_beside(&mut self, id: NodeId) -> Result<NodeId, ClusterError> {
+        self.add_node_in(self.node(id)?.zone()).await
+    }
+
+    async fn add_node_in(&mut self, zone: Option<u64>) -> Result<NodeId, ClusterError> {
         let next = self.nodes.len() as u64 + 1;
         let id = NodeId::new(next).ok_or(ClusterError::NodeCount(next))?;
-        self.build(id).await?;
+        self.build(id, zone).await?;
         self.write_settings_of(id)?;
         self.start_node(id)?;
         Ok(id)
@@ -140,6 +155,14 @@ impl Cluster {
     pub fn ids(&self) -> Vec<NodeId> {
         let ids = self.nodes.iter().map(Node::id);
         ids.filter(|id| !self.retired.contains(id)).collect()
+    }
+
+    /// All nodes in the zone of this one that are not retired. A node without a zone is alone in its zone.
+    pub fn zone_of(&self, id: NodeId) -> Vec<NodeId> {
+        let zone = |id| self.node(id).ok().and_then(Node::zone);
+        let mut ids = self.ids();
+        ids.retain(|other| *other == id || (zone(id).is_some() && zone(*other) == zone(id)));
+        ids
     }
 
     /// Removes a node permanently, and deletes its disk.
@@ -282,6 +305,24 @@ impl Cluster {
         node.disk_mut().replace().await.map_err(on_disk(id))
     }
 
+    /// Copies the disk of a running node to the new directory `copy`, as a snapshot of its volume does. The node is
+    /// paused meanwhile.
+    pub async fn copy_disk(&mut self, id: NodeId, copy: &Path) -> Result<(), ClusterError> {
+        let node = self.node_mut(id)?;
+        node.pause()?;
+        node.wait_for_standstill().await;
+        let copied = node.disk().copy_to(copy).await;
+        node.resume()?;
+        copied.map_err(on_disk(id))
+    }
+
+    /// Kills the node, and replaces its disk with `copy`, which is used up.
+    pub async fn restore_disk(&mut self, id: NodeId, copy: &Path) -> Result<(), ClusterError> {
+        let node = self.node_mut(id)?;
+        node.kill();
+        node.disk_mut().restore(copy).await.map_err(on_disk(id))
+    }
+
     /// Waits until the node reports that it is ready. The request does not go through the proxy.
     pub async fn wait_ready(&mut self, id: NodeId, timeout: Duration) -> Result<(), ClusterError> {
         Ok(self.node_mut(id)?.wait_ready(timeout).await?)
@@ -341,7 +382,7 @@ impl Cluster {
     }
 
     /// Creates a node and its routes to and from the others. Does not start it.
-    async fn build(&mut self, id: NodeId) -> Result<(), ClusterError> {
+    async fn build(&mut self, id: NodeId, zone: Option<u64>) -> Result<(), ClusterError> {
         let directory = self.options.directory.join(format!("node-{id}"));
         fs::create_dir(&directory).map_err(in_file(&directory))?;
         let at = directory.join("disk");
@@ -350,7 +391,7 @@ impl Cluster {
             DiskKind::Image { bytes } => Disk::image(&at, bytes).await,
         };
         let disk = disk.map_err(on_disk(id))?;
-        let mut node = Node::new(id, directory, self.options.binary.clone(), disk)?;
+        let mut node = Node::new(id, directory, self.options.binary.clone(), disk, zone)?;
         if self.options.clocks == Clocks::Own {
             node.use_own_clock()?;
         }

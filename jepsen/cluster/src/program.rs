@@ -12,6 +12,7 @@ pub(crate) const CP: Program = Program::new("cp", "coreutils");
 pub(crate) const LOSETUP: Program = Program::new("losetup", "mount");
 pub(crate) const MKFS: Program = Program::new("mkfs.ext4", "e2fsprogs");
 pub(crate) const MOUNT: Program = Program::new("mount", "mount");
+pub(crate) const SYNC: Program = Program::new("sync", "coreutils");
 pub(crate) const UMOUNT: Program = Program::new("umount", "mount");
 pub(crate) const XFS_IO: Program = Program::new("xfs_io", "xfsprogs");
 

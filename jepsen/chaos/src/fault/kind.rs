@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 /// The kind of a fault, without its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -37,6 +38,12 @@ pub enum FaultKind {
     LeftBehind,
     Membership,
     NodeLost,
+    DiskWiped,
+    WipeThenRestart,
+    OldCopy,
+    OldCopyThenRestart,
+    MajorityWiped,
+    ZoneLost,
 }
 
 /// The error for a string that is not the name of a fault.
@@ -72,7 +79,7 @@ const fn about(
 
 /// In the order of the variants of [`FaultKind`], which are used as indexes.
 #[rustfmt::skip]
-const ALL: [About; 31] = [
+const ALL: [About; 37] = [
     about(FaultKind::Kill, "kill", "node-killed", "the process of a node is killed"),
     about(FaultKind::KillLeader, "kill-leader", "leader-killed", "the same for the node that leads most partitions"),
     about(FaultKind::KillAll, "kill-all", "all-killed", "the processes of all nodes are killed at one moment"),
@@ -104,6 +111,12 @@ const ALL: [About; 31] = [
     about(FaultKind::LeftBehind, "left-behind", "snapshot-installed", "a node is down until records that it lacks are deleted, so it goes on from a snapshot"),
     about(FaultKind::Membership, "membership", "membership-changed", "a node joins, and another one is drained or replaced although it is up"),
     about(FaultKind::NodeLost, "node-lost", "node-lost", "a node is gone with its disk, and a new one takes its place"),
+    about(FaultKind::DiskWiped, "disk-wiped", "disk-wiped", "a node, or a zone, returns with empty disks and unchanged settings"),
+    about(FaultKind::WipeThenRestart, "wipe-then-restart", "wiped-then-restarted", "the same while another node is behind; all nodes are killed, and start in any order"),
+    about(FaultKind::OldCopy, "old-copy", "old-copy-restored", "a node, or a zone, returns with old copies of its disks, declared by restored.signal"),
+    about(FaultKind::OldCopyThenRestart, "old-copy-then-restart", "restored-then-restarted", "the same while another node is behind; all nodes are killed, and start in any order"),
+    about(FaultKind::MajorityWiped, "majority-wiped", "majority-wiped", "all nodes but one start with empty disks and may form another cluster; then a majority of the disks returns"),
+    about(FaultKind::ZoneLost, "zone-lost", "zone-lost", "all nodes of a zone are killed, one zone after the other; needs --zones"),
 ];
 
 impl FaultKind {
@@ -142,6 +155,15 @@ impl FaultKind {
                 | Self::RollingRestart
                 | Self::Membership
         )
+    }
+
+    /// The usual time for which the fault stops the whole cluster, if that is longer than a round of a schedule.
+    pub const fn long_outage(self) -> Option<Duration> {
+        match self {
+            Self::WipeThenRestart | Self::OldCopyThenRestart => Some(Duration::from_secs(15)),
+            Self::MajorityWiped => Some(Duration::from_secs(20)),
+            _ => None,
+        }
     }
 
     /// A description in one line.

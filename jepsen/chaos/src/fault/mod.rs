@@ -85,6 +85,18 @@ pub enum Fault {
     Membership { node: usize, is_drained: bool },
     /// Removes the node and its disk. A new node replaces it.
     NodeLost { node: usize },
+    /// Kills the nodes in the zone of this one, and empties their disks. They start with unchanged settings.
+    DiskWiped { node: usize },
+    /// As `DiskWiped`, after another node has missed writes. All nodes are killed, and start one after the other.
+    WipeThenRestart { node: usize },
+    /// As `DiskWiped`, but the disks are put back to earlier copies, which the operator declares.
+    OldCopy { node: usize },
+    /// As `WipeThenRestart`, with the disks of `OldCopy`.
+    OldCopyThenRestart { node: usize },
+    /// Starts all nodes but one with empty disks. Then the disks return, except those in the zone of this node.
+    MajorityWiped { node: usize },
+    /// Kills all nodes of the next zone.
+    ZoneLost,
 }
 
 impl FaultKind {
@@ -137,15 +149,7 @@ impl FaultKind {
             Self::BitFlips | Self::LiveBitFlips | Self::CutFiles | Self::OldFile => {
                 self.draw_damage(node, rng)
             }
-            Self::ClockJump => {
-                let seconds = rng.random_range(1..=CLOCK_JUMP_MAX);
-                let is_behind: bool = rng.random();
-                Fault::ClockJump {
-                    node,
-                    seconds: if is_behind { -seconds } else { seconds },
-                    is_strobe: rng.random(),
-                }
-            }
+            Self::ClockJump => draw_clock_jump(node, rng),
             Self::CpuStarvation => Fault::CpuStarvation { node },
             Self::RollingRestart => Fault::RollingRestart,
             Self::LeftBehind => Fault::LeftBehind { node },
@@ -154,6 +158,12 @@ impl FaultKind {
                 is_drained: rng.random(),
             },
             Self::NodeLost => Fault::NodeLost { node },
+            Self::DiskWiped => Fault::DiskWiped { node },
+            Self::WipeThenRestart => Fault::WipeThenRestart { node },
+            Self::OldCopy => Fault::OldCopy { node },
+            Self::OldCopyThenRestart => Fault::OldCopyThenRestart { node },
+            Self::MajorityWiped => Fault::MajorityWiped { node },
+            Self::ZoneLost => Fault::ZoneLost,
         }
     }
 
@@ -171,13 +181,23 @@ impl FaultKind {
     }
 }
 
+fn draw_clock_jump(node: usize, rng: &mut StdRng) -> Fault {
+    let seconds = rng.random_range(1..=CLOCK_JUMP_MAX);
+    let is_behind: bool = rng.random();
+    Fault::ClockJump {
+        node,
+        seconds: if is_behind { -seconds } else { seconds },
+        is_strobe: rng.random(),
+    }
+}
+
 impl Fault {
     /// Whether the fault leaves a partition without a majority until it ends, in a cluster of this size.
     pub fn takes_majority(&self, node_count: usize) -> bool {
         match self {
             Self::KillAll | Self::PowerCutAll => true,
             Self::PowerCut { nodes } => 2 * nodes.len() >= node_count.min(REPLICAS),
-            _ => false,
+            _ => self.kind().long_outage().is_some(),
         }
     }
 
@@ -214,6 +234,12 @@ impl Fault {
             Self::LeftBehind { .. } => FaultKind::LeftBehind,
             Self::Membership { .. } => FaultKind::Membership,
             Self::NodeLost { .. } => FaultKind::NodeLost,
+            Self::DiskWiped { .. } => FaultKind::DiskWiped,
+            Self::WipeThenRestart { .. } => FaultKind::WipeThenRestart,
+            Self::OldCopy { .. } => FaultKind::OldCopy,
+            Self::OldCopyThenRestart { .. } => FaultKind::OldCopyThenRestart,
+            Self::MajorityWiped { .. } => FaultKind::MajorityWiped,
+            Self::ZoneLost => FaultKind::ZoneLost,
         }
     }
 }

@@ -119,6 +119,7 @@ impl Subject {
         let settings = SETTINGS.iter();
         let mut cluster = Cluster::start(ClusterOptions {
             nodes: 1,
+            zones: None,
             binary: binary.to_owned(),
             directory: directory.path().join("cluster"),
             disks: DiskKind::Directory,

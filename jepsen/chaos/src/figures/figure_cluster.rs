@@ -95,6 +95,7 @@ impl FigureCluster {
         let settings = options.settings.iter().chain(&[LOG_LEVEL]);
         let mut cluster = Cluster::start(ClusterOptions {
             nodes: NODES as u64,
+            zones: None,
             binary: options.figure.binary.clone(),
             directory: directory.path().join("cluster"),
             disks: DiskKind::Image { bytes: DISK_BYTES },

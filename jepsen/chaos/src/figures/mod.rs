@@ -16,6 +16,7 @@ mod corruption_offline;
 mod corruption_single;
 mod figure_cluster;
 mod leader_kills;
+mod lost_majority;
 mod measured;
 mod one_way;
 mod planned_move;
@@ -47,6 +48,7 @@ pub enum Figure {
     PowerCuts,
     LeaderKills,
     RollingRestart,
+    LostMajority,
     CorruptionLive,
     CorruptionSingle,
     CorruptionOffline,
@@ -59,7 +61,7 @@ pub struct FigureOptions {
     /// Seed of all random decisions.
     pub seed: u64,
     /// Number of times that the fault is injected; for `one-way`, `slow-leader-disk` and `soak`, the duration in
-    /// seconds; for `alerts`, the seconds without faults; for `rolling-restart`, the backlog in MiB.
+    /// seconds; for `alerts`, the seconds without faults; for `rolling-restart` and `lost-majority`, the backlog in MiB.
     /// `None`: the number that the figure requires.
     pub rounds: Option<u32>,
     /// Directory for the history, the node logs and `figure.json`, with one subdirectory per figure.
@@ -75,7 +77,7 @@ pub struct UnknownFigureError {
 }
 
 impl Figure {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::PlannedMove,
         Self::OneWay,
         Self::SlowLeaderDisk,
@@ -83,6 +85,7 @@ impl Figure {
         Self::PowerCuts,
         Self::LeaderKills,
         Self::RollingRestart,
+        Self::LostMajority,
         Self::CorruptionLive,
         Self::CorruptionSingle,
         Self::CorruptionOffline,
@@ -99,6 +102,7 @@ impl Figure {
             Self::PowerCuts => "power-cuts",
             Self::LeaderKills => "leader-kills",
             Self::RollingRestart => "rolling-restart",
+            Self::LostMajority => "lost-majority",
             Self::CorruptionLive => "corruption-live",
             Self::CorruptionSingle => "corruption-single",
             Self::CorruptionOffline => "corruption-offline",
@@ -127,6 +131,7 @@ impl Figure {
             Self::PowerCuts => Box::pin(power_cuts::measure(&options, say)).await,
             Self::LeaderKills => Box::pin(leader_kills::measure(&options, say)).await,
             Self::RollingRestart => Box::pin(rolling_restart::measure(&options, say)).await,
+            Self::LostMajority => Box::pin(lost_majority::measure(&options, say)).await,
             Self::CorruptionLive => Box::pin(corruption_live::measure(&options, say)).await,
             Self::CorruptionSingle => Box::pin(corruption_single::measure(&options, say)).await,
             Self::CorruptionOffline => Box::pin(corruption_offline::measure(&options, say)).await,

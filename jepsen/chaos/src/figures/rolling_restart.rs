@@ -32,7 +32,7 @@ const BACKLOG_MIB: u32 = 1_024;
 const RECORD_BYTES: usize = 64 << 10;
 /// The backlog is written in steps of this many records, so that the pauses of other writes are not those of an overload.
 const RECORDS_IN_FLIGHT: u32 = 48;
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(900);
+pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(900);
 /// Time for the leaderships to return to the last node.
 const SETTLING: Duration = Duration::from_secs(20);
 const GAP_MAX: Duration = Duration::from_secs(1);
@@ -110,7 +110,10 @@ pub(super) async fn measure(
     })
 }
 
-async fn create_bulk_topic(client: &Client, backlog_mib: u32) -> anyhow::Result<TopicName> {
+pub(super) async fn create_bulk_topic(
+    client: &Client,
+    backlog_mib: u32,
+) -> anyhow::Result<TopicName> {
     let topic = TopicName::parse(BULK)?;
     // The disks have room for one backlog, not for three.
     let retention_bytes = (u64::from(backlog_mib) << 20) * 5 / 4 / u64::from(STREAM.partitions);
@@ -130,7 +133,11 @@ async fn require_stoppable(addresses: &[String], id: NodeId) -> anyhow::Result<(
     Ok(())
 }
 
-async fn write_backlog(client: &Client, topic: &TopicName, mib: u32) -> anyhow::Result<()> {
+pub(super) async fn write_backlog(
+    client: &Client,
+    topic: &TopicName,
+    mib: u32,
+) -> anyhow::Result<()> {
     let producer = client.producer(ProducerConfig::default())?;
     // Random bytes, which compression does not shrink.
     let value: Vec<u8> = rand::random_iter().take(RECORD_BYTES).collect();

@@ -31,10 +31,12 @@ pub(super) async fn measure(
     let world = FullWorld::start(&options.binary, NODES, options.seed).await?;
     world.keep_majority().await;
     let seconds = options.rounds.unwrap_or(SECONDS);
+    let mut faults = world.fault_kinds();
+    faults.retain(|kind| kind.long_outage().is_none());
     let run_options = RunOptions {
         seed: options.seed,
         length: Duration::from_secs(seconds.into()),
-        faults: world.fault_kinds(),
+        faults,
         workloads: Workload::ALL.to_vec(),
         rate: RATE,
     };

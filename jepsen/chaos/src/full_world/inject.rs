@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::operator::{NodeRepair, Way, admin};
 use super::site::{Site, names};
-use super::{READY_TIMEOUT, addresses};
+use super::{READY_TIMEOUT, addresses, lost_disks, lost_zone, other_cluster};
 use crate::fault::Fault;
 use crate::stop_check::{STOP_CHECK_TIMEOUT, wait_until_stoppable};
 
@@ -76,17 +76,7 @@ impl Site {
                 node,
                 seconds,
                 is_strobe,
-            } => {
-                let hit = self.running_node(*node)?;
-                self.cluster.node_mut(hit)?.set_clock(*seconds)?;
-                let how = if *is_strobe {
-                    "jumps to and fro"
-                } else {
-                    "jumped"
-                };
-                let what = format!("the clock of {} {how} by {seconds} s", hit.name());
-                Ok((vec![hit], what))
-            }
+            } => self.shift_clock(*node, *seconds, *is_strobe),
             Fault::CpuStarvation { node } => {
                 let hit = self.running_node(*node)?;
                 self.cluster.node_mut(hit)?.limit_cpu(STARVED_PERCENT)?;
@@ -97,6 +87,16 @@ impl Site {
             Fault::LeftBehind { node } => self.leave_behind(*node).await,
             Fault::Membership { node, is_drained } => self.begin_change(*node, *is_drained).await,
             Fault::NodeLost { node } => self.lose_node(*node).await,
+            Fault::DiskWiped { node }
+            | Fault::WipeThenRestart { node }
+            | Fault::OldCopy { node }
+            | Fault::OldCopyThenRestart { node } => {
+                Box::pin(lost_disks::inject(self, fault.kind(), *node, rng)).await
+            }
+            Fault::MajorityWiped { node } => {
+                Box::pin(other_cluster::inject(self, *node, rng)).await
+            }
+            Fault::ZoneLost => Box::pin(lost_zone::inject(self)).await,
             link => {
                 let hit = match link {
                     Fault::CutOneWay { from, to } | Fault::HalfOpen { from, to } => {
@@ -112,6 +112,23 @@ impl Site {
                 Ok((hit, what))
             }
         }
+    }
+
+    fn shift_clock(
+        &mut self,
+        seat: usize,
+        seconds: i64,
+        is_strobe: bool,
+    ) -> anyhow::Result<(Vec<NodeId>, String)> {
+        let hit = self.running_node(seat)?;
+        self.cluster.node_mut(hit)?.set_clock(seconds)?;
+        let how = if is_strobe {
+            "jumps to and fro"
+        } else {
+            "jumped"
+        };
+        let what = format!("the clock of {} {how} by {seconds} s", hit.name());
+        Ok((vec![hit], what))
     }
 
     fn inject_into_process(
@@ -351,7 +368,7 @@ impl Site {
         is_drained: bool,
     ) -> anyhow::Result<(Vec<NodeId>, String)> {
         let old = self.at(seat)?;
-        let substitute = self.cluster.add_node().await?;
+        let substitute = self.cluster.add_node_beside(old).await?;
         let (way, verb) = if is_drained {
             (Way::Drain, "is drained")
         } else {

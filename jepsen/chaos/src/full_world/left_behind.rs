@@ -22,7 +22,7 @@ const CUT: Duration = Duration::from_secs(2);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Names of internal topics begin with this.
-const INTERNAL_PREFIX: &str = "_flotilla.";
+pub(super) const INTERNAL_PREFIX: &str = "_flotilla.";
 const INSTALLED: &str = "flotilla_raft_snapshots_installed_total{kind=\"partition\"}";
 
 impl Site {

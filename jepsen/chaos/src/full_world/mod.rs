@@ -9,12 +9,17 @@ mod heal;
 mod inject;
 mod left_behind;
 mod links;
+mod lost_disks;
+mod lost_zone;
 mod operator;
+mod other_cluster;
+mod restart;
 mod rules;
 mod site;
 
 use std::fs;
 use std::io;
+use std::num::NonZeroU64;
 use std::path::Path;
 use std::time::Duration;
 
@@ -30,7 +35,7 @@ use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::{Instant, sleep};
 
 use self::site::{ActiveFault, Site};
-use crate::fault::{Fault, FaultKind};
+use crate::fault::{Fault, FaultKind, REPLICAS};
 use crate::leaders::busiest_leader;
 use crate::world::{FaultNote, World};
 
@@ -63,6 +68,8 @@ const SETTINGS: [(&str, &str); 11] = [
 pub struct NodeOptions {
     /// Whether clocks can jump.
     pub clocks: Clocks,
+    /// Number of zones, to which the nodes are assigned in turn.
+    pub zones: Option<NonZeroU64>,
     /// Settings by key, with values in TOML. They override the defaults of chaos runs.
     pub settings: Vec<(String, String)>,
 }
@@ -110,9 +117,9 @@ impl FullWorld {
         binary: &Path,
         node_count: usize,
         seed: u64,
+        options: &NodeOptions,
     ) -> anyhow::Result<Self> {
-        let options = NodeOptions::default();
-        Self::on(DiskKind::Directory, &options, binary, node_count, seed).await
+        Self::on(DiskKind::Directory, options, binary, node_count, seed).await
     }
 
     /// From this call on, faults that make nodes unavailable do not overlap. Most of the time there is then a
@@ -138,21 +145,21 @@ impl FullWorld {
                 !more.any(|(set, _)| set == key)
             })
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-        let clocks = options.clocks;
         let cluster = Cluster::start(ClusterOptions {
             nodes: node_count as u64,
+            zones: options.zones,
             binary: binary.to_owned(),
             directory: directory.path().join("cluster"),
             disks,
             settings: settings.chain(options.settings.iter().cloned()).collect(),
             seed,
-            clocks,
+            clocks: options.clocks,
         })
         .await?;
         let world = Self {
             addresses: Mutex::default(),
             node_count,
-            kinds: possible_kinds(disks, clocks),
+            kinds: possible_kinds(disks, options, node_count),
             has_images: disks != DiskKind::Directory,
             site: AsyncMutex::new(Site::new(cluster, directory.path().join("copies"))),
             _directory: directory,
@@ -165,8 +172,13 @@ impl FullWorld {
     }
 }
 
-/// The faults that are possible with these disks and clocks.
-fn possible_kinds(disks: DiskKind, clocks: Clocks) -> Vec<FaultKind> {
+/// The faults that are possible with these disks and nodes.
+fn possible_kinds(disks: DiskKind, options: &NodeOptions, node_count: usize) -> Vec<FaultKind> {
+    // With fewer zones, one of them has a majority of some partitions.
+    let zone_count = options
+        .zones
+        .map_or(node_count, |zones| node_count.min(zones.get() as usize));
+    let may_lose_zone = zone_count >= REPLICAS;
     let has_images = disks != DiskKind::Directory;
     let kinds = FaultKind::ALL.into_iter();
     let is_possible = |kind: &FaultKind| match kind {
@@ -181,8 +193,14 @@ fn possible_kinds(disks: DiskKind, clocks: Clocks) -> Vec<FaultKind> {
         FaultKind::TornTail | FaultKind::SlowDisk | FaultKind::SlowLeaderDisk => {
             has_images && Disk::can_be_slow()
         }
-        FaultKind::ClockJump => clocks == Clocks::Own,
+        FaultKind::ClockJump => options.clocks == Clocks::Own,
         FaultKind::CpuStarvation => Node::can_limit_cpu().is_ok(),
+        FaultKind::DiskWiped
+        | FaultKind::WipeThenRestart
+        | FaultKind::OldCopy
+        | FaultKind::OldCopyThenRestart
+        | FaultKind::MajorityWiped => may_lose_zone,
+        FaultKind::ZoneLost => may_lose_zone && options.zones.is_some(),
         _ => true,
     };
     kinds.filter(is_possible).collect()
@@ -239,6 +257,7 @@ impl World for FullWorld {
         };
         let mut site = self.site.lock().await;
         let (hit, what) = site.inject(fault, leader, rng).await?;
+        site.begun.push(fault.kind());
         let fault = fault.clone();
         site.active.push(ActiveFault { fault, hit });
         Ok(FaultNote::new(what))

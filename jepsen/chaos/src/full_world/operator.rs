@@ -4,6 +4,8 @@
 //!   starting ──ready──────────────────────────────────────────────► settling ──whole──► done
 //!      └─refuses─► joining ──known──► moving ──nothing moves──► (leaving) ─┘
 //!   lost ─────────────┘ a new node, with an id of its own
+//!
+//!   rebuilding ──every node can be stopped──► settling
 //! ```
 
 use std::fmt;
@@ -18,6 +20,7 @@ use flotilla_client::{
 use super::site::Site;
 use crate::exit_log::{last_errors, names_damage};
 use crate::fault::{Fault, REPLICAS};
+use crate::stop_check::require_redundancy;
 
 /// Timeout of a call, and of one attempt.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,6 +45,8 @@ pub(super) struct NodeRepair {
 enum Stage {
     /// The node was started on damaged files. It becomes ready or refuses to start.
     Starting,
+    /// The node returns with an empty disk or an old copy, and rebuilds its replicas by itself.
+    Rebuilding,
     /// The node and its disk are lost, and no replacement has been started.
     Lost,
     /// The replacement is joining the cluster.
@@ -69,6 +74,11 @@ impl NodeRepair {
     /// The repair of a node that was started on files that may be damaged.
     pub(super) fn damaged(node: NodeId) -> Self {
         Self::new(node, true, Stage::Starting)
+    }
+
+    /// The return of a node with an empty disk, or with a declared old copy.
+    pub(super) fn rebuilding(node: NodeId) -> Self {
+        Self::new(node, true, Stage::Rebuilding)
     }
 
     /// The replacement of a node that is lost together with its disk.
@@ -221,6 +231,7 @@ impl Site {
     ) -> anyhow::Result<Option<NodeRepair>> {
         match repair.stage {
             Stage::Starting => return self.advance_start(repair).await,
+            Stage::Rebuilding => return self.advance_rebuild(repair, admin).await,
             Stage::Lost => return Ok(Some(repair)),
             _ => {}
         }
@@ -302,9 +313,27 @@ impl Site {
         }
     }
 
+    /// Checks whether the node counts for all majorities again. Like an operator, it relies on `cluster can-stop`, so the next
+    /// fault loses records if that command is too optimistic.
+    async fn advance_rebuild(
+        &mut self,
+        repair: NodeRepair,
+        admin: &Admin,
+    ) -> anyhow::Result<Option<NodeRepair>> {
+        let node = self.cluster.node(repair.node)?;
+        match node.wait_ready(Duration::ZERO).await {
+            Ok(()) => {}
+            Err(ProcessError::Ended { .. }) => return Ok(repair.at(Stage::Starting)),
+            Err(ProcessError::NotReady { said, .. }) => anyhow::bail!(said),
+            Err(error) => return Err(error.into()),
+        }
+        require_redundancy(admin, &self.seats).await?;
+        Ok(repair.at(Stage::Settling))
+    }
+
     /// Starts the replacement of a lost node.
     async fn replace(&mut self, gone: NodeId) -> anyhow::Result<NodeRepair> {
-        let substitute = self.cluster.add_node().await?;
+        let substitute = self.cluster.add_node_beside(gone).await?;
         self.succeed(gone, substitute);
         Ok(NodeRepair::joining(gone, substitute, Way::Replace))
     }

@@ -62,7 +62,14 @@ const fn impact_of(kind: FaultKind) -> FaultImpact {
         | FaultKind::LiveBitFlips
         | FaultKind::CutFiles
         | FaultKind::OldFile
-        | FaultKind::NodeLost => FaultImpact::Data,
+        | FaultKind::NodeLost
+        | FaultKind::DiskWiped
+        | FaultKind::WipeThenRestart
+        | FaultKind::OldCopy
+        | FaultKind::OldCopyThenRestart
+        | FaultKind::MajorityWiped => FaultImpact::Data,
+        // It loses no data, but it requires that all other replicas are complete and stay where they are.
+        FaultKind::ZoneLost => FaultImpact::Data,
         FaultKind::Membership => FaultImpact::Change,
         // A node detects a failed disk only when it writes, so the cluster must be able to accept writes.
         FaultKind::FsyncError

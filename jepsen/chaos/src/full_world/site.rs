@@ -9,7 +9,7 @@ use flotilla_harness::http::{HttpRequest, ask_once};
 
 use super::operator::NodeRepair;
 use super::rules::Situation;
-use crate::fault::Fault;
+use crate::fault::{Fault, FaultKind};
 
 /// Timeout for reading the metrics of a node.
 const FIGURES_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
@@ -35,6 +35,8 @@ pub(super) struct Site {
     /// The node in each seat.
     pub(super) seats: Vec<NodeId>,
     pub(super) active: Vec<ActiveFault>,
+    /// The kinds of all faults that have begun so far.
+    pub(super) begun: Vec<FaultKind>,
     pub(super) repairs: Vec<NodeRepair>,
     /// The only node whose files may be damaged. No other node is damaged until this one has been replaced, so that
     /// damage, including damage that has not been detected, is limited to a minority.
@@ -45,7 +47,7 @@ pub(super) struct Site {
     pub(super) deletions: Vec<(TopicPartition, Offset)>,
     /// The actions of the operator.
     pub(super) notes: Vec<String>,
-    /// Directory for older copies of files.
+    /// Directory for older copies of files and disks.
     pub(super) copies: PathBuf,
     /// Whether at most one node may be unavailable at a time, except for faults that affect several nodes by
     /// themselves.
@@ -67,6 +69,7 @@ impl Site {
             seats: cluster.ids(),
             cluster,
             active: Vec::new(),
+            begun: Vec::new(),
             repairs: Vec::new(),
             tainted: None,
             breaches: Vec::new(),
@@ -102,6 +105,12 @@ impl Site {
             Some(tainted) => Ok(tainted),
             None => self.at(seat),
         }
+    }
+
+    /// The number of earlier faults of this kind. Faults use it to go through their variants, so that a short run has the
+    /// important ones.
+    pub(super) fn count_of(&self, kind: FaultKind) -> usize {
+        self.begun.iter().filter(|begun| **begun == kind).count()
     }
 
     /// Gives the seat of one node to another.

@@ -10,6 +10,7 @@
 //! The length of a round is random. One in four rounds has no faults, so that the cluster can recover. In each of
 //! the others, a random set of the allowed faults occurs. It includes the next fault of a fixed rotation, so that a
 //! sufficiently long run contains every fault. A fault ends within its round, and earlier if it leaves no majority.
+//! Faults with a long outage delay the next round.
 
 use std::time::Duration;
 
@@ -79,16 +80,18 @@ impl Schedule {
         let (mut start, mut storms) = (Duration::ZERO, 0);
         while let Some(length) = draw_round(options, start, &mut rng) {
             let is_quiet = storms > 0 && rng.random_ratio(1, 4);
+            let mut outage = Duration::ZERO;
             if !is_quiet && !kinds.is_empty() {
                 let turn = storms % kinds.len();
                 storms += 1;
                 for (index, kind) in kinds.iter().enumerate() {
                     if index == turn || rng.random_ratio(1, kinds.len() as u32 + 1) {
                         steps.push(draw_step(*kind, options, start, length, &mut rng));
+                        outage += kind.long_outage().unwrap_or_default();
                     }
                 }
             }
-            start += length;
+            start += length + outage;
         }
         steps.sort_by_key(|step| step.begins);
         Self { steps }
@@ -180,6 +183,17 @@ mod tests {
                 panic!("{step:?}");
             };
             assert_eq!(nodes.len(), 1);
+        }
+    }
+
+    #[test]
+    fn long_outages_delay_the_next_round() {
+        let kind = FaultKind::MajorityWiped;
+        let options = ScheduleOptions::new(2, 3, vec![kind], Duration::from_secs(600));
+        let steps = Schedule::draw(&options).steps;
+        assert!(steps.len() > 10);
+        for pair in steps.windows(2) {
+            assert!(pair[1].begins >= pair[0].ends + kind.long_outage().unwrap());
         }
     }
 

@@ -8,8 +8,8 @@ use flotilla_checker::{History, Property, Unmet};
 
 use super::MACHINE;
 use crate::{
-    CheckResult, FaultKind, FullWorld, RunOptions, RunResult, RunVerdict, Workload, execute_run,
-    write_files,
+    CheckResult, FaultKind, FullWorld, NodeOptions, RunOptions, RunResult, RunVerdict, Workload,
+    execute_run, write_files,
 };
 
 const SEED: u64 = 11;
@@ -18,7 +18,9 @@ const RATE: u32 = 600;
 
 async fn short_run() -> RunResult {
     let binary = find_binary().expect("`make dev` builds the binary");
-    let world = FullWorld::on_directories(&binary, 3, SEED).await.unwrap();
+    let world = FullWorld::on_directories(&binary, 3, SEED, &NodeOptions::default())
+        .await
+        .unwrap();
     let options = RunOptions {
         seed: SEED,
         length: Duration::from_secs(12),
@@ -109,7 +111,9 @@ async fn power_cuts_and_broken_links_lose_nothing() {
 async fn a_lost_node_is_replaced_and_nothing_is_lost() {
     let _machine = MACHINE.lock().await;
     let binary = find_binary().expect("`make dev` builds the binary");
-    let world = FullWorld::on_directories(&binary, 3, SEED).await.unwrap();
+    let world = FullWorld::on_directories(&binary, 3, SEED, &NodeOptions::default())
+        .await
+        .unwrap();
     let options = RunOptions {
         seed: SEED,
         length: Duration::from_secs(8),

@@ -15,6 +15,7 @@ mod image;
 mod mounts;
 mod throttle;
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,7 +25,7 @@ use rustix::process::geteuid;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
-use crate::program::{MKFS, MOUNT, ProgramError, UMOUNT, XFS_IO};
+use crate::program::{CP, MKFS, MOUNT, ProgramError, SYNC, UMOUNT, XFS_IO};
 use image::Image;
 
 pub(crate) use mounts::{mount_points_in, unmount_now};
@@ -171,6 +172,24 @@ impl Disk {
         image.return_to_instant().await
     }
 
+    /// Copies all files of the disk to `copy`, a directory that does not exist yet. No process may change them meanwhile.
+    pub async fn copy_to(&self, copy: &Path) -> Result<(), DiskError> {
+        fs::create_dir_all(copy).map_err(in_file(copy))?;
+        copy_files(self.path(), copy).await
+    }
+
+    /// Replaces the disk with one that has the files of `copy`, and deletes `copy`. The disk must not be in use.
+    pub async fn restore(&mut self, copy: &Path) -> Result<(), DiskError> {
+        self.replace().await?;
+        copy_files(copy, self.path()).await?;
+        if self.is_image() {
+            // The node takes these files as durable, so a later power failure must not damage them.
+            SYNC.run(&["--file-system".as_ref(), self.path().as_os_str()])
+                .await?;
+        }
+        fs::remove_dir_all(copy).map_err(in_file(copy))
+    }
+
     /// Deletes the disk with all of its data. The disk must not be in use.
     pub async fn discard(&mut self) -> Result<(), DiskError> {
         match &mut self.kind {
@@ -238,6 +257,12 @@ impl Disk {
             }),
         }
     }
+}
+
+async fn copy_files(from: &Path, to: &Path) -> Result<(), DiskError> {
+    let options = ["--archive", "--no-target-directory"].map(OsStr::new);
+    let paths = [from, to].map(Path::as_os_str);
+    Ok(CP.run(&[options, paths].concat()).await?)
 }
 
 fn in_file(path: &Path) -> impl FnOnce(io::Error) -> DiskError + use<> {

@@ -6,12 +6,13 @@ mod settings;
 use std::fs;
 use std::io;
 use std::path::PathBuf;
-use std::process::ExitStatus;
+use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use flotilla_harness::cluster::launcher::{
     NodeOrigin, NodeProcess, Ports, ProcessError, Status, log,
 };
+use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 
 use crate::clock::{Clock, ClockError};
@@ -35,6 +36,7 @@ pub struct Node {
     id: NodeId,
     binary: PathBuf,
     ports: Ports,
+    zone: Option<u64>,
     start_count: u32,
     // Fields are dropped in this order: the process must end before its disk is unmounted.
     process: NodeProcess,
@@ -64,12 +66,14 @@ impl Node {
         directory: PathBuf,
         binary: PathBuf,
         disk: Disk,
+        zone: Option<u64>,
     ) -> Result<Self, NodeError> {
         let ports = Ports::find(id.address()).map_err(system(id, "find free ports"))?;
         Ok(Self {
             id,
             binary,
             ports,
+            zone,
             start_count: 0,
             process: NodeProcess::new(id.get(), directory),
             disk,
@@ -138,13 +142,15 @@ impl Node {
         cluster: NodeOrigin,
         more: &[(String, String)],
     ) -> Result<(), NodeError> {
+        let zone = self.zone.map(|zone| format!("\"zone-{zone}\""));
+        let zone = zone.map(|zone| ("node.zone".to_owned(), zone));
         let settings = Settings {
             id: self.id,
             data: self.data_directory().display().to_string(),
             ports: self.ports,
             advertised,
             cluster,
-            more: more.to_vec(),
+            more: more.iter().cloned().chain(zone).collect(),
         };
         Ok(self.process.write_settings(&settings.to_toml())?)
     }
@@ -158,6 +164,11 @@ impl Node {
         self.ports
     }
 
+    /// The number of the zone, from 1.
+    pub fn zone(&self) -> Option<u64> {
+        self.zone
+    }
+
     pub fn disk(&self) -> &Disk {
         &self.disk
     }
@@ -168,6 +179,14 @@ impl Node {
 
     pub fn data_directory(&self) -> PathBuf {
         self.disk.path().join("data")
+    }
+
+    /// A command of the binary that finds the settings of this node, as the server does.
+    pub fn command(&self) -> Command {
+        let mut command = Command::new(&self.binary);
+        command.current_dir(self.process.directory()).env_clear();
+        command.stdin(Stdio::null()).kill_on_drop(true);
+        command
     }
 
     pub fn log_file(&self) -> PathBuf {

@@ -39,6 +39,24 @@ async fn cut_power(disk: &mut Disk) {
 }
 
 #[tokio::test]
+async fn restored_disk_has_only_the_copied_files_even_after_a_power_cut() {
+    if !can_mount() {
+        return;
+    }
+    let (directory, mut disk) = image().await;
+    let (kept, later) = (disk.path().join("kept"), disk.path().join("later"));
+    let copy = directory.path().join("copy");
+    write_synced(&kept, b"old");
+    disk.copy_to(&copy).await.unwrap();
+    write_synced(&kept, b"new");
+    write_synced(&later, b"new");
+    disk.restore(&copy).await.unwrap();
+    cut_power(&mut disk).await;
+    assert_eq!(fs::read(kept).unwrap(), b"old");
+    assert!(!later.exists());
+}
+
+#[tokio::test]
 async fn power_cut_loses_exactly_the_unsynced_data() {
     if !can_mount() {
         return;

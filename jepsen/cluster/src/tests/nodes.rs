@@ -27,6 +27,7 @@ fn binary() -> PathBuf {
 fn options(binary: PathBuf, directory: &TempDir, disks: DiskKind) -> ClusterOptions {
     ClusterOptions {
         nodes: 3,
+        zones: None,
         binary,
         directory: directory.path().to_owned(),
         disks,
