@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flotilla_batch::RecordBatch;
 use flotilla_raft::{
-    AppendError, Coordinator, Partition, ProposeError, RaftNode, ReadError, Submitted,
+    AppendChain, AppendError, Coordinator, Partition, ProposeError, RaftNode, ReadError, Submitted,
 };
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, CoordinatorState};
 use flotilla_state::partition::{IdentifiedRecord, KnownRecord, Rejection};
@@ -12,6 +12,7 @@ use flotilla_types::{
     FencingToken, JobName, NodeId, Offset, ProducerEpoch, RaftGroupId, Timestamp,
 };
 use tokio::sync::oneshot;
+use tokio::time::sleep;
 
 use crate::network::{Host, Network};
 use crate::record::VALUE_HEADER;
@@ -21,6 +22,8 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) enum Request {
     Append(RaftGroupId, RecordBatch),
+    /// The batches of a stream, and the time between their arrivals. The sender does not wait for responses.
+    AppendPipelined(RaftGroupId, Vec<RecordBatch>, Duration),
     /// Records with message IDs, and the deduplication window in milliseconds.
     AppendIdentified(RaftGroupId, RecordBatch, u32, Vec<IdentifiedRecord>),
     /// Any replica can respond, unless `of_leader` is set.
@@ -44,6 +47,8 @@ pub(crate) enum Request {
 
 pub(crate) enum Response {
     Appended(flotilla_raft::Appended),
+    /// One response for each batch.
+    Pipelined(Vec<Response>),
     Known(Vec<KnownRecord>),
     Read(Read),
     Tail(Offset),
@@ -116,6 +121,10 @@ pub(crate) async fn handle(node: &RaftNode, request: Request, now: Timestamp) ->
             Ok(partition) => append(&partition, &batch, now).await,
             Err(response) => response,
         },
+        Request::AppendPipelined(group, batches, gap) => match partition(node, group) {
+            Ok(partition) => append_pipelined(partition, &batches, gap, now).await,
+            Err(response) => response,
+        },
         Request::AppendIdentified(group, batch, window_ms, ids) => match partition(node, group) {
             Ok(partition) => append_identified(&partition, &batch, window_ms, &ids, now).await,
             Err(response) => response,
@@ -170,6 +179,39 @@ async fn append(partition: &Partition, batch: &RecordBatch, now: Timestamp) -> R
         Ok(appended) => Response::Appended(appended),
         Err(error) => of_append_error(&error),
     }
+}
+
+/// Submits the batches in one chain without waiting for their outcomes, as the broker does with those of a stream.
+async fn append_pipelined(
+    partition: Partition,
+    batches: &[RecordBatch],
+    gap: Duration,
+    now: Timestamp,
+) -> Response {
+    let partition = partition.in_chain(&AppendChain::default());
+    let mut tickets = Vec::new();
+    let mut refusal = None;
+    for batch in batches {
+        match partition.submit(batch, now).await {
+            Ok(ticket) => tickets.push(ticket),
+            Err(error) => {
+                refusal = Some(of_append_error(&error));
+                break;
+            }
+        }
+        // Simulated time.
+        sleep(gap).await;
+    }
+    let mut responses = Vec::new();
+    for ticket in tickets {
+        responses.push(match ticket.wait().await {
+            Ok(appended) => Response::Appended(appended),
+            Err(error) => of_append_error(&error),
+        });
+    }
+    responses.extend(refusal);
+    responses.resize_with(batches.len(), || refused("an earlier batch was refused"));
+    Response::Pipelined(responses)
 }
 
 async fn append_identified(

@@ -81,9 +81,8 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         Defect::SnapshotOfLatest => &["dense", "replica-equality"],
         Defect::CommitUnfenced => &["old-generation"],
         Defect::DropDeletions => &["dense", "durable-reads", "int-poll-skip", "poll-skip"],
-        // The simulation has no producer without sequence numbers. `make chaos-defects` detects this one.
-        Defect::OvertakeRefused
-        | Defect::ForeignClusterAccepted
+        Defect::OvertakeRefused => &["send-order"],
+        Defect::ForeignClusterAccepted
         | Defect::EmptyDiskVotes
         | Defect::OldCopyTrusted
         | Defect::FormClusterAlone => &[],

@@ -9,7 +9,7 @@ use rand::seq::SliceRandom;
 
 use crate::calls::Request;
 use crate::network::Host;
-use crate::node::{End, PARTITIONS};
+use crate::node::{End, PARTITIONS, SHARED};
 use crate::run::{NODES, Run};
 
 /// Time between two faults, and duration of a fault. Milliseconds.
@@ -17,6 +17,8 @@ const GAP_MS: std::ops::Range<u64> = 100..2_500;
 const LASTS_MS: std::ops::Range<u64> = 50..4_000;
 /// Time between the failure of a disk and the power cut of its node. Milliseconds.
 const DOOM_MS: std::ops::Range<u64> = 1..15;
+/// Duration of a pause of followers: longer than the lease of their leader. Milliseconds.
+const SLOW_FOLLOWERS_MS: std::ops::Range<u64> = 800..1_400;
 const HOUR_MS: i64 = 3_600_000;
 
 /// A scheduled action: the beginning or the end of a fault.
@@ -94,7 +96,8 @@ impl Nemesis {
     fn inject(&mut self, run: &mut Run, now: u64) {
         let lasts = run.rng.random_range(LASTS_MS);
         let until = now + lasts;
-        match run.rng.random_range(0..16) {
+        match run.rng.random_range(0..17) {
+            16 => self.slow_followers(run, now),
             15 => self.lose_segment(run, until),
             14 => self.cut_power_of_a_voter(run, now),
             0..=2 => self.kill(run, now, until),
@@ -250,6 +253,21 @@ impl Nemesis {
         }
         run.nodes[at].pause();
         self.plan(until, Action::Resume(at));
+    }
+
+    /// Pauses all followers of a partition with a pipelined producer. The leader refuses batches for a moment, and
+    /// usually remains the leader.
+    fn slow_followers(&mut self, run: &mut Run, now: u64) {
+        let group = SHARED[run.rng.random_range(0..SHARED.len())];
+        let Some(leader) = run.nodes.iter().position(|node| node.leads(group)) else {
+            return;
+        };
+        let until = now + run.rng.random_range(SLOW_FOLLOWERS_MS);
+        run.note_fault("slow-followers", until);
+        for at in (0..run.nodes.len()).filter(|at| *at != leader) {
+            run.nodes[at].pause();
+            self.plan(until, Action::Resume(at));
+        }
     }
 
     fn cut_links(&mut self, run: &mut Run, until: u64) {

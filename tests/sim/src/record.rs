@@ -6,8 +6,8 @@ use flotilla_batch::BatchProducer;
 use flotilla_batch::{BatchBuilder, Compression, Header, RecordBatch};
 use flotilla_checker::History;
 use flotilla_checker::history::{
-    Action, Draft, Nanos, Offset, Operation, ProcessNumber, Produce, RecordKey, RecordValue,
-    Request, SeenRecord,
+    Action, ClientKind, Draft, Nanos, Offset, Operation, ProcessNumber, Produce, RecordKey,
+    RecordValue, Request, SeenRecord,
 };
 use flotilla_types::{RaftGroupId, Timestamp};
 use parking_lot::Mutex;
@@ -33,10 +33,11 @@ pub(crate) struct Record {
     time: Time,
 }
 
-/// A client process. It executes one operation at a time.
+/// A client process. It executes one operation at a time, unless it is a pipelined producer.
 pub(crate) struct Process {
     record: Record,
     number: ProcessNumber,
+    client: ClientKind,
     values: u64,
 }
 
@@ -62,6 +63,7 @@ impl Record {
         Process {
             record: self.clone(),
             number,
+            client: ClientKind::Native,
             values: 0,
         }
     }
@@ -83,6 +85,11 @@ impl Record {
 }
 
 impl Process {
+    pub(crate) const fn through(mut self, client: ClientKind) -> Self {
+        self.client = client;
+        self
+    }
+
     pub(crate) const fn number(&self) -> ProcessNumber {
         self.number
     }
@@ -95,7 +102,7 @@ impl Process {
     pub(crate) fn begin<Q: Request>(&self, request: Q) -> Pending<Q> {
         let draft = Operation::call(self.number, self.record.time.stamp(), request);
         Pending {
-            draft: Some(draft),
+            draft: Some(draft.through(self.client)),
             record: self.record.clone(),
         }
     }

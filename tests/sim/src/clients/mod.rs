@@ -2,6 +2,7 @@
 
 mod groups;
 mod jobs;
+mod pipelined;
 mod producers;
 mod readers;
 
@@ -18,7 +19,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::calls::{Request, Response};
 use crate::network::{Host, Network};
-use crate::node::PARTITIONS;
+use crate::node::{PARTITIONS, SHARED};
 use crate::record::{Process, Record};
 
 const CALL_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -84,9 +85,11 @@ impl ClientContext {
 
     /// Sends a request to a node. Returns `None` if it does not respond in time.
     async fn ask(&self, node: Host, request: Request) -> Option<Response> {
-        timeout(CALL_TIMEOUT, self.network.call(node, request))
-            .await
-            .ok()
+        self.ask_within(CALL_TIMEOUT, node, request).await
+    }
+
+    async fn ask_within(&self, limit: Duration, node: Host, request: Request) -> Option<Response> {
+        timeout(limit, self.network.call(node, request)).await.ok()
     }
 }
 
@@ -143,6 +146,9 @@ pub(crate) fn start(field: &ClientContext) {
         }
         tokio::spawn(readers::follow(field.fork(), group));
         tokio::spawn(readers::tails(field.fork(), group));
+    }
+    for group in SHARED {
+        tokio::spawn(pipelined::send(field.fork(), group));
     }
     tokio::spawn(producers::plain(field.fork()));
     tokio::spawn(producers::identified(field.fork()));
