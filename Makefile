@@ -339,17 +339,17 @@ sim-build: deps
 	@.ci/timed "build of the simulation" $(CARGO) build --release --locked --manifest-path tests/sim/Cargo.toml
 
 .PHONY: sim
-sim: sim-build ## Simulate 1,500 clusters with faults, each with its own seed, in 10 to 15 minutes (SEEDS=, SIM_ARGS="--from 5000")
+sim: sim-build ## Simulate clusters with faults, from 1,500 seeds, in 15 to 20 minutes (SEEDS=, SIM_ARGS="--from 5000")
 	@mkdir -p $(CACHE)/sim
 	@$(SIM) run --seeds $(or $(SEEDS),1500) --report $(CACHE)/sim/report.html $(SIM_ARGS)
 
 .PHONY: sim-short
-sim-short: ## Simulate 60 clusters, and check the planted defects, in 2 minutes
+sim-short: ## Simulate clusters from 60 seeds, and check the planted defects, in 2 minutes
 	@$(MAKE) sim SEEDS=60
 	@$(MAKE) sim-defects
 
 .PHONY: sim-defects
-sim-defects: sim-build ## Check that the simulation detects 20 planted defects
+sim-defects: sim-build ## Check that the simulation detects 25 planted defects
 	@$(SIM) defects $(SIM_ARGS)
 
 .PHONY: fuzz

@@ -7,9 +7,11 @@ use flotilla_raft::{
     AppendChain, AppendError, Coordinator, Partition, ProposeError, RaftNode, ReadError, Submitted,
 };
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, CoordinatorState};
+use flotilla_state::metadata::{MetadataCommand, MetadataRejection};
 use flotilla_state::partition::{IdentifiedRecord, KnownRecord, Rejection};
 use flotilla_types::{
-    FencingToken, JobName, NodeId, Offset, ProducerEpoch, RaftGroupId, Timestamp,
+    FencingToken, FoundingId, JobName, NodeId, Offset, ProducerEpoch, RaftGroupId, Timestamp,
+    TopicId,
 };
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -43,6 +45,15 @@ pub(crate) enum Request {
     /// The state of the coordinator, from a confirmed leader.
     Coordination,
     HandOver(RaftGroupId, NodeId),
+    /// From a node, which names its cluster.
+    Metadata(Option<FoundingId>, MetadataRequest),
+}
+
+/// A request for the leader of the metadata group.
+#[derive(Clone)]
+pub(crate) enum MetadataRequest {
+    Register(Box<MetadataCommand>),
+    Version,
 }
 
 pub(crate) enum Response {
@@ -56,6 +67,12 @@ pub(crate) enum Response {
     Coordinated(Box<CoordinatorOutcome>),
     Coordination(Box<CoordinatorState>),
     HandedOver,
+    /// The metadata of the leader after the request.
+    Metadata {
+        version: u64,
+        founding: Option<FoundingId>,
+    },
+    NotRegistered(MetadataRejection),
     /// The request was certainly not handled. Another node may accept it.
     Refused {
         reason: String,
@@ -75,6 +92,8 @@ pub(crate) struct Read {
 
 /// A request in transit, with the channel for its response.
 pub(crate) struct Call {
+    /// The topic that a client means, if the nodes have metadata.
+    pub(crate) topic: Option<TopicId>,
     pub(crate) request: Request,
     pub(crate) reply: Reply,
 }
@@ -82,6 +101,7 @@ pub(crate) struct Call {
 /// Sends the response of a node to the caller.
 pub(crate) struct Reply {
     pub(crate) at: Host,
+    pub(crate) caller: Host,
     pub(crate) to: oneshot::Sender<Response>,
     pub(crate) network: Network,
 }
@@ -95,11 +115,12 @@ impl Call {
 
 impl Reply {
     pub(crate) fn respond(self, response: Response) {
-        self.network.respond(self.at, self.to, response);
+        self.network
+            .respond(self.at, self.caller, self.to, response);
     }
 }
 
-fn refused(reason: impl Into<String>) -> Response {
+pub(crate) fn refused(reason: impl Into<String>) -> Response {
     Response::Refused {
         reason: reason.into(),
         leader: None,
@@ -157,6 +178,7 @@ pub(crate) async fn handle(node: &RaftNode, request: Request, now: Timestamp) ->
             }
             Err(response) => response,
         },
+        Request::Metadata(..) => refused("this node has no metadata"),
     }
 }
 
@@ -335,7 +357,7 @@ fn of_append_error(error: &AppendError) -> Response {
     }
 }
 
-fn of_propose_error(error: &ProposeError) -> Response {
+pub(crate) fn of_propose_error(error: &ProposeError) -> Response {
     let reason = error.to_string();
     match error {
         ProposeError::NotLeader { leadership, .. } => Response::Refused {

@@ -10,18 +10,21 @@ use anyhow::Context;
 use parking_lot::Mutex;
 
 use crate::run::Outcome;
+use crate::scenario::Scenario;
 
 /// One seed to run.
 #[derive(Clone, Debug)]
 pub(crate) struct Task {
+    pub(crate) scenario: Scenario,
     pub(crate) seed: u64,
     pub(crate) faulty_ms: u64,
     pub(crate) defect: Option<&'static str>,
 }
 
 impl Task {
-    pub(crate) const fn new(seed: u64, faulty_ms: u64) -> Self {
+    pub(crate) const fn new(scenario: Scenario, seed: u64, faulty_ms: u64) -> Self {
         Self {
+            scenario,
             seed,
             faulty_ms,
             defect: None,
@@ -67,6 +70,7 @@ pub(crate) fn run_one(task: &Task, history: Option<&Path>) -> anyhow::Result<Out
     let program = std::env::current_exe().context("the path of this program is unknown")?;
     let mut command = Command::new(program);
     command.arg("seed").arg(task.seed.to_string());
+    command.args(["--scenario", &task.scenario.to_string()]);
     command.args(["--faulty-ms", &task.faulty_ms.to_string()]);
     if let Some(defect) = task.defect {
         command.args(["--defect", defect]);

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use flotilla_types::Defect;
 
 use crate::children::{Task, run_all};
+use crate::scenario::Scenario;
 
 #[derive(clap::Args)]
 pub(crate) struct DefectsArguments {
@@ -30,14 +31,14 @@ pub(crate) fn run(arguments: &DefectsArguments) -> anyhow::Result<ExitCode> {
             names().collect::<Vec<_>>().join(", ")
         );
     }
-    let chosen = |name: &&str| {
-        arguments.names.is_empty() || arguments.names.iter().any(|chosen| chosen == name)
+    let chosen = |defect: &&Defect| {
+        arguments.names.is_empty() || arguments.names.iter().any(|name| name == defect.name())
     };
-    let chosen: Vec<_> = names().filter(chosen).collect();
+    let chosen: Vec<_> = Defect::ALL.iter().filter(chosen).copied().collect();
     let mut missed = Vec::new();
-    for name in &chosen {
-        if !is_noticed(name, arguments)? {
-            missed.push(*name);
+    for defect in &chosen {
+        if !is_noticed(*defect, arguments)? {
+            missed.push(defect.name());
         }
     }
     let verdict = if missed.is_empty() { "PASS" } else { "FAIL" };
@@ -82,22 +83,32 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         Defect::CommitUnfenced => &["old-generation"],
         Defect::DropDeletions => &["dense", "durable-reads", "int-poll-skip", "poll-skip"],
         Defect::OvertakeRefused => &["send-order"],
-        Defect::ForeignClusterAccepted
-        | Defect::EmptyDiskVotes
-        | Defect::OldCopyTrusted
-        | Defect::FormClusterAlone => &[],
+        Defect::ForeignClusterAccepted => &["invented-read", "survivor-changed"],
+        Defect::EmptyDiskVotes | Defect::OldCopyTrusted => LOSS,
+        // The other nodes refuse a node that has skipped its admission.
+        Defect::FormClusterAlone => &["stopped"],
+    }
+}
+
+/// The scenario whose faults reveal the defect.
+const fn scenario(defect: Defect) -> Scenario {
+    match defect {
+        Defect::ForeignClusterAccepted => Scenario::LostMajority,
+        Defect::EmptyDiskVotes | Defect::OldCopyTrusted | Defect::FormClusterAlone => {
+            Scenario::LostMinority
+        }
+        _ => Scenario::Crashes,
     }
 }
 
 fn names() -> impl Iterator<Item = &'static str> {
-    let all = Defect::ALL.iter();
-    let detectable = all.filter(|defect| !signs(**defect).is_empty());
-    detectable.map(|defect| defect.name())
+    Defect::ALL.iter().map(|defect| defect.name())
 }
 
-fn is_noticed(name: &'static str, arguments: &DefectsArguments) -> anyhow::Result<bool> {
-    let signs = Defect::parse(name).map_or(&[][..], signs);
+fn is_noticed(defect: Defect, arguments: &DefectsArguments) -> anyhow::Result<bool> {
+    let (name, signs) = (defect.name(), signs(defect));
     let task = |seed| Task {
+        scenario: scenario(defect),
         seed,
         faulty_ms: arguments.faulty_ms,
         defect: Some(name),

@@ -5,15 +5,19 @@ mod calls;
 mod children;
 mod clients;
 mod defects;
+mod directory;
 mod entropy;
 mod many;
+mod member;
 mod nemesis;
 mod network;
 mod node;
 mod page;
 mod panics;
 mod record;
+mod replicas;
 mod run;
+mod scenario;
 mod time;
 mod trace;
 
@@ -25,6 +29,7 @@ use clap::{Parser, Subcommand};
 use flotilla_types::Defect;
 
 use crate::run::Run;
+use crate::scenario::Scenario;
 use crate::trace::Trace;
 
 #[derive(Parser)]
@@ -50,6 +55,9 @@ enum Command {
 #[derive(clap::Args)]
 struct SeedArguments {
     seed: u64,
+    /// Kind of faults.
+    #[arg(long, default_value = "crashes")]
+    scenario: Scenario,
     /// Duration of the fault phase, in milliseconds of simulated time.
     #[arg(long, default_value_t = 20_000)]
     faulty_ms: u64,
@@ -98,12 +106,11 @@ fn run_here(arguments: &SeedArguments) -> anyhow::Result<ExitCode> {
         Some(path) => Trace::to_file(path)?,
         None => Trace::default(),
     };
-    let run = Run::new(arguments.seed, trace)?;
-    let record = run.record.clone();
-    let outcome = run.execute(arguments.seed, arguments.faulty_ms);
+    let mut run = Run::new(arguments.seed, arguments.scenario, trace)?;
+    let outcome = run.execute(arguments.faulty_ms);
     if let Some(path) = &arguments.history {
         let mut file = std::io::BufWriter::new(std::fs::File::create(path)?);
-        record.history().write_json_lines(&mut file)?;
+        run.record.history().write_json_lines(&mut file)?;
     }
     println!("{}", serde_json::to_string(&outcome)?);
     Ok(if outcome.broken.is_empty() {

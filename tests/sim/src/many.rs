@@ -7,16 +7,18 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use clap::ValueEnum;
 
 use crate::children::{Task, run_all};
 use crate::page::page;
 use crate::run::Outcome;
+use crate::scenario::Scenario;
 
 /// Seeds that revealed a defect. They always run first.
 const REGRESSIONS: &str = include_str!("../regressions.txt");
 const PROGRESS_PERIOD: Duration = Duration::from_secs(10);
-/// One in this many seeds runs twice, to verify that runs are reproducible.
-const REPLAY_ONE_IN: u64 = 25;
+/// One in this many seeds of a scenario runs twice, to verify that runs are reproducible.
+const REPLAY_ONE_IN: usize = 25;
 
 #[derive(clap::Args)]
 pub(crate) struct RunArguments {
@@ -26,6 +28,9 @@ pub(crate) struct RunArguments {
     /// First seed.
     #[arg(long, default_value_t = 1)]
     pub(crate) from: u64,
+    /// Runs only this scenario, with every seed. Default: crashes with every seed, and the others with some.
+    #[arg(long)]
+    pub(crate) scenario: Option<Scenario>,
     /// Number of runs in parallel.
     #[arg(long, default_value_t = 2)]
     jobs: usize,
@@ -44,8 +49,8 @@ pub(crate) struct Sums {
     unknown: Vec<u64>,
     pub(crate) broken: Vec<(Task, Outcome)>,
     replayed: u64,
-    /// Trace hashes by seed and duration of the fault phase.
-    traces: BTreeMap<(u64, u64), u64>,
+    /// Trace hashes by scenario, seed and duration of the fault phase.
+    traces: BTreeMap<(Scenario, u64, u64), u64>,
     operations: usize,
     leaderships: usize,
     simulated_ms: u64,
@@ -87,35 +92,46 @@ pub(crate) fn run(arguments: &RunArguments) -> anyhow::Result<ExitCode> {
 
 fn tasks(arguments: &RunArguments) -> anyhow::Result<Vec<Task>> {
     let mut tasks = regressions()?;
-    let seeds = arguments.from..arguments.from + arguments.seeds;
-    for seed in seeds {
-        let task = Task::new(seed, arguments.faulty_ms);
-        if seed.is_multiple_of(REPLAY_ONE_IN) {
-            tasks.push(task.clone());
+    tasks.retain(|task| arguments.scenario.is_none_or(|only| only == task.scenario));
+    for scenario in Scenario::ALL {
+        let seeds = arguments.from..arguments.from + arguments.seeds;
+        let seeds = seeds.filter(|seed| match arguments.scenario {
+            Some(only) => only == scenario,
+            None => scenario.is_tried_with(*seed),
+        });
+        for (number, seed) in seeds.enumerate() {
+            let task = Task::new(scenario, seed, arguments.faulty_ms);
+            if number.is_multiple_of(REPLAY_ONE_IN) {
+                tasks.push(task.clone());
+            }
+            tasks.push(task);
         }
-        tasks.push(task);
     }
     Ok(tasks)
 }
 
-/// Each line contains a seed, the duration of its fault phase in milliseconds, and the reason why it is kept.
+/// Each line contains a scenario, a seed, the duration of its fault phase in milliseconds, and the reason why it is kept.
 fn regressions() -> anyhow::Result<Vec<Task>> {
     let lines = REGRESSIONS.lines().filter(|line| !line.starts_with('#'));
     let task = |line: &str| {
         let mut words = line.split_whitespace();
+        let scenario = words
+            .next()
+            .and_then(|name| Scenario::from_str(name, false).ok());
         let mut number = || words.next()?.parse().ok();
-        let task = number()
-            .zip(number())
-            .map(|(seed, faulty_ms)| Task::new(seed, faulty_ms));
-        task.with_context(|| format!("a regression must be a seed and milliseconds: {line:?}"))
+        let task = scenario.and_then(|scenario| Some(Task::new(scenario, number()?, number()?)));
+        task.with_context(|| {
+            format!("a regression must be a scenario, a seed and milliseconds: {line:?}")
+        })
     };
     lines.filter(|line| !line.is_empty()).map(task).collect()
 }
 
 pub(crate) fn told_of(task: &Task, outcome: &Outcome) -> String {
-    let (seed, faulty_ms) = (task.seed, task.faulty_ms);
-    let mut text =
-        format!("seed {seed} (replay: flotilla-sim seed {seed} --faulty-ms {faulty_ms}):");
+    let (scenario, seed, faulty_ms) = (task.scenario, task.seed, task.faulty_ms);
+    let mut text = format!(
+        "seed {seed} (replay: flotilla-sim seed {seed} --scenario {scenario} --faulty-ms {faulty_ms}):"
+    );
     for (name, what) in &outcome.broken {
         let _ = write!(text, "\n  {name}: {what}");
     }
@@ -130,7 +146,7 @@ impl Sums {
         for fault in &outcome.faults {
             *self.faults.entry(fault.name.clone()).or_default() += 1;
         }
-        let run = (task.seed, task.faulty_ms);
+        let run = (task.scenario, task.seed, task.faulty_ms);
         let trace = self.traces.insert(run, outcome.trace);
         if let Some(trace) = trace {
             self.replayed += 1;

@@ -14,6 +14,7 @@ use crate::run::{NODES, Run};
 
 /// Time between two faults, and duration of a fault. Milliseconds.
 const GAP_MS: std::ops::Range<u64> = 100..2_500;
+const BACKGROUND_GAP_MS: std::ops::Range<u64> = 500..7_000;
 const LASTS_MS: std::ops::Range<u64> = 50..4_000;
 /// Time between the failure of a disk and the power cut of its node. Milliseconds.
 const DOOM_MS: std::ops::Range<u64> = 1..15;
@@ -40,17 +41,31 @@ pub(crate) struct Nemesis {
     count: u64,
     /// The only node that loses segments.
     rotten: Option<usize>,
+    is_background: bool,
 }
 
 impl Nemesis {
     pub(crate) fn new(rng: &mut StdRng) -> Self {
+        // Leave time for the first elections.
+        Self::starting_at(rng.random_range(1_000..4_000))
+    }
+
+    /// Injects fewer faults beside those of a scenario that loses disks, and destroys no data itself.
+    pub(crate) fn in_background(rng: &mut StdRng) -> Self {
+        Self {
+            is_background: true,
+            ..Self::starting_at(rng.random_range(0..BACKGROUND_GAP_MS.end))
+        }
+    }
+
+    fn starting_at(first_ms: u64) -> Self {
         let mut nemesis = Self {
             actions: std::collections::BTreeMap::new(),
             count: 0,
             rotten: None,
+            is_background: false,
         };
-        // Leave time for the first elections.
-        nemesis.plan(rng.random_range(1_000..4_000), Action::Inject);
+        nemesis.plan(first_ms, Action::Inject);
         nemesis
     }
 
@@ -87,7 +102,10 @@ impl Nemesis {
                 .store(2, Ordering::Relaxed),
             Action::Inject => {
                 self.inject(run, now);
-                let gap = run.rng.random_range(GAP_MS);
+                let gap = run.rng.random_range(match self.is_background {
+                    true => BACKGROUND_GAP_MS,
+                    false => GAP_MS,
+                });
                 self.plan(now + gap, Action::Inject);
             }
         }
@@ -98,6 +116,7 @@ impl Nemesis {
         let until = now + lasts;
         match run.rng.random_range(0..17) {
             16 => self.slow_followers(run, now),
+            15 if self.is_background => {}
             15 => self.lose_segment(run, until),
             14 => self.cut_power_of_a_voter(run, now),
             0..=2 => self.kill(run, now, until),
@@ -236,7 +255,7 @@ impl Nemesis {
         run.end(at, End::Kill);
         let number = run.rng.random_range(0..usize::MAX);
         if run.nodes[at]
-            .machine
+            .directory
             .tables
             .lose_some_segment(number)
             .is_some()
@@ -319,7 +338,7 @@ impl Nemesis {
     }
 }
 
-fn isolate(run: &Run, one: Host) {
+pub(crate) fn isolate(run: &Run, one: Host) {
     let others = run.nodes.iter().map(|node| node.host());
     for other in others.filter(|host| *host != one) {
         run.network.cut(one, other);

@@ -1,18 +1,15 @@
 //! A node with the real storage and the real Raft groups, on a simulated disk. It has its own runtime, which ends
 //! with the node.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context;
 use flotilla_config::{CleanupPolicy, TopicConfig};
 use flotilla_raft::{CompactionPlan, GroupKind, GroupSpec, RaftConfig, RaftNode};
-use flotilla_storage::{
-    CrashStyle, Fault, MemoryTables, Seams, SimDisk, Storage, StorageConfig, TablesFactory,
-    Threads, Worker,
-};
-use flotilla_types::{ClusterId, NodeId, RaftGroupId, Timestamp};
+use flotilla_storage::{CrashStyle, Fault, Storage, Worker};
+use flotilla_types::{ClusterId, FoundingId, NodeId, RaftGroupId, Timestamp};
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -20,7 +17,9 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::Receiver;
 use tokio::time::sleep;
 
-use crate::calls::handle;
+use crate::calls::{Call, Request, handle, refused};
+use crate::directory::Directory;
+use crate::member::Member;
 use crate::network::{Arrival, Host, Network, SimConnector};
 use crate::time::Time;
 
@@ -48,7 +47,11 @@ const CLUSTER: ClusterId = ClusterId::new([7; 16]);
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) machine: Arc<Machine>,
+    pub(crate) directory: Directory,
     network: Network,
+    /// Whether the node registers with a metadata group before it opens the other groups.
+    has_metadata: bool,
+    is_intact: bool,
     running: Option<Running>,
     /// Duration of the current pause, if the node is paused. Milliseconds.
     paused_ms: Option<u64>,
@@ -57,8 +60,6 @@ pub(crate) struct Node {
 
 /// State of a machine that survives its processes.
 pub(crate) struct Machine {
-    pub(crate) disk: SimDisk,
-    pub(crate) tables: MemoryTables,
     /// Maximum duration of a disk write. Milliseconds.
     pub(crate) disk_ms_max: AtomicU64,
     /// Error of the wall clock. Milliseconds.
@@ -72,7 +73,19 @@ pub(crate) struct Machine {
 
 struct Running {
     runtime: Runtime,
+    process: Arc<Process>,
+}
+
+/// The state that the tasks of one start share.
+struct Process {
     raft: Arc<RaftNode>,
+    machine: Arc<Machine>,
+    network: Network,
+    nodes: Vec<NodeId>,
+    /// Set when the metadata group is open.
+    member: OnceLock<Arc<Member>>,
+    /// Whether all other groups are open or parked.
+    has_opened: AtomicBool,
 }
 
 impl Machine {
@@ -93,10 +106,14 @@ pub(crate) enum End {
 }
 
 impl Node {
-    pub(crate) fn new(id: u64, network: Network, time: Time, drops_deletions: bool) -> Self {
+    pub(crate) fn new(
+        id: u64,
+        network: Network,
+        time: Time,
+        drops_deletions: bool,
+        has_metadata: bool,
+    ) -> Self {
         let machine = Machine {
-            disk: SimDisk::new(),
-            tables: MemoryTables::new(),
             disk_ms_max: AtomicU64::new(2),
             clock_off_ms: AtomicI64::new(0),
             failure: Mutex::default(),
@@ -106,7 +123,10 @@ impl Node {
         Self {
             id: NodeId::new(id),
             machine: Arc::new(machine),
+            directory: Directory::default(),
             network,
+            has_metadata,
+            is_intact: false,
             running: None,
             paused_ms: None,
             is_doomed: false,
@@ -122,7 +142,26 @@ impl Node {
     }
 
     pub(crate) fn raft(&self) -> Option<&Arc<RaftNode>> {
-        self.running.as_ref().map(|running| &running.raft)
+        self.running.as_ref().map(|running| &running.process.raft)
+    }
+
+    pub(crate) fn member(&self) -> Option<&Arc<Member>> {
+        self.running.as_ref()?.process.member.get()
+    }
+
+    /// Whether the node has become a voter of every group since it got its data directory.
+    pub(crate) const fn is_intact(&self) -> bool {
+        self.is_intact
+    }
+
+    pub(crate) fn check_intact(&mut self) {
+        let process = self.running.as_ref().map(|running| &running.process);
+        self.is_intact = self.is_intact || process.is_some_and(|process| process.is_voter());
+    }
+
+    pub(crate) fn replace_directory(&mut self, directory: Directory) {
+        assert!(!self.is_running(), "only a stopped node gets another disk");
+        (self.directory, self.is_intact) = (directory, false);
     }
 
     pub(crate) fn leads(&self, group: RaftGroupId) -> bool {
@@ -176,14 +215,8 @@ impl Node {
             .build()?;
         self.is_doomed = false;
         *self.machine.failure.lock() = None;
-        let seams = Seams {
-            disk: Arc::new(self.machine.disk.clone()),
-            tables: TablesFactory::memory(&self.machine.tables),
-            clock: Arc::new(self.machine.time.clone()),
-            threads: Threads::Stepped,
-            journal_salt: rng.random(),
-        };
-        let storage = Storage::open(storage_config(), seams).context("storage does not open")?;
+        let storage = self.directory.open(&self.machine.time, rng.random());
+        let storage = storage.context("storage does not open")?;
         let identity = storage.adopt_identity(CLUSTER, self.id);
         let identity = identity.context("the identity is not stored")?;
         let connector = SimConnector {
@@ -195,38 +228,49 @@ impl Node {
             image_entries: 30,
             ..RaftConfig::default()
         };
-        let inbox = self.network.open(self.host());
         let machine = Arc::clone(&self.machine);
         let raft = runtime.block_on(async {
-            let raft = RaftNode::start(config, storage.clone(), identity, Arc::new(connector));
-            for peer in peers.iter().filter(|peer| **peer != self.id) {
-                raft.set_peer(*peer, &peer.get().to_string(), None);
-            }
-            raft
+            RaftNode::start(config, storage.clone(), identity, Arc::new(connector))
         });
         runtime.spawn(step_storage(Arc::clone(&machine), storage, rng.random()));
-        runtime.spawn(open_groups(
-            Arc::clone(&raft),
-            peers.to_vec(),
-            Arc::clone(&machine),
-        ));
-        runtime.spawn(serve(Arc::clone(&raft), inbox, Arc::clone(&machine)));
+        let process = Arc::new(Process {
+            raft: Arc::clone(&raft),
+            machine: Arc::clone(&machine),
+            network: self.network.clone(),
+            nodes: peers.to_vec(),
+            member: OnceLock::new(),
+            has_opened: AtomicBool::new(false),
+        });
+        // The machine is on, but the process does not listen yet.
+        self.network.close(self.host());
+        let signal = Arc::clone(&self.directory.has_restored_signal);
+        let founding = FoundingId::new(rng.random());
+        let (started, has_metadata) = (Arc::clone(&process), self.has_metadata);
+        runtime.spawn(async move {
+            let opened = match has_metadata {
+                true => started.join_cluster(&signal, founding).await,
+                false => started.serve_fixed_groups().await,
+            };
+            if let Err(error) = opened {
+                *started.machine.failure.lock() = Some(format!("{error:#}"));
+            }
+        });
         runtime.spawn(keep_retention(Arc::clone(&raft), Arc::clone(&machine)));
         runtime.spawn(keep_compacted(Arc::clone(&raft), Arc::clone(&machine)));
         runtime.spawn(watch_failure(Arc::clone(&raft), machine));
-        self.running = Some(Running { runtime, raft });
+        self.running = Some(Running { runtime, process });
         Ok(())
     }
 
     /// Injects a disk failure before or after one of the next four operations.
     pub(crate) fn doom(&mut self, rng: &mut StdRng) {
-        let at = self.machine.disk.operations() + rng.random_range(0..4);
+        let at = self.directory.disk.operations() + rng.random_range(0..4);
         let fault = if rng.random_bool(0.5) {
             Fault::StopBefore(at)
         } else {
             Fault::StopAfter(at)
         };
-        self.machine.disk.inject(fault);
+        self.directory.disk.inject(fault);
         self.is_doomed = true;
     }
 
@@ -245,27 +289,100 @@ impl Node {
             End::PowerCut {
                 keeps_sectors: true,
             } => {
-                let unsynced = self.machine.tables.unsynced_count();
+                let unsynced = self.directory.tables.unsynced_count();
                 let seed = rng.random();
                 (CrashStyle::Sectors { seed }, rng.random_range(0..=unsynced))
             }
         };
-        self.machine.disk.crash(style);
-        self.machine.tables.crash(kept);
+        self.directory.disk.crash(style);
+        self.directory.tables.crash(kept);
     }
 }
 
-/// Uses small files and segments, so that little data fills many of them.
-fn storage_config() -> StorageConfig {
-    let mut config = StorageConfig::new("/data");
-    config.journal_file_bytes = 64 << 10;
-    config.journal_bytes_max = 256 << 10;
-    config.journal_bytes_kept = 0;
-    config.tail_cache_bytes = 32 << 10;
-    config.segment_bytes_target = 32 << 10;
-    config.segment_bytes_min = 4 << 10;
-    config.disk_reserve_bytes = 0;
-    config
+impl Process {
+    async fn serve_fixed_groups(self: &Arc<Self>) -> anyhow::Result<()> {
+        for peer in self.nodes.iter().filter(|peer| **peer != self.raft.id()) {
+            self.raft.set_peer(*peer, &peer.to_string(), None);
+        }
+        self.listen();
+        self.open_groups().await
+    }
+
+    async fn join_cluster(
+        self: &Arc<Self>,
+        has_restored_signal: &AtomicBool,
+        founding: FoundingId,
+    ) -> anyhow::Result<()> {
+        let (raft, network) = (Arc::clone(&self.raft), self.network.clone());
+        let member = Member::open(raft, network, &self.nodes, has_restored_signal, founding);
+        let member = Arc::new(member.await?);
+        let member = self.member.get_or_init(|| member);
+        self.listen();
+        tokio::spawn(Arc::clone(member).follow_peers());
+        // The coordinator has the first ID.
+        tokio::spawn(Arc::clone(member).lead(COMPACTED.get()));
+        member.join().await?;
+        self.open_groups().await
+    }
+
+    async fn open_groups(&self) -> anyhow::Result<()> {
+        let specs = PARTITIONS
+            .map(|id| (id, GroupKind::Partition))
+            .into_iter()
+            .chain([(COORDINATOR, GroupKind::Coordinator)]);
+        for (number, (id, kind)) in specs.enumerate() {
+            let mut replicas = self.nodes.clone();
+            replicas.rotate_left(number % 3);
+            let spec = GroupSpec {
+                id,
+                kind,
+                replicas,
+                is_new_member: false,
+            };
+            let opened = self.raft.open_group(spec).await;
+            opened.with_context(|| format!("group {id} does not open"))?;
+        }
+        self.has_opened.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn is_voter(&self) -> bool {
+        let member = self.member.get();
+        self.has_opened.load(Ordering::Relaxed)
+            && self.raft.parked_replicas().is_empty()
+            && member.is_none_or(|member| member.has_voters(&self.nodes))
+    }
+
+    fn listen(self: &Arc<Self>) {
+        let inbox = self.network.open(Host(self.raft.id().get()));
+        tokio::spawn(Arc::clone(self).serve(inbox));
+    }
+
+    async fn serve(self: Arc<Self>, mut inbox: Receiver<Arrival>) {
+        let peers = self.raft.peer_server();
+        while let Some(arrival) = inbox.recv().await {
+            match arrival {
+                Arrival::Connection(stream) => {
+                    let peers = peers.clone();
+                    tokio::spawn(async move { peers.serve(stream, None).await });
+                }
+                Arrival::Call(call) => {
+                    tokio::spawn(Arc::clone(&self).respond(*call));
+                }
+            }
+        }
+    }
+
+    async fn respond(self: Arc<Self>, call: Call) {
+        let response = match (call.request, self.member.get()) {
+            (Request::Metadata(theirs, request), Some(member)) => {
+                member.handle(theirs, request).await
+            }
+            (_, Some(member)) if member.topic() != call.topic => refused("unknown topic"),
+            (request, _) => handle(&self.raft, request, self.machine.now()).await,
+        };
+        call.reply.respond(response);
+    }
 }
 
 /// Steps the storage workers at random intervals of up to `disk_ms_max`.
@@ -278,46 +395,6 @@ async fn step_storage(machine: Arc<Machine>, storage: Storage, seed: u64) {
         sleep(pause).await;
         let turn = rng.random_range(0..Worker::ALL.len() * 2);
         storage.step_worker(Worker::ALL.get(turn).copied().unwrap_or(Worker::Writer));
-    }
-}
-
-async fn open_groups(raft: Arc<RaftNode>, replicas: Vec<NodeId>, machine: Arc<Machine>) {
-    let specs = PARTITIONS
-        .map(|id| (id, GroupKind::Partition))
-        .into_iter()
-        .chain([(COORDINATOR, GroupKind::Coordinator)]);
-    for (number, (id, kind)) in specs.enumerate() {
-        let mut replicas = replicas.clone();
-        replicas.rotate_left(number % 3);
-        let spec = GroupSpec {
-            id,
-            kind,
-            replicas,
-            is_new_member: false,
-        };
-        if let Err(error) = raft.open_group(spec).await {
-            *machine.failure.lock() = Some(format!("group {id} does not open: {error:?}"));
-            return;
-        }
-    }
-}
-
-async fn serve(raft: Arc<RaftNode>, mut inbox: Receiver<Arrival>, machine: Arc<Machine>) {
-    let peers = raft.peer_server();
-    while let Some(arrival) = inbox.recv().await {
-        match arrival {
-            Arrival::Connection(stream) => {
-                let peers = peers.clone();
-                tokio::spawn(async move { peers.serve(stream, None).await });
-            }
-            Arrival::Call(call) => {
-                let (raft, now) = (Arc::clone(&raft), machine.now());
-                tokio::spawn(async move {
-                    let response = handle(&raft, call.request, now).await;
-                    call.reply.respond(response);
-                });
-            }
-        }
     }
 }
 

@@ -9,8 +9,9 @@ use flotilla_checker::{History, Property};
 
 use crate::children::{Task, run_one};
 use crate::many::{RunArguments, Sums, told_of};
+use crate::scenario::Scenario;
 
-/// Properties that are not tested, because the simulated cluster has no topics.
+/// Properties that are not tested, because no client creates or deletes topics.
 const UNTRIED: [Property; 2] = [Property::CreatedTopic, Property::DeletedTopic];
 
 /// Renders the report. The run that it shows in detail is repeated for this.
@@ -21,7 +22,10 @@ pub(crate) fn page(
 ) -> anyhow::Result<String> {
     let shown = match sums.broken.first() {
         Some((task, _)) => task.clone(),
-        None => Task::new(arguments.from, arguments.faulty_ms),
+        None => {
+            let scenario = arguments.scenario.unwrap_or(Scenario::Crashes);
+            Task::new(scenario, arguments.from, arguments.faulty_ms)
+        }
     };
     let verdict = sums.verdict();
     Ok(include_str!("report.html")

@@ -56,6 +56,14 @@ impl Record {
         }
     }
 
+    /// An empty record for the next cluster. Its processes have new numbers, so no value is sent to both clusters.
+    pub(crate) fn successor(&self) -> Self {
+        Self {
+            operations: Arc::default(),
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn process(&self) -> Process {
         let mut processes = self.processes.lock();
         let number = ProcessNumber::new(*processes);

@@ -6,13 +6,13 @@
 //!   verdict   every replica is read, and the checker verifies the history
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_checker::history::{Action, FinalRead, NodeNumber, Offset as At, StoredLog};
-use flotilla_checker::{Contract, Demand, Report, judge};
-use flotilla_types::{NodeId, Offset, RaftGroupId};
+use flotilla_checker::history::{Action, Offset as At};
+use flotilla_checker::{Contract, Demand, Property, Report, judge};
+use flotilla_types::{FoundingId, NodeId, Offset, RaftGroupId, TopicId};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -21,13 +21,17 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::Receiver;
 use tokio::time::{sleep, timeout};
 
-use crate::calls::{Request, read_from};
+use crate::calls::Request;
 use crate::clients::{self, ClientContext, named};
-use crate::nemesis::Nemesis;
+use crate::directory::Directory;
 use crate::network::{Arrival, CLIENTS, Host, Network};
 use crate::node::{COMPACTED, COORDINATOR, End, Node, PARTITIONS, SHORT_LIVED};
 use crate::panics;
-use crate::record::{Process, Record, seen};
+use crate::record::Record;
+use crate::replicas::{
+    common, has_all_records, log_start, membership, progress, read_whole, standing,
+};
+use crate::scenario::Scenario;
 use crate::time::Time;
 use crate::trace::Trace;
 
@@ -37,6 +41,12 @@ const RECOVERY_TIMEOUT_MS: u64 = 40_000;
 /// Interval between checks of the invariants. Milliseconds.
 const CHECK_INTERVAL_MS: u64 = 10;
 const BACKGROUND_CALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time after which a node that has stopped is started again. Milliseconds.
+const RESTART_DELAY_MS: u64 = 800;
+/// Part of the refusal of an empty node that starts while its previous process still seems to respond.
+const SECOND_PROCESS: &str = "another process with the node ID";
+/// Part of the refusal of a node by a peer that knows another data directory of it.
+const OTHER_PAST: &str = "was wiped or is an old copy";
 
 /// An injected fault, in simulated time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,18 +75,29 @@ pub(crate) struct Outcome {
 type Tails = Arc<Mutex<BTreeMap<RaftGroupId, Offset>>>;
 
 pub(crate) struct Run {
+    seed: u64,
+    scenario: Scenario,
+    drops_deletions: bool,
     pub(crate) time: Time,
     pub(crate) network: Network,
     pub(crate) nodes: Vec<Node>,
     pub(crate) rng: StdRng,
+    /// The history of the current cluster.
     pub(crate) record: Record,
+    /// The histories of earlier clusters, by their topic.
+    lost_clusters: BTreeMap<TopicId, Record>,
+    pub(crate) may_form_cluster: bool,
+    /// The nodes that a survivor may stop, because it meets them while they form a new cluster.
+    pub(crate) may_be_refused: BTreeSet<usize>,
+    /// The time at which a node that has stopped by itself is started again. Milliseconds.
+    restarts: BTreeMap<usize, u64>,
     clients: Runtime,
     field: ClientContext,
     /// Kept so that the client machine continues to listen.
     _inbox: Receiver<Arrival>,
     trace: Trace,
-    /// Leader by group and epoch.
-    leaders: BTreeMap<(RaftGroupId, u64), NodeId>,
+    /// Leader by cluster, group and epoch.
+    leaders: BTreeMap<(Option<FoundingId>, RaftGroupId, u64), NodeId>,
     /// Ends of the logs. Requested after all clients have stopped.
     tails: Option<Tails>,
     pub(crate) broken: BTreeMap<String, String>,
@@ -84,58 +105,49 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    pub(crate) fn new(seed: u64, trace: Trace) -> anyhow::Result<Self> {
+    pub(crate) fn new(seed: u64, scenario: Scenario, trace: Trace) -> anyhow::Result<Self> {
         let mut rng = StdRng::seed_from_u64(seed);
         let time = Time::default();
         let network = Network::new(rng.random(), time.clone(), trace.clone());
         let record = Record::new(time.clone());
-        let clients = Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
-            .build()?;
         let drops_deletions = seed.is_multiple_of(2);
-        let nodes =
-            (1..=NODES).map(|id| Node::new(id, network.clone(), time.clone(), drops_deletions));
-        let mut run = Self {
-            nodes: nodes.collect(),
-            field: ClientContext::new(network.clone(), record.clone(), NODES, rng.random()),
+        let has_metadata = scenario != Scenario::Crashes;
+        let node = |id| {
+            Node::new(
+                id,
+                network.clone(),
+                time.clone(),
+                drops_deletions,
+                has_metadata,
+            )
+        };
+        Ok(Self {
+            nodes: (1..=NODES).map(node).collect(),
+            field: ClientContext::new(network.clone(), record.clone(), NODES, None, 0),
             _inbox: network.open(CLIENTS),
+            seed,
+            scenario,
+            drops_deletions,
             time,
             network,
             rng,
             record,
-            clients,
+            lost_clusters: BTreeMap::new(),
+            may_form_cluster: true,
+            may_be_refused: BTreeSet::new(),
+            restarts: BTreeMap::new(),
+            clients: client_runtime()?,
             trace,
             leaders: BTreeMap::new(),
             tails: None,
             broken: BTreeMap::new(),
             faults: Vec::new(),
-        };
-        run.record.event(Action::RecordsDeleted {
-            partition: named(SHORT_LIVED),
-            below: At::new(u64::MAX),
-        });
-        run.record.event(Action::Compacted {
-            partition: named(COMPACTED),
-            drops_deletions,
-        });
-        for at in 0..run.nodes.len() {
-            run.start(at);
-        }
-        Ok(run)
+        })
     }
 
     /// Injects faults for `faulty_ms`, ends all faults, and checks the history.
-    pub(crate) fn execute(mut self, seed: u64, faulty_ms: u64) -> Outcome {
-        let guard = self.clients.enter();
-        clients::start(&self.field);
-        drop(guard);
-        let mut nemesis = Nemesis::new(&mut self.rng);
-        while self.time.now_ms() < faulty_ms && self.broken.is_empty() {
-            nemesis.act(&mut self);
-            self.pass_ms();
-        }
-        nemesis.heal_all(&mut self);
+    pub(crate) fn execute(&mut self, faulty_ms: u64) -> Outcome {
+        self.scenario.play(self, faulty_ms);
         let healed_ms = self.time.now_ms();
         for fault in &mut self.faults {
             fault.ended_ms = fault.ended_ms.min(healed_ms);
@@ -143,22 +155,61 @@ impl Run {
         self.record.event(Action::Healed);
         self.field.end();
         let report = self.recover_and_judge();
+        self.note_findings(&report);
+        let mut operations = self.record.len();
+        for record in std::mem::take(&mut self.lost_clusters).into_values() {
+            let mut report = judge(&record.history(), &Contract::default());
+            // The last records are lost with the majority, and no replica is read in the end.
+            report.counts.remove(&Property::Unseen);
+            self.note_findings(&report);
+            operations += record.len();
+        }
+        Outcome {
+            seed: self.seed,
+            unmet: report.unmet.iter().map(ToString::to_string).collect(),
+            trace: self.trace.digest(),
+            operations,
+            leaderships: self.leaders.len(),
+            simulated_ms: self.time.now_ms(),
+            broken: self.broken.clone(),
+            faults: self.faults.clone(),
+        }
+    }
+
+    fn note_findings(&mut self, report: &Report) {
         for property in report.counts.keys() {
             let mut findings = report.findings.iter();
             let finding = findings.find(|finding| finding.property == *property);
             let what = finding.map(ToString::to_string).unwrap_or_default();
             self.broken.insert(property.to_string(), what);
         }
-        Outcome {
-            seed,
-            unmet: report.unmet.iter().map(ToString::to_string).collect(),
-            trace: self.trace.digest(),
-            operations: self.record.len(),
-            leaderships: self.leaders.len(),
-            simulated_ms: self.time.now_ms(),
-            broken: self.broken,
-            faults: self.faults,
+    }
+
+    /// The topic that the clients use. It identifies their cluster.
+    pub(crate) const fn topic(&self) -> Option<TopicId> {
+        self.field.topic()
+    }
+
+    /// Starts the clients of a cluster. They replace those of a lost one, and have their own history.
+    pub(crate) fn start_clients(&mut self, topic: Option<TopicId>) {
+        if let Some(lost) = self.topic() {
+            self.clients = client_runtime().expect("invariant: the first runtime was built");
+            let record = self.record.successor();
+            self.lost_clusters
+                .insert(lost, std::mem::replace(&mut self.record, record));
         }
+        self.record.event(Action::RecordsDeleted {
+            partition: named(SHORT_LIVED),
+            below: At::new(u64::MAX),
+        });
+        self.record.event(Action::Compacted {
+            partition: named(COMPACTED),
+            drops_deletions: self.drops_deletions,
+        });
+        let (network, record) = (self.network.clone(), self.record.clone());
+        self.field = ClientContext::new(network, record, NODES, topic, self.rng.random());
+        let _guard = self.clients.enter();
+        clients::start(&self.field);
     }
 
     pub(crate) fn break_promise(&mut self, name: &str, what: String) {
@@ -180,6 +231,7 @@ impl Run {
     }
 
     pub(crate) fn start(&mut self, at: usize) {
+        self.restarts.remove(&at);
         if self.nodes[at].is_running() {
             return;
         }
@@ -199,7 +251,49 @@ impl Run {
         self.trace.note(self.time.now_ms(), || {
             format!("node {} ends: {end:?}", at + 1)
         });
+        self.restarts.remove(&at);
         self.nodes[at].end(end, &mut self.rng);
+    }
+
+    /// Gives a stopped node an empty disk.
+    pub(crate) fn wipe(&mut self, at: usize) {
+        self.note_fault("wiped-disk", self.time.now_ms());
+        self.nodes[at].replace_directory(Directory::default());
+    }
+
+    /// Gives a stopped node an old copy of its directory, with `restored.signal`.
+    pub(crate) fn restore(&mut self, at: usize, copy: &Directory) {
+        self.note_fault("old-copy", self.time.now_ms());
+        self.nodes[at].replace_directory(copy.declared_copy());
+    }
+
+    /// Lets time pass, unless a guarantee is violated.
+    pub(crate) fn pass(&mut self, ms: u64) {
+        let until = self.time.now_ms() + ms;
+        while self.time.now_ms() < until && self.broken.is_empty() {
+            self.pass_ms();
+        }
+    }
+
+    /// Waits until all nodes are voters in all groups of the cluster that the clients use.
+    pub(crate) fn wait_until_complete(&mut self) {
+        self.wait_until(|run| {
+            run.nodes.iter().all(|node| {
+                let topic = node.member().and_then(|member| member.topic());
+                node.is_intact() && topic == run.topic()
+            })
+        });
+    }
+
+    fn wait_until(&mut self, mut is_reached: impl FnMut(&mut Self) -> bool) {
+        let since = self.time.now_ms();
+        while self.broken.is_empty() && !is_reached(self) {
+            if self.time.now_ms() - since > RECOVERY_TIMEOUT_MS {
+                let state = self.describe();
+                self.break_promise("recovery", state);
+            }
+            self.pass_ms();
+        }
     }
 
     pub(crate) fn pass_ms(&mut self) {
@@ -232,7 +326,9 @@ impl Run {
                     continue;
                 }
                 let epoch = partition.leadership().epoch.get();
-                let other = self.leaders.insert((group, epoch), node.id);
+                let other = self
+                    .leaders
+                    .insert((raft.founding(), group, epoch), node.id);
                 if other.is_some_and(|other| other != node.id) {
                     let what = format!(
                         "nodes {other:?} and {} lead group {group} in {epoch}",
@@ -246,37 +342,63 @@ impl Run {
             self.break_promise("one-leader", what);
         }
         for at in 0..self.nodes.len() {
-            let failure = self.nodes[at].machine.failure.lock().take();
-            let Some(reason) = failure.filter(|_| self.nodes[at].is_running()) else {
-                continue;
-            };
-            if !self.nodes[at].is_doomed() {
-                self.break_promise("stopped", format!("node {} stopped: {reason}", at + 1));
-            }
+            self.nodes[at].check_intact();
+            self.look_for_new_cluster(at);
+            self.supervise(at);
+        }
+    }
+
+    fn look_for_new_cluster(&mut self, at: usize) {
+        let Some(topic) = self.nodes[at].member().and_then(|member| member.topic()) else {
+            return;
+        };
+        if self.topic() == Some(topic) || self.lost_clusters.contains_key(&topic) {
+            return;
+        }
+        if std::mem::take(&mut self.may_form_cluster) {
+            self.start_clients(Some(topic));
+        } else {
+            let what = format!("node {} is in a new cluster beside the old one", at + 1);
+            self.break_promise("second-cluster", what);
+        }
+    }
+
+    /// Restarts a node that has stopped for an expected reason, as a service manager does.
+    fn supervise(&mut self, at: usize) {
+        let now = self.time.now_ms();
+        if self.restarts.get(&at).is_some_and(|due| *due <= now) {
+            self.start(at);
+        }
+        let node = &self.nodes[at];
+        let failure = node.machine.failure.lock().take();
+        let Some(reason) = failure.filter(|_| node.is_running() && !node.is_doomed()) else {
+            return;
+        };
+        let is_refused = self.may_be_refused.contains(&at) && reason.contains(OTHER_PAST);
+        if is_refused || reason.contains(SECOND_PROCESS) {
+            self.end(at, End::Kill);
+            self.restarts.insert(at, now + RESTART_DELAY_MS);
+        } else {
+            self.break_promise("stopped", format!("node {} stopped: {reason}", at + 1));
         }
     }
 
     /// Sends a request to a node without waiting for the response.
     pub(crate) fn ask_in_background(&self, node: Host, request: Request) {
-        let network = self.network.clone();
-        let asking =
-            async move { timeout(BACKGROUND_CALL_TIMEOUT, network.call(node, request)).await };
+        let (network, topic) = (self.network.clone(), self.topic());
+        let asking = async move {
+            let call = network.call(CLIENTS, node, topic, request);
+            timeout(BACKGROUND_CALL_TIMEOUT, call).await
+        };
         self.clients.spawn(asking);
     }
 
     fn recover_and_judge(&mut self) -> Report {
         let harness = self.record.process();
-        let since = self.time.now_ms();
-        while self.broken.is_empty() && !self.has_recovered() {
-            if self.time.now_ms() - since > RECOVERY_TIMEOUT_MS {
-                let state = self.describe();
-                self.break_promise("recovery", state);
-            }
-            self.pass_ms();
-        }
+        self.wait_until(Self::has_recovered);
         for group in PARTITIONS {
-            for at in 0..self.nodes.len() {
-                self.read_whole(&harness, at, group);
+            for node in &self.nodes {
+                read_whole(&harness, node, group);
             }
         }
         self.compare_coordinators();
@@ -302,6 +424,7 @@ impl Run {
             return false;
         };
         let tails = tails.lock();
+        let metadata = |node: &Node| Some(node.member().map(|member| member.state()));
         let progress_in = |group| common(self.nodes.iter().map(|node| progress(node, group)));
         PARTITIONS.into_iter().all(|group| {
             let starts = self.nodes.iter().map(|node| log_start(node, group));
@@ -310,6 +433,7 @@ impl Run {
             let is_complete = self.nodes.iter().all(|node| has_all_records(node, group));
             tail.is_some() && progress_in(group) >= tail && common(starts).is_some() && is_complete
         }) && progress_in(COORDINATOR) > Some(0)
+            && common(self.nodes.iter().map(metadata)).is_some()
     }
 
     /// Requests the end of each log until a confirmed leader responds.
@@ -337,54 +461,9 @@ impl Run {
         let clients = self.clients.metrics().num_alive_tasks();
         let states = states.collect::<Vec<_>>().join("; ");
         let tails = self.tails.as_ref().map(|tails| tails.lock().clone());
-        format!("{clients} clients wait; ends of logs {tails:?}; {states}")
-    }
-
-    fn read_whole(&mut self, harness: &Process, at: usize, group: RaftGroupId) {
-        let node = &self.nodes[at];
-        let reading = harness.begin(FinalRead {
-            node: NodeNumber::new(u32::try_from(at + 1).unwrap_or(u32::MAX)),
-            partition: named(group),
-        });
-        let partition = node.raft().and_then(|raft| raft.partition(group));
-        let Some(partition) = partition else {
-            return reading.failed("the replica is not there");
-        };
-        let stored = node.enter(async move {
-            let first = read_from(&partition, Offset::ZERO)
-                .await
-                .map_err(|error| error.to_string())?;
-            let mut stored = StoredLog {
-                log_start: At::new(first.log_start.get()),
-                high_watermark: At::new(first.high_watermark.get()),
-                records: first
-                    .records
-                    .iter()
-                    .map(|(offset, value)| seen(*offset, value.as_deref()))
-                    .collect(),
-            };
-            let mut next = first.next;
-            while next < first.high_watermark {
-                let read = read_from(&partition, next)
-                    .await
-                    .map_err(|error| error.to_string())?;
-                stored.records.extend(
-                    read.records
-                        .iter()
-                        .map(|(offset, value)| seen(*offset, value.as_deref())),
-                );
-                if read.next <= next {
-                    return Err(format!("reading stands still at {next}"));
-                }
-                next = read.next;
-            }
-            Ok(stored)
-        });
-        match stored {
-            Some(Ok(stored)) => reading.ok(stored),
-            Some(Err(reason)) => reading.failed(&reason),
-            None => reading.failed("the node does not run"),
-        }
+        let nodes: Vec<_> = self.nodes.iter().map(membership).collect();
+        let nodes = nodes.join("; ");
+        format!("{clients} clients wait; ends of logs {tails:?}; {nodes}; {states}")
     }
 
     fn compare_coordinators(&mut self) {
@@ -400,48 +479,9 @@ impl Run {
     }
 }
 
-/// Progress of a replica: its high watermark, or the last entry that a coordinator has applied since its start.
-fn progress(node: &Node, group: RaftGroupId) -> Option<u64> {
-    let raft = node.raft()?;
-    if group == COORDINATOR {
-        return Some(*raft.coordinator(group)?.watch().borrow());
-    }
-    Some(raft.partition(group)?.high_watermark().get())
-}
-
-fn log_start(node: &Node, group: RaftGroupId) -> Option<Offset> {
-    Some(node.raft()?.partition(group)?.trimmed_to())
-}
-
-/// Whether the replica has all records that compaction has moved.
-fn has_all_records(node: &Node, group: RaftGroupId) -> bool {
-    let partition = node.raft().and_then(|raft| raft.partition(group));
-    partition.is_some_and(|partition| !partition.lacks_records())
-}
-
-/// Returns the common value, if all values are equal.
-fn common<T: PartialEq>(mut all: impl Iterator<Item = Option<T>>) -> Option<T> {
-    let first = all.next()??;
-    all.all(|other| other.as_ref() == Some(&first))
-        .then_some(first)
-}
-
-/// Describes the state of a group on a node, for error messages.
-fn standing(node: &Node, group: RaftGroupId) -> String {
-    let at = progress(node, group);
-    let partition = node.raft().and_then(|raft| raft.partition(group));
-    let Some(partition) = partition else {
-        return format!("{at:?}");
-    };
-    let leadership = partition.leadership();
-    let behind = partition.progress().into_iter().map(|replica| {
-        let voter = if replica.is_voter { "voter" } else { "learner" };
-        format!("{} {voter} {:?}", replica.node, replica.entries_behind)
-    });
-    format!(
-        "at {at:?} under {:?} in {} ({})",
-        leadership.leader,
-        leadership.epoch,
-        behind.collect::<Vec<_>>().join(", ")
-    )
+fn client_runtime() -> std::io::Result<Runtime> {
+    Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
 }

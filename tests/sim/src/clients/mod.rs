@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use flotilla_checker::history::TopicPartition;
 use flotilla_state::groups::CoordinatorCommand;
-use flotilla_types::{Offset, RaftGroupId, Timestamp};
+use flotilla_types::{Offset, RaftGroupId, Timestamp, TopicId};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::{sleep, timeout};
 
 use crate::calls::{Request, Response};
-use crate::network::{Host, Network};
+use crate::network::{CLIENTS, Host, Network};
 use crate::node::{PARTITIONS, SHARED};
 use crate::record::{Process, Record};
 
@@ -30,17 +30,26 @@ pub(crate) struct ClientContext {
     network: Network,
     record: Record,
     nodes: u64,
+    /// Nodes of another cluster refuse the requests, because they do not have this topic.
+    topic: Option<TopicId>,
     is_over: Arc<AtomicBool>,
     seeds: Arc<AtomicU64>,
     rng: StdRng,
 }
 
 impl ClientContext {
-    pub(crate) fn new(network: Network, record: Record, nodes: u64, seed: u64) -> Self {
+    pub(crate) fn new(
+        network: Network,
+        record: Record,
+        nodes: u64,
+        topic: Option<TopicId>,
+        seed: u64,
+    ) -> Self {
         Self {
             network,
             record,
             nodes,
+            topic,
             is_over: Arc::default(),
             seeds: Arc::new(AtomicU64::new(seed)),
             rng: StdRng::seed_from_u64(seed),
@@ -54,6 +63,7 @@ impl ClientContext {
             network: self.network.clone(),
             record: self.record.clone(),
             nodes: self.nodes,
+            topic: self.topic,
             is_over: Arc::clone(&self.is_over),
             seeds: Arc::clone(&self.seeds),
             rng: StdRng::seed_from_u64(seed),
@@ -63,6 +73,10 @@ impl ClientContext {
     /// Tells all clients to stop after their current operation.
     pub(crate) fn end(&self) {
         self.is_over.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) const fn topic(&self) -> Option<TopicId> {
+        self.topic
     }
 
     fn is_over(&self) -> bool {
@@ -89,7 +103,8 @@ impl ClientContext {
     }
 
     async fn ask_within(&self, limit: Duration, node: Host, request: Request) -> Option<Response> {
-        timeout(limit, self.network.call(node, request)).await.ok()
+        let call = self.network.call(CLIENTS, node, self.topic, request);
+        timeout(limit, call).await.ok()
     }
 }
 

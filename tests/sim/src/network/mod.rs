@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
+use flotilla_types::TopicId;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -174,19 +175,27 @@ impl Network {
         }
     }
 
-    /// Sends a request from the client machine to a node. The response may never arrive.
-    pub(crate) async fn call(&self, to: Host, request: Request) -> Response {
+    /// Sends a request to a node. The response may never arrive.
+    pub(crate) async fn call(
+        &self,
+        from: Host,
+        to: Host,
+        topic: Option<TopicId>,
+        request: Request,
+    ) -> Response {
         let (reply, response) = oneshot::channel();
         let call = Call {
+            topic,
             request,
             reply: Reply {
                 at: to,
+                caller: from,
                 to: reply,
                 network: self.clone(),
             },
         };
         self.send(Packet {
-            from: CLIENTS,
+            from,
             to,
             content: Content::Call(Box::new(call)),
         });
@@ -197,10 +206,16 @@ impl Network {
         }
     }
 
-    pub(crate) fn respond(&self, from: Host, reply: oneshot::Sender<Response>, response: Response) {
+    pub(crate) fn respond(
+        &self,
+        from: Host,
+        to: Host,
+        reply: oneshot::Sender<Response>,
+        response: Response,
+    ) {
         self.send(Packet {
             from,
-            to: CLIENTS,
+            to,
             content: Content::Response(reply, response),
         });
     }

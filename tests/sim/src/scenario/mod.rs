@@ -1,0 +1,98 @@
+//! The kinds of runs. Each has its own faults.
+
+mod majority;
+mod minority;
+
+use std::fmt;
+
+use clap::ValueEnum;
+use rand::RngExt;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+
+use crate::nemesis::Nemesis;
+use crate::node::End;
+use crate::run::Run;
+
+/// Time for which the clients use the cluster after all nodes are back. Milliseconds.
+const AFTERMATH_MS: u64 = 1_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(crate) enum Scenario {
+    /// Faults of processes, power, disks, network and clocks. The nodes keep their disks, and have no metadata group.
+    Crashes,
+    /// One disk at a time is wiped or replaced by an old copy, and the nodes start in any order.
+    LostMinority,
+    /// The same happens to two or three disks at once.
+    LostMajority,
+}
+
+impl Scenario {
+    pub(crate) const ALL: [Self; 3] = [Self::Crashes, Self::LostMinority, Self::LostMajority];
+
+    /// Whether a run of all scenarios tries this one with the seed.
+    pub(crate) const fn is_tried_with(self, seed: u64) -> bool {
+        match self {
+            Self::Crashes => true,
+            Self::LostMinority => seed.is_multiple_of(8),
+            Self::LostMajority => seed.is_multiple_of(10),
+        }
+    }
+
+    /// Starts the nodes, injects the faults, and ends them.
+    pub(crate) fn play(self, run: &mut Run, faulty_ms: u64) {
+        match self {
+            Self::Crashes => return crash(run, faulty_ms),
+            Self::LostMinority => minority::lose_disks(run, faulty_ms),
+            Self::LostMajority => majority::lose_disks(run),
+        }
+        run.wait_until_complete();
+        run.pass(AFTERMATH_MS);
+    }
+}
+
+impl fmt::Display for Scenario {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let value = self.to_possible_value().ok_or(fmt::Error)?;
+        formatter.write_str(value.get_name())
+    }
+}
+
+fn crash(run: &mut Run, faulty_ms: u64) {
+    for at in 0..run.nodes.len() {
+        run.start(at);
+    }
+    run.start_clients(None);
+    let mut nemesis = Nemesis::new(&mut run.rng);
+    while run.time.now_ms() < faulty_ms && run.broken.is_empty() {
+        nemesis.act(run);
+        run.pass_ms();
+    }
+    nemesis.heal_all(run);
+}
+
+fn in_any_order(run: &mut Run) -> Vec<usize> {
+    let mut nodes: Vec<_> = (0..run.nodes.len()).collect();
+    nodes.shuffle(&mut run.rng);
+    nodes
+}
+
+/// The time between two starts: almost none, or about as long as the first nodes wait for the others. Milliseconds.
+fn start_delay_ms(rng: &mut StdRng) -> u64 {
+    match rng.random_range(0..4) {
+        0 => rng.random_range(0..50),
+        1 => rng.random_range(950..1_150),
+        _ => rng.random_range(0..2_500),
+    }
+}
+
+/// Kills a node, or cuts its power.
+fn stop(run: &mut Run, at: usize) {
+    let end = match run.rng.random_bool(0.5) {
+        true => End::Kill,
+        false => End::PowerCut {
+            keeps_sectors: run.rng.random_bool(0.5),
+        },
+    };
+    run.end(at, end);
+}
