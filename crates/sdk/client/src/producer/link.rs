@@ -343,6 +343,8 @@ async fn superseded(address: &str, core: &Core, pending: &Mutex<Pending>) {
                 .awaits_former_leader(&core.metadata.view(), address);
         // The node may have responded in the meantime.
         if is_replaced && pending.lock().silence() >= DOUBT {
+            // Partitions whose election has not ended must not wait for this node a second time.
+            core.metadata.note_unreachable(address);
             return;
         }
         if silence >= ELECTION_TIME {
