@@ -192,7 +192,7 @@ fn examine_node(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeRe
         ),
         (
             "replicas",
-            "the node repairs them; if this happens again, its disk is failing, so move the replicas away",
+            "the node rebuilds each one whose group has a leader; if replicas are damaged again, its disk is failing, so move them away",
         ),
     ] {
         if let Some(detail) = report.failed_checks.get(check) {

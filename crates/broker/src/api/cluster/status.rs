@@ -1,6 +1,6 @@
 //! The state of all partitions, collected from their leaders.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,12 +28,15 @@ const CONCURRENT_MAX: usize = 64;
 /// their replicas. Values that only an unreachable node knows are absent.
 pub(crate) async fn all_statuses(node: &Node) -> (Arc<MetadataState>, Vec<v1::PartitionStatus>) {
     let peers = node.raft.connected_peers();
-    let responses = join_all(peers.into_iter().map(|peer| ask_for_statuses(node, peer))).await;
-    let own = own_statuses(node).await;
+    let responses = join_all(peers.iter().map(|peer| ask_for_statuses(node, *peer))).await;
+    let responses = peers.into_iter().zip(responses);
+    let mut reports: BTreeMap<_, _> = responses
+        .filter_map(|(peer, report)| Some((peer, report?)))
+        .collect();
+    reports.insert(node.id, own_statuses(node).await);
     let state = node.state();
     let mut statuses = placed_statuses(&state);
-    let reported = responses.into_iter().flatten().chain(own);
-    for status in reported {
+    for status in without_closed_leaders(reports) {
         if let Some(known) = statuses.get_mut(&(status.topic.clone(), status.index)) {
             merge(known, status);
         }
@@ -116,20 +119,38 @@ fn compaction_status(
         })
 }
 
-async fn ask_for_statuses(node: &Node, peer: NodeId) -> Vec<v1::PartitionStatus> {
-    let Ok(channel) = node.peers.channel(peer).await else {
-        return Vec::new();
+/// A follower that cannot elect another leader still names the last one, even if that node has lost its replica.
+fn without_closed_leaders(
+    reports: BTreeMap<NodeId, Vec<v1::PartitionStatus>>,
+) -> impl Iterator<Item = v1::PartitionStatus> {
+    let groups = |report: &[v1::PartitionStatus]| -> BTreeSet<_> {
+        report.iter().map(|status| status.raft_group).collect()
     };
+    let open: BTreeMap<_, _> = (reports.iter())
+        .map(|(node, report)| (node.get(), groups(report)))
+        .collect();
+    reports.into_values().flatten().map(move |mut status| {
+        let group = status.raft_group;
+        status.leader.take_if(|leader| {
+            let open = open.get(&leader.node_id);
+            open.is_some_and(|groups| !groups.contains(&group))
+        });
+        status
+    })
+}
+
+async fn ask_for_statuses(node: &Node, peer: NodeId) -> Option<Vec<v1::PartitionStatus>> {
+    let channel = node.peers.channel(peer).await.ok()?;
     let request = v1::DescribeClusterRequest::default();
     let request = Origin::ask_only(request, node.peers.cluster(), ASK_TIMEOUT);
     let mut client =
         ClusterAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
     match client.describe_cluster(request).await {
-        Ok(response) => response.into_inner().partitions,
+        Ok(response) => Some(response.into_inner().partitions),
         Err(status) => {
             let error = node.peers.failed_to_read(peer, &status);
             tracing::debug!(%peer, %error, "cannot get the partition states of a node");
-            Vec::new()
+            None
         }
     }
 }
@@ -226,6 +247,21 @@ mod tests {
             }
             assert_eq!(known, leader);
         }
+    }
+
+    #[test]
+    fn node_without_an_open_replica_is_no_leader() {
+        let leader_of = |reports: &[(u64, Vec<v1::PartitionStatus>)]| {
+            let reports = reports.iter().cloned();
+            let reports = reports.map(|(node, report)| (NodeId::new(node), report));
+            let first = without_closed_leaders(reports.collect()).next().unwrap();
+            first.leader.map(|leader| leader.node_id)
+        };
+        let follower = (1, vec![status(Some((2, 5)), None)]);
+        let leader = (2, vec![status(Some((2, 5)), Some(70))]);
+        assert_eq!(leader_of(&[follower.clone(), leader]), Some(2));
+        assert_eq!(leader_of(&[follower.clone(), (2, Vec::new())]), None);
+        assert_eq!(leader_of(&[follower]), Some(2));
     }
 
     #[test]

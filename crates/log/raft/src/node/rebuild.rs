@@ -424,8 +424,8 @@ async fn rebuild(node: Weak<RaftNode>, spec: GroupSpec) {
                         %group,
                         replicas = spec.replicas.len(),
                         "a damaged replica cannot be rebuilt, because there are too few other replicas to \
-                         continue without it. No data was deleted. Restore the data directory from a backup, or \
-                         delete the topic"
+                         continue without it. No data was deleted. Delete the topic, or see \"Lost majority\" in \
+                         the runbooks"
                     );
                 }
                 Progress::Stuck | Progress::Waits | Progress::Fails(_) => {}

@@ -10,7 +10,7 @@ use flotilla_broker::{
 };
 use flotilla_net::{Keyring, OutboundClient, PortKind, Security, Source};
 use flotilla_otlp::Tracer;
-use flotilla_raft::{Metadata, RaftNode, TcpConnector, recovery};
+use flotilla_raft::{Metadata, RaftNode, recovery};
 use flotilla_storage::{Storage, WritePressure};
 use flotilla_types::NodeId;
 use tokio::sync::watch;
@@ -22,7 +22,7 @@ use super::grpc_port::GrpcPort;
 use super::ports::ReservedPort;
 use super::restored_signal::RestoredSignal;
 use super::status::{Parts, Status};
-use super::survivors::complete_recovery;
+use super::survivors::{complete_recovery, peer_connector};
 use super::{connections, data_directory, peer_links};
 use crate::config::{ServerConfig, StopConfig};
 
@@ -70,7 +70,7 @@ impl RunningNode {
             config.raft.clone(),
             storage.clone(),
             identity,
-            Arc::new(TcpConnector::new(peer_source(config), keyring.cloned())),
+            Arc::new(peer_connector(config, keyring)),
         );
         let metadata = open_metadata(&raft, config, status, stop).await?;
         let (pressure, room) = watch::channel(RecordRoom::Free);

@@ -236,7 +236,7 @@ fn check_replicas(parked: &[RaftGroupId]) -> Check {
             groups.push("and others".to_owned());
         }
         let detail = format!(
-            "{} replicas are damaged or lost, and being rebuilt from other nodes: raft groups {}",
+            "{} replicas are damaged or lost, and wait to be rebuilt from other nodes: raft groups {}",
             parked.len(),
             groups.join(", ")
         );
