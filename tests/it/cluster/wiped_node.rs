@@ -8,11 +8,12 @@ use flotilla_client::{NodeId, ProducerConfig, TopicName};
 use flotilla_harness::cluster::{Cluster, flotilla};
 use flotilla_harness::condition::until;
 use flotilla_harness::history::History;
-use flotilla_harness::http::get;
+use flotilla_harness::http::{HttpRequest, ask, get};
 use flotilla_harness::phase::phase;
 use flotilla_harness::workload::{Writing, read_whole, write};
 use tempfile::TempDir;
 
+use crate::security::access::Guarded;
 use crate::support::topics::{create, name};
 
 const FIRST: NodeId = NodeId::new(1);
@@ -117,6 +118,32 @@ async fn wiped_node_is_rebuilt_only_through_a_majority_with_its_data() {
     cluster.node_mut(FORGETFUL).kill();
     cluster.start_all().await;
     assert_serves_without_first(&mut cluster, &topic, history).await;
+}
+
+/// Goal: a wiped node that waits for the others does not claim that the cluster is empty, or that a key is unknown.
+#[tokio::test(flavor = "multi_thread")]
+async fn wiped_node_makes_no_claims_before_it_has_the_metadata() {
+    let mut guarded = Guarded::start(3).await;
+    let client = guarded.client(&guarded.administrator).await.unwrap();
+    let team = client.admin().create_key("team").await.unwrap();
+    guarded.cluster.kill_all();
+    let node = guarded.cluster.node_mut(FORGETFUL);
+    node.wipe();
+    node.start();
+    let address = node.http_address();
+    for (key, reason) in [
+        (&team, "as far as this node knows"),
+        (&guarded.administrator, "has a new data directory"),
+    ] {
+        let request = HttpRequest::get("/v1/groups");
+        let request = request.header("authorization", format!("Bearer {key}"));
+        until(reason, TIMEOUT, async || {
+            let response = ask(&address, &request).await.ok()?;
+            assert!(response.status >= 500, "{}", response.text());
+            response.text().contains(reason).then_some(())
+        })
+        .await;
+    }
 }
 
 /// Goal: a copy from before the last start of the node lacks later acknowledged records. It is refused at every

@@ -45,6 +45,18 @@ impl PartialEq for CopyNote {
 
 impl Eq for CopyNote {}
 
+/// A node that has not registered yet may lack the latest keys. Its refusal must not make a client give up.
+pub(crate) fn doubt_refusal(is_registered: bool, refusal: ApiError) -> ApiError {
+    if is_registered {
+        return refusal;
+    }
+    let message = format!(
+        "{}, as far as this node knows: it is starting, and has not reached a majority of the cluster",
+        claim_of(&refusal)
+    );
+    ApiError::new(ErrorCode::LeaderNotAvailable, message)
+}
+
 /// The message of an error without its advice.
 pub(crate) fn claim_of(error: &ApiError) -> &str {
     error.message.split(": ").next().unwrap_or_default()

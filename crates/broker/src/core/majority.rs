@@ -10,7 +10,7 @@ use std::time::Duration;
 use flotilla_protocol::{ApiError, MissingMajority};
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::{ErrorCode, NodeId, RaftGroupId};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout_at};
 
 use crate::core::copy_note::claim_of;
 use crate::core::node::Node;
@@ -18,6 +18,30 @@ use crate::core::origin::Origin;
 
 /// Interval for checking whether the leader that a call waits for is still known.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// For this long after its start, a node without metadata lets calls wait for it. Forming a cluster takes less.
+const METADATA_WAIT: Duration = Duration::from_secs(5);
+
+/// Fails while the data directory is new and has not received the metadata. Its empty state is no copy of the cluster.
+pub(crate) async fn require_metadata(node: &Node, origin: &Origin) -> Result<(), ApiError> {
+    let has_metadata = || {
+        *node.registered.borrow()
+            || (node.state().nodes().next().is_some() && !node.raft.is_replacing())
+    };
+    // Another node has a better choice than to wait.
+    if !has_metadata() && !origin.is_node() && !origin.local_only() {
+        let mut registered = node.registered.subscribe();
+        let _ = timeout_at(node.started + METADATA_WAIT, registered.wait_for(|is| *is)).await;
+    }
+    if has_metadata() {
+        return Ok(());
+    }
+    let message = format!(
+        "node {} has a new data directory, and waits for a majority of the cluster: start the other nodes, or run \
+         `flotilla doctor`",
+        node.id
+    );
+    Err(ApiError::new(ErrorCode::LeaderNotAvailable, message))
+}
 
 /// The absent voters of the group, if the others are no majority.
 pub(crate) fn missing(node: &Node, group: RaftGroupId) -> Option<MissingMajority> {

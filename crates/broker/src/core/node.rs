@@ -61,12 +61,13 @@ impl Node {
         parts: BrokerParts,
         stop: CancellationToken,
     ) -> Result<Self, IssuersError> {
+        let registered = watch::channel(false).0;
         let authenticator = config
             .auth
             .clone()
             .map(|auth| {
                 let (state, clock) = (parts.metadata.watch(), parts.clock.clone());
-                Authenticator::start(auth, state, clock, &stop)
+                Authenticator::start(auth, state, registered.subscribe(), clock, &stop)
             })
             .transpose()?;
         Ok(Self {
@@ -79,7 +80,7 @@ impl Node {
             stop,
             tasks: TaskTracker::new(),
             reconciled: watch::channel(Reconciled::default()).0,
-            registered: watch::channel(false).0,
+            registered,
             joined: watch::channel(false).0,
             lagging: watch::channel(None).0,
             leaders_elsewhere: LeadersElsewhere::default(),

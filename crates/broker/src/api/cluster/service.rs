@@ -104,6 +104,8 @@ impl ClusterService {
 }
 
 impl ApiService for ClusterService {
+    const NEEDS_METADATA: bool = false;
+
     fn node(&self) -> &Node {
         &self.node
     }

@@ -55,6 +55,8 @@ impl MetadataLinkService {
 }
 
 impl ApiService for MetadataLinkService {
+    const NEEDS_METADATA: bool = false;
+
     fn node(&self) -> &Node {
         &self.node
     }

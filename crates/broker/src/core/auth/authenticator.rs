@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::config::AuthConfig;
 use super::valid_until::ValidUntil;
 use crate::core::clock::Clock;
+use crate::core::copy_note::doubt_refusal;
 
 /// Prefix of API keys. Tokens never start with it.
 const KEY_PREFIX: &str = "flk_";
@@ -44,6 +45,7 @@ pub(crate) struct Authenticator {
     pub(crate) config: Arc<AuthConfig>,
     issuers: Issuers,
     state: watch::Receiver<Arc<MetadataState>>,
+    is_registered: watch::Receiver<bool>,
     clock: Arc<dyn Clock>,
 }
 
@@ -51,6 +53,7 @@ impl Authenticator {
     pub(crate) fn start(
         config: AuthConfig,
         state: watch::Receiver<Arc<MetadataState>>,
+        is_registered: watch::Receiver<bool>,
         clock: Arc<dyn Clock>,
         stop: &CancellationToken,
     ) -> Result<Self, IssuersError> {
@@ -63,6 +66,7 @@ impl Authenticator {
             config: Arc::new(config),
             issuers,
             state,
+            is_registered,
             clock,
         })
     }
@@ -128,13 +132,15 @@ impl Authenticator {
             ));
         }
         let refused = |message: String| ApiError::new(ErrorCode::Unauthenticated, message);
+        let is_registered = *self.is_registered.borrow();
         let state = self.state.borrow().clone();
         let known = KeyName::parse(name).ok();
         // The name is not repeated, because it may be a secret in the wrong field.
         let known = known
             .and_then(|name| state.access_keys().named(&name))
             .ok_or_else(|| {
-                refused("unknown user: with SCRAM, the user is the name of an API key".to_owned())
+                let message = "unknown user: with SCRAM, the user is the name of an API key";
+                doubt_refusal(is_registered, refused(message.to_owned()))
             })?;
         let key = known.scram.as_ref().and_then(|digests| {
             let id = ApiKeyId::parse(known.id.as_str()).ok()?;
@@ -168,9 +174,11 @@ impl Authenticator {
                 Err(unknown("its secret does not match"))
             };
         }
+        let is_registered = *self.is_registered.borrow();
         let state = self.state.borrow().clone();
         let Some(known) = state.access_keys().with_id(key.id().as_str()) else {
-            return Err(unknown("it was deleted or never existed"));
+            let refusal = unknown("it was deleted or never existed");
+            return Err(doubt_refusal(is_registered, refusal));
         };
         if ApiKeyHash::from_bytes(*known.hash.as_bytes()).verify(&key) {
             Ok(known.principal())

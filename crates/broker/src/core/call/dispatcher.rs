@@ -7,6 +7,7 @@ use tonic::Request;
 
 use super::{Access, ApiService, Audit, Call, Route};
 use crate::core::audit::Noted;
+use crate::core::majority;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
@@ -28,6 +29,9 @@ impl<S: ApiService> Dispatcher<S> {
         }
         let origin = Origin::of(&request);
         let call = request.into_inner();
+        if S::NEEDS_METADATA {
+            majority::require_metadata(self.0.node(), &origin).await?;
+        }
         self.0.check_available().await?;
         let copy_note = origin.copy_note();
         let response = route(&*self.0, call, origin).await;

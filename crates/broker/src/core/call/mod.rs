@@ -83,6 +83,9 @@ pub(crate) enum Audit {
 
 /// The state of a gRPC service.
 pub(crate) trait ApiService: Send + Sync + 'static {
+    /// Whether its calls are refused while the node has not received the metadata.
+    const NEEDS_METADATA: bool = true;
+
     fn node(&self) -> &Node;
 
     /// Refuses all gRPC calls of the service, for example until all nodes support it.
