@@ -63,6 +63,14 @@ groups:
           summary: '{{ $value }} of the groups that store the metadata and consumer groups lack a current replica'
           description: 'One more failure can stop them. Find the node. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#node-down'
+      - alert: FlotillaGroupsAtRisk
+        expr: max without (instance) (flotilla_cluster_groups_at_risk) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} Raft groups are placed unsafely: {{ $labels.risk }}'
+          description: 'The loss of one node or zone can stop them. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#unsafe-placement'
       - alert: FlotillaNodesDisconnected
         expr: >-
           min without (peer) (flotilla_node_peer_up) == 0

@@ -61,6 +61,15 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaInternalUnderReplicated"}', value: 1}]
+  - name: GroupsAtRisk
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_cluster_groups_at_risk{risk="single_replica"}', values: '2x60'}
+      - {series: 'flotilla_cluster_groups_at_risk{risk="zone_majority"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaGroupsAtRisk"}', value: 1}]
   - name: NodesDisconnected
     interval: 1m
     input_series:
