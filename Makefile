@@ -364,6 +364,11 @@ bench: build ## Measure performance and resource usage (BENCH_ARGS="all --quick"
 	@.ci/timed "build of the benchmarks" $(BUILD_DIST) flotilla-benches
 	@$(DIST)/flotilla-benches $(or $(BENCH_ARGS),all)
 
+.PHONY: bench-recovery
+bench-recovery: build ## Measure the way back after two of three disks with 3 GB are lost, in about 2 minutes
+	@.ci/deps curl
+	@benches/recovery $(DIST)/flotilla
+
 # A separate workspace, so that no other build compiles the client libraries of the other brokers.
 BUILD_COMPARE = $(CARGO) build --locked --profile dist --manifest-path benches/compare/Cargo.toml
 .PHONY: compare
@@ -384,7 +389,7 @@ compare-services: build ## Compare request and reply between two services with N
 	@$(DIST)/flotilla-compare service-calls
 
 .PHONY: compare-topics
-compare-topics: build ## Compare the creation of 100 topics with Apache Kafka, and measure the cost of 1,000 topics, in about 3 minutes
+compare-topics: build ## Compare the creation of 100 topics with Apache Kafka, and measure the cost of 1,000 topics, in about 2 minutes
 	@.ci/languages kcat
 	@benches/kafka/topics $(DIST)/flotilla
 
