@@ -192,6 +192,28 @@ async fn one_survivor_keeps_its_records_and_moves_positions_back() {
     }
 }
 
+/// Goal: if all directories are old copies, no node can be rebuilt. They continue together, and the loss is reported.
+#[tokio::test(flavor = "multi_thread")]
+async fn old_copies_of_all_nodes_are_recovered_with_a_warning() {
+    let mut cluster = Cluster::start(3).await;
+    let (client, orders) = (cluster.client().await, name("orders"));
+    create(&client, &orders, 1, 3).await;
+    fill(&client, &orders, 1, "old", 2).await;
+    cluster.kill_all();
+    for node in cluster.nodes() {
+        fs::write(node.data_dir().join("restored.signal"), "").unwrap();
+    }
+    assert_refused(&cluster, "1,2,3", "declared as an old copy").await;
+    for node in [1, 2, 3] {
+        report(&cluster, node, "--survivors 1,2,3 --yes --force").await;
+    }
+    cluster.start_all().await;
+    assert_eq!(values(&client, &orders, FIRST).await.len(), 2);
+    let recovery = client.admin().list_recoveries().await.unwrap().remove(0);
+    let survived = recovery.partitions.iter().find(|one| one.topic == orders);
+    assert_eq!(survived.unwrap().loss, RecordLoss::Tail);
+}
+
 /// Goal: two of five nodes continue together. Each partition keeps the longest log of them, even though one was down
 /// before the others.
 #[tokio::test(flavor = "multi_thread")]

@@ -48,6 +48,11 @@ pub enum RecoveryError {
     )]
     Majority { survivors: NodeList },
     #[error(
+        "this directory is declared as an old copy, and the survivors ({survivors}) would be a majority. If a majority of \
+         them has current data, start them: this node is then rebuilt. Otherwise repeat the command with --force on each"
+    )]
+    OldCopy { survivors: NodeList },
+    #[error(
         "node {node} runs at {address}, but is not in --survivors. If the remaining nodes are a majority, start \
          them: no recovery is needed. Otherwise, stop node {node} and add it to --survivors"
     )]

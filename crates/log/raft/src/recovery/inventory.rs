@@ -39,7 +39,7 @@ pub(super) struct Replica {
     pub(super) committed: Option<RaftLogId>,
     pub(super) last: RaftLogId,
     pub(super) membership: Membership,
-    /// False while it is being rebuilt. Then it may lack entries that it has acknowledged.
+    /// False while it is being rebuilt, and in an old copy. Then it may lack entries that it has acknowledged.
     pub(super) is_intact: bool,
     pub(super) contents: Contents,
 }
@@ -90,6 +90,20 @@ impl Inventory {
             }
         }
         Ok(inventory)
+    }
+
+    /// The same replicas, from an old copy of the directory.
+    pub(super) fn outdated(mut self) -> Self {
+        for replica in self.replicas.values_mut() {
+            replica.is_intact = false;
+        }
+        self
+    }
+
+    /// Only an old copy has metadata that is not intact.
+    pub(super) fn is_outdated(&self) -> bool {
+        let metadata = self.replicas.get(&RaftGroupId::METADATA);
+        metadata.is_some_and(|replica| !replica.is_intact)
     }
 
     pub(super) fn metadata(&self) -> Result<MetadataState, RecoveryError> {

@@ -56,6 +56,8 @@ pub struct Request {
     pub addresses: Vec<String>,
     /// Continue even if the survivors seem to be a majority, or if it is unknown what listens at an address.
     pub is_forced: bool,
+    /// The operator has declared the directory to be an old copy. It may lack entries that the node has acknowledged.
+    pub is_old_copy: bool,
     pub now: Timestamp,
     /// A random number.
     pub entropy: u64,
@@ -195,12 +197,18 @@ async fn prepare(
     let marker = Marker::new(metadata.founding(), request);
     let mut prepared = Prepared::new(marker, inventory)?;
     if prepared.report.groups().all(|group| group.has_majority) {
-        if stored.is_some_and(|marker| marker.step == Step::Done && is_repeated(&marker)) {
-            prepared.report.status = Status::AlreadyRecovered;
-        } else if !request.is_forced {
-            let survivors = request.survivors.clone().into();
-            return Err(RecoveryError::Majority { survivors });
+        let is_done =
+            stored.is_some_and(|marker| marker.step == Step::Done && is_repeated(&marker));
+        let survivors = request.survivors.clone().into();
+        match (request.is_old_copy, request.is_forced) {
+            (false, _) if is_done => prepared.report.status = Status::AlreadyRecovered,
+            (false, false) => return Err(RecoveryError::Majority { survivors }),
+            (true, false) => return Err(RecoveryError::OldCopy { survivors }),
+            (_, true) => {}
         }
+    }
+    if request.is_old_copy {
+        return Prepared::new(prepared.marker, prepared.inventory.outdated());
     }
     Ok(prepared)
 }

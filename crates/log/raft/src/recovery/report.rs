@@ -160,7 +160,8 @@ impl GroupReport {
         let is_unusable = own.unusable.contains(&id);
         let is_intact = |node| {
             let is_own_intact = replica.is_some_and(|replica| replica.is_intact);
-            replicas.contains(&node) && (node != own.node || is_own_intact)
+            // The other survivors may come from the same snapshot.
+            !own.is_outdated() && replicas.contains(&node) && (node != own.node || is_own_intact)
         };
         let quorums = Quorums::new(voters, replica);
         Self {

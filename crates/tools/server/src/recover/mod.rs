@@ -91,12 +91,14 @@ fn recover(
     config: &ServerConfig,
     global: &GlobalOptions,
 ) -> Result<(), CommandError> {
+    let signal = node::RestoredSignal::find(&config.storage.data_dir);
     let request = Request {
         node: config.node,
         cluster: config.cluster.id,
         survivors: args.survivors.iter().copied().map(NodeId::new).collect(),
         addresses: node::peer_addresses(config),
         is_forced: args.force,
+        is_old_copy: signal.is_some(),
         now: SystemClock.now(),
         // Each `RandomState` has random keys.
         entropy: RandomState::new().build_hasher().finish(),
@@ -118,14 +120,14 @@ fn recover(
     if !args.yes && !is_confirmed(&examined, global) {
         return Err(CommandError::Unconfirmed);
     }
-    // With this file, the recovered node would wait for a majority of the lost cluster.
-    if let Some(signal) = node::RestoredSignal::find(&config.storage.data_dir) {
-        signal.remove().map_err(anyhow::Error::new)?;
-    }
     let storage = Storage::open(config.storage.clone(), Seams::real())?;
     let recovered = runtime.block_on(recovery::recover(&storage, &request));
     storage.close();
     let mut recovered = recovered?;
+    // With this file, the recovered node would wait for a majority of the lost cluster.
+    if let Some(signal) = signal {
+        signal.remove().map_err(anyhow::Error::new)?;
+    }
     recovered.warnings = examined.warnings;
     print(&recovered, global.output)
 }
