@@ -84,12 +84,15 @@ async fn register_until_accepted(node: &Node) -> Result<Proposed, String> {
         };
         // The cluster has registered a start that this data directory does not contain.
         let has_other_past = error.code == ErrorCode::StaleToken;
+        // The greetings decide this. The node keeps running, so that both clusters can report the problem.
+        let has_met_other_cluster =
+            error.code == ErrorCode::ClusterMismatch && node.raft.founding().is_some();
         if has_other_past && !is_admitted {
             let rejoined = node.raft.rejoin(&node.metadata).await;
             rejoined.map_err(|error| not_stored(&error))?;
         } else if has_other_past && node.raft.is_replacing() {
             replace_registered_start(node).await?;
-        } else if !error.code.is_retryable() {
+        } else if !error.code.is_retryable() && !has_met_other_cluster {
             return Err(format!("the cluster refuses this node: {error}"));
         } else if logged
             .is_none_or(|(code, at)| code != error.code || at.elapsed() >= REMINDER_INTERVAL)
