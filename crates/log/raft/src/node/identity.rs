@@ -1,7 +1,8 @@
 //! Opens the metadata group, and keeps the identity of the cluster in the data directory.
 //!
 //! A node that starts has applied only the last image of the metadata. It must know its cluster and the starts of the
-//! other nodes before it greets any of them. The image is therefore stored whenever these change.
+//! other nodes before it greets any of them. Without a majority, it also decides access from this image. The image is
+//! therefore stored whenever any of these change.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -157,18 +158,18 @@ impl RaftNode {
     fn keep_identity(self: &Arc<Self>, metadata: Metadata) {
         let node = Arc::downgrade(self);
         let mut state = metadata.watch();
-        let mut stored = identity_of(&state.borrow_and_update());
+        let mut stored = state.borrow_and_update().clone();
         self.tasks.lock().spawn(async move {
             while state.changed().await.is_ok() {
-                let identity = identity_of(&state.borrow_and_update());
-                if identity == stored {
+                let now = state.borrow_and_update().clone();
+                if identity_of(&now) == identity_of(&stored) && has_same_access(&now, &stored) {
                     continue;
                 }
                 let Some(node) = node.upgrade() else { return };
-                node.bind(identity.0);
+                node.bind(now.founding());
                 drop(node);
                 match metadata.cell().persist().await {
-                    Ok(()) => stored = identity,
+                    Ok(()) => stored = now,
                     Err(error) => {
                         tracing::warn!(%error, "cannot store the metadata; trying again later")
                     }
@@ -182,6 +183,12 @@ impl RaftNode {
 fn identity_of(state: &MetadataState) -> (Option<FoundingId>, Vec<(Incarnation, NodeDuty)>) {
     let nodes = state.nodes().map(|node| (node.incarnation, node.duty));
     (state.founding(), nodes.collect())
+}
+
+/// Versions of the metadata share the parts that have not changed.
+fn has_same_access(one: &MetadataState, other: &MetadataState) -> bool {
+    Arc::ptr_eq(one.access_keys(), other.access_keys())
+        && Arc::ptr_eq(one.access_rules(), other.access_rules())
 }
 
 impl Logged {
