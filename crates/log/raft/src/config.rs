@@ -15,6 +15,9 @@ pub struct RaftConfig {
     /// How long the other replicas wait for the preferred leader to initialize a new group before they do it
     /// themselves. Milliseconds; default 3,000.
     pub birth_patience_ms: u64,
+    /// Time for which the only founding node waits before it forms a cluster. It may have lost its disk, and the nodes that
+    /// joined it later connect within this time. Milliseconds; default 0.
+    pub lone_founder_wait_ms: u64,
     /// Timeout of a replication request. Milliseconds; default 5,000.
     pub replication_timeout_ms: u64,
     /// Interval at which changed state is passed to storage. Milliseconds; default 1,000.
@@ -39,6 +42,7 @@ impl Default for RaftConfig {
             election_min_ms: 450,
             election_max_ms: 750,
             birth_patience_ms: 3_000,
+            lone_founder_wait_ms: 0,
             replication_timeout_ms: 5_000,
             save_interval_ms: 1_000,
             image_entries: 1_000,

@@ -64,8 +64,13 @@ impl RaftNode {
     pub(super) fn found_cluster(self: &Arc<Self>, group: Group, founders: Vec<NodeId>) {
         let node = Arc::downgrade(self);
         let timeout = Duration::from_millis(self.config.birth_patience_ms);
+        let lone_wait = Duration::from_millis(self.config.lone_founder_wait_ms);
         self.tasks.lock().spawn(async move {
             let others = founders.len() - 1;
+            if others == 0 && !lone_wait.is_zero() {
+                // No count is reached, so this ends early only if a cluster is met.
+                let _ = tokio::time::timeout(lone_wait, wait_forming(&node, &founders, 1)).await;
+            }
             let all = wait_forming(&node, &founders, others);
             if tokio::time::timeout(timeout, all).await.is_err()
                 && !Defect::FormClusterAlone.is_planted()

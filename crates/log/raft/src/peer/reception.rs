@@ -10,6 +10,7 @@ use super::frame::FrameKind;
 use super::hello::{Credentials, Farewell, HelloError};
 use super::inquiry;
 use super::link::Links;
+use super::trust;
 use super::wire::{Reader, WireError, Writer};
 
 pub(super) struct Reception<'a> {
@@ -50,6 +51,11 @@ impl Reception<'_> {
             }
             Err(error) => {
                 tracing::debug!(%error, "refused the connection of a peer");
+                if let HelloError::OtherFounding { node, .. } = error
+                    && self.links.get(node).is_none()
+                {
+                    trust::note_foreign_caller(&self.links.conditions, node, &error.to_string());
+                }
                 writer.send(Farewell::from(&error).encode().into()).await?;
                 Ok(None)
             }

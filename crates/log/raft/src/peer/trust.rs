@@ -33,6 +33,13 @@ pub(super) fn note_refusal(conditions: &Conditions, peer: NodeId, address: &str,
     conditions.raise_for(REFUSED, &format!("node {peer}"), message, MEMORY);
 }
 
+/// This node may not know the peer, and then never connects to it.
+pub(super) fn note_foreign_caller(conditions: &Conditions, peer: NodeId, reason: &str) {
+    let subject = format!("node {peer}");
+    let message = format!("node {peer} tries to connect: {reason}");
+    conditions.raise_for(REFUSED, &subject, message, MEMORY);
+}
+
 pub(super) fn note_success(conditions: &Conditions, peer: NodeId) {
     let subject = format!("node {peer}");
     conditions.clear(NOT_TRUSTED, &subject);

@@ -370,6 +370,7 @@ fn raft(checked: &Checked) -> Result<RaftConfig, ConfigError> {
         election_min_ms: checked.get(&settings::RAFT_ELECTION_MIN_MS),
         election_max_ms: checked.get(&settings::RAFT_ELECTION_MAX_MS),
         birth_patience_ms: checked.get(&settings::RAFT_BIRTH_PATIENCE_MS),
+        lone_founder_wait_ms: 0,
         replication_timeout_ms: checked.get(&settings::RAFT_REPLICATION_TIMEOUT_MS),
         save_interval_ms: checked.get(&settings::RAFT_SAVE_INTERVAL_MS),
         image_entries: checked.get(&settings::RAFT_IMAGE_ENTRIES),

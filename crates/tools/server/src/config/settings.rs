@@ -96,8 +96,8 @@ macro_rules! in_effect {
 
 settings! {
     NODE_ID: Number = NODE_ID_KIND, "node.id", default Some(&"1"),
-        "Number of this node. It must be unique in the cluster and is permanently bound to the data directory. If \
-         a node loses its data directory, start it again with a new number.";
+        "Number of this node. It must be unique in the cluster and is permanently bound to the data directory. A \
+         node that has lost its data directory keeps its number, and is rebuilt from the other nodes.";
     NODE_DATA_DIR: FilePath = FilePath, "node.data_dir", default Some(&"./data"),
         "Directory for all persistent data of this node. It is created if it does not exist. Only one process at a \
          time can use it.";
@@ -122,8 +122,8 @@ settings! {
 
     CLUSTER_NAME: Text = Text { what: "a name that is not empty" }, "cluster.name",
         default Some(&"flotilla"),
-        "Name of the cluster. The cluster ID is derived from it. Nodes with different cluster names refuse to \
-         connect to each other. A data directory belongs to one cluster permanently.";
+        "Name of the cluster. Nodes with different cluster names refuse to connect to each other, and so do \
+         separately formed clusters with the same name. A data directory belongs to one cluster permanently.";
     CLUSTER_NODES: Nodes = Nodes, "cluster.nodes", default None,
         resolved |config| config.cluster.nodes,
         "Initial nodes of the cluster, including this one. The list must be the same on all of them. By default \

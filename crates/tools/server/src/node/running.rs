@@ -10,7 +10,7 @@ use flotilla_broker::{
 };
 use flotilla_net::{Keyring, OutboundClient, PortKind, Security, Source};
 use flotilla_otlp::Tracer;
-use flotilla_raft::{Metadata, RaftNode, recovery};
+use flotilla_raft::{Metadata, RaftConfig, RaftNode, recovery};
 use flotilla_storage::{Storage, WritePressure};
 use flotilla_types::NodeId;
 use tokio::sync::watch;
@@ -67,7 +67,7 @@ impl RunningNode {
             peer_port = complete_recovery(config, &storage, peer_port, keyring, &mut stop).await?;
         }
         let raft = RaftNode::start(
-            config.raft.clone(),
+            raft_config(config),
             storage.clone(),
             identity,
             Arc::new(peer_connector(config, keyring)),
@@ -215,6 +215,15 @@ async fn open_metadata(
         raft.set_peer(*peer, address, None);
     }
     Ok(metadata)
+}
+
+/// Peers try to connect every 0.4 s. On a network, an attempt may first have to time out.
+fn raft_config(config: &ServerConfig) -> RaftConfig {
+    let is_local = config.listen.peer.is_loopback();
+    RaftConfig {
+        lone_founder_wait_ms: if is_local { 500 } else { 1_500 },
+        ..config.raft.clone()
+    }
 }
 
 /// The voters with which the metadata group is created. That of a running cluster already has some.
