@@ -146,6 +146,26 @@ async fn wiped_node_makes_no_claims_before_it_has_the_metadata() {
     }
 }
 
+/// Goal: a partition with two replicas has no majority without the lost one. It is reported, and the other one is read.
+#[tokio::test(flavor = "multi_thread")]
+async fn remaining_one_of_two_replicas_is_read_as_a_copy() {
+    let mut cluster = Cluster::start(3).await;
+    let topic = name("pairs");
+    create(&cluster.client().await, &topic, 3, 2).await;
+    write_some(&cluster, &topic).await;
+    cluster.node_mut(FORGETFUL).kill();
+    cluster.node_mut(FORGETFUL).wipe();
+    cluster.start_all().await;
+    let bootstrap = cluster.bootstrap_argument();
+    until("the copies are read", TIMEOUT, async || {
+        let read = flotilla(&["consume", "pairs", &bootstrap], "").await;
+        (read.code == Some(0) && read.stderr.contains("node 2 is missing")).then_some(())
+    })
+    .await;
+    let status = flotilla(&["cluster", "status", &bootstrap], "").await;
+    assert!(status.stdout.contains("2 without a leader"), "{status:?}");
+}
+
 /// Goal: a copy from before the last start of the node lacks later acknowledged records. It is refused at every
 /// attempt, until the operator declares it. Then it is rebuilt.
 #[tokio::test(flavor = "multi_thread")]

@@ -1,5 +1,5 @@
-//! Keeps the list of the replicas that are not current, for `/health` and for Kafka's clients. They ask too often to wait for
-//! other nodes each time.
+//! Keeps the list of the replicas that are not current, for `/health`, for Kafka's clients, and to find lost majorities. They
+//! are needed too often to wait for other nodes each time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,15 +25,18 @@ async fn keep_looking(node: &Node) {
     let (mut before, mut interval) = (None::<Replicas>, INTERVAL_MIN);
     loop {
         let request = ReportReplicationRequest { lagging_only: true };
-        let seen = Reports::collect(node, request).await.lagging(node);
+        let reports = Reports::collect(node, request).await;
+        let seen = reports.lagging(node);
         // After an election or the creation of a topic, a replica is unknown for a moment, so it must be seen twice. The own
         // replicas of a node that has just started get no such credit.
         let confirmed = seen.iter().filter(|replica| match &before {
             Some(before) => before.contains(replica),
             None => replica.1 == node.id,
         });
-        node.lagging
-            .send_replace(Some(confirmed.copied().collect()));
+        let confirmed: Replicas = confirmed.copied().collect();
+        let parked = reports.parked.intersection(&confirmed);
+        node.raft.note_parked_in_cluster(parked.copied().collect());
+        node.lagging.send_replace(Some(confirmed));
         interval = if before.as_ref() == Some(&seen) {
             INTERVAL_MAX.min(2 * interval)
         } else {

@@ -18,26 +18,30 @@ use crate::core::origin::Origin;
 
 /// Interval for checking whether the leader that a call waits for is still known.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// For this long after its start, a node without metadata lets calls wait for it. Forming a cluster takes less.
-const METADATA_WAIT: Duration = Duration::from_secs(5);
+/// A node that has not registered this long after its start refuses calls. Forming a cluster takes less.
+const REGISTRATION_WAIT: Duration = Duration::from_secs(5);
 
-/// Fails while the data directory is new and has not received the metadata. Its empty state is no copy of the cluster.
-pub(crate) async fn require_metadata(node: &Node, origin: &Origin) -> Result<(), ApiError> {
-    let has_metadata = || {
-        *node.registered.borrow()
-            || (node.state().nodes().next().is_some() && !node.raft.is_replacing())
-    };
-    // Another node has a better choice than to wait.
-    if !has_metadata() && !origin.is_node() && !origin.local_only() {
-        let mut registered = node.registered.subscribe();
-        let _ = timeout_at(node.started + METADATA_WAIT, registered.wait_for(|is| *is)).await;
-    }
-    if has_metadata() {
+/// Fails on a node that the cluster has not accepted since its start. Its directory may be empty or an old copy, so it has
+/// opened no partition, and its metadata is no copy that can be served.
+pub(crate) async fn require_registered(node: &Node, origin: &Origin) -> Result<(), ApiError> {
+    if *node.registered.borrow() {
         return Ok(());
     }
+    let deadline = node.started + REGISTRATION_WAIT;
+    // Another node has a better choice than to wait.
+    let may_wait = !origin.is_node() && !origin.local_only();
+    let mut registered = node.registered.subscribe();
+    if may_wait && (timeout_at(deadline, registered.wait_for(|is| *is)).await).is_ok() {
+        return Ok(());
+    }
+    let has_metadata = node.state().nodes().next().is_some() && !node.raft.is_replacing();
+    let what = match has_metadata {
+        true => "has restarted",
+        false => "has a new data directory",
+    };
     let message = format!(
-        "node {} has a new data directory, and waits for a majority of the cluster: start the other nodes, or run \
-         `flotilla doctor`",
+        "node {} {what}, and serves nothing until it reaches a majority of the cluster: start the other nodes, or \
+         run `flotilla doctor`",
         node.id
     );
     Err(ApiError::new(ErrorCode::LeaderNotAvailable, message))
@@ -45,7 +49,7 @@ pub(crate) async fn require_metadata(node: &Node, origin: &Origin) -> Result<(),
 
 /// The absent voters of the group, if the others are no majority.
 pub(crate) fn missing(node: &Node, group: RaftGroupId) -> Option<MissingMajority> {
-    if node.raft.absent_peers().is_empty() {
+    if node.raft.absent_from(group).is_empty() {
         return None;
     }
     node.raft

@@ -34,6 +34,8 @@ pub(crate) struct Reports {
     responding: BTreeSet<NodeId>,
     starting: BTreeSet<NodeId>,
     not_serving: Replicas,
+    /// They are damaged or lost, and count for no majority.
+    pub(crate) parked: Replicas,
     /// They respond, but cannot report.
     pub(crate) earlier_release: Vec<NodeId>,
 }
@@ -74,6 +76,9 @@ impl Reports {
         let not_serving = report.not_serving.into_iter();
         self.not_serving
             .extend(not_serving.map(|group| (RaftGroupId::new(group), from)));
+        let parked = report.parked.into_iter();
+        self.parked
+            .extend(parked.map(|group| (RaftGroupId::new(group), from)));
         let epoch =
             |group: &v1::GroupReplication| group.leader.as_ref().map(|leader| leader.leader_epoch);
         for group in report.led {
@@ -221,6 +226,7 @@ pub(crate) fn own_report(
         led: led.collect(),
         not_serving: not_serving.map(RaftGroupId::get).collect(),
         is_starting: !*node.joined.borrow(),
+        parked: (raft.parked_replicas().into_iter().map(RaftGroupId::get)).collect(),
     }
 }
 

@@ -232,7 +232,12 @@ impl Node {
             return Err(self.not_leader(located, leadership));
         }
         let leader = leadership.and_then(|leadership| leadership.leader);
-        let chosen = choose_replica(&located.replicas, &self.raft.connected_peers(), leader);
+        let (mut usable, absent) = (
+            self.raft.connected_peers(),
+            self.raft.absent_from(located.group),
+        );
+        usable.retain(|peer| !absent.contains(peer));
+        let chosen = choose_replica(&located.replicas, &usable, leader);
         chosen.ok_or_else(|| {
             if self.raft.is_parked(located.group) {
                 errors::only_replica_damaged(&located.name, located.index)

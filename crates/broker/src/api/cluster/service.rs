@@ -104,7 +104,7 @@ impl ClusterService {
 }
 
 impl ApiService for ClusterService {
-    const NEEDS_METADATA: bool = false;
+    const SERVES_UNREGISTERED: bool = true;
 
     fn node(&self) -> &Node {
         &self.node

@@ -55,7 +55,7 @@ impl MetadataLinkService {
 }
 
 impl ApiService for MetadataLinkService {
-    const NEEDS_METADATA: bool = false;
+    const SERVES_UNREGISTERED: bool = true;
 
     fn node(&self) -> &Node {
         &self.node

@@ -74,6 +74,11 @@ impl Call for v1::GetMetadataRequest {
     type Response = v1::GetMetadataResponse;
     type Route = Local;
 
+    /// A client connects with this call, also to ask why the node waits.
+    fn serves_unregistered(&self) -> bool {
+        self.nodes_only
+    }
+
     /// `Describe` on each topic. Every caller gets the nodes.
     fn access(&self) -> Access<'_> {
         Access::PerItem

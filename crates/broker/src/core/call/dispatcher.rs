@@ -29,8 +29,8 @@ impl<S: ApiService> Dispatcher<S> {
         }
         let origin = Origin::of(&request);
         let call = request.into_inner();
-        if S::NEEDS_METADATA {
-            majority::require_metadata(self.0.node(), &origin).await?;
+        if !S::SERVES_UNREGISTERED && !call.serves_unregistered() {
+            majority::require_registered(self.0.node(), &origin).await?;
         }
         self.0.check_available().await?;
         let copy_note = origin.copy_note();

@@ -48,6 +48,11 @@ pub(crate) trait Call: Sized + Send + 'static {
     /// The entry in the audit log. It is also recorded if access is denied.
     fn audit(&self) -> Audit;
 
+    /// Whether a node handles the call before the cluster has accepted its start.
+    fn serves_unregistered(&self) -> bool {
+        false
+    }
+
     /// Reports the errors that take precedence over a denial of access, such as an invalid name.
     fn validate(&self, _node: &Node) -> Result<(), ApiError> {
         Ok(())
@@ -83,8 +88,8 @@ pub(crate) enum Audit {
 
 /// The state of a gRPC service.
 pub(crate) trait ApiService: Send + Sync + 'static {
-    /// Whether its calls are refused while the node has not received the metadata.
-    const NEEDS_METADATA: bool = true;
+    /// [`Call::serves_unregistered`] for all calls of the service.
+    const SERVES_UNREGISTERED: bool = false;
 
     fn node(&self) -> &Node;
 

@@ -144,10 +144,11 @@ async fn list_led<T: Listing>(node: &Node, source: &T::Source) -> Listed<T> {
 }
 
 fn lost_coordinators(node: &Node) -> Vec<Lost> {
-    let (state, absent) = (node.state(), node.raft.absent_peers());
+    let state = node.state();
     let lost = state.coordinators().iter().filter_map(|placed| {
         let group = placed.raft_group;
         let mut missing = majority::missing(node, group)?;
+        let absent = node.raft.absent_from(group);
         let copy = placed.replicas.iter().find(|id| !absent.contains(id));
         missing.is_incomplete = copy.is_none();
         Some(Lost {

@@ -234,17 +234,28 @@ impl RaftNode {
         self.links.absences.absent.watch()
     }
 
+    /// Sets the replicas that the nodes have reported as parked.
+    pub fn note_parked_in_cluster(&self, replicas: BTreeSet<(RaftGroupId, NodeId)>) {
+        *self.parked.in_cluster.lock() = replicas;
+    }
+
+    /// The nodes that count for no majority of a group: they are absent, or their replica is parked.
+    pub fn absent_from(&self, group: RaftGroupId) -> BTreeSet<NodeId> {
+        let mut absent = self.absent_peers();
+        let parked = self.parked.in_cluster.lock();
+        let from_first = parked.range((group, NodeId::new(0))..);
+        let of_group = from_first.take_while(|(id, _)| *id == group);
+        absent.extend(of_group.map(|(_, node)| *node));
+        absent
+    }
+
     /// The absent voters of a group, if the others are no majority. `placed` are the voters for a node without a replica.
-    pub fn missing_majority(
-        &self,
-        group: RaftGroupId,
-        placed: &[NodeId],
-    ) -> Option<MissingMajority> {
-        let replica = self.groups.get(group);
+    pub fn missing_majority(&self, id: RaftGroupId, placed: &[NodeId]) -> Option<MissingMajority> {
+        let replica = self.groups.get(id);
         let group = replica.as_ref().map(|replica| replica.group());
         let voters = group.map(Group::voters).filter(|voters| !voters.is_empty());
         let voters = voters.as_deref().unwrap_or(placed);
-        let absent = self.absent_peers();
+        let absent = self.absent_from(id);
         let missing = voters.iter().filter(|voter| absent.contains(voter));
         let missing = MissingMajority::of(missing.copied())?;
         let doubt = self.config.leadership_doubt();
@@ -255,7 +266,7 @@ impl RaftNode {
 
     /// Whether a request for the leader of a group can go to another node, which may reach more nodes than this one.
     pub fn can_forward_to_leader(&self, group: RaftGroupId, placed: &[NodeId]) -> bool {
-        let absent = self.absent_peers();
+        let absent = self.absent_from(group);
         let is_reachable = |node: &NodeId| *node != self.node && !absent.contains(node);
         match self.groups.get(group) {
             Some(replica) => replica.group().leadership().leader.iter().any(is_reachable),
@@ -297,7 +308,7 @@ impl RaftNode {
             } else {
                 self.connected_peers()
             };
-            let absent = self.absent_peers();
+            let absent = self.absent_from(group.id);
             heard.retain(|peer| !absent.contains(peer));
             let hears_leader = *leader == self.node || heard.contains(leader);
             hears_leader && group.is_majority(|voter| heard.contains(&voter))

@@ -10,7 +10,7 @@
 //! current stage is stored, so that a restart continues from there. The vote is never deleted. A damaged replica of
 //! the metadata group stops the node instead, because a node cannot serve without it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -59,6 +59,8 @@ pub(crate) enum Stage {
 #[derive(Default)]
 pub(super) struct Parked {
     stages: Mutex<BTreeMap<RaftGroupId, Stage>>,
+    /// The parked replicas of all nodes, as they were reported a moment ago.
+    pub(super) in_cluster: Mutex<BTreeSet<(RaftGroupId, NodeId)>>,
 }
 
 impl Parked {
