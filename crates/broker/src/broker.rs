@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_identity::{IssuersError, ScramKey};
+use flotilla_net::Role;
 use flotilla_protocol::{ApiError, HISTORY_PERIOD, history_topic, scheduled_topic};
 use flotilla_state::metadata::Topic;
 use flotilla_types::limits::RECORD_BYTES_MAX;
@@ -21,6 +22,7 @@ use crate::controllers::{
 };
 use crate::core::audit::AuditLog;
 use crate::core::config::BrokerConfig;
+use crate::core::memory::role_of;
 use crate::core::metadata::{InternalTopic, require_topics};
 use crate::core::node::Node;
 use crate::core::parts::BrokerParts;
@@ -102,6 +104,11 @@ impl Broker {
             Some(authenticator) => Ok(authenticator.identify(credentials).await?.0),
             None => Ok(Principal::anonymous()),
         }
+    }
+
+    /// Whether the caller may use the reserves of connections and memory.
+    pub fn role_of(&self, caller: &Principal) -> Role {
+        role_of(&self.node, caller)
     }
 
     /// What SCRAM needs to check the API key with this name, and the principal of this key.

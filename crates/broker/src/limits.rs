@@ -29,8 +29,8 @@ pub(crate) const GRPC_RECEIVED_BYTES_DEFAULT: usize = 4 << 20;
 /// Maximum number of concurrent streams on one gRPC connection.
 pub(crate) const GRPC_CONCURRENT_STREAMS_MAX: u32 = 1_024;
 
-/// Maximum total size of the produce requests in progress on one node, in bytes. Further requests fail with
-/// `OVERLOADED`.
+/// Default maximum total size of the produce requests in progress on a node with 4 GiB or more, in bytes. Further requests
+/// fail with `OVERLOADED`.
 pub(crate) const NODE_PRODUCE_BYTES_IN_FLIGHT_MAX: usize = 256 << 20;
 /// Maximum number of requests in flight on one produce stream.
 pub(crate) const PRODUCE_STREAM_IN_FLIGHT_MAX: usize = 256;

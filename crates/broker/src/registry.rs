@@ -2,6 +2,7 @@
 //!
 //! This is the only place that implements the traits that tonic generates, and every method goes to the [`Dispatcher`].
 
+use flotilla_protocol::ProduceRoute;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::internal::v1::kafka_groups_server::{KafkaGroups, KafkaGroupsServer};
 use flotilla_protocol::internal::v1::metadata_link_server::{MetadataLink, MetadataLinkServer};
@@ -15,7 +16,7 @@ use flotilla_protocol::v1::fetch_server::Fetch;
 use flotilla_protocol::v1::jobs_server::{Jobs, JobsServer};
 use flotilla_protocol::v1::manifests_server::{Manifests, ManifestsServer};
 use flotilla_protocol::v1::metadata_server::{Metadata, MetadataServer};
-use flotilla_protocol::v1::produce_server::{Produce, ProduceServer};
+use flotilla_protocol::v1::produce_server::Produce;
 use flotilla_protocol::v1::recoveries_server::{Recoveries, RecoveriesServer};
 use flotilla_protocol::v1::replica_admin_server::{ReplicaAdmin, ReplicaAdminServer};
 use flotilla_protocol::v1::scheduled_messages_server::{
@@ -111,7 +112,7 @@ macro_rules! services {
 }
 
 services! {
-    Produce in ProduceServer for Clients, ProduceService = |api| api.produce.clone() => {
+    Produce in ProduceRoute for Clients, ProduceService = |api| api.produce.clone() => {
         type ProduceStreamStream = ProduceResponses;
         fn produce(v1::ProduceRequest) -> v1::ProduceResponse;
         fn fence_producer(v1::FenceProducerRequest) -> v1::FenceProducerResponse;

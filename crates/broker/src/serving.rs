@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_net::memory::budget;
 use flotilla_protocol::limits::{
-    GRPC_CONNECTION_WINDOW_BYTES, GRPC_FRAME_BYTES, GRPC_KEEPALIVE_INTERVAL_MS,
-    GRPC_KEEPALIVE_TIMEOUT_MS, GRPC_STREAM_WINDOW_BYTES,
+    GRPC_FRAME_BYTES, GRPC_KEEPALIVE_INTERVAL_MS, GRPC_KEEPALIVE_TIMEOUT_MS,
+    GRPC_STREAM_WINDOW_BYTES,
 };
 use flotilla_protocol::v1;
 use tonic::service::Routes;
@@ -17,6 +18,7 @@ use tonic_health::server::{HealthReporter, HealthService};
 use crate::api::Api;
 use crate::core::audit::{self, AuditLog};
 use crate::core::auth;
+use crate::core::memory;
 use crate::core::node::Node;
 use crate::core::status_layer::{self, Callers};
 use crate::limits::GRPC_CONCURRENT_STREAMS_MAX;
@@ -41,9 +43,9 @@ fn server() -> Server {
     let keepalive_timeout = Duration::from_millis(GRPC_KEEPALIVE_TIMEOUT_MS);
     Server::builder()
         .tcp_nodelay(true)
-        .max_frame_size(GRPC_FRAME_BYTES)
-        .initial_stream_window_size(GRPC_STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(GRPC_CONNECTION_WINDOW_BYTES)
+        .max_frame_size(budget().window_bytes(GRPC_FRAME_BYTES))
+        .initial_stream_window_size(budget().window_bytes(GRPC_STREAM_WINDOW_BYTES))
+        .initial_connection_window_size(memory::connection_window_bytes())
         .http2_keepalive_interval(Some(keepalive_interval))
         .http2_keepalive_timeout(Some(keepalive_timeout))
 }
@@ -60,6 +62,7 @@ pub(crate) fn public_routes(
     };
     let invariant = "invariant: the descriptors were generated with this program";
     let services = audit::through(client_services(api), audit_log);
+    let services = memory::for_clients(services, &api.node);
     let services = match &api.node.authenticator {
         Some(authenticator) => auth::authenticate_clients(services, authenticator),
         None => services,
@@ -80,6 +83,7 @@ pub(crate) fn local_routes(api: &Api, audit_log: Option<&Arc<AuditLog>>) -> Rout
 pub(crate) fn peer_routes(api: &Api) -> Routes {
     let services = auth::accept_forwarded_callers(interface_services(api));
     let services = add_services(services, Audience::Nodes, api);
+    let services = memory::for_peers(services);
     status_layer::through(services, Callers::Nodes).prepare()
 }
 

@@ -10,6 +10,8 @@ use tokio_rustls::server::TlsStream;
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
+use crate::connection::ConnectionHandle;
+
 /// The names in a certificate. They are trustworthy only if TLS has verified the certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateNames {
@@ -28,7 +30,7 @@ pub struct NodeDomain(String);
 /// The verified certificate of the other end of a connection. It is available after the handshake. Cheap to
 /// clone.
 #[derive(Clone, Debug, Default)]
-pub struct RemoteCertificate(Arc<OnceLock<CertificateNames>>);
+pub struct RemoteCertificate(Arc<OnceLock<CertificateNames>>, Option<ConnectionHandle>);
 
 impl CertificateNames {
     /// `None` if the certificate cannot be parsed.
@@ -119,6 +121,15 @@ impl NodeDomain {
 }
 
 impl RemoteCertificate {
+    pub(crate) fn of_connection(connection: Option<ConnectionHandle>) -> Self {
+        Self(Arc::default(), connection)
+    }
+
+    /// The connection on which the certificate is presented, or would be.
+    pub const fn connection(&self) -> Option<&ConnectionHandle> {
+        self.1.as_ref()
+    }
+
     /// Stores the certificate that the handshake has verified.
     pub(crate) fn set_verified(&self, stream: &TlsStream<TcpStream>) -> io::Result<()> {
         let presented = stream.get_ref().1.peer_certificates();

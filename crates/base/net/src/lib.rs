@@ -6,6 +6,8 @@
 //!               └──► dial: connections to other nodes, with the same certificate
 //! ```
 //!
+//! The [`memory`] budget is here too, because most memory is held for connections, and is reclaimed by closing them.
+//!
 //! Dialling and TLS for clients are re-exported from `flotilla-dial`.
 //!
 //! All cryptography is provided by rustls with aws-lc-rs. TLS verifies a certificate before its names are read.
@@ -14,9 +16,12 @@
 mod authority;
 mod certificate;
 mod conditions;
+mod connection;
 mod database;
 mod keyring;
+mod limits;
 mod listener;
+pub mod memory;
 mod outbound;
 mod port;
 mod stream;
@@ -26,6 +31,7 @@ mod tests;
 pub use authority::{DevAuthority, DevAuthorityError, IssuedFor};
 pub use certificate::{CertificateNames, NodeDomain, RemoteCertificate};
 pub use conditions::{Condition, Conditions};
+pub use connection::{ConnectionHandle, PortFullError, Role};
 pub use database::{DatabaseTls, ServerCheck};
 pub use flotilla_dial::{ClientTls, ClientTlsFiles, KeyFiles, Source, TlsError, connect_tcp};
 pub use keyring::{ClientCertificates, Keyring, KeyringFiles, PortKind, Security};

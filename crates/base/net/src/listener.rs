@@ -1,8 +1,8 @@
 //! Accepts connections up to a limit. Further connections are refused immediately with a message instead of
-//! waiting, because the open ones may stay open indefinitely.
+//! waiting, because the open ones may stay open indefinitely. A port for clients first fills its reserve.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -11,13 +11,15 @@ use std::time::Duration;
 use metrics::{Counter, Gauge};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
+use tokio_util::sync::WaitForCancellationFutureOwned;
 
 use crate::certificate::RemoteCertificate;
+use crate::connection::{Allotment, ConnectionHandle, Slots};
 use crate::keyring::{HTTP_2, Security};
-use crate::port::{Holders, Port};
+use crate::port::Port;
 use crate::stream::{HandshakeSettings, ServerStream};
 
 /// Pause after the operating system has failed to accept a connection. It lacks a resource, so an immediate
@@ -61,25 +63,22 @@ pub struct Listener {
     port: Port,
     settings: HandshakeSettings,
     limits: PortLimits,
-    slots: Arc<Semaphore>,
+    slots: Arc<Slots>,
     refusal_slots: Arc<Semaphore>,
     refusing: JoinSet<()>,
-    holders: Arc<Holders>,
     reported_at: Option<Instant>,
 }
 
 /// An accepted connection. It counts towards the limit until it is dropped.
 pub struct Connection {
     stream: ServerStream,
-    address: SocketAddr,
-    _slot: Slot,
+    closed: Pin<Box<WaitForCancellationFutureOwned>>,
+    slot: Slot,
 }
 
 struct Slot {
-    _permit: OwnedSemaphorePermit,
+    handle: ConnectionHandle,
     open: Gauge,
-    holder: IpAddr,
-    holders: Arc<Holders>,
 }
 
 impl Listener {
@@ -92,14 +91,14 @@ impl Listener {
             timeout: limits.handshake_limit,
             plaintext_refusal: limits.refusals.plaintext.clone(),
         };
+        let port = port.into();
         Self {
-            port: port.into(),
+            slots: Slots::new(limits.connections_max, port.reserved_max()),
+            port,
             settings,
-            slots: Arc::new(Semaphore::new(limits.connections_max)),
             limits,
             refusal_slots: Arc::new(Semaphore::new(REFUSALS_MAX)),
             refusing: JoinSet::new(),
-            holders: Arc::default(),
             reported_at: None,
         }
     }
@@ -109,9 +108,18 @@ impl Listener {
         loop {
             while self.refusing.try_join_next().is_some() {}
             match self.port.tcp.accept().await {
-                Ok((tcp, address)) => match Arc::clone(&self.slots).try_acquire_owned() {
-                    Ok(slot) => return self.connection(tcp, address, slot),
-                    Err(_) => self.refuse(tcp),
+                Ok((tcp, address)) => match self.slots.allot(address) {
+                    Allotment::Regular(handle) => return self.connection(tcp, handle),
+                    Allotment::Reserved(handle) => {
+                        self.report_exhaustion();
+                        return self.connection(tcp, handle);
+                    }
+                    Allotment::Replacing(handle) => {
+                        self.limits.refused.increment(1);
+                        self.report_exhaustion();
+                        return self.connection(tcp, handle);
+                    }
+                    Allotment::Refused => self.refuse(tcp),
                 },
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
@@ -121,46 +129,46 @@ impl Listener {
         }
     }
 
-    fn connection(
-        &self,
-        tcp: TcpStream,
-        address: SocketAddr,
-        slot: OwnedSemaphorePermit,
-    ) -> Connection {
+    fn connection(&self, tcp: TcpStream, handle: ConnectionHandle) -> Connection {
         self.limits.open.increment(1.0);
-        self.holders.add(address.ip());
+        self.port.limit_buffers(&tcp);
         Connection {
-            stream: self.stream(tcp),
-            address,
-            _slot: Slot {
-                _permit: slot,
+            stream: self.stream(tcp, Some(handle.clone())),
+            closed: Box::pin(handle.closed()),
+            slot: Slot {
+                handle,
                 open: self.limits.open.clone(),
-                holder: address.ip(),
-                holders: Arc::clone(&self.holders),
             },
         }
     }
 
-    fn stream(&self, tcp: TcpStream) -> ServerStream {
+    fn stream(&self, tcp: TcpStream, handle: Option<ConnectionHandle>) -> ServerStream {
         // If the client has already disconnected, the first read fails.
         let _ = tcp.set_nodelay(true);
-        ServerStream::new(tcp, &self.settings)
+        ServerStream::new(
+            tcp,
+            &self.settings,
+            RemoteCertificate::of_connection(handle),
+        )
     }
 
-    fn refuse(&mut self, tcp: TcpStream) {
-        self.limits.refused.increment(1);
+    fn report_exhaustion(&mut self) {
         if self
             .reported_at
             .is_none_or(|at| at.elapsed() >= REPORT_INTERVAL)
         {
             self.reported_at = Some(Instant::now());
-            self.port
-                .report_exhaustion(self.limits.connections_max, &self.holders);
+            self.port.report_exhaustion(&self.slots);
         }
+    }
+
+    fn refuse(&mut self, tcp: TcpStream) {
+        self.limits.refused.increment(1);
+        self.report_exhaustion();
         let Ok(turn) = Arc::clone(&self.refusal_slots).try_acquire_owned() else {
             return;
         };
-        let stream = self.stream(tcp);
+        let stream = self.stream(tcp, None);
         let message = self.limits.refusals.too_many.clone();
         self.refusing.spawn(async move {
             // If the client does not read the message, the connection is closed.
@@ -184,12 +192,20 @@ impl Connection {
     /// Waits for the TLS handshake, if TLS is used. Otherwise, the handshake happens during the first read or
     /// write.
     pub async fn handshake(&mut self) -> io::Result<()> {
-        self.stream.handshake().await
+        tokio::select! {
+            biased;
+            ended = self.stream.handshake() => ended,
+            () = &mut self.closed => Err(io::ErrorKind::ConnectionAborted.into()),
+        }
     }
 
     /// The address of the other end.
-    pub const fn address(&self) -> SocketAddr {
-        self.address
+    pub fn address(&self) -> SocketAddr {
+        self.slot.handle.address()
+    }
+
+    pub const fn handle(&self) -> &ConnectionHandle {
+        &self.slot.handle
     }
 
     /// The certificate of the other end. It is available after the first read.
@@ -201,12 +217,35 @@ impl Connection {
     pub fn speaks_http_2(&self) -> bool {
         self.stream.protocol() == Some(HTTP_2)
     }
+
+    /// Ends a wait with an error if the node has decided to close the connection.
+    fn unless_closed<T>(
+        &mut self,
+        polled: Poll<io::Result<T>>,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<T>> {
+        if polled.is_pending() && self.closed.as_mut().poll(context).is_ready() {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
+        polled
+    }
+
+    fn on_write(
+        &mut self,
+        polled: Poll<io::Result<usize>>,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<usize>> {
+        if let Poll::Ready(Ok(bytes)) = polled {
+            self.slot.handle.note_transferred(bytes);
+        }
+        self.unless_closed(polled, context)
+    }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
         self.open.decrement(1.0);
-        self.holders.remove(self.holder);
+        self.handle.release_slot();
     }
 }
 
@@ -216,7 +255,12 @@ impl AsyncRead for Connection {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, buffer)
+        let before = buffer.filled().len();
+        let polled = Pin::new(&mut self.stream).poll_read(context, buffer);
+        self.slot
+            .handle
+            .note_transferred(buffer.filled().len() - before);
+        self.unless_closed(polled, context)
     }
 }
 
@@ -226,11 +270,13 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
+        let polled = Pin::new(&mut self.stream).poll_write(context, bytes);
+        self.on_write(polled, context)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
+        let polled = Pin::new(&mut self.stream).poll_flush(context);
+        self.unless_closed(polled, context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -242,7 +288,8 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         bytes: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, bytes)
+        let polled = Pin::new(&mut self.stream).poll_write_vectored(context, bytes);
+        self.on_write(polled, context)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -73,7 +73,11 @@ struct PlaintextClient {
 }
 
 impl ServerStream {
-    pub(crate) fn new(stream: TcpStream, settings: &HandshakeSettings) -> Self {
+    pub(crate) fn new(
+        stream: TcpStream,
+        settings: &HandshakeSettings,
+        remote: RemoteCertificate,
+    ) -> Self {
         let state = if settings.security.is_on() {
             State::Negotiation(Negotiation {
                 step: Step::Silent(stream),
@@ -83,10 +87,7 @@ impl ServerStream {
         } else {
             State::Plain(stream)
         };
-        Self {
-            state,
-            remote: RemoteCertificate::default(),
-        }
+        Self { state, remote }
     }
 
     /// The certificate of the other end. It is available after the handshake.

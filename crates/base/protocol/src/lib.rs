@@ -28,6 +28,7 @@ mod scheduled_topics;
 pub mod services;
 mod status_map;
 mod stored_messages;
+mod streaming;
 mod subscription_topics;
 pub mod topics;
 mod trace_parent;
@@ -53,6 +54,7 @@ pub use scheduled_topics::{
     schedule_dead_letter_topic, schedule_job, schedule_progress_topic, scheduled_topic,
 };
 pub use status_map::map_status;
+pub use streaming::{MessagePart, MessageParts, ProduceRoute, call_produce_stream};
 pub use subscription_topics::{attempts_topic, dead_letter_topic, progress_topic};
 pub use trace_parent::TraceParent;
 

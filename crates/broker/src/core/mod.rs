@@ -15,6 +15,7 @@ pub(crate) mod errors;
 pub(crate) mod internal_access;
 pub(crate) mod leaders_elsewhere;
 pub(crate) mod majority;
+pub(crate) mod memory;
 pub(crate) mod metadata;
 pub(crate) mod meters;
 pub(crate) mod node;

@@ -22,6 +22,18 @@ const KINDS: &[Kind] = &[
     },
     CONNECTIONS_EXHAUSTED,
     Kind {
+        code: "memory-exhausted",
+        severity: Severity::Warning,
+        advice: "find the clients that read or send slowly, which the log of the node names, or give the node more memory: see \"Sizing\" in the documentation",
+        command: "",
+    },
+    Kind {
+        code: "memory-near-limit",
+        severity: Severity::Warning,
+        advice: "give the node more memory, or fewer replicas and connections: see \"Sizing\" in the documentation",
+        command: "",
+    },
+    Kind {
         code: "peer-refused",
         severity: Severity::Critical,
         advice: "correct the address or the cluster name, or decide which data to keep: see \"Two clusters\" in the runbooks",

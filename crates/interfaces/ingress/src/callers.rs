@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flotilla_client::{ApiError, CallerCredentials, Client, ClientError, ErrorCode, Principal};
 use flotilla_identity::ScramKey;
-use flotilla_net::RemoteCertificate;
+use flotilla_net::{ConnectionHandle, RemoteCertificate, Role};
 use futures::future::BoxFuture;
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -33,6 +33,11 @@ pub trait Authenticator: Send + Sync + 'static {
 
     /// What SCRAM needs to check the API key with this name, and the principal of this key.
     fn scram_key(&self, name: &str) -> Result<(Principal, ScramKey), ClientError>;
+
+    /// Whether the caller may use the reserves of connections and memory.
+    fn role_of(&self, _caller: &Principal) -> Role {
+        Role::Unknown
+    }
 }
 
 /// The clients of all callers. Cheap to clone. All callers are refused until [`Self::open`].
@@ -174,6 +179,13 @@ impl Callers {
         client: &Client,
         principal: Principal,
     ) -> Result<Arc<CallerClient>, AuthenticationError> {
+        if let Some(connection) = ConnectionHandle::current()
+            && let Err(error) =
+                connection.check_caller(self.shared.authenticator.role_of(&principal))
+        {
+            let error = ApiError::new(ErrorCode::Overloaded, error.to_string());
+            return Err(AuthenticationError::Refused(error.into()));
+        }
         let mut open = self.shared.open.lock();
         if let Some(caller) = open.get(&principal) {
             return Ok(Arc::clone(caller));

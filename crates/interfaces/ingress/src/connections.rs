@@ -27,7 +27,15 @@ where
         let (serve, stop) = (serve.clone(), stop.clone());
         tasks.spawn(async move {
             match stop.run_until_cancelled(connection.handshake()).await {
-                Some(Ok(())) => serve(connection).await,
+                Some(Ok(())) => {
+                    let handle = connection.handle().clone();
+                    // A request that waits for something else would not notice that its connection is closed.
+                    tokio::select! {
+                        biased;
+                        () = handle.closed() => {}
+                        () = handle.clone().scope(serve(connection)) => {}
+                    }
+                }
                 Some(Err(error)) => on_failed_handshake(connection.address(), &error),
                 None => {}
             }

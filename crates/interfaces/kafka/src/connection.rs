@@ -3,6 +3,9 @@
 
 use std::sync::Arc;
 
+use bytes::{Buf, Bytes};
+use flotilla_net::ConnectionHandle;
+use flotilla_net::memory::budget;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
@@ -15,8 +18,11 @@ use crate::session::Session;
 /// Maximum number of requests without a response. Further ones are read later. Kafka's producers have 5.
 const IN_FLIGHT_MAX: usize = 32;
 
-/// A request without a response, and its share of the memory of the connection.
-type Queued = (PendingResponse, OwnedSemaphorePermit);
+/// Smaller responses are not counted against the memory of the node.
+const COUNTED_BYTES_MIN: usize = 16 << 10;
+
+/// A request without a response, its share of the memory of the connection, and its bytes, which hold that of the node.
+type Queued = (PendingResponse, OwnedSemaphorePermit, Bytes);
 
 /// Serves until the client closes the connection or breaks the protocol, or until `stop` is cancelled.
 pub(crate) async fn serve<S>(stream: S, session: Arc<Session>, stop: &CancellationToken)
@@ -66,9 +72,9 @@ async fn read(
         else {
             return;
         };
-        match handlers::begin(session, request).await {
+        match handlers::begin(session, request.clone()).await {
             Ok(pending) => {
-                if queue.send((pending, share)).await.is_err() {
+                if queue.send((pending, share, request)).await.is_err() {
                     return;
                 }
             }
@@ -85,12 +91,20 @@ async fn write(
     session: &Session,
     mut queue: mpsc::Receiver<Queued>,
 ) {
-    while let Some((pending, _share)) = queue.recv().await {
+    while let Some((pending, _share, request)) = queue.recv().await {
         let mut frame = match pending.await {
             Outcome::Response(frame) => frame,
             Outcome::Nothing => continue,
             Outcome::Close => return,
         };
+        drop(request);
+        let _memory = Some(frame.remaining())
+            .filter(|bytes| *bytes >= COUNTED_BYTES_MIN)
+            .map(|bytes| {
+                budget()
+                    .responses
+                    .charge(bytes, ConnectionHandle::current().as_ref())
+            });
         let written = async {
             output.write_all_buf(&mut frame).await?;
             output.flush().await

@@ -107,6 +107,14 @@ impl<'a> Framing<'a> {
         }
     }
 
+    /// The size of the payload that is arriving, if it will be kept.
+    pub(crate) const fn payload_bytes(&self) -> Option<usize> {
+        match &self.state {
+            State::Payload(_, size) => Some(*size),
+            _ => None,
+        }
+    }
+
     /// The buffer for the next read. It has space for more than the payload, so that extra bytes are read with it.
     pub(crate) fn room(&mut self) -> &mut BytesMut {
         let missing = match &self.state {

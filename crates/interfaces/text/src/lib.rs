@@ -114,6 +114,7 @@ mod framing;
 #[cfg(test)]
 mod framing_test;
 mod meters;
+mod payload_memory;
 mod read_timer;
 mod reader;
 mod response;

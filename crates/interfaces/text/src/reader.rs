@@ -9,6 +9,7 @@ use tokio::time::timeout;
 use crate::config::TextConfig;
 use crate::error::TextError;
 use crate::framing::{Framing, Input};
+use crate::payload_memory::PayloadMemory;
 
 /// The client has sent all extra bytes behind a payload when none arrives for this time.
 const SURPLUS_TIMEOUT: Duration = Duration::from_millis(50);
@@ -16,6 +17,7 @@ const SURPLUS_TIMEOUT: Duration = Duration::from_millis(50);
 pub(crate) struct CommandReader<'a, R> {
     source: R,
     framing: Framing<'a>,
+    memory: PayloadMemory,
     ended: bool,
 }
 
@@ -24,6 +26,7 @@ impl<'a, R: AsyncRead + Unpin> CommandReader<'a, R> {
         Self {
             source,
             framing: Framing::new(config),
+            memory: PayloadMemory::default(),
             ended: false,
         }
     }
@@ -32,7 +35,7 @@ impl<'a, R: AsyncRead + Unpin> CommandReader<'a, R> {
     /// client has received the responses to all commands. Cancel safe.
     pub(crate) async fn next(&mut self, all_responded: bool) -> io::Result<Option<Input>> {
         if let Some(input) = self.framing.next(self.ended) {
-            return Ok(Some(input));
+            return Ok(Some(self.memory.attach(input)));
         }
         if self.ended {
             return Ok(Some(Input::Ended));
@@ -40,6 +43,7 @@ impl<'a, R: AsyncRead + Unpin> CommandReader<'a, R> {
         if all_responded {
             self.framing.on_all_responded();
         }
+        self.memory.reserve(self.framing.payload_bytes()).await;
         let has_refusal = self.framing.has_refusal();
         let reading = self.source.read_buf(self.framing.room());
         let read = if has_refusal {
@@ -51,7 +55,8 @@ impl<'a, R: AsyncRead + Unpin> CommandReader<'a, R> {
             reading.await?
         };
         self.ended = read == 0;
-        Ok(self.framing.next(self.ended))
+        let input = self.framing.next(self.ended);
+        Ok(input.map(|input| self.memory.attach(input)))
     }
 
     pub(crate) fn is_unfinished(&self) -> bool {

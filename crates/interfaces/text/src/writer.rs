@@ -4,6 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use flotilla_net::ConnectionHandle;
+use flotilla_net::memory::{Lease, budget};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::Instant;
 
@@ -16,8 +18,8 @@ pub(crate) struct ResponseWriter<W> {
     sink: W,
     buffer: BytesMut,
     needs_flush: bool,
-    /// Whether the buffer exceeds [`KEPT_BYTES_MAX`].
-    is_large: bool,
+    /// The memory of the buffer, if it exceeds [`KEPT_BYTES_MAX`].
+    large: Option<Lease>,
     /// The time since which the client has not received any of the buffered data.
     stalled_since: Instant,
 }
@@ -28,7 +30,7 @@ impl<W: AsyncWrite + Unpin> ResponseWriter<W> {
             sink,
             buffer: BytesMut::new(),
             needs_flush: false,
-            is_large: false,
+            large: None,
             stalled_since: Instant::now(),
         }
     }
@@ -39,7 +41,14 @@ impl<W: AsyncWrite + Unpin> ResponseWriter<W> {
         }
         response.write(&mut self.buffer);
         self.needs_flush = true;
-        self.is_large |= self.buffer.len() > KEPT_BYTES_MAX;
+        if self.buffer.len() > KEPT_BYTES_MAX {
+            let connection = ConnectionHandle::current();
+            self.large = Some(
+                budget()
+                    .responses
+                    .charge(self.buffer.len(), connection.as_ref()),
+            );
+        }
     }
 
     /// Whether all data is written and flushed.
@@ -68,9 +77,8 @@ impl<W: AsyncWrite + Unpin> ResponseWriter<W> {
         if self.buffer.is_empty() {
             self.sink.flush().await?;
             self.needs_flush = false;
-            if self.is_large {
+            if self.large.take().is_some() {
                 self.buffer = BytesMut::new();
-                self.is_large = false;
             }
         }
         Ok(())

@@ -45,6 +45,8 @@ pub struct StorageConfig {
     pub scrub_interval: Duration,
     /// Memory for the block and index cache of RocksDB, in bytes. Default 16 MiB.
     pub block_cache_bytes: u64,
+    /// Memory for all memtables of RocksDB, in bytes, at which they are flushed. Default 48 MiB, which is all that they can use.
+    pub memtables_bytes: u64,
     /// Maximum number of files that RocksDB keeps open. Default 512, at least 64.
     pub open_files_max: u32,
 }
@@ -97,6 +99,7 @@ impl StorageConfig {
             scrub_bytes_per_second: 4 * MIB,
             scrub_interval: 7 * DAY,
             block_cache_bytes: 16 * MIB,
+            memtables_bytes: 48 * MIB,
             open_files_max: 512,
         }
     }

@@ -60,6 +60,10 @@ impl NodeChannel {
         }
     }
 
+    pub(crate) const fn is_local(&self) -> bool {
+        matches!(self.transport, Transport::Local(_))
+    }
+
     pub(crate) fn on_behalf_of(self, caller: Caller) -> Self {
         Self { caller, ..self }
     }

@@ -1,11 +1,13 @@
 //! The binary `flotilla`: a node, a local development cluster, and the client commands.
 
+mod allocator;
 mod args;
 mod client_command;
 mod config;
 mod dev;
 mod exit;
 mod limits;
+mod machine_memory;
 mod node;
 mod recover;
 mod server_command;

@@ -9,6 +9,7 @@ use flotilla_cli::OutputFormat;
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Runtime};
 
+use crate::allocator;
 use crate::args::ServerArgs;
 use crate::config::{self, ConfigError, Loaded, ServerConfig, Sources};
 use crate::exit::ServerExit;
@@ -33,6 +34,7 @@ pub(crate) fn run(args: &ServerArgs, format: OutputFormat) -> ServerExit {
         return print(&checked(&loaded.warnings, format));
     }
     start_logs(&loaded.config.log);
+    allocator::limit_arenas(&loaded);
     introduce(&loaded);
     let ended = start(&loaded.config, args.supervised);
     match ended {
@@ -109,6 +111,7 @@ fn introduce(loaded: &Loaded) {
         cluster = config.cluster.name,
         cluster_id = %config.cluster.id,
         nodes = config.cluster.nodes.len(),
+        memory_bytes = config.memory.limit_bytes,
         data_dir = %config.storage.data_dir.display(),
         "starting"
     );

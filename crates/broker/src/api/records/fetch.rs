@@ -17,17 +17,17 @@ use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, NodeId, Offset, TopicName};
 use futures::{Stream, StreamExt, TryStreamExt};
 use tokio::time::{Instant, sleep, timeout_at};
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use super::fetch_request::FetchOptions;
 use super::list_offsets::{list_offsets, offset_at_leader, offset_in};
 use super::lost_position;
 use super::plain_responses::PlainResponses;
 use super::reader::{Reader, Span};
+use super::relay::relay;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
-use crate::core::node::{Node, shutting_down};
+use crate::core::node::Node;
 use crate::core::origin::Origin;
-use crate::core::peers::FetchChannel;
 use crate::core::router::{Forwarding, LeaderLocation, Located};
 use crate::core::{errors, majority};
 
@@ -71,7 +71,7 @@ impl FetchService {
         }
         let span = self.span(&partition, &located, options, origin).await?;
         let name = options.name.clone();
-        let reader = Reader::new(self.node.clone(), partition, located, options, span);
+        let reader = Reader::new(self.node.clone(), partition, located, options, span, origin);
         Ok(self.while_allowed(reader.into_stream(), origin, &name))
     }
 
@@ -194,6 +194,7 @@ impl FetchService {
             peer,
             channel,
             origin.note_response(responses),
+            options.bytes_max,
         );
         Ok(self.while_allowed(responses, origin, &options.name))
     }
@@ -339,31 +340,6 @@ async fn leader_of(node: &Node, located: &Located) -> Result<NodeId, ApiError> {
             LeaderLocation::At(leader) => leader,
         },
     )
-}
-
-/// Relays the responses of another node until that node ends the stream, an error occurs, or this node stops.
-fn relay(
-    node: Arc<Node>,
-    peer: NodeId,
-    channel: FetchChannel,
-    responses: Streaming<v1::FetchResponse>,
-) -> impl Stream<Item = Result<v1::FetchResponse, Status>> + Send {
-    futures::stream::unfold(Some((responses, channel)), move |state| {
-        let node = node.clone();
-        async move {
-            // The slot on the connection is used until the last response.
-            let (mut responses, channel) = state?;
-            match node.stop.run_until_cancelled(responses.message()).await {
-                Some(Ok(Some(response))) => Some((Ok(response), Some((responses, channel)))),
-                Some(Ok(None)) => None,
-                Some(Err(status)) => {
-                    let error = node.peers.failed_to_read(peer, &status);
-                    Some((Err(error.into()), None))
-                }
-                None => Some((Err(shutting_down().into()), None)),
-            }
-        }
-    })
 }
 
 fn check_start(start: Offset, log_start: Offset, log_end: Offset) -> Result<(), ApiError> {

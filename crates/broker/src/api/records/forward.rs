@@ -6,9 +6,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
-use flotilla_protocol::v1::produce_client::ProduceClient;
-use flotilla_protocol::{ApiError, v1};
+use flotilla_protocol::{ApiError, call_produce_stream, v1};
 use flotilla_types::{ErrorCode, NodeId, RaftGroupId};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
@@ -67,10 +65,8 @@ impl Forward {
         let (requests, outgoing) = mpsc::channel(PRODUCE_STREAM_IN_FLIGHT_MAX);
         let outgoing = ReceiverStream::new(outgoing);
         let call = origin.forward_stream(outgoing, node.peers.cluster());
-        let mut client =
-            ProduceClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-        let responses = match client.produce_stream(call).await {
-            Ok(response) => response.into_inner(),
+        let responses = match call_produce_stream(channel, call).await {
+            Ok(responses) => responses,
             Err(status) => return Err(node.peers.failed_to_read(peer, &status)),
         };
         let waiting = Arc::new(Waiting {

@@ -25,6 +25,7 @@ mod pipeline;
 mod plain_responses;
 mod produce;
 mod reader;
+mod relay;
 mod response;
 mod retry_gate;
 mod submission;

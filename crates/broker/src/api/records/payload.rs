@@ -9,12 +9,13 @@
 //! Only the leader checks the records. Followers check only the checksums.
 
 use bytes::Bytes;
-use flotilla_batch::limits::BATCH_RECORDS_MAX;
+use flotilla_batch::limits::{BATCH_DECOMPRESSED_BYTES_MAX, BATCH_RECORDS_MAX};
 use flotilla_batch::{
     BatchBuilder, BatchContents, BatchError, Compression, Header, Record, RecordBatch,
     TimestampType,
 };
 use flotilla_config::TopicConfig;
+use flotilla_net::memory::budget;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, RefusedRecord, v1};
 use flotilla_types::{
@@ -171,7 +172,19 @@ pub(super) async fn walk<T: Send + 'static>(
         return Ok(read(batch)?);
     }
     let batch = batch.clone();
-    let walked = tokio::task::spawn_blocking(move || read(&batch));
+    let memory = match batch.compression() {
+        Compression::None => None,
+        _ => Some(
+            budget()
+                .decompression
+                .reserve(BATCH_DECOMPRESSED_BYTES_MAX, None)
+                .await,
+        ),
+    };
+    let walked = tokio::task::spawn_blocking(move || {
+        let _memory = memory;
+        read(&batch)
+    });
     let walked = walked.await.map_err(|error| {
         tracing::error!(%error, "reading a batch failed");
         ApiError::new(ErrorCode::Internal, "the batch could not be read")

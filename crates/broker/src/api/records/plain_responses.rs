@@ -7,7 +7,10 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 
 use bytes::Bytes;
-use flotilla_batch::{Record, RecordBatch};
+use flotilla_batch::limits::BATCH_DECOMPRESSED_BYTES_MAX;
+use flotilla_batch::{Compression, Record, RecordBatch};
+use flotilla_net::ConnectionHandle;
+use flotilla_net::memory::{Lease, budget};
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::Offset;
 use futures::{Stream, StreamExt};
@@ -30,6 +33,9 @@ pub(super) struct PlainResponses<S> {
     current: Option<v1::FetchResponse>,
     /// Records of the current batch.
     records: VecDeque<Record>,
+    /// Their memory.
+    lease: Option<Lease>,
+    connection: Option<ConnectionHandle>,
 }
 
 impl<S> PlainResponses<S>
@@ -44,6 +50,8 @@ where
             records_left: options.records_max.unwrap_or(u64::MAX),
             current: None,
             records: VecDeque::new(),
+            lease: None,
+            connection: ConnectionHandle::current(),
         }
     }
 
@@ -60,6 +68,7 @@ where
     }
 
     async fn next(&mut self) -> Result<Option<v1::FetchResponse>, Status> {
+        self.release_if_sent();
         let mut current = match self.current.take() {
             Some(current) => current,
             None => match self.responses.next().await {
@@ -103,8 +112,41 @@ where
                 response.next_offset = current.next_offset;
                 return Ok(Some(response));
             }
-            let batch = take_batch(&mut current)?;
-            self.records = payload::unpack(batch).await?.into();
+            // The records of the response keep their whole batch in memory.
+            if !response.records.is_empty() && budget().unpacked.is_short() {
+                current.start_offset = response.next_offset;
+                self.current = Some(current);
+                return Ok(Some(response));
+            }
+            self.unpack(take_batch(&mut current)?).await?;
+        }
+    }
+
+    async fn unpack(&mut self, batch: RecordBatch) -> Result<(), ApiError> {
+        self.release_if_sent();
+        let (pool, connection) = (&budget().unpacked, self.connection.as_ref());
+        let is_compressed = batch.compression() != Compression::None;
+        let mut lease = if is_compressed {
+            let bytes_max = BATCH_DECOMPRESSED_BYTES_MAX.min(pool.capacity() / 2);
+            pool.reserve(bytes_max, connection).await
+        } else {
+            pool.charge(0, connection)
+        };
+        self.records = payload::unpack(batch).await?.into();
+        // The records of an uncompressed batch share its memory.
+        let own = self
+            .records
+            .iter()
+            .filter(|_| is_compressed)
+            .map(response_bytes);
+        lease.settle(own.sum::<usize>() + self.records.len() * size_of::<Record>());
+        self.lease = Some(lease);
+        Ok(())
+    }
+
+    fn release_if_sent(&mut self) {
+        if self.records.is_empty() {
+            (self.records, self.lease) = (VecDeque::new(), None);
         }
     }
 

@@ -22,12 +22,16 @@ use crate::problem::{Problem, ProblemCode};
 
 /// Amount of shared memory that is reserved at a time.
 const STEP: usize = 64 << 10;
+/// Bodies up to this size, such as those of administrators, have a reserve of a fraction of the shared memory.
+const SMALL_BYTES_MAX: usize = 16 << 10;
+const RESERVE_DIVISOR: usize = 16;
 
 /// Reads the bodies of all requests.
 #[derive(Clone, Debug)]
 pub(crate) struct Bodies {
     timeout: Duration,
     memory: Arc<Semaphore>,
+    for_small: Arc<Semaphore>,
 }
 
 /// A body, with its reserved memory.
@@ -43,6 +47,7 @@ impl Bodies {
         Self {
             timeout,
             memory: Arc::new(Semaphore::new(bytes_max.min(Semaphore::MAX_PERMITS))),
+            for_small: Arc::new(Semaphore::new(bytes_max / RESERVE_DIVISOR)),
         }
     }
 
@@ -117,7 +122,14 @@ impl Bodies {
         reason: &str,
     ) -> Result<ReadBody, Problem> {
         let mut chunks = pin!(chunks);
-        let mut memory = self.reserve(declared.max(1))?;
+        let mut memory = match self.reserve(declared.max(1)) {
+            // A body never exceeds its declared length, so no other permit is merged into this one.
+            Err(full) if (1..=SMALL_BYTES_MAX).contains(&declared) => {
+                let reserved = Arc::clone(&self.for_small).try_acquire_many_owned(declared as u32);
+                reserved.map_err(|_| full)?
+            }
+            reserved => reserved?,
+        };
         let mut read = BytesMut::new();
         let mut first = None;
         while let Some(chunk) = chunks.next().await {

@@ -115,18 +115,18 @@ impl ConnectionServer {
     + use<> {
         let certificate = Extension(connection.remote().clone());
         let routes = certificate.layer(self.routes.clone());
-        let activity = activity.clone();
+        let (activity, handle) = (activity.clone(), connection.handle().clone());
         move |request| {
             let in_progress = activity.begin();
             let permit = permits.clone().map(Semaphore::try_acquire_owned);
-            let routes = routes.clone();
-            Box::pin(async move {
+            let (routes, handle) = (routes.clone(), handle.clone());
+            Box::pin(handle.clone().scope(async move {
                 let (response, permit) = match permit.transpose() {
                     Ok(permit) => (routes.oneshot(request.map(Body::new)).await?, permit),
                     Err(_) => (too_many_requests().into_response(), None),
                 };
-                Ok(response.map(|body| ResponseBody::new(body, in_progress, permit)))
-            })
+                Ok(response.map(|body| ResponseBody::new(body, in_progress, permit, handle)))
+            }))
         }
     }
 

@@ -4,6 +4,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use axum::body::{Body, Bytes};
+use flotilla_net::ConnectionHandle;
+use flotilla_net::memory::budget;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -13,6 +15,8 @@ use super::streams::Unread;
 /// Maximum size of data that is passed to an HTTP/2 stream at a time. Further data remains here until the client can
 /// receive it.
 const PIECE_BYTES_MAX: usize = 64 << 10;
+/// Smaller frames are not counted against the memory of the node.
+const COUNTED_BYTES_MIN: usize = 16 << 10;
 
 pub(crate) struct ResponseBody {
     body: Body,
@@ -20,6 +24,7 @@ pub(crate) struct ResponseBody {
     rest: Bytes,
     /// Set for HTTP/2 streams.
     unread: Option<Unread>,
+    connection: ConnectionHandle,
     _in_progress: InProgress,
     _permit: Option<OwnedSemaphorePermit>,
 }
@@ -29,11 +34,13 @@ impl ResponseBody {
         body: Body,
         in_progress: InProgress,
         permit: Option<OwnedSemaphorePermit>,
+        connection: ConnectionHandle,
     ) -> Self {
         Self {
             body,
             rest: Bytes::new(),
             unread: Unread::of_this_stream(),
+            connection,
             _in_progress: in_progress,
             _permit: permit,
         }
@@ -54,7 +61,11 @@ impl HttpBody for ResponseBody {
         let mut data = if self.rest.is_empty() {
             match ready!(Pin::new(&mut self.body).poll_frame(context)) {
                 Some(Ok(frame)) => match frame.into_data() {
-                    Ok(data) => data,
+                    Ok(data) if data.len() < COUNTED_BYTES_MIN => data,
+                    Ok(data) => budget()
+                        .responses
+                        .charge(data.len(), Some(&self.connection))
+                        .attach(data),
                     Err(trailers) => return Poll::Ready(Some(Ok(trailers))),
                 },
                 ended => return Poll::Ready(ended),

@@ -7,11 +7,13 @@ use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::{error::Elapsed, timeout};
 
+use super::large_request::{self, LARGE_BYTES};
+
 /// A request can contain batches for many partitions.
 pub(crate) const REQUEST_BYTES_MAX: usize = 32 << 20;
 const PREFIX_BYTES: usize = 4;
-/// Space is added in steps, as the bytes arrive.
-const STEP_BYTES: usize = 256 << 10;
+/// Space for the next read.
+const STEP_BYTES: usize = 4 << 10;
 
 /// Why no further request can be read.
 #[derive(Debug, thiserror::Error)]
@@ -51,29 +53,38 @@ impl<S: AsyncRead + Unpin> Frames<S> {
         if self.received.is_empty() && !self.receive().await? {
             return Ok(None);
         }
-        timeout(self.unfinished_timeout, self.rest()).await?
-    }
-
-    async fn rest(&mut self) -> Result<Option<Bytes>, FrameError> {
-        while self.received.len() < PREFIX_BYTES {
-            if !self.receive().await? {
-                return Ok(None);
-            }
+        if !self.fill(PREFIX_BYTES).await? {
+            return Ok(None);
         }
         let length = read_length(&self.received[..PREFIX_BYTES])?;
-        while self.received.len() < PREFIX_BYTES + length {
-            if !self.receive().await? {
-                return Ok(None);
-            }
-        }
         self.received.advance(PREFIX_BYTES);
-        Ok(Some(self.received.split_to(length).freeze()))
+        if length >= LARGE_BYTES {
+            let (stream, received) = (&mut self.stream, &mut self.received);
+            return Ok(
+                large_request::read(stream, received, length, self.unfinished_timeout).await??,
+            );
+        }
+        let is_complete = self.fill(length).await?;
+        Ok(is_complete.then(|| self.received.split_to(length).freeze()))
+    }
+
+    /// Receives until there are so many bytes. Returns false at the end of the stream.
+    async fn fill(&mut self, bytes: usize) -> Result<bool, FrameError> {
+        let unfinished_timeout = self.unfinished_timeout;
+        let filling = async {
+            while self.received.len() < bytes {
+                if !self.receive().await? {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
+        };
+        timeout(unfinished_timeout, filling).await?
     }
 
     /// Returns false at the end of the stream.
     async fn receive(&mut self) -> io::Result<bool> {
-        self.received
-            .reserve(STEP_BYTES.min(self.received.len().max(4 << 10)));
+        self.received.reserve(STEP_BYTES);
         Ok(self.stream.read_buf(&mut self.received).await? > 0)
     }
 }

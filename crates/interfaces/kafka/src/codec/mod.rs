@@ -3,5 +3,6 @@
 pub(crate) mod apis;
 pub(crate) mod errors;
 pub(crate) mod frame;
+mod large_request;
 pub(crate) mod reader;
 pub(crate) mod writer;

@@ -8,6 +8,8 @@ use flotilla_client::{
     BatchQuery, BatchReader, Client, ClientError, Offset, PartitionIndex, StaleReads,
     StoredBatches, TopicName,
 };
+use flotilla_net::ConnectionHandle;
+use flotilla_net::memory::budget;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -185,10 +187,12 @@ async fn read_all(client: &Client, partitions: Vec<&mut Partition>, limits: &Lim
     let (mut bytes, mut is_urgent) = (0, false);
     let mut waiting = FuturesUnordered::new();
     for partition in partitions {
-        match partition
-            .open(client, limits.bytes_max.saturating_sub(bytes))
-            .await
-        {
+        let room = if is_enough(bytes) {
+            0
+        } else {
+            limits.bytes_max.saturating_sub(bytes)
+        };
+        match partition.open(client, room).await {
             Ok((reader, read)) => {
                 bytes += read.bytes();
                 is_urgent |= matches!(partition.source, Source::Preferred(_));
@@ -202,7 +206,12 @@ async fn read_all(client: &Client, partitions: Vec<&mut Partition>, limits: &Lim
     if is_urgent || bytes >= limits.bytes_min.min(limits.bytes_max) || limits.wait.is_zero() {
         return;
     }
-    loop {
+    // A reader gives up the memory of its batches when it is asked for more.
+    let mut memory = budget()
+        .responses
+        .charge(0, ConnectionHandle::current().as_ref());
+    while !is_enough(bytes) {
+        memory.settle(bytes);
         // With enough bytes, other partitions are added only if they need no wait.
         let next = if bytes < limits.bytes_min {
             timeout_at(deadline, waiting.next()).await.ok()
@@ -224,6 +233,11 @@ async fn read_all(client: &Client, partitions: Vec<&mut Partition>, limits: &Lim
         }
         waiting.push(next_of(partition, reader));
     }
+}
+
+/// A request that holds batches must not wait for more memory, because all requests could be doing the same.
+fn is_enough(bytes: usize) -> bool {
+    bytes > 0 && budget().responses.is_short()
 }
 
 async fn next_of(

@@ -14,6 +14,7 @@ use std::io;
 use std::ops::{Bound, Range, RangeBounds, RangeInclusive};
 use std::sync::Arc;
 
+use flotilla_net::memory::budget;
 use flotilla_storage::{GroupLog, LogEntry, StorageError};
 use flotilla_types::{Defect, LogIndex};
 use futures::{Stream, StreamExt, stream};
@@ -195,8 +196,11 @@ impl RaftLogReader<TypeConfig> for LogStore {
         if let Some(entries) = self.read_cached(&range, REPLICATION_BYTES_MAX) {
             return entries;
         }
+        // Many groups can wait for their turn, each with its entries.
+        let mut memory = budget().catch_up.reserve(REPLICATION_BYTES_MAX, None).await;
         let entries = self.read_stored(range, CATCH_UP_BYTES_MAX).await?;
         let bytes = entries.iter().map(payload_bytes).sum();
+        memory.settle(bytes);
         self.catch_up.take(bytes).await;
         Ok(entries)
     }

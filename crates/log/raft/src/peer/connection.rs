@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_net::Conditions;
+use flotilla_net::memory::budget;
 use flotilla_protocol::Pieces;
 use flotilla_protocol::internal::Hello;
 use flotilla_types::{NodeId, RaftGroupId};
@@ -28,8 +29,9 @@ use super::queue::{self, FrameQueue, FrameSender, has_priority};
 use super::trust;
 use super::wire::{Frames, Reader, SILENCE_USUAL, WireError, Writer};
 
-/// Maximum bytes of the pending requests of each priority to one peer.
+/// Maximum bytes of the pending requests of each priority to one peer, and their maximum share of the memory of the node.
 const IN_FLIGHT_BYTES_MAX: usize = 64 << 20;
+const IN_FLIGHT_DIVISOR: usize = 32;
 /// Frames are written when they reach this size together, or when the queue is empty.
 const WRITE_BYTES: usize = 256 << 10;
 /// Minimum time between two writes that contain only frames that are not urgent, so that most of these frames are
@@ -79,6 +81,7 @@ pub(crate) struct PeerConnection {
     shared: Arc<Shared>,
     room: Arc<Semaphore>,
     priority_room: Arc<Semaphore>,
+    room_bytes: usize,
 }
 
 struct Shared {
@@ -124,12 +127,14 @@ impl PeerConnection {
             waiting: Mutex::default(),
             greeting: Mutex::default(),
         });
+        let room_bytes = budget().buffer_bytes(IN_FLIGHT_DIVISOR, IN_FLIGHT_BYTES_MAX);
         let connection = Self {
             peer: dialer.peer,
             queue,
             shared: shared.clone(),
-            room: Arc::new(Semaphore::new(IN_FLIGHT_BYTES_MAX)),
-            priority_room: Arc::new(Semaphore::new(IN_FLIGHT_BYTES_MAX)),
+            room: Arc::new(Semaphore::new(room_bytes)),
+            priority_room: Arc::new(Semaphore::new(room_bytes)),
+            room_bytes,
         };
         (connection, run(dialer, queued, shared))
     }
@@ -167,7 +172,7 @@ impl PeerConnection {
             return Err(not_connected());
         }
         let body = body.into();
-        let bytes = body.len().clamp(1, IN_FLIGHT_BYTES_MAX) as u32;
+        let bytes = body.len().clamp(1, self.room_bytes) as u32;
         let room = if has_priority(group) {
             &self.priority_room
         } else {

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_net::memory::budget;
 use flotilla_net::{Keyring, Source, connect_tcp};
 use flotilla_protocol::limits::{
     GRPC_CONNECTION_WINDOW_BYTES, GRPC_FRAME_BYTES, GRPC_STREAM_WINDOW_BYTES,
@@ -124,7 +125,7 @@ impl Connector for TcpConnector {
             });
             endpoint
                 .connect_timeout(self.timeout)
-                .initial_stream_window_size(GRPC_STREAM_WINDOW_BYTES)
+                .initial_stream_window_size(budget().window_bytes(GRPC_STREAM_WINDOW_BYTES))
                 .initial_connection_window_size(GRPC_CONNECTION_WINDOW_BYTES)
                 .max_frame_size(GRPC_FRAME_BYTES)
                 .http2_keep_alive_interval(Duration::from_secs(2))

@@ -28,7 +28,7 @@ pub(crate) fn database(config: &StorageConfig) -> Options {
     options.set_table_cache_num_shard_bits(4);
     // One thread flushes, one compacts keys. There is nothing else to do in the background.
     options.set_max_background_jobs(2);
-    options.set_db_write_buffer_size(LEFTOVERS_MEMTABLE_BYTES + 2 * ROWS_MEMTABLE_BYTES);
+    options.set_db_write_buffer_size(usize::try_from(config.memtables_bytes).unwrap_or(usize::MAX));
     // Distributes writing to disk, so that a sync never waits for hundreds of megabytes.
     options.set_bytes_per_sync(MIB as u64);
     options.set_wal_bytes_per_sync(MIB as u64);

@@ -31,6 +31,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(5);
 const SILENCE_MIN: Duration = Duration::from_millis(100);
 /// Minimum timeout for a metadata request.
 const LOOK_UP_MIN: Duration = Duration::from_millis(250);
+/// How long a consumer in the process of a node keeps a response that does not fit into its prefetch budget.
+const LOCAL_HOLD_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Fetcher {
     pub(super) core: Arc<Core>,
@@ -54,6 +56,10 @@ pub(super) struct Fetcher {
     pub(super) end: Option<Offset>,
     pub(super) output: mpsc::Sender<Fetched>,
     pub(super) budget: Arc<Semaphore>,
+    /// The node runs in this process, so a response that waits here uses its memory.
+    pub(super) is_local: bool,
+    /// A part of the budget that is already taken for the next stream.
+    pub(super) room: Option<OwnedSemaphorePermit>,
     pub(super) backoff: Backoff,
     /// Time of the first failure since the last response.
     pub(super) failing_since: Option<Instant>,
@@ -69,6 +75,8 @@ enum Break {
     Failed(ApiError),
     /// The leader can now be reached directly, or a near replica was found.
     Turned,
+    /// A response of this size was discarded, because the consumer is not polled.
+    NoRoom(usize),
     /// A received batch is invalid.
     Unsound(BatchError),
     /// The consumer no longer needs the records.
@@ -87,10 +95,14 @@ impl Fetcher {
             match self.fetch().await {
                 Ok(()) => break None,
                 Err(Break::Turned) => {}
+                Err(Break::NoRoom(bytes)) => {
+                    self.room = Some(self.reserve(bytes).await);
+                    self.note_progress();
+                }
                 Err(Break::ConsumerGone) => return,
                 Err(Break::Unsound(error)) => break Some(error.into()),
                 Err(Break::Failed(error)) => match self.recover(error).await {
-                    Ok(()) | Err(Break::Turned) => {}
+                    Ok(()) | Err(Break::Turned | Break::NoRoom(_)) => {}
                     Err(Break::Failed(error)) => break Some(error.into()),
                     Err(Break::Unsound(error)) => break Some(error.into()),
                     Err(Break::ConsumerGone) => return,
@@ -103,6 +115,7 @@ impl Fetcher {
 
     /// Fetches until the end position is reached.
     async fn fetch(&mut self) -> Result<(), Break> {
+        let mut room = self.room.take();
         let (route, opened) = self.open().await?;
         let mut is_first_of_copy = copies::missing_majority(&opened).is_some();
         let mut responses = copies::accept(opened);
@@ -112,7 +125,7 @@ impl Fetcher {
                 Ok(Ok(Some(response))) => {
                     // A copy without a majority responds each time, also when it has nothing more. That is no progress.
                     let is_progress = !take(&mut is_first_of_copy) || !response.batches.is_empty();
-                    self.on_response(response).await?;
+                    self.on_response(response, room.take()).await?;
                     if is_progress {
                         self.note_progress();
                     }
@@ -168,6 +181,7 @@ impl Fetcher {
             .channels
             .get(address)
             .map_err(ClientError::into_api_error)?;
+        self.is_local = channel.is_local();
         let request = self.request(route.no_forward);
         let opening = timeout(2 * self.silence_max(), fetch::open(channel, &request));
         match opening.await {
@@ -238,7 +252,11 @@ impl Fetcher {
         }
     }
 
-    async fn on_response(&mut self, response: v1::FetchResponse) -> Result<(), Break> {
+    async fn on_response(
+        &mut self,
+        response: v1::FetchResponse,
+        room: Option<OwnedSemaphorePermit>,
+    ) -> Result<(), Break> {
         self.last_recovery = Some(response.last_recovery);
         if self.config.until == Until::HighWatermark && self.end.is_none() {
             self.end = Some(Offset::new(response.high_watermark));
@@ -258,7 +276,10 @@ impl Fetcher {
                 start,
                 next,
                 end: self.end,
-                _room: self.reserve(bytes).await,
+                _room: match room {
+                    Some(room) => room,
+                    None => self.reserve_or_discard(bytes).await?,
+                },
             };
             self.hand_over(Event::Batches(batches)).await?;
         } else if next > start {
@@ -287,6 +308,15 @@ impl Fetcher {
             .acquire_many_owned(bytes)
             .await
             .expect("the budget's semaphore is never closed")
+    }
+
+    /// A node has many consumers that can pause for long, such as those of subscriptions. They read a response again later.
+    async fn reserve_or_discard(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Break> {
+        if !self.is_local {
+            return Ok(self.reserve(bytes).await);
+        }
+        let reserved = timeout(LOCAL_HOLD_TIMEOUT, self.reserve(bytes)).await;
+        reserved.map_err(|_| Break::NoRoom(bytes))
     }
 
     async fn hand_over(&self, event: Event) -> Result<(), Break> {

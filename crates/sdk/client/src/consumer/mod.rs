@@ -257,6 +257,8 @@ impl Consumer {
             end: None,
             output: self.queue_input.clone(),
             budget: Arc::clone(&self.budget),
+            is_local: false,
+            room: None,
             backoff: Backoff::new(&self.core.config),
             failing_since: None,
             clock: Arc::clone(clock),

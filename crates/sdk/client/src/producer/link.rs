@@ -11,9 +11,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
-use flotilla_protocol::v1::produce_client::ProduceClient;
-use flotilla_protocol::{ApiError, v1};
+use flotilla_protocol::{ApiError, call_produce_stream, v1};
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
@@ -145,13 +143,12 @@ impl Link {
             waiters: HashMap::new(),
             silent_since: Instant::now(),
         }));
-        let client = ProduceClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
         let reader = tokio::spawn({
             let pending = Arc::clone(&pending);
             async move {
                 let address = route.address;
                 let error = tokio::select! {
-                    error = serve(&address, &core, client, queue, &pending) => error,
+                    error = serve(&address, &core, channel, queue, &pending) => error,
                     () = overdue(&pending) => ApiError::new(
                         ErrorCode::ResultUnknown,
                         format!("node {address} does not answer in time"),
@@ -289,12 +286,13 @@ impl Pending {
 async fn serve(
     address: &str,
     core: &Core,
-    mut client: ProduceClient<NodeChannel>,
+    channel: NodeChannel,
     queue: mpsc::Receiver<v1::ProduceRequest>,
     pending: &Mutex<Pending>,
 ) -> ApiError {
-    let mut responses = match client.produce_stream(ReceiverStream::new(queue)).await {
-        Ok(responses) => responses.into_inner(),
+    let requests = tonic::Request::new(ReceiverStream::new(queue));
+    let mut responses = match call_produce_stream(channel, requests).await {
+        Ok(responses) => responses,
         Err(status) => {
             if is_unconnected(&status) {
                 core.metadata.note_unreachable(address);

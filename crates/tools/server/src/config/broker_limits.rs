@@ -1,6 +1,7 @@
 //! The settings of `broker`, without the connection limits.
 
 use super::checked::Checked;
+use super::memory::MemoryConfig;
 use super::resolved::to_usize;
 use super::settings;
 
@@ -16,14 +17,11 @@ pub(crate) struct BrokerLimits {
 }
 
 impl BrokerLimits {
-    pub(super) fn resolve(checked: &Checked) -> Self {
-        let produce_bytes = checked.get(&settings::BROKER_PRODUCE_BYTES_IN_FLIGHT_MAX);
+    pub(super) fn resolve(checked: &Checked, memory: &MemoryConfig) -> Self {
         Self {
-            produce_bytes_in_flight_max: to_usize(produce_bytes),
+            produce_bytes_in_flight_max: to_usize(memory.produce_bytes),
             retention_check_ms: checked.get(&settings::BROKER_RETENTION_CHECK_MS),
-            compaction_memory_bytes: to_usize(
-                checked.get(&settings::BROKER_COMPACTION_MEMORY_BYTES),
-            ),
+            compaction_memory_bytes: to_usize(memory.compaction_bytes),
             leader_balance_ms: checked.get(&settings::BROKER_LEADER_BALANCE_MS),
             leader_balance_patience_ms: checked.get(&settings::BROKER_LEADER_BALANCE_PATIENCE_MS),
             moves_max: to_usize(checked.get(&settings::BROKER_MOVES_MAX)),

@@ -7,6 +7,7 @@ use super::address::HostPort;
 use super::checked::Checked;
 use super::error::ConfigError;
 use super::listen::{KAFKA_EXTERNAL_PORT, KAFKA_PORT, ListenConfig};
+use super::memory::MemoryConfig;
 use super::resolved::duration;
 use super::settings;
 
@@ -27,6 +28,7 @@ impl KafkaPort {
         node: NodeId,
         listen: &ListenConfig,
         client: &HostPort,
+        memory: &MemoryConfig,
     ) -> Result<Self, ConfigError> {
         let main = (
             &listen.kafka,
@@ -61,12 +63,14 @@ impl KafkaPort {
                     _ => Ok(advertised),
                 }
             });
+        let usual = KafkaConfig::new(node);
         Ok(Self {
             config: KafkaConfig {
+                connections_max: memory.connections(usual.connections_max),
                 creates_topics: checked.get(&settings::KAFKA_CREATE_TOPICS),
                 write_stall_timeout: duration(checked, &settings::GATEWAY_WRITE_STALL_MS),
                 drain_limit: duration(checked, &settings::NODE_DRAIN_LIMIT_MS),
-                ..KafkaConfig::new(node)
+                ..usual
             },
             advertised: main?,
             advertised_external: external?,

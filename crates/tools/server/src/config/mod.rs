@@ -25,6 +25,7 @@ mod foreign_files;
 mod kafka;
 mod kind;
 mod listen;
+mod memory;
 mod monitor;
 mod own_files;
 mod print;
@@ -41,6 +42,7 @@ mod config_test;
 pub(crate) use address::HostPort;
 pub(crate) use error::ConfigError;
 pub(crate) use listen::ListenConfig;
+pub(crate) use memory::MemoryConfig;
 pub(crate) use print::{to_json, to_texts, to_toml};
 pub(crate) use resolved::{ConnectionLimits, ServerConfig, StopConfig};
 pub(crate) use written::{Origin, Value, Written};
@@ -91,9 +93,10 @@ pub(crate) fn load(sources: &Sources) -> Result<Loaded, ConfigError> {
         written.set(key, Value::Text(value.clone()), Origin::Flag(flag))?;
     }
     written.expand(&|name| sources.variable(name))?;
-    let (files, warnings) = written.take_notes();
+    let (files, mut warnings) = written.take_notes();
     let checked = Checked::check(written)?;
     let mut config = ServerConfig::resolve(&checked)?;
+    warnings.append(&mut config.memory.warnings);
     config.values = print::values_in_effect(&checked, &config);
     Ok(Loaded {
         config,

@@ -24,6 +24,7 @@ use super::error::ConfigError;
 use super::kafka::KafkaPort;
 use super::kind::{Number, WrittenNode};
 use super::listen::{CLIENT_PORT, ListenConfig, PEER_PORT};
+use super::memory::MemoryConfig;
 use super::setting::Setting;
 use super::settings;
 use super::tls::TlsConfig;
@@ -33,6 +34,8 @@ use crate::telemetry::{LogConfig, LogFormat};
 const HTTP_HEADER_TIMEOUT: Duration = Duration::from_secs(15);
 /// Longer than the idle timeout of most load balancers.
 const HTTP_IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+/// The default of `http.connections_max` on a node with enough memory.
+const HTTP_CONNECTIONS_MAX: usize = 16_384;
 
 /// The namespace in which cluster IDs are derived from cluster names. It must never change.
 const CLUSTER_ID_NAMESPACE: uuid::Uuid =
@@ -48,6 +51,7 @@ pub(crate) struct ServerConfig {
     /// The advertised addresses of this node.
     pub(crate) addresses: NodeAddresses,
     pub(crate) runtime: RuntimeConfig,
+    pub(crate) memory: MemoryConfig,
     pub(crate) stop: StopConfig,
     pub(crate) storage: StorageConfig,
     pub(crate) raft: RaftConfig,
@@ -128,17 +132,13 @@ impl ServerConfig {
             return Err(ConfigError::JoinAndNodes);
         }
         let nodes = if listed.is_empty() {
-            let ClusterAddresses { client, peer } = &addresses;
-            vec![ClusterNode {
-                id: node,
-                peer: peer.clone(),
-                client: client.clone(),
-            }]
+            vec![addresses.of_node(node)]
         } else {
             listed
         };
-        let text = text(checked, &listen);
-        let kafka = KafkaPort::resolve(checked, node, &listen, &addresses.client)?;
+        let memory = MemoryConfig::resolve(checked)?;
+        let text = text(checked, &listen, &memory);
+        let kafka = KafkaPort::resolve(checked, node, &listen, &addresses.client, &memory)?;
         let written_auth = WrittenAuth::read(checked);
         let tls = TlsConfig::resolve(checked)?;
         // `--check-config` must report invalid certificates.
@@ -161,14 +161,15 @@ impl ServerConfig {
             },
             runtime: RuntimeConfig::resolve(checked),
             stop: StopConfig::resolve(checked),
-            storage: storage(checked)?,
+            storage: storage(checked, &memory)?,
             raft: raft(checked)?,
-            broker: BrokerLimits::resolve(checked),
-            connections: ConnectionLimits::resolve(checked),
+            broker: BrokerLimits::resolve(checked, &memory),
+            connections: ConnectionLimits::resolve(checked, &memory),
             auth: written_auth.resolve(&tls)?,
             written_auth,
             tls,
-            http: http(checked),
+            http: http(checked, &memory),
+            memory,
             text,
             kafka,
             secrets_directory: checked
@@ -234,6 +235,16 @@ fn cluster_node(entry: WrittenNode, client_port: u16) -> ClusterNode {
 struct ClusterAddresses {
     client: HostPort,
     peer: HostPort,
+}
+
+impl ClusterAddresses {
+    fn of_node(&self, id: NodeId) -> ClusterNode {
+        ClusterNode {
+            id,
+            peer: self.peer.clone(),
+            client: self.client.clone(),
+        }
+    }
 }
 
 /// The advertised addresses of this node.
@@ -315,7 +326,7 @@ impl RuntimeConfig {
     }
 }
 
-fn storage(checked: &Checked) -> Result<StorageConfig, ConfigError> {
+fn storage(checked: &Checked, memory: &MemoryConfig) -> Result<StorageConfig, ConfigError> {
     let data_dir: PathBuf = checked.get(&settings::NODE_DATA_DIR);
     let defaults = StorageConfig::for_directory(&data_dir);
     let journal_file_bytes = checked.optional(&settings::STORAGE_JOURNAL_FILE_BYTES);
@@ -331,14 +342,15 @@ fn storage(checked: &Checked) -> Result<StorageConfig, ConfigError> {
         journal_file_bytes,
         journal_bytes_max,
         journal_bytes_kept: journal_bytes_kept.unwrap_or(journal_bytes_max / 2),
-        journal_index_bytes_max: checked.get(&settings::STORAGE_JOURNAL_INDEX_BYTES_MAX),
-        tail_cache_bytes: checked.get(&settings::STORAGE_TAIL_CACHE_BYTES),
+        journal_index_bytes_max: memory.journal_index_bytes,
+        tail_cache_bytes: memory.tail_cache_bytes,
         segment_bytes_target: checked.get(&settings::STORAGE_SEGMENT_BYTES_TARGET),
         segment_bytes_min: checked.get(&settings::STORAGE_SEGMENT_BYTES_MIN),
         disk_reserve_bytes: checked
             .optional(&settings::STORAGE_DISK_RESERVE_BYTES)
             .unwrap_or(defaults.disk_reserve_bytes),
-        block_cache_bytes: checked.get(&settings::STORAGE_BLOCK_CACHE_BYTES),
+        block_cache_bytes: memory.block_cache_bytes,
+        memtables_bytes: memory.memtables_bytes(defaults.memtables_bytes),
         open_files_max: u32::try_from(open_files_max).expect("invariant: its range is smaller"),
         scrub_bytes_per_second: checked.get(&settings::STORAGE_SCRUB_BYTES_PER_SECOND),
         scrub_interval: Duration::from_millis(checked.get(&settings::STORAGE_SCRUB_INTERVAL_MS)),
@@ -380,9 +392,9 @@ fn raft(checked: &Checked) -> Result<RaftConfig, ConfigError> {
 }
 
 impl ConnectionLimits {
-    fn resolve(checked: &Checked) -> Self {
+    fn resolve(checked: &Checked, memory: &MemoryConfig) -> Self {
         Self {
-            connections_max: to_usize(checked.get(&settings::BROKER_CONNECTIONS_MAX)),
+            connections_max: memory.grpc_connections(checked),
             handshake_limit: duration(checked, &settings::BROKER_HANDSHAKE_LIMIT_MS),
         }
     }
@@ -397,7 +409,7 @@ impl StopConfig {
     }
 }
 
-fn http(checked: &Checked) -> HttpConfig {
+fn http(checked: &Checked, memory: &MemoryConfig) -> HttpConfig {
     let header_timeout = duration(checked, &settings::HTTP_HEADER_TIMEOUT_MS);
     let idle_limit = checked.optional(&settings::HTTP_IDLE_LIMIT_MS);
     // In earlier releases, the header timeout also limited idle connections. A configured value still does.
@@ -410,28 +422,37 @@ fn http(checked: &Checked) -> HttpConfig {
         allowed_origins: checked.get(&settings::HTTP_ALLOWED_ORIGINS),
         console: super::console::resolve(checked),
         body_bytes_max: to_usize(checked.get(&settings::HTTP_BODY_BYTES_MAX)),
-        bodies_bytes_max: to_usize(checked.get(&settings::HTTP_BODIES_BYTES_MAX)),
+        bodies_bytes_max: to_usize(memory.http_bodies_bytes),
         body_limit: duration(checked, &settings::HTTP_BODY_LIMIT_MS),
         header_timeout,
         idle_limit: idle_limit.map_or(idle_limit_default, Duration::from_millis),
         write_stall_limit: duration(checked, &settings::GATEWAY_WRITE_STALL_MS),
         tails_max: to_usize(checked.get(&settings::HTTP_TAILS_MAX)),
-        connections_max: to_usize(checked.get(&settings::HTTP_CONNECTIONS_MAX)),
+        connections_max: memory.connections_of(
+            checked,
+            &settings::HTTP_CONNECTIONS_MAX,
+            HTTP_CONNECTIONS_MAX,
+        ),
         drain_limit: duration(checked, &settings::NODE_DRAIN_LIMIT_MS),
     }
 }
 
-fn text(checked: &Checked, listen: &ListenConfig) -> TextConfig {
+fn text(checked: &Checked, listen: &ListenConfig, memory: &MemoryConfig) -> TextConfig {
+    let usual = TextConfig::default();
     TextConfig {
         payload_bytes_max: to_usize(checked.get(&settings::TEXT_PAYLOAD_BYTES_MAX)),
         create_topics: checked.get(&settings::TEXT_CREATE_TOPICS),
-        connections_max: to_usize(checked.get(&settings::TEXT_CONNECTIONS_MAX)),
+        connections_max: memory.connections_of(
+            checked,
+            &settings::TEXT_CONNECTIONS_MAX,
+            usual.connections_max,
+        ),
         idle_limit: duration(checked, &settings::TEXT_IDLE_LIMIT_MS),
         write_stall_timeout: duration(checked, &settings::GATEWAY_WRITE_STALL_MS),
         drain_limit: duration(checked, &settings::NODE_DRAIN_LIMIT_MS),
         http_address: Some(listen.http.to_string()),
         grpc_address: Some(listen.client.to_string()),
-        ..TextConfig::default()
+        ..usual
     }
 }
 

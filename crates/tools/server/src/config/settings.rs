@@ -12,7 +12,7 @@ use super::kind::{
 };
 use super::setting::{AnySetting, Setting, variable};
 use super::to_toml::ToToml;
-use crate::limits::{GRPC_CONNECTIONS_MAX, GRPC_HANDSHAKE_TIMEOUT_MS};
+use crate::limits::GRPC_HANDSHAKE_TIMEOUT_MS;
 
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
@@ -104,6 +104,10 @@ settings! {
     NODE_ZONE: ZoneOrOff = ZoneOrOff, "node.zone", default Some(&"off"),
         "Zone or rack of this node. With three or more zones, replicas are placed so that the loss of one zone stops \
          no writes. Kafka's clients see it as the rack. After a change, run `flotilla cluster rebalance`.";
+    NODE_MEMORY_BYTES_MAX: Number = Number::bytes(0, 1_024 * TIB), "node.memory_bytes_max", default None,
+        resolved |config| config.memory.limit_bytes,
+        "Memory that the node may use, at least 134217728 (128 MiB). By default the limit of its cgroup, or else the memory \
+         of the machine. Caches, buffers and connection limits are sized from it. Set it if the node shares a machine.";
     NODE_WORKER_THREADS: Number = Number::count(1, 1_024), "node.worker_threads", default None,
         resolved |config| config.runtime.worker_threads,
         "Number of threads that process requests. By default the number of CPU cores minus one, but at least 1. \
@@ -200,13 +204,14 @@ settings! {
         "Journal size below which no records are moved to segments. At most storage.journal_bytes_max, by default \
          half of it. Consumers with a smaller lag usually read from the page cache of the operating system.";
     STORAGE_JOURNAL_INDEX_BYTES_MAX: Number = Number::bytes(MIB, TIB),
-        "storage.journal_index_bytes_max", default Some(&"33554432"),
+        "storage.journal_index_bytes_max", default None, resolved |config| config.storage.journal_index_bytes_max,
         "Memory limit of the journal index. When the index reaches it, records are moved out of the journal, as \
-         with storage.journal_bytes_max. Each entry needs 24 bytes, so this limit matters if entries are small.";
+         with storage.journal_bytes_max. Each entry needs 24 bytes, so this limit matters if entries are small. \
+         By default 32 MiB, or 1/64 of node.memory_bytes_max if that is less.";
     STORAGE_TAIL_CACHE_BYTES: Number = Number::bytes(0, TIB), "storage.tail_cache_bytes",
-        default Some(&"67108864"),
+        default None, resolved |config| config.storage.tail_cache_bytes,
         "Memory for the most recently written entries. Replication and consumers at the end of a log read from \
-         this cache and not from the disk.";
+         this cache and not from the disk. By default 64 MiB, or 1/16 of node.memory_bytes_max if that is less.";
     STORAGE_SEGMENT_BYTES_TARGET: Number = Number::bytes(16 << 10, GIB),
         "storage.segment_bytes_target", default Some(&"33554432"),
         "Target size of a segment. Larger segments are faster to read sequentially. Retention deletes whole \
@@ -221,8 +226,8 @@ settings! {
         "Free disk space below which the node refuses new records. By default 256 MiB, or 1/8 of the volume if \
          that is less. Votes, replication in progress and retention can use the reserve.";
     STORAGE_BLOCK_CACHE_BYTES: Number = Number::bytes(MIB, TIB), "storage.block_cache_bytes",
-        default Some(&"16777216"),
-        "Memory for the cache of segment blocks and indexes.";
+        default None, resolved |config| config.storage.block_cache_bytes,
+        "Memory for the cache of segment blocks and indexes. By default 16 MiB, or 1/64 of node.memory_bytes_max if that is less.";
     STORAGE_OPEN_FILES_MAX: Number = Number::count(64, 1 << 20), "storage.open_files_max",
         default Some(&"512"),
         "Maximum number of segment files that are open for reading.";
@@ -273,13 +278,13 @@ settings! {
          producers and consumers while replicas move.";
 
     BROKER_PRODUCE_BYTES_IN_FLIGHT_MAX: Number = Number::bytes(16 * MIB, TIB),
-        "broker.produce_bytes_in_flight_max", default Some(&"268435456"),
+        "broker.produce_bytes_in_flight_max", default None, resolved |config| config.broker.produce_bytes_in_flight_max,
         "Maximum size of all produce requests in progress on this node. Further requests are refused with \
-         OVERLOADED.";
+         OVERLOADED. By default 1/16 of node.memory_bytes_max, from 16 to 256 MiB.";
     BROKER_CONNECTIONS_MAX: Number = Number::count(1, MIB), "broker.connections_max",
-        default Some(&GRPC_CONNECTIONS_MAX),
+        default None, resolved |config| config.connections.connections_max,
         "Maximum number of connections to each gRPC port, for clients and for other nodes. Further connections are \
-         refused with OVERLOADED.";
+         refused with OVERLOADED, except for administrators. By default 4096, or 8 for each MiB of node.memory_bytes_max if that is less.";
     BROKER_HANDSHAKE_LIMIT_MS: Number = Number::milliseconds(10, HOUR_MS),
         "broker.handshake_limit_ms", default Some(&GRPC_HANDSHAKE_TIMEOUT_MS),
         "Time limit for a new gRPC connection to identify its protocol.";
@@ -287,9 +292,9 @@ settings! {
         "broker.retention_check_ms", default Some(&"10000"),
         "Interval at which the node checks the partitions that it leads for expired records.";
     BROKER_COMPACTION_MEMORY_BYTES: Number = Number::bytes(MIB, TIB),
-        "broker.compaction_memory_bytes", default Some(&"134217728"),
+        "broker.compaction_memory_bytes", default None, resolved |config| config.broker.compaction_memory_bytes,
         "Memory for the keys of new records while a partition is compacted: 20 bytes for each key. With more keys, several \
-         runs are needed.";
+         runs are needed. By default 128 MiB, or 1/32 of node.memory_bytes_max if that is less.";
     BROKER_LEADER_BALANCE_MS: NumberOrOff = NumberOrOff(Number::milliseconds(1, HOUR_MS)),
         "broker.leader_balance_ms", default Some(&"5000"),
         "Interval at which leaderships are transferred to the preferred replicas. \"off\" disables these \
@@ -380,15 +385,16 @@ settings! {
         default Some(&"8388608"),
         "Maximum size of an HTTP request body. Larger requests are refused with status 413.";
     HTTP_BODIES_BYTES_MAX: Number = Number::bytes(MIB, TIB), "http.bodies_bytes_max",
-        default Some(&"134217728"),
+        default None, resolved |config| config.http.bodies_bytes_max,
         "Maximum size of the bodies of all HTTP requests in progress. Further requests are refused with status \
-         503.";
+         503. By default 1/32 of node.memory_bytes_max, from http.body_bytes_max to 128 MiB.";
     HTTP_BODY_LIMIT_MS: Number = Number::milliseconds(10, HOUR_MS), "http.body_limit_ms",
         default Some(&"30000"),
         "Time limit for receiving an HTTP request body. After that, the request is refused with status 408.";
     HTTP_CONNECTIONS_MAX: Number = Number::count(1, MIB), "http.connections_max",
-        default Some(&"16384"),
-        "Maximum number of HTTP connections. Further connections are refused with status 503.";
+        default None, resolved |config| config.http.connections_max,
+        "Maximum number of HTTP connections. Further connections are refused with status 503, except for administrators and \
+         health checks. By default 16384, or 8 for each MiB of node.memory_bytes_max if that is less.";
     HTTP_HEADER_TIMEOUT_MS: Number = Number::milliseconds(10, HOUR_MS), "http.header_timeout_ms",
         default Some(&"15000"),
         "Time limit for receiving the headers of an HTTP request.";
@@ -425,8 +431,9 @@ settings! {
     TEXT_CREATE_TOPICS: Switch = Switch, "text.create_topics", default Some(&"on"),
         "Whether publishing to a missing topic with the text protocol creates the topic, with one partition.";
     TEXT_CONNECTIONS_MAX: Number = Number::count(1, MIB), "text.connections_max",
-        default Some(&"4096"),
-        "Maximum number of connections of the text protocol. Further connections are refused.";
+        default None, resolved |config| config.text.connections_max,
+        "Maximum number of connections of the text protocol. Further connections are refused, except for administrators. By \
+         default 4096, or 8 for each MiB of node.memory_bytes_max if that is less.";
     TEXT_IDLE_LIMIT_MS: Number = Number::milliseconds(10, 24 * HOUR_MS), "text.idle_limit_ms",
         default Some(&"300000"),
         "Time after which a text protocol connection without a command is closed.";

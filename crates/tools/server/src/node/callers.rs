@@ -9,6 +9,7 @@ use flotilla_client::{
     Principal, Routing,
 };
 use flotilla_ingress::Authenticator;
+use flotilla_net::Role;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
@@ -49,6 +50,12 @@ impl Authenticator for BrokerAuthenticator {
 
     fn scram_key(&self, name: &str) -> Result<(Principal, ScramKey), ClientError> {
         Ok(self.broker()?.scram_key(name)?)
+    }
+
+    fn role_of(&self, caller: &Principal) -> Role {
+        self.broker
+            .get()
+            .map_or(Role::Unknown, |broker| broker.role_of(caller))
     }
 }
 

@@ -14,6 +14,7 @@ mod connections;
 mod data_directory;
 mod error;
 mod grpc_port;
+mod memory;
 mod observation;
 mod open_files;
 mod peer_links;
@@ -72,15 +73,15 @@ pub(crate) async fn run(
     let ports = Ports::reserve(&config.listen, &status.own_conditions).await?;
     let tasks = TaskTracker::new();
     let last = CancellationToken::new();
+    tasks.spawn(memory::start(config, &status, last.clone()));
     let authenticator = Arc::new(callers::BrokerAuthenticator::default());
     let callers = Callers::new(authenticator.clone(), config.publish_limit);
     let observation = Observation::new(config, status.clone(), &recorder);
-    let metrics = observation.metrics();
     let http = HttpServer::new(
         config.http.clone(),
         callers.clone(),
         status.clone(),
-        metrics,
+        observation.metrics(),
     );
     let connect = http.kafka_connect(status.clone());
     let servers = [(http, Some(ports.http)), (connect, ports.connect)];

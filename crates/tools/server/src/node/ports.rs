@@ -8,7 +8,7 @@ use flotilla_net::{Conditions, Port};
 use tokio::net::{TcpSocket, lookup_host};
 
 use super::error::NodeError;
-use crate::config::{HostPort, ListenConfig};
+use crate::config::{HostPort, ListenConfig, settings};
 
 /// Length of the queue of connections that are not yet accepted.
 const BACKLOG: u32 = 1_024;
@@ -101,7 +101,13 @@ impl ReservedPort {
             .listen(BACKLOG)
             .map_err(|error| self.name.refused(error))?;
         tracing::info!(address = %self.name.address, port = self.name.setting, "listening");
-        Ok(Port::new(listener, self.name.setting, self.conditions))
+        let port = Port::new(listener, self.name.setting, self.conditions);
+        let is_for_peers = self.name.setting == settings::LISTEN_PEER.key;
+        Ok(if is_for_peers {
+            port
+        } else {
+            port.for_clients()
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use flotilla_cdc_config::{ConnectorSettings, CopyMode};
 use flotilla_client::admin::TableCopy;
+use flotilla_net::memory::{Lease, budget};
 use flotilla_postgres::pgoutput::OldRow;
 use flotilla_postgres::{
     Lsn, PostgresError, Row, Session, TransactionId, Value, VisibleTransactions,
@@ -18,7 +19,9 @@ use super::new_tables::Renewal;
 use super::progress_log::ProgressLog;
 use super::ready_chunk::ReadyChunk;
 use crate::change::{ChangeKind, Table};
-use crate::copy::{self, Chunk, ChunkRead, Delivered, Expected, Window, read_chunk};
+use crate::copy::{
+    self, CHUNK_BYTES_MAX, Chunk, ChunkRead, Delivered, Expected, Window, read_chunk,
+};
 use crate::error::CaptureError;
 use crate::progress::{Event, Piece, Progress};
 use crate::tables::Captured;
@@ -28,7 +31,7 @@ const EARLY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of chunks that were read and wait.
 const WAITING_MAX: usize = 2;
 /// Memory for the rows of a chunk, approximately. One is being read, one is being written, and others wait.
-const CHUNK_BYTES: usize = 4 << 20;
+const CHUNK_BYTES: usize = CHUNK_BYTES_MAX / 2;
 const CHUNK_ROWS_FIRST: usize = 2_000;
 const CHUNK_ROWS_MAX: usize = 50_000;
 /// How often a chunk is read again because rows with large values have got other keys.
@@ -70,6 +73,7 @@ pub(super) struct Read {
     /// The piece that was read again.
     piece: Option<u64>,
     outcome: Result<ChunkRead, PostgresError>,
+    memory: Lease,
 }
 
 /// A chunk that waits until the stream has what its query saw.
@@ -81,6 +85,7 @@ struct Waiting {
     noted: u64,
     /// Rows that other transactions have written are left out, because the stream has them.
     earlier: Option<VisibleTransactions>,
+    _memory: Lease,
 }
 
 impl Copier {
@@ -194,13 +199,18 @@ impl Copier {
         let piece = range.piece.as_ref().map(|piece| piece.number);
         let after = range.after.clone();
         self.reading.spawn(async move {
+            let mut memory = budget().connectors.reserve(CHUNK_BYTES_MAX, None).await;
             let outcome = read_chunk(&session, &name, range, &expected).await;
+            if let Ok(ChunkRead::Rows(chunk)) = &outcome {
+                memory.settle(chunk.rows.iter().map(Row::memory).sum());
+            }
             Read {
                 session,
                 table: name,
                 after,
                 piece,
                 outcome,
+                memory,
             }
         });
     }
@@ -258,8 +268,7 @@ impl Copier {
         };
         self.rows_estimated = chunk.rows_estimated;
         if !chunk.rows.is_empty() {
-            let bytes: usize = chunk.rows.iter().map(Row::memory).sum();
-            let fitting = CHUNK_BYTES / (bytes / chunk.rows.len()).max(1);
+            let fitting = CHUNK_BYTES / (read.memory.bytes() / chunk.rows.len()).max(1);
             self.rows_max = fitting.clamp(1, CHUNK_ROWS_MAX);
         }
         let earlier = self.earlier_transactions(&chunk, progress.current());
@@ -280,6 +289,7 @@ impl Copier {
             pieces,
             noted,
             earlier,
+            _memory: read.memory,
         });
         Ok(())
     }

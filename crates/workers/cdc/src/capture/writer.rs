@@ -8,6 +8,7 @@ use std::sync::Arc;
 use flotilla_cdc_config::ConnectorSettings;
 use flotilla_client::admin::ChangeCounts;
 use flotilla_client::{Client, Principal, ProducerOwner, TopicName};
+use flotilla_net::memory::{Lease, budget};
 use flotilla_postgres::Lsn;
 use tokio::sync::mpsc;
 
@@ -23,6 +24,8 @@ use crate::steps::{StepEnd, Steps};
 
 /// Limit of the records that are read and not stored yet. The database waits while it is reached.
 const IN_FLIGHT_BYTES_MAX: usize = 16 << 20;
+/// The same limit while the connectors of the node are short of memory.
+const IN_FLIGHT_BYTES_SHORT: usize = 256 << 10;
 
 pub(super) struct Writer {
     client: Client,
@@ -32,6 +35,8 @@ pub(super) struct Writer {
     sink: Sink,
     reports: mpsc::UnboundedReceiver<LaneReport>,
     steps: Steps,
+    /// The records in flight.
+    memory: Lease,
     /// Why records cannot be written at present.
     failure: Option<String>,
 }
@@ -64,13 +69,17 @@ impl Writer {
             sink: Sink::new(lanes),
             reports,
             steps: Steps::default(),
+            memory: budget().connectors.charge(0, None),
             failure: None,
         }
     }
 
     /// Whether more changes may be read.
-    pub(super) fn has_room(&self) -> bool {
-        self.sink.in_flight_bytes() < IN_FLIGHT_BYTES_MAX
+    pub(super) fn has_room(&mut self) -> bool {
+        let bytes = self.sink.in_flight_bytes();
+        self.memory.settle(bytes);
+        bytes < IN_FLIGHT_BYTES_SHORT
+            || (bytes < IN_FLIGHT_BYTES_MAX && !budget().connectors.is_short())
     }
 
     pub(super) fn has_records_in_flight(&self) -> bool {

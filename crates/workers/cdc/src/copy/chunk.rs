@@ -14,6 +14,8 @@ use crate::change::Table;
 use crate::progress::Piece;
 use crate::publication::LOCK_NOT_AVAILABLE;
 
+/// Memory from which on further rows with a key are left for the next chunk.
+pub(crate) const CHUNK_BYTES_MAX: usize = 8 << 20;
 /// Rows without a key are read by their place in the table, this many pages at a time.
 const PAGES: u64 = 64;
 /// How long to wait until a committed transaction is visible.
@@ -242,13 +244,19 @@ async fn read_rows(
     let only = if is_one_file { "ONLY " } else { "" };
     let query = format!("COPY (SELECT {columns}, xmin FROM {only}{name}{condition}) TO STDOUT");
     let mut copied = session.copy(&query).await?;
-    let mut rows = Vec::new();
+    // The next chunk begins after the last row that is kept. That needs a key.
+    let may_end_early = pages_left.is_none() && range.rows_max.is_some();
+    let (mut rows, mut bytes, mut has_more) = (Vec::new(), 0, false);
     while let Some(row) = copied.next().await? {
-        rows.push(row);
+        has_more = may_end_early && bytes >= CHUNK_BYTES_MAX;
+        if !has_more {
+            bytes += row.memory();
+            rows.push(row);
+        }
     }
     let is_last = match (pages_left, range.rows_max) {
         (Some(is_last), _) => is_last,
-        (None, Some(rows_max)) => rows.len() < rows_max,
+        (None, Some(rows_max)) => !has_more && rows.len() < rows_max,
         (None, None) => true,
     };
     Ok((rows, end, is_last))

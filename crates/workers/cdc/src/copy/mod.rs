@@ -18,7 +18,8 @@ mod delivered;
 mod window;
 
 pub(crate) use chunk::{
-    Chunk, ChunkRange, ChunkRead, Expected, MESSAGE_PREFIX, emit_message, read_chunk,
+    CHUNK_BYTES_MAX, Chunk, ChunkRange, ChunkRead, Expected, MESSAGE_PREFIX, emit_message,
+    read_chunk,
 };
 pub(crate) use delivered::Delivered;
 pub(crate) use window::{Selection, Window, completed};

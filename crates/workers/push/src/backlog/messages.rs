@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flotilla_client::ConsumerRecord;
+use flotilla_net::memory::{Lease, budget};
 
 use crate::progress::MessagePlace;
 
 /// Size limit of the cache for messages that wait for a retry. Messages beyond it are read again from the topic
 /// when they are due.
 const WAITING_BYTES_MAX: usize = 16 << 20;
+/// The cache is counted against the memory of the node in steps of this size.
+const STEP_BYTES: usize = 16 << 10;
 
 /// A message as it was published.
 #[derive(Clone, Debug)]
@@ -19,10 +22,22 @@ pub(crate) struct Message {
     pub(crate) redrives: u32,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Messages {
     kept: BTreeMap<MessagePlace, Message>,
     bytes: usize,
+    /// `bytes`, rounded down to whole steps.
+    memory: Lease,
+}
+
+impl Default for Messages {
+    fn default() -> Self {
+        Self {
+            kept: BTreeMap::new(),
+            bytes: 0,
+            memory: budget().subscriptions.charge(0, None),
+        }
+    }
 }
 
 impl Messages {
@@ -31,11 +46,12 @@ impl Messages {
         if let Some(before) = self.kept.insert(place, message) {
             self.bytes -= size(&before);
         }
+        self.count();
     }
 
     /// Like [`insert`](Self::insert), for a message that has to wait. It is not cached if the cache is full.
     pub(crate) fn insert_waiting(&mut self, place: MessagePlace, message: Message) {
-        if self.bytes <= WAITING_BYTES_MAX {
+        if !self.is_full() {
             self.insert(place, message);
         }
     }
@@ -47,18 +63,30 @@ impl Messages {
     pub(crate) fn remove(&mut self, place: MessagePlace) {
         if let Some(message) = self.kept.remove(&place) {
             self.bytes -= size(&message);
+            self.count();
         }
     }
 
     /// Marks a message as waiting. It is removed if the cache is full.
     pub(crate) fn wait(&mut self, place: MessagePlace) {
-        if self.bytes > WAITING_BYTES_MAX {
+        if self.is_full() {
             self.remove(place);
         }
     }
 
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes > WAITING_BYTES_MAX || budget().subscriptions.is_short()
+    }
+
+    fn count(&mut self) {
+        let bytes = self.bytes / STEP_BYTES * STEP_BYTES;
+        if bytes != self.memory.bytes() {
+            self.memory.settle(bytes);
+        }
     }
 }
 

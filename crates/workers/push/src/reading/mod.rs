@@ -6,7 +6,6 @@ mod refetches;
 mod sorting;
 
 use std::collections::BTreeSet;
-use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +13,7 @@ use flotilla_client::admin::TopicRecoveries;
 use flotilla_client::{
     ClientError, ConsumerRecord, DeliveryOrder, FetchedRecords, PartitionIndex, SubscriptionConfig,
 };
+use flotilla_net::memory::budget;
 
 use self::reader::Reader;
 use self::refetches::{Refetched, Refetches};
@@ -105,7 +105,13 @@ impl Reading {
     /// Whether the read-ahead limits permit more messages, if `window` attempts can be in flight.
     pub(crate) fn has_room(&self, backlog: &Backlog, window: usize) -> bool {
         let now_ms = self.context.now().as_millis();
-        let ahead_max = READ_AHEAD_MIN.max(2 * window);
+        // All subscriptions of the node share the memory. Each can always read when it has nothing to send.
+        let is_short = budget().subscriptions.is_short();
+        let ahead_max = if is_short {
+            1
+        } else {
+            READ_AHEAD_MIN.max(2 * window)
+        };
         backlog.queue().ready_count(now_ms, ahead_max) < ahead_max
             && backlog.cached_bytes() < READ_AHEAD_BYTES_MAX
     }
@@ -115,8 +121,7 @@ impl Reading {
         Read(tokio::select! {
             Some(sorted) = self.sorting.next() => ReadKind::Keys(sorted),
             Some(refetched) = self.refetches.next() => ReadKind::Evicted(refetched),
-            (origin, records) = self.reader.next(), if wants_new => ReadKind::New(origin, records),
-            else => pending().await,
+            (origin, records) = self.reader.next(wants_new) => ReadKind::New(origin, records),
         })
     }
 

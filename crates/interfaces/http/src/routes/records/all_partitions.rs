@@ -7,6 +7,7 @@ use flotilla_client::{
     PartitionIndex, StaleReads, TopicName,
 };
 use flotilla_ingress::CallerClient;
+use flotilla_net::memory::budget;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -110,6 +111,8 @@ impl Reading<'_> {
             let (partition, end) = (listed.partition, listed.offset?);
             while self.records_left > 0
                 && self.bytes_left > 0
+                // Records that wait here are not counted, so the request does not wait for more.
+                && (self.records.is_empty() || !budget().responses.is_short())
                 && self.positions.0.get(&partition) < Some(&end)
             {
                 let count = self.records.len();

@@ -2,7 +2,10 @@
 //!
 //! A response is created when HTTP/2 flow control has space for it. If the client is far from the end of the
 //! log, the next responses are read in advance, so that the disk, the network and the client work in parallel.
-//! A client that stops reading uses the memory of only a few responses.
+//! A client that stops reading uses the memory of only a few responses, which it takes from the budget of the node.
+
+mod ahead;
+mod memory;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,29 +13,26 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_batch::RecordBatch;
+use flotilla_net::memory::{Lease, budget};
 use flotilla_protocol::{ApiError, Pieces, v1};
 use flotilla_raft::{Batches, Cursor, Partition};
 use flotilla_types::{ErrorCode, Offset};
 use futures::Stream;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
-use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
+use self::ahead::{Ahead, AheadPlan};
+use self::memory::ReadMemory;
 use super::fetch_request::FetchOptions;
 use super::gaps;
-use crate::core::node::Node;
+use crate::core::node::{Node, shutting_down};
+use crate::core::origin::Origin;
 use crate::core::router::Located;
 use crate::core::{errors, majority};
 use crate::limits::GRPC_RECEIVED_BYTES_DEFAULT;
 
 /// Maximum time for this replica to catch up with the leader.
 const LAG_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Number of responses that are read in advance, in addition to the one that is being read: two, or one if the
-/// client requests large responses.
-const READS_AHEAD: usize = 2;
-const READS_AHEAD_BYTES: usize = 4 << 20;
 
 /// Maximum size of a response with several batches, in bytes. Together with the other fields, it is within the
 /// default message limit of gRPC clients.
@@ -69,6 +69,7 @@ pub(crate) struct Reader {
     cursor: Option<Cursor>,
     /// Data after the current position that is being read in advance.
     ahead: Option<Ahead>,
+    memory: ReadMemory,
     end: End,
     /// The end of the log. This replica may not have all records up to it yet.
     log_end: Offset,
@@ -88,14 +89,6 @@ pub(crate) struct Reader {
     last_recovery: u64,
 }
 
-/// Data that is read in advance.
-struct Ahead {
-    /// Start offset of the next data.
-    position: Offset,
-    reads: mpsc::Receiver<Batches>,
-    _task: AbortOnDropHandle<()>,
-}
-
 impl Reader {
     pub(crate) fn new(
         node: Arc<Node>,
@@ -103,6 +96,7 @@ impl Reader {
         located: Located,
         options: &FetchOptions,
         span: Span,
+        origin: &Origin,
     ) -> Self {
         Self {
             last_recovery: node.state().last_recovery().into(),
@@ -112,6 +106,7 @@ impl Reader {
             position: span.start,
             cursor: None,
             ahead: None,
+            memory: ReadMemory::new(options, origin),
             end: end_of(options, span),
             log_end: span.log_end,
             bytes_max: options.bytes_max,
@@ -143,9 +138,10 @@ impl Reader {
         if let Some(part) = self.divided.pop_front() {
             return Ok(Some(part));
         }
-        if self.has_responded && self.is_complete() {
+        if self.has_responded && (self.is_complete() || self.memory.ends_stream()) {
             return Ok(None);
         }
+        self.memory.release();
         self.node.refuse_when_stopping()?;
         self.require_replica()?;
         if self.partition.lacks_records() {
@@ -283,15 +279,8 @@ impl Reader {
             return Ok((Pieces::new(), false));
         }
         let began = Instant::now();
-        let mut read = match self.take_ahead(log_start).await {
-            Some(read) => read,
-            None => {
-                let (position, cursor) = (self.position, self.cursor);
-                let read = self
-                    .partition
-                    .read(position, cursor, self.bytes_max, log_start);
-                read.await.map_err(errors::from_read)?
-            }
+        let Some((mut read, lease)) = self.read_with_memory(log_start).await? else {
+            return Ok((Pieces::new(), false));
         };
         // Without gaps, the number of records follows from the offsets.
         let limit = if read.is_compacted {
@@ -307,6 +296,7 @@ impl Reader {
         }
         cut_bytes(&mut read, RESPONSE_BYTES_MAX)?;
         let record_count = record_count(&read, self.position)?;
+        self.memory.hold(lease, &read, record_count);
         self.records_left = self
             .records_left
             .map(|left| left.saturating_sub(record_count));
@@ -332,49 +322,44 @@ impl Reader {
         Ok((batches, read.is_compacted))
     }
 
-    /// Starts to read the next data in advance, up to the current end of the log. If this fails, the data is
-    /// read again when it is needed, and the error is reported then.
+    /// The batches at the position, with their memory. `None` if the client should first get an empty response.
+    async fn read_with_memory(
+        &mut self,
+        log_start: Offset,
+    ) -> Result<Option<(Batches, Lease)>, ApiError> {
+        if let Some(ahead) = self.ahead.as_mut().filter(|_| self.position >= log_start)
+            && let Some(read) = ahead.take(self.position).await
+        {
+            return Ok(Some(read));
+        }
+        self.ahead = None;
+        let reserving = self.memory.reserve(self.bytes_max, self.has_responded);
+        let reserved = self.node.stop.run_until_cancelled(reserving).await;
+        let Some((lease, bytes_max)) = reserved.ok_or_else(shutting_down)? else {
+            return Ok(None);
+        };
+        let read = self
+            .partition
+            .read(self.position, self.cursor, bytes_max, log_start);
+        Ok(Some((read.await.map_err(errors::from_read)?, lease)))
+    }
+
+    /// Starts to read the next data in advance, up to the current end of the log.
     fn read_ahead(&mut self, log_start: Offset) {
         let high_watermark = self.partition.high_watermark();
         let end = self.limit().unwrap_or(high_watermark).min(high_watermark);
-        if end <= self.position {
+        if end <= self.position || budget().responses.is_short() {
             return;
         }
-        let (partition, bytes_max) = (self.partition.clone(), self.bytes_max);
-        let (mut position, mut cursor) = (self.position, self.cursor);
-        let (output, reads) =
-            mpsc::channel((READS_AHEAD_BYTES / bytes_max.max(1)).clamp(1, READS_AHEAD));
-        let task = async move {
-            while position < end
-                && let Ok(read) = partition.read(position, cursor, bytes_max, log_start).await
-            {
-                (position, cursor) = (read.next_offset, read.cursor);
-                if output.send(read).await.is_err() {
-                    return;
-                }
-            }
-        };
-        self.ahead = Some(Ahead {
+        self.ahead = Some(Ahead::start(AheadPlan {
+            partition: self.partition.clone(),
             position: self.position,
-            reads,
-            _task: AbortOnDropHandle::new(tokio::spawn(task)),
-        });
-    }
-
-    /// Returns the data that was read in advance, if it matches the current position.
-    async fn take_ahead(&mut self, log_start: Offset) -> Option<Batches> {
-        let ahead = self.ahead.as_mut()?;
-        let is_wanted = ahead.position == self.position && self.position >= log_start;
-        let read = if is_wanted {
-            ahead.reads.recv().await
-        } else {
-            None
-        };
-        match &read {
-            Some(read) => ahead.position = read.next_offset,
-            None => self.ahead = None,
-        }
-        read
+            cursor: self.cursor,
+            end,
+            log_start,
+            bytes_max: self.bytes_max,
+            connection: self.memory.connection.clone(),
+        }));
     }
 
     /// The offset from which on no more batches are needed.
@@ -483,5 +468,4 @@ fn cut_bytes(read: &mut Batches, bytes_max: usize) -> Result<(), ApiError> {
 }
 
 #[cfg(test)]
-#[path = "reader_test.rs"]
-mod tests;
+mod reader_test;
