@@ -228,6 +228,11 @@ test-upgrade: dev ## Test rolling upgrades from the last release, under load (RE
 test-overload: dev ## Restart nodes that have 1,200 partitions and one core together, in about a minute (PARTITIONS=)
 	@FLOTILLA_OVERLOAD_PARTITIONS=$(or $(PARTITIONS),1200) $(INTEGRATION) --ignored --nocapture overloaded_nodes
 
+.PHONY: test-memory
+test-memory: dev ## Load a node of 512 MiB with 300 readers, 32 producers and 10 searches for 10 minutes (SECONDS=, MIB=)
+	@ulimit -n 4096 && FLOTILLA_TEST_MEMORY_SECONDS=$(or $(SECONDS),600) FLOTILLA_TEST_MEMORY_MIB=$(or $(MIB),512) \
+		$(INTEGRATION) --ignored --nocapture small_node_serves
+
 .PHONY: test-clients
 test-clients: dev ## Build the examples in Go, Java, Node.js and Python, and run them with a node
 	@examples/languages/test $(BINARY)

@@ -188,6 +188,14 @@ groups:
           summary: 'Node {{ $labels.instance }} refuses connections'
           description: 'A port has reached its limit. The log names the client with the most connections. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#connections'
+      - alert: FlotillaMemoryShort
+        expr: flotilla_node_conditions{kind=~"memory-exhausted|memory-near-limit"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.instance }} is short of memory'
+          description: 'Requests wait for memory, or the node is near its limit. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#memory'
       - alert: FlotillaCertificateExpires
         expr: flotilla_tls_certificate_expires_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

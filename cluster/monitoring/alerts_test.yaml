@@ -188,6 +188,14 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaConnectionsExhausted"}', value: 1}]
+  - name: MemoryShort
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="memory-exhausted"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaMemoryShort"}', value: 1}]
   - name: CertificateExpires
     interval: 1m
     input_series:

@@ -3,6 +3,8 @@
 mod backup;
 mod command_line;
 mod health;
+mod memory;
+mod memory_load;
 mod monitoring;
 mod real_files;
 mod spans;
