@@ -358,7 +358,7 @@ sim-defects: sim-build ## Check that the simulation detects 25 planted defects
 	@$(SIM) defects $(SIM_ARGS)
 
 .PHONY: fuzz
-fuzz: deps ## Fuzz the parsers of record batches, requests, Kafka's protocol, lines, tokens and database changes (SECONDS=60 each, or TARGET= and RUNS=; needs nightly Rust and cargo-fuzz)
+fuzz: deps ## Fuzz the parsers of record batches, requests, Kafka's protocol, lines, tokens, expressions and database changes (SECONDS=60 each, or TARGET= and RUNS=; needs nightly Rust and cargo-fuzz)
 	@.ci/fuzz $(or $(SECONDS),60) $(TARGET) $(RUNS)
 
 ##@ Benchmarks

@@ -70,5 +70,11 @@ const _: () = assert!(SCHEMA_VERSIONS_MAX * SCHEMA_BYTES_MAX < GRPC_MESSAGE_BYTE
 const _: () = assert!(METADATA_COMMAND_BYTES_MAX <= BATCH_BYTES_MAX);
 const _: () = assert!(PACKED_BATCH_BYTES_MAX < GRPC_RECEIVED_BYTES_DEFAULT);
 
+/// Maximum time to check a manifest, and to compare it with the cluster, in milliseconds.
+pub(crate) const MANIFEST_PLAN_MS_MAX: u64 = 300_000;
+/// Maximum number of partitions that a describe or metadata request gets again, because it repeats the name of a topic.
+pub(crate) const REPEATED_PARTITIONS_MAX: u32 = 4_096;
+/// Maximum estimated size of the compiled pattern of a subscription, in bytes. A `\w` counts 64 KiB, and a repetition multiplies it.
+pub(crate) const SUBSCRIPTION_PATTERN_PROGRAM_BYTES_MAX: u64 = 8 << 20;
 /// Maximum number of partitions in one request that reassigns them, or that asks for their near replicas.
 pub(crate) const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;

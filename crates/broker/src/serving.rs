@@ -72,6 +72,10 @@ pub(crate) fn public_routes(
         .add_service(descriptors().build_v1().expect(invariant))
         // Python's reflection library and older command-line tools support only this version.
         .add_service(descriptors().build_v1alpha().expect(invariant));
+    let services = match &api.node.authenticator {
+        Some(_) => auth::limit_open_calls(services),
+        None => services,
+    };
     status_layer::through(services, Callers::Clients).prepare()
 }
 

@@ -4,6 +4,7 @@ mod control;
 pub(crate) mod delivery;
 mod faults;
 mod filter_cost;
+mod parking;
 mod policies;
 mod receiver;
 mod recovery;

@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 mod audit;
+mod cost;
 mod teams;
 mod tls;
 pub(crate) mod tokens;

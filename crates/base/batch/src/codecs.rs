@@ -7,7 +7,6 @@ use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
 use lz4_flex::frame::{FrameDecoder, FrameEncoder};
 
-use crate::limits::BATCH_DECOMPRESSED_BYTES_MAX;
 use crate::{BatchError, Compression, snappy};
 
 impl Compression {
@@ -29,22 +28,27 @@ impl Compression {
         .expect("an encoder with valid settings that writes to memory does not fail");
     }
 
-    /// Decompresses records. Fails if they exceed [`BATCH_DECOMPRESSED_BYTES_MAX`], and never allocates more
-    /// than that.
+    #[cfg(test)]
     pub(crate) fn decompress(self, compressed: &[u8]) -> Result<Vec<u8>, BatchError> {
+        self.decompress_within(compressed, crate::limits::BATCH_DECOMPRESSED_BYTES_MAX)
+    }
+
+    /// Decompresses records. Fails if they exceed `bytes_max`, and never allocates more than that.
+    pub(crate) fn decompress_within(
+        self,
+        compressed: &[u8],
+        bytes_max: usize,
+    ) -> Result<Vec<u8>, BatchError> {
         let records = match self {
-            Self::None => read_bounded(compressed, compressed.len()),
-            Self::Gzip => decompress_gzip(compressed),
-            Self::Snappy => snappy::decompress(compressed, BATCH_DECOMPRESSED_BYTES_MAX),
-            Self::Lz4 => decompress_lz4(compressed),
-            Self::Zstd => decompress_zstd(compressed),
+            Self::None => read_bounded(compressed, compressed.len(), bytes_max),
+            Self::Gzip => decompress_gzip(compressed, bytes_max),
+            Self::Snappy => snappy::decompress(compressed, bytes_max),
+            Self::Lz4 => decompress_lz4(compressed, bytes_max),
+            Self::Zstd => decompress_zstd(compressed, bytes_max),
         };
         match records {
             Ok(Some(records)) => Ok(records),
-            Ok(None) => {
-                let bytes_max = BATCH_DECOMPRESSED_BYTES_MAX;
-                Err(BatchError::DecompressedTooLarge { bytes_max })
-            }
+            Ok(None) => Err(BatchError::DecompressedTooLarge { bytes_max }),
             Err(source) => Err(BatchError::Decompression {
                 compression: self,
                 source: Arc::new(source),
@@ -73,18 +77,18 @@ fn compress_zstd(records: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
     encoder.finish().map(|_| ())
 }
 
-fn decompress_gzip(compressed: &[u8]) -> io::Result<Option<Vec<u8>>> {
+fn decompress_gzip(compressed: &[u8], bytes_max: usize) -> io::Result<Option<Vec<u8>>> {
     let mut decoder = GzDecoder::new(compressed);
-    let records = read_bounded(&mut decoder, compressed.len())?;
+    let records = read_bounded(&mut decoder, compressed.len(), bytes_max)?;
     refuse_trailing(records, decoder.into_inner())
 }
 
 /// The library does not distinguish the end of the input from the end of the stream. Therefore, bytes that are
 /// not a valid block are appended to the input. They remain unread only if the stream was complete.
-fn decompress_lz4(compressed: &[u8]) -> io::Result<Option<Vec<u8>>> {
+fn decompress_lz4(compressed: &[u8], bytes_max: usize) -> io::Result<Option<Vec<u8>>> {
     const SENTINEL: &[u8] = &[0xff; 4];
     let mut decoder = FrameDecoder::new(compressed.chain(SENTINEL));
-    let records = read_bounded(&mut decoder, compressed.len())?;
+    let records = read_bounded(&mut decoder, compressed.len(), bytes_max)?;
     let (rest, sentinel) = decoder.into_inner().into_inner();
     if records.is_some() && sentinel != SENTINEL {
         return Err(io::ErrorKind::UnexpectedEof.into());
@@ -94,14 +98,17 @@ fn decompress_lz4(compressed: &[u8]) -> io::Result<Option<Vec<u8>>> {
 
 /// The library allows windows of up to 128 MiB, and uses only as much memory as it has decompressed. A lower
 /// limit would refuse batches that ordinary producers compress at the highest levels.
-fn decompress_zstd(compressed: &[u8]) -> io::Result<Option<Vec<u8>>> {
+fn decompress_zstd(compressed: &[u8], bytes_max: usize) -> io::Result<Option<Vec<u8>>> {
     let decoder = zstd::Decoder::with_buffer(compressed)?;
-    read_bounded(decoder, compressed.len())
+    read_bounded(decoder, compressed.len(), bytes_max)
 }
 
 /// Reads `reader` to its end. `None` if the result exceeds the limit.
-fn read_bounded(reader: impl Read, compressed_bytes: usize) -> io::Result<Option<Vec<u8>>> {
-    let bytes_max = BATCH_DECOMPRESSED_BYTES_MAX;
+fn read_bounded(
+    reader: impl Read,
+    compressed_bytes: usize,
+    bytes_max: usize,
+) -> io::Result<Option<Vec<u8>>> {
     let mut records = Vec::with_capacity(compressed_bytes.saturating_mul(2).min(bytes_max));
     reader
         .take(bytes_max as u64 + 1)
@@ -126,9 +133,9 @@ mod tests {
 
     #[test]
     fn endless_stream_is_read_only_up_to_the_limit() {
-        assert_eq!(read_bounded(io::repeat(0), 0).unwrap(), None);
-        let largest = io::repeat(0).take(BATCH_DECOMPRESSED_BYTES_MAX as u64);
-        let records = read_bounded(largest, usize::MAX).unwrap().unwrap();
-        assert_eq!(records.len(), BATCH_DECOMPRESSED_BYTES_MAX);
+        assert_eq!(read_bounded(io::repeat(0), 0, 1_000).unwrap(), None);
+        let largest = io::repeat(0).take(1_000);
+        let records = read_bounded(largest, usize::MAX, 1_000).unwrap().unwrap();
+        assert_eq!(records.len(), 1_000);
     }
 }

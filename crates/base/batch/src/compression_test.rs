@@ -20,6 +20,25 @@ fn compress(compression: Compression, records: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+fn a_small_batch_with_large_content_is_not_read_briefly() {
+    let batch_of = |bytes| {
+        let mut builder = crate::BatchBuilder::new(Compression::Zstd);
+        let time = flotilla_types::Timestamp::from_millis(0);
+        builder
+            .push(time, None, Some(&vec![0; bytes]), &[])
+            .unwrap();
+        builder.build(None).unwrap()
+    };
+    let (small, large) = (batch_of(1_000), batch_of(2 << 20));
+    assert_eq!(
+        small.records_briefly().unwrap().unwrap(),
+        small.records().unwrap()
+    );
+    assert!(large.len() < 1_000 && large.verify_records().is_ok());
+    assert!(large.records_briefly().is_none() && large.verify_records_briefly().is_none());
+}
+
+#[test]
 fn codecs_have_the_names_and_numbers_of_the_format() {
     for (codec, name) in ["none", "gzip", "snappy", "lz4", "zstd"]
         .into_iter()

@@ -9,9 +9,13 @@ use crate::checksum::ChecksumCheck;
 use crate::cursor::Cursor;
 use crate::error::RecordError;
 use crate::header::{BatchHeader, TimestampType};
-use crate::limits::BATCH_HEADERS_MAX;
+use crate::limits::{BATCH_DECOMPRESSED_BYTES_MAX, BATCH_HEADERS_MAX};
 use crate::record::RawRecord;
 use crate::{BatchError, BatchProducer, Compression, Record};
+
+/// The largest records that are read briefly, in bytes, and their largest compressed form. They take about a millisecond.
+const BRIEF_BYTES: usize = 1 << 20;
+const BRIEF_COMPRESSED_BYTES: usize = 64 << 10;
 
 /// A Kafka RecordBatch v2 with a valid header. Clones share the bytes.
 #[derive(Clone, PartialEq, Eq)]
@@ -149,7 +153,16 @@ impl RecordBatch {
 
     /// Decodes all records. The records of an uncompressed batch share its memory.
     pub fn records(&self) -> Result<Vec<Record>, BatchError> {
-        let bytes = self.record_bytes()?;
+        self.records_in(self.record_bytes()?)
+    }
+
+    /// The result of [`records`](Self::records), if it takes so little time that any thread can compute it.
+    pub fn records_briefly(&self) -> Option<Result<Vec<Record>, BatchError>> {
+        let bytes = self.brief_record_bytes()?;
+        Some(bytes.and_then(|bytes| self.records_in(bytes)))
+    }
+
+    fn records_in(&self, bytes: Bytes) -> Result<Vec<Record>, BatchError> {
         let mut records = Vec::with_capacity(self.record_count_within(&bytes)?);
         self.for_each_record(&bytes, |timestamp, record| {
             records.push(Record {
@@ -166,13 +179,25 @@ impl RecordBatch {
 
     /// Checks all records of a produced batch without keeping them. If this succeeds, every consumer can read the batch.
     pub fn verify_records(&self) -> Result<BatchContents, BatchError> {
+        self.verify_records_in(self.record_bytes())
+    }
+
+    /// The result of [`verify_records`](Self::verify_records), if it takes so little time that any thread can compute it.
+    pub fn verify_records_briefly(&self) -> Option<Result<BatchContents, BatchError>> {
+        Some(self.verify_records_in(self.brief_record_bytes()?))
+    }
+
+    fn verify_records_in(
+        &self,
+        bytes: Result<Bytes, BatchError>,
+    ) -> Result<BatchContents, BatchError> {
         if self.has_gaps() {
             return Err(BatchError::LastOffsetDelta {
                 last_offset_delta: self.header.offset_count as i32 - 1,
                 record_count: self.header.record_count,
             });
         }
-        let bytes = self.record_bytes()?;
+        let bytes = bytes?;
         let mut contents = BatchContents {
             largest_record_bytes: 0,
             keyless_count: 0,
@@ -231,10 +256,29 @@ impl RecordBatch {
     }
 
     pub(crate) fn record_bytes(&self) -> Result<Bytes, BatchError> {
+        self.record_bytes_within(BATCH_DECOMPRESSED_BYTES_MAX)
+    }
+
+    /// `None` if the records are large. The size of a compressed batch does not tell, so this is found out by trying.
+    fn brief_record_bytes(&self) -> Option<Result<Bytes, BatchError>> {
+        let stored_max = match self.header.compression {
+            Compression::None => BRIEF_BYTES,
+            _ => BRIEF_COMPRESSED_BYTES,
+        };
+        if self.bytes.len() > stored_max {
+            return None;
+        }
+        let bytes = self.record_bytes_within(BRIEF_BYTES);
+        (!matches!(bytes, Err(BatchError::DecompressedTooLarge { .. }))).then_some(bytes)
+    }
+
+    fn record_bytes_within(&self, bytes_max: usize) -> Result<Bytes, BatchError> {
         let stored = self.bytes.slice(Self::HEADER_BYTES..);
         match self.header.compression {
             Compression::None => Ok(stored),
-            compression => compression.decompress(&stored).map(Bytes::from),
+            compression => compression
+                .decompress_within(&stored, bytes_max)
+                .map(Bytes::from),
         }
     }
 

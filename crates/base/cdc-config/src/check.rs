@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::limits::CONNECTOR_PROPERTIES_MAX;
 use crate::property::{Defaults, Property, PropertyGroup, PropertyKind};
 use crate::reader::Reader;
 use crate::transforms::{self, TransformKind};
@@ -30,6 +31,9 @@ pub fn check(connector_name: &str, written: &Properties) -> Vec<PropertyReport> 
         Err(errors) => (by_property(errors.0), BTreeMap::new()),
     };
     let reader = Reader::new(written);
+    let mut transforms = transforms::list(&reader);
+    transforms.sort_by(|one, other| one.name.cmp(&other.name));
+    transforms.dedup();
     let is_debezium = reader
         .given("connector.class")
         .is_some_and(|class| class.ends_with("PostgresConnector"));
@@ -41,7 +45,7 @@ pub fn check(connector_name: &str, written: &Properties) -> Vec<PropertyReport> 
     let mut known: Vec<_> = properties::all()
         .map(|property| (property.name.to_owned(), *property, defaults))
         .collect();
-    for transform in transforms::list(&reader) {
+    for transform in transforms {
         let options = match transform.kind {
             TransformKind::EventRouter => properties::OUTBOX_OPTIONS,
             TransformKind::NewRecordState => properties::ROW_OPTIONS,
@@ -56,7 +60,12 @@ pub fn check(connector_name: &str, written: &Properties) -> Vec<PropertyReport> 
         }));
     }
     let names: BTreeSet<_> = known.iter().map(|(name, ..)| name.clone()).collect();
-    let others: BTreeSet<_> = written.keys().chain(errors.keys()).cloned().collect();
+    let others: BTreeSet<_> = written
+        .keys()
+        .take(CONNECTOR_PROPERTIES_MAX)
+        .chain(errors.keys())
+        .cloned()
+        .collect();
     known.extend(others.difference(&names).map(|name| {
         let definition = properties::find(name).copied().unwrap_or(OTHER);
         (name.clone(), definition, defaults)

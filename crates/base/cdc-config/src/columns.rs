@@ -1,7 +1,8 @@
 //! Properties for single columns.
 
+use crate::limits::MASK_CHARACTERS_MAX;
 use crate::reader::Reader;
-use crate::{ColumnMask, ColumnRule, KeyColumns, expressions};
+use crate::{ColumnMask, ColumnRule, KeyColumns};
 
 /// Properties whose names begin with `column.mask.` or `column.truncate.`.
 pub(crate) fn read_rules(reader: &mut Reader) -> Vec<ColumnRule> {
@@ -34,7 +35,12 @@ fn read_mask(name: &str) -> Option<Result<ColumnMask, String>> {
         })
     };
     if let Some(rest) = name.strip_prefix("column.mask.with.") {
-        return Some(length(rest).map(ColumnMask::Asterisks));
+        return Some(length(rest).and_then(|count| match count {
+            ..=MASK_CHARACTERS_MAX => Ok(ColumnMask::Asterisks(count)),
+            _ => Err(format!(
+                "masks with {count} characters, but the limit is {MASK_CHARACTERS_MAX}"
+            )),
+        }));
     }
     if let Some(rest) = name.strip_prefix("column.truncate.to.") {
         return Some(length(rest).map(ColumnMask::Truncate));
@@ -70,7 +76,7 @@ pub(crate) fn read_keys(reader: &mut Reader) -> Vec<KeyColumns> {
             .map(str::trim)
             .filter(|column| !column.is_empty())
             .collect();
-        match expressions::names(tables) {
+        match reader.compiler.names(tables) {
             Ok(Some(tables)) if !columns.is_empty() => keys.push(KeyColumns {
                 tables,
                 columns: columns.into_iter().map(str::to_owned).collect(),

@@ -1,8 +1,17 @@
 //! Regular expressions as Debezium's users write them, which are Java's.
 
+pub(crate) use flotilla_regex_cost::Case;
+use flotilla_regex_cost::Estimate;
 use regex::{Regex, RegexBuilder};
 
 use crate::NamePattern;
+use crate::limits::{
+    CONNECTOR_EXPRESSION_BYTES_MAX, CONNECTOR_PROGRAMS_BYTES_MAX, RENAMING_BYTES_MAX,
+    RENAMING_GROUPS_MAX,
+};
+
+/// Length at which an expression is cut in an error.
+const EXCERPT_BYTES_MAX: usize = 200;
 
 /// Parts of Java's regular expressions that would need another engine.
 const UNSUPPORTED: [(&str, &str); 6] = [
@@ -14,42 +23,115 @@ const UNSUPPORTED: [(&str, &str); 6] = [
     ("\\k<", "back references"),
 ];
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Case {
-    Sensitive,
-    Ignored,
+/// Compiles the expressions of one connector. Each one is paid for before it is compiled.
+pub(crate) struct Compiler {
+    bytes_left: u64,
+    /// Without it, expressions are only checked, and the results match nothing but the empty text.
+    compiles: bool,
 }
 
-/// An expression that has to match a whole text.
-pub(crate) fn whole(expression: &str, case: Case) -> Result<Regex, String> {
-    let translated = translate(expression)?;
-    // By itself first, so that the error does not speak of the anchors, and parentheses cannot end the group around it.
-    let build = |expression: &str| {
-        RegexBuilder::new(expression)
+impl Compiler {
+    pub(crate) const fn new() -> Self {
+        Self {
+            bytes_left: CONNECTOR_PROGRAMS_BYTES_MAX,
+            compiles: true,
+        }
+    }
+
+    pub(crate) const fn only_checking() -> Self {
+        Self {
+            compiles: false,
+            ..Self::new()
+        }
+    }
+
+    /// An expression that has to match a whole text, with its groups.
+    pub(crate) fn whole(&mut self, expression: &str, case: Case) -> Result<Regex, String> {
+        refuse_long(expression)?;
+        let translated = translate(expression)?;
+        let estimate = self.pay(expression, &translated, case)?;
+        if estimate.group_count() > RENAMING_GROUPS_MAX {
+            return Err(format!(
+                "has {} groups, but the limit is {RENAMING_GROUPS_MAX}: write `(?:` for those that the replacement does not use",
+                estimate.group_count()
+            ));
+        }
+        let built = self.build(&translated, case);
+        built.map_err(|reason| invalid(expression, &reason))
+    }
+
+    /// Expressions with commas between, of which one has to match a whole name. `None` if the list is empty.
+    pub(crate) fn names(&mut self, list: &str) -> Result<Option<NamePattern>, String> {
+        refuse_long(list)?;
+        let mut alternatives = Vec::new();
+        for expression in split_list(list) {
+            let translated = translate(&expression)?;
+            let estimate = self.pay(&expression, &translated, Case::Ignored)?;
+            alternatives.push(format!("(?:{})", estimate.without_groups()));
+        }
+        if alternatives.is_empty() {
+            return Ok(None);
+        }
+        let built = self.build(&alternatives.join("|"), Case::Ignored);
+        let expression = built.map_err(|reason| invalid(list, &reason))?;
+        Ok(Some(NamePattern { expression }))
+    }
+
+    /// Also checks the syntax by itself, so that the error does not speak of the anchors, and parentheses cannot end the group
+    /// around it.
+    fn pay<'a>(
+        &mut self,
+        written: &str,
+        translated: &'a str,
+        case: Case,
+    ) -> Result<Estimate<'a>, String> {
+        let estimate =
+            Estimate::of(translated, case).map_err(|reason| invalid(written, &reason))?;
+        let left = self.bytes_left.checked_sub(estimate.bytes());
+        self.bytes_left = left.ok_or_else(|| {
+            format!(
+                "with `{}`, the regular expressions of the connector exceed the limit of {} MiB when they are compiled: use smaller \
+                 counts in {{}}, and `[a-z0-9_]` instead of `\\w`",
+                excerpt(written),
+                CONNECTOR_PROGRAMS_BYTES_MAX >> 20
+            )
+        })?;
+        Ok(estimate)
+    }
+
+    fn build(&self, translated: &str, case: Case) -> Result<Regex, String> {
+        let translated = if self.compiles { translated } else { "" };
+        RegexBuilder::new(&format!("^(?:{translated})$"))
             .case_insensitive(case == Case::Ignored)
             .build()
             .map_err(|error| reason(&error))
-    };
-    build(&translated)
-        .and_then(|_| build(&format!("^(?:{translated})$")))
-        .map_err(|reason| format!("`{expression}` is not a regular expression: {reason}"))
+    }
 }
 
-/// Expressions with commas between, of which one has to match a whole name. `None` if the list is empty.
-pub(crate) fn names(list: &str) -> Result<Option<NamePattern>, String> {
-    let expressions = split_list(list);
-    for expression in &expressions {
-        whole(expression, Case::Ignored)?;
+fn refuse_long(text: &str) -> Result<(), String> {
+    match text.len() {
+        ..=CONNECTOR_EXPRESSION_BYTES_MAX => Ok(()),
+        bytes => Err(format!(
+            "has {bytes} bytes, but the limit is {CONNECTOR_EXPRESSION_BYTES_MAX}"
+        )),
     }
-    if expressions.is_empty() {
-        return Ok(None);
-    }
-    let alternatives: Vec<_> = expressions
-        .iter()
-        .map(|expression| format!("(?:{expression})"))
-        .collect();
-    let expression = whole(&alternatives.join("|"), Case::Ignored)?;
-    Ok(Some(NamePattern { expression }))
+}
+
+fn invalid(expression: &str, reason: &str) -> String {
+    format!(
+        "`{}` is not a regular expression: {reason}",
+        excerpt(expression)
+    )
+}
+
+fn excerpt(expression: &str) -> String {
+    let start = &expression[..expression.floor_char_boundary(EXCERPT_BYTES_MAX)];
+    let ellipsis = if start.len() < expression.len() {
+        "…"
+    } else {
+        ""
+    };
+    format!("{start}{ellipsis}")
 }
 
 /// The parts between commas, without empty ones. `\,` is a comma within an expression.
@@ -82,6 +164,12 @@ pub(crate) fn split_list(list: &str) -> Vec<String> {
 
 /// The text with which Java replaces a match, in the form of [`Regex::replace`]: `$1` is a group, and `\$` a dollar.
 pub(crate) fn replacement(text: &str, expression: &Regex) -> Result<String, String> {
+    if text.len() > RENAMING_BYTES_MAX {
+        return Err(format!(
+            "has {} bytes, but the limit is {RENAMING_BYTES_MAX}",
+            text.len()
+        ));
+    }
     let mut translated = String::with_capacity(text.len());
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {
@@ -227,7 +315,46 @@ fn reason(error: &regex::Error) -> String {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+
+    fn names(list: &str) -> Result<Option<NamePattern>, String> {
+        Compiler::new().names(list)
+    }
+
+    fn whole(expression: &str, case: Case) -> Result<Regex, String> {
+        Compiler::new().whole(expression, case)
+    }
+
+    #[test]
+    fn a_long_list_of_tables_is_within_the_limits() {
+        let tables = (0..2_000).map(|number| format!("public.(orders|items)_{number}"));
+        let list = Vec::from_iter(tables).join(",");
+        assert!(Compiler::only_checking().names(&list).is_ok());
+        let refused = names(&format!("{list},{list}")).unwrap_err();
+        assert!(refused.contains("the limit is 65536"), "{refused}");
+    }
+
+    proptest! {
+        /// However the expressions are divided among lists and properties.
+        #[test]
+        fn the_repeated_classes_of_a_connector_are_limited(
+            lists in prop::collection::vec(prop::collection::vec((1..40_u64, 1..8_u64), 1..5), 1..5),
+        ) {
+            let (mut compiler, mut accepted, mut written) = (Compiler::only_checking(), 0, 0);
+            for list in lists {
+                let classes: u64 = list.iter().map(|(inner, outer)| inner * outer).sum();
+                let list = list.iter().map(|(inner, outer)| format!(r"(\w{{{inner}}}){{{outer}}}"));
+                written += classes;
+                match compiler.names(&Vec::from_iter(list).join(",")) {
+                    Ok(_) => accepted += classes,
+                    Err(error) => prop_assert!(written > 500 && error.contains("32 MiB"), "{}", error),
+                }
+            }
+            prop_assert!(accepted <= 512);
+        }
+    }
 
     #[test]
     fn expressions_match_whole_names_as_in_java() {

@@ -4,7 +4,7 @@ use crate::reader::Reader;
 use crate::transforms::{self, Transform, TransformKind};
 use crate::{
     NamePattern, OnInvalidOperation, Outbox, OutboxField, OutboxPlacement, Renaming, converters,
-    expressions, properties,
+    properties,
 };
 
 /// Tables with `outbox` in their name.
@@ -75,7 +75,7 @@ fn read_tables(reader: &mut Reader, router: Option<&Transform>) -> Option<NamePa
         && let Some(predicate) = reader.known(&property).map(str::to_owned)
     {
         let pattern = read_predicate(reader, &predicate, router);
-        let pattern = pattern.and_then(|pattern| expressions::names(&pattern));
+        let pattern = pattern.and_then(|pattern| reader.compiler.names(&pattern));
         return pattern.unwrap_or_else(|message| {
             reader.error(property, message);
             None
@@ -93,9 +93,11 @@ fn read_tables(reader: &mut Reader, router: Option<&Transform>) -> Option<NamePa
     }
     // Errors are reported with `table.include.list`.
     let outboxes = outboxes.iter().map(|table| table.replace(',', "\\,"));
-    let outboxes = expressions::names(&outboxes.collect::<Vec<_>>().join(","));
+    let outboxes = reader
+        .compiler
+        .names(&outboxes.collect::<Vec<_>>().join(","));
     outboxes
-        .or_else(|_| expressions::names(ANY_OUTBOX))
+        .or_else(|_| reader.compiler.names(ANY_OUTBOX))
         .ok()
         .flatten()
 }

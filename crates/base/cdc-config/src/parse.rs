@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::expressions::Compiler;
+use crate::limits::{CONNECTOR_PROPERTIES_MAX, CONNECTOR_TRANSFORMS_MAX};
 use crate::placeholders::unreplaced;
 use crate::property::{Defaults, Support};
 use crate::reader::Reader;
@@ -43,9 +45,11 @@ impl ConnectorSettings {
     ///
     /// Placeholders are not errors, so that a configuration can be checked anywhere. The settings are complete only
     /// after [`substitute`](crate::substitute).
+    ///
+    /// Regular expressions can take a second to compile, so this must not run on a thread that serves requests.
     pub fn parse(connector_name: &str, properties: &Properties) -> Result<Parsed, PropertyErrors> {
         let mut reader = Reader::new(properties);
-        let settings = match read_class(&mut reader) {
+        let settings = match refuse_many(&reader).and_then(|()| read_class(&mut reader)) {
             Ok(()) => read(connector_name, &mut reader),
             // The other properties belong to something else.
             Err(error) => return Err(PropertyErrors(vec![error])),
@@ -65,6 +69,47 @@ impl ConnectorSettings {
             Err(PropertyErrors(errors))
         }
     }
+
+    /// The warnings of [`parse`](Self::parse) about valid properties. It compiles no expressions, so any thread can run it.
+    pub fn warnings(connector_name: &str, properties: &Properties) -> Vec<PropertyMessage> {
+        let mut reader = Reader::new(properties);
+        reader.compiler = Compiler::only_checking();
+        if refuse_many(&reader)
+            .and_then(|()| read_class(&mut reader))
+            .is_ok()
+        {
+            read(connector_name, &mut reader);
+        }
+        reader.warnings.sort();
+        reader.warnings.dedup();
+        reader.warnings
+    }
+}
+
+fn refuse_many(reader: &Reader) -> Result<(), PropertyMessage> {
+    let refusal = |property: &str, message| {
+        Err(PropertyMessage {
+            property: property.to_owned(),
+            message,
+        })
+    };
+    let (names, transforms) = (reader.names(), reader.list("transforms").len());
+    if let Some(first_surplus) = names.get(CONNECTOR_PROPERTIES_MAX) {
+        let count = names.len();
+        return refusal(
+            first_surplus,
+            format!("is one of {count} properties, but the limit is {CONNECTOR_PROPERTIES_MAX}"),
+        );
+    }
+    if transforms > CONNECTOR_TRANSFORMS_MAX {
+        return refusal(
+            "transforms",
+            format!(
+                "has {transforms} transformations, but the limit is {CONNECTOR_TRANSFORMS_MAX}"
+            ),
+        );
+    }
+    Ok(())
 }
 
 /// `connector.class` decides about the defaults.
@@ -379,7 +424,7 @@ fn read_rest(reader: &mut Reader, settings: &ConnectorSettings) {
             reader.warn(&name, format!("has no effect: {reason}"));
         } else if !properties::is_in_family(&name) {
             let known = properties::all().map(|property| property.name);
-            let message = match properties::nearest(&name, known) {
+            let message = match reader.suggest(&name, known) {
                 Some(nearest) => format!("is unknown and has no effect; did you mean `{nearest}`?"),
                 None => "is unknown and has no effect".to_owned(),
             };

@@ -4,13 +4,19 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::str::FromStr;
 
+use crate::expressions::Compiler;
 use crate::property::{Defaults, Property};
 use crate::{NamePattern, Properties, PropertyMessage, expressions, placeholders, properties};
+
+/// Finding a similar name is slow, so it is done for only this many unknown ones.
+const SUGGESTIONS_MAX: usize = 20;
 
 pub(crate) struct Reader {
     /// Without spaces around the values, and without empty ones.
     values: BTreeMap<String, String>,
     pub(crate) defaults: Defaults,
+    pub(crate) compiler: Compiler,
+    suggestions_left: usize,
     pub(crate) errors: Vec<PropertyMessage>,
     pub(crate) warnings: Vec<PropertyMessage>,
 }
@@ -23,6 +29,8 @@ impl Reader {
         let mut reader = Self {
             values: values.filter(|(_, value)| !value.is_empty()).collect(),
             defaults: Defaults::Flotilla,
+            compiler: Compiler::new(),
+            suggestions_left: SUGGESTIONS_MAX,
             errors: Vec::new(),
             warnings: Vec::new(),
         };
@@ -120,6 +128,16 @@ impl Reader {
         unknown.find(|written| properties::nearest(written, std::iter::once(name)).is_some())
     }
 
+    /// The known name that was probably meant.
+    pub(crate) fn suggest(
+        &mut self,
+        name: &str,
+        known: impl Iterator<Item = &'static str> + Clone,
+    ) -> Option<&'static str> {
+        self.suggestions_left = self.suggestions_left.checked_sub(1)?;
+        properties::nearest(name, known)
+    }
+
     pub(crate) fn flag(&mut self, name: &str) -> bool {
         self.choice(name) == "true"
     }
@@ -166,7 +184,8 @@ impl Reader {
 
     /// Regular expressions for names.
     pub(crate) fn patterns(&mut self, name: &str) -> Option<NamePattern> {
-        match expressions::names(self.known(name)?) {
+        let list = self.known(name)?.to_owned();
+        match self.compiler.names(&list) {
             Ok(patterns) => patterns,
             Err(message) => {
                 self.error(name, message);

@@ -1,6 +1,7 @@
 //! `transforms`: the transformations of Kafka Connect that are supported.
 
 use crate::expressions::{self, Case};
+use crate::limits::CONNECTOR_TRANSFORMS_MAX;
 use crate::property::{Property, Support};
 use crate::reader::Reader;
 use crate::{Renaming, properties};
@@ -30,7 +31,8 @@ impl Transform {
 /// The transformations in their order.
 pub(crate) fn list(reader: &Reader) -> Vec<Transform> {
     let names = reader.list("transforms").into_iter();
-    let transforms = names.map(|name| {
+    // More are refused.
+    let transforms = names.take(CONNECTOR_TRANSFORMS_MAX).map(|name| {
         let class = reader
             .given(&format!("transforms.{name}.type"))
             .unwrap_or_default();
@@ -76,7 +78,8 @@ pub(crate) fn read_renaming_of(
     regex: &str,
     replacement: &str,
 ) -> Option<Renaming> {
-    let expression = expressions::whole(&reader.known_or_default(regex)?, Case::Sensitive);
+    let expression = reader.known_or_default(regex)?;
+    let expression = reader.compiler.whole(&expression, Case::Sensitive);
     let expression = expression
         .map_err(|message| reader.error(regex, message))
         .ok()?;
@@ -158,7 +161,7 @@ pub(crate) fn check_option(
             format!("has no effect. {}", known.documentation)
         }
         Some(_) => return,
-        None => match properties::nearest(option, options.iter().map(|known| known.name)) {
+        None => match reader.suggest(option, options.iter().map(|known| known.name)) {
             Some(nearest) => format!("is unknown and has no effect; did you mean `{nearest}`?"),
             None => "is unknown and has no effect".to_owned(),
         },

@@ -80,7 +80,7 @@ pub(crate) const RATE_OR_OFF: Syntax<Option<u32>> = Syntax::new(
 );
 
 pub(crate) const RETRY_DELAYS: Syntax<Vec<Duration>> = Syntax::new(
-    "milliseconds up to 604800000 with commas between, or off",
+    "up to 999 numbers of milliseconds up to 604800000 with commas between, or off",
     |text| list(text, DELIVERY_ATTEMPTS_MAX as usize - 1, delay),
     |delays| print_list(delays, print_millis),
 );
@@ -95,13 +95,13 @@ pub(crate) const SECRET_OR_OFF: Syntax<Option<SubscriptionSecret>> = Syntax::new
 pub(crate) const SECRETS: Syntax<Vec<SubscriptionSecret>> = Syntax::new("up to 4 of file:NAME, env:FLOTILLA_SECRET_NAME or secrets such as whsec_..., with commas between, or off", |text| list(text, SECRETS_PER_SUBSCRIPTION_MAX, SubscriptionSecret::parse), |secrets| print_list(secrets, SubscriptionSecret::to_string)).secret();
 
 pub(crate) const URL: Syntax<String> = Syntax::new(
-    "a URL that begins with http:// or https://, without a user name",
+    "a URL that begins with http:// or https://, without a user name, of up to 2048 bytes",
     url,
     String::clone,
 );
 
 pub(crate) const URL_OR_OFF: Syntax<Option<String>> = Syntax::new(
-    "a URL that begins with http:// or https://, without a user name, or off",
+    "a URL that begins with http:// or https://, without a user name, of up to 2048 bytes, or off",
     |text| optional(text, url),
     print_optional,
 );

@@ -9,8 +9,12 @@ use crate::limits::FILTER_MEMORY_BYTES_MAX;
 /// The memory of one value, and the length of a string that counts as one more value.
 pub(crate) const VALUE_BYTES: u64 = 64;
 
+/// Number of steps between two questions whether the result is still needed.
+const POLL_STEPS: u64 = 16_384;
+
 pub(crate) struct Budget {
     steps_max: u64,
+    is_abandoned: fn() -> bool,
     steps: u64,
     /// The bytes that are held outside of all loops, and by the current iteration of each enclosing loop.
     held: Vec<u64>,
@@ -19,9 +23,10 @@ pub(crate) struct Budget {
 }
 
 impl Budget {
-    pub(crate) fn new(steps_max: u64) -> Self {
+    pub(crate) fn new(steps_max: u64, is_abandoned: fn() -> bool) -> Self {
         Self {
             steps_max,
+            is_abandoned,
             steps: 0,
             held: Vec::new(),
             exceeded: None,
@@ -33,8 +38,10 @@ impl Budget {
     }
 
     pub(crate) fn spend(&mut self, steps: u64) {
-        self.steps = self.steps.saturating_add(steps);
-        if self.steps > self.steps_max {
+        let before = self.steps;
+        self.steps = before.saturating_add(steps);
+        let polls = self.steps / POLL_STEPS != before / POLL_STEPS;
+        if self.steps > self.steps_max || (polls && (self.is_abandoned)()) {
             let steps_max = self.steps_max;
             self.exceeded.get_or_insert(OverBudget::Steps { steps_max });
         }

@@ -71,8 +71,20 @@ impl Filter {
     ///
     /// This can take seconds, so it must not run on a thread that serves requests.
     pub fn evaluate(&self, facts: &Facts<'_>) -> Result<bool, OverBudget> {
+        self.evaluate_until(facts, || false)
+    }
+
+    /// Like [`evaluate`](Self::evaluate), but ends with an error soon after `is_abandoned` has become true.
+    pub fn evaluate_until(
+        &self,
+        facts: &Facts<'_>,
+        is_abandoned: fn() -> bool,
+    ) -> Result<bool, OverBudget> {
         let steps = FILTER_STEPS_BASE + FILTER_STEPS_PER_BYTE * facts.bytes() as u64;
-        self.evaluate_within(facts, steps.min(FILTER_STEPS_MAX))
+        self.evaluate_within(
+            facts,
+            Budget::new(steps.min(FILTER_STEPS_MAX), is_abandoned),
+        )
     }
 
     /// The result of [`evaluate`](Self::evaluate), if it takes so little time that any thread can compute it.
@@ -80,13 +92,14 @@ impl Filter {
         if facts.bytes() > BRIEF_BYTES {
             return None;
         }
-        self.evaluate_within(facts, BRIEF_STEPS).ok()
+        self.evaluate_within(facts, Budget::new(BRIEF_STEPS, || false))
+            .ok()
     }
 
-    fn evaluate_within(&self, facts: &Facts<'_>, steps_max: u64) -> Result<bool, OverBudget> {
+    fn evaluate_within(&self, facts: &Facts<'_>, budget: Budget) -> Result<bool, OverBudget> {
         let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
         facts.add_to(&mut context, &self.names);
-        self.expression.evaluate(context, Budget::new(steps_max))
+        self.expression.evaluate(context, budget)
     }
 }
 
@@ -338,6 +351,31 @@ mod tests {
         assert_eq!(brief(100), Some(true));
         assert_eq!(brief(5_000), None);
         assert_eq!(brief(50_000), None);
+    }
+
+    #[test]
+    fn an_abandoned_evaluation_ends_early() {
+        let (expression, value) = ("message.all(n, n == 1)", numbers(20_000));
+        assert!(accepts(expression, &value));
+        let abandoned = |filter: &Filter, facts: &Facts<'_>| filter.evaluate_until(facts, || true);
+        assert!(with_facts(expression, &value, abandoned).is_err());
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(64))]
+
+        /// Loops over lists whose lengths the estimate cannot see run as often as the product of these lengths.
+        #[test]
+        fn every_iteration_is_paid_for(lengths in prop::collection::vec(1..40_usize, 1..6), elements in 1..40_usize) {
+            let loops = lengths.iter().map(|length| format!("[{}].all(l,l.all(x,", numbers(*length)));
+            let expression = format!("message.all(m,{}true{})", String::from_iter(loops), "))".repeat(lengths.len()));
+            prop_assume!(Filter::parse(&expression).is_ok());
+            let iterations = (elements * lengths.iter().product::<usize>()) as u64;
+            let brief = with_facts(&expression, &numbers(elements), Filter::evaluate_briefly);
+            prop_assert!(brief != Some(false));
+            prop_assert!(brief.is_none() || iterations <= BRIEF_STEPS);
+            prop_assert!(brief.is_some() || iterations * 200 > BRIEF_STEPS);
+        }
     }
 
     proptest! {

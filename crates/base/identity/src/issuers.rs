@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use flotilla_compute::Share;
 use flotilla_types::Timestamp;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -112,8 +113,8 @@ impl Issuers {
 
     /// Makes all checks of a token that are possible, including those after a failed one, and returns their
     /// results.
-    pub async fn explain(&self, token: &str) -> Vec<Finding> {
-        let token = match UnverifiedToken::parse(token) {
+    pub async fn explain(&self, text: &str) -> Vec<Finding> {
+        let token = match UnverifiedToken::parse(text) {
             Ok(token) => token,
             Err(refused) => return vec![finding(Check::Form, Err(refused))],
         };
@@ -137,8 +138,11 @@ impl Issuers {
             let seen = OrMissing(&key_id.ok().flatten().map(SanitizedText::new)).to_string();
             findings.push(finding(Check::Key, key.clone().map(|_| seen.clone())));
             if let Ok(fetched) = key {
-                let key = fetched.keys.find(key_id_of(&token), algorithm);
-                let result = key.and_then(|key| key.check_signature(&token));
+                let checking = with_signature(text, move |token| {
+                    let key = fetched.keys.find(key_id_of(token), algorithm);
+                    key.and_then(|key| key.check_signature(token))
+                });
+                let result = checking.await;
                 findings.push(finding(Check::Signature, result.map(|()| seen)));
             }
         }
@@ -167,7 +171,9 @@ impl Issuers {
         let claimed = Checks::new(&issuer.config, &unverified, self.now()).claimed()?;
         let key_id = unverified.header("kid")?;
         let fetched = issuer.keys_for(key_id, claimed.algorithm).await?;
-        let contents = Arc::new(claimed.prove(&fetched.keys, &unverified)?);
+        let keys = Arc::clone(&fetched.keys);
+        let proven = with_signature(token, move |token| claimed.prove(&keys, token));
+        let contents = Arc::new(proven.await?);
         let good_token = GoodToken {
             contents: Arc::clone(&contents),
             issuer_index,
@@ -208,6 +214,20 @@ impl Issuers {
     fn now(&self) -> Timestamp {
         (self.shared.clock)()
     }
+}
+
+/// Runs the check of a signature in the background. It takes up to milliseconds, and anybody can ask for it, so all callers
+/// without a known token have one share of the pool.
+async fn with_signature<T: Send + 'static>(
+    token: &str,
+    check: impl FnOnce(&UnverifiedToken<'_>) -> Result<T, TokenRefused> + Send + 'static,
+) -> Result<T, TokenRefused> {
+    let (token, share) = (token.to_owned(), Share::for_purpose("tokens"));
+    let checked = flotilla_compute::run(&share, move || check(&UnverifiedToken::parse(&token)?));
+    let problem = "its signature could not be checked";
+    checked
+        .await
+        .unwrap_or(Err(TokenRefused::NotAJwt { problem }))
 }
 
 fn key_id_of<'a>(token: &'a UnverifiedToken<'_>) -> Option<&'a str> {

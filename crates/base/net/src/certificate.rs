@@ -10,6 +10,7 @@ use tokio_rustls::server::TlsStream;
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
+use crate::admission::Admission;
 use crate::connection::ConnectionHandle;
 
 /// The names in a certificate. They are trustworthy only if TLS has verified the certificate.
@@ -27,10 +28,14 @@ pub struct CertificateNames {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeDomain(String);
 
-/// The verified certificate of the other end of a connection. It is available after the handshake. Cheap to
-/// clone.
+/// The verified certificate of the other end of a connection. It is available after the handshake. Each request gets a
+/// clone, which is cheap, so it also carries the [`Admission`] of the connection.
 #[derive(Clone, Debug, Default)]
-pub struct RemoteCertificate(Arc<OnceLock<CertificateNames>>, Option<ConnectionHandle>);
+pub struct RemoteCertificate(
+    Arc<OnceLock<CertificateNames>>,
+    Option<ConnectionHandle>,
+    Admission,
+);
 
 impl CertificateNames {
     /// `None` if the certificate cannot be parsed.
@@ -122,7 +127,11 @@ impl NodeDomain {
 
 impl RemoteCertificate {
     pub(crate) fn of_connection(connection: Option<ConnectionHandle>) -> Self {
-        Self(Arc::default(), connection)
+        Self(Arc::default(), connection, Admission::default())
+    }
+
+    pub const fn admission(&self) -> &Admission {
+        &self.2
     }
 
     /// The connection on which the certificate is presented, or would be.

@@ -13,13 +13,14 @@
 //! All cryptography is provided by rustls with aws-lc-rs. TLS verifies a certificate before its names are read.
 //! Other crates decide what the names permit.
 
+mod admission;
 mod authority;
 mod certificate;
 mod conditions;
 mod connection;
 mod database;
 mod keyring;
-mod limits;
+pub mod limits;
 mod listener;
 pub mod memory;
 mod outbound;
@@ -28,6 +29,7 @@ mod stream;
 #[cfg(test)]
 mod tests;
 
+pub use admission::Admission;
 pub use authority::{DevAuthority, DevAuthorityError, IssuedFor};
 pub use certificate::{CertificateNames, NodeDomain, RemoteCertificate};
 pub use conditions::{Condition, Conditions};

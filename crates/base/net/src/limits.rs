@@ -9,3 +9,12 @@ pub(crate) const RESERVED_CONNECTIONS_PER_ADDRESS_MAX: usize = 16;
 pub(crate) const MEMORY_STALL_MS_MAX: u64 = 3_000;
 /// Time for which a client can hold the memory of one request or response while other requests wait for it, in milliseconds.
 pub(crate) const MEMORY_HOLD_MS_MAX: u64 = 120_000;
+
+/// Time after which a connection is closed if it has not authenticated, in milliseconds.
+pub const UNAUTHENTICATED_MS_MAX: u64 = 60_000;
+/// Maximum size of a request, or of all data of an HTTP/2 connection, that is read before the connection has authenticated,
+/// in bytes.
+pub const UNAUTHENTICATED_BYTES_MAX: usize = 64 << 10;
+/// Maximum number of concurrent gRPC calls that need no credentials, such as health checks, on a connection that has not
+/// authenticated.
+pub const UNAUTHENTICATED_CALLS_MAX: usize = 8;

@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::WaitForCancellationFutureOwned;
 
+use crate::admission::Gate;
 use crate::certificate::RemoteCertificate;
 use crate::connection::{Allotment, ConnectionHandle, Slots};
 use crate::keyring::{HTTP_2, Security};
@@ -73,6 +74,7 @@ pub struct Listener {
 pub struct Connection {
     stream: ServerStream,
     closed: Pin<Box<WaitForCancellationFutureOwned>>,
+    gate: Option<Gate>,
     slot: Slot,
 }
 
@@ -135,6 +137,7 @@ impl Listener {
         Connection {
             stream: self.stream(tcp, Some(handle.clone())),
             closed: Box::pin(handle.closed()),
+            gate: None,
             slot: Slot {
                 handle,
                 open: self.limits.open.clone(),
@@ -199,6 +202,12 @@ impl Connection {
         }
     }
 
+    /// Limits what is read until the [`Admission`](crate::Admission) of [`Self::remote`] is given. Without it, reads fail after
+    /// `timeout`.
+    pub fn require_admission(&mut self, timeout: Duration) {
+        self.gate = Some(Gate::new(self.remote().admission().clone(), timeout));
+    }
+
     /// The address of the other end.
     pub fn address(&self) -> SocketAddr {
         self.slot.handle.address()
@@ -256,7 +265,11 @@ impl AsyncRead for Connection {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        let polled = Pin::new(&mut self.stream).poll_read(context, buffer);
+        let Self { stream, gate, .. } = &mut *self;
+        let polled = match gate {
+            Some(gate) => gate.poll_read(Pin::new(stream), context, buffer),
+            None => Pin::new(stream).poll_read(context, buffer),
+        };
         self.slot
             .handle
             .note_transferred(buffer.filled().len() - before);

@@ -4,10 +4,13 @@
 
 use std::marker::PhantomData;
 
+use bytes::Buf;
 use prost::Message;
 use tonic::Status;
-use tonic::codec::{Codec, EncodeBuf, Encoder};
+use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic_prost::{ProstCodec, ProstDecoder};
+
+use crate::request_items;
 
 /// The codec of every service.
 #[derive(Clone, Debug)]
@@ -27,14 +30,29 @@ where
     type Encode = T;
     type Decode = U;
     type Encoder = RoomyEncoder<T>;
-    type Decoder = ProstDecoder<U>;
+    type Decoder = CountingDecoder<U>;
 
     fn encoder(&mut self) -> Self::Encoder {
         RoomyEncoder(PhantomData)
     }
 
     fn decoder(&mut self) -> Self::Decoder {
-        ProstCodec::<T, U>::default().decoder()
+        CountingDecoder(ProstCodec::<T, U>::default().decoder())
+    }
+}
+
+/// Refuses a request with too many items before memory is allocated for them.
+#[derive(Debug)]
+pub(crate) struct CountingDecoder<U>(ProstDecoder<U>);
+
+impl<U: Message + Default> Decoder for CountingDecoder<U> {
+    type Item = U;
+    type Error = Status;
+
+    fn decode(&mut self, encoded: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
+        // The library has the whole message in one piece.
+        request_items::check::<U>(encoded.chunk()).map_err(Status::out_of_range)?;
+        self.0.decode(encoded)
     }
 }
 

@@ -23,6 +23,7 @@ mod methods;
 mod offset_spec;
 mod pieces;
 mod records;
+mod request_items;
 mod rich_status;
 mod scheduled_topics;
 pub mod services;

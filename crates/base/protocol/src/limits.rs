@@ -58,4 +58,9 @@ pub const JOB_WAIT_MS_MAX: u32 = 60_000;
 /// Default session timeout of a consumer group member or a job owner, in milliseconds.
 pub const SESSION_TIMEOUT_MS_DEFAULT: u32 = 10_000;
 
+/// Maximum number of items in the outer lists and maps of a gRPC request. An item of two bytes can take hundreds when decoded.
+pub const GRPC_REQUEST_ITEMS_MAX: usize = 250_000;
+/// Maximum number of items in the lists and maps inside those items, such as the headers of records.
+pub const GRPC_REQUEST_INNER_ITEMS_MAX: usize = 1_250_000;
+
 const _: () = assert!(BATCH_BYTES_MAX < GRPC_MESSAGE_BYTES_MAX);

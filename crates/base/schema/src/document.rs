@@ -1,5 +1,7 @@
 //! A reduced schema: only the parts that affect validation, with the schemas that it references.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value};
 
 use crate::draft::Draft;
@@ -19,6 +21,8 @@ pub(crate) struct Document {
     pub(crate) is_read_at_first: bool,
     /// Number of JSON values in the targets of all references, as counted by `reach`.
     pub(crate) referred_nodes: usize,
+    /// The compiled size of each regular expression, in bytes.
+    pub(crate) programs: BTreeMap<String, usize>,
 }
 
 pub(crate) struct Target {

@@ -59,6 +59,39 @@ fn similar_items_are_distinguished_in_time() {
 }
 
 #[test]
+fn expensive_validations_are_refused_before_they_run() {
+    let text = json!("aaab".repeat(100_000)).to_string();
+    let many = json!({"items": {"allOf": vec![json!({"minimum": 0}); 2_000]}});
+    let behind_references = json!({"items": {"$ref": "#/$defs/a"}, "$defs": {"a": many["items"]}});
+    for (schema, payload) in [
+        (many, repeated("1", 400_000)),
+        (behind_references, repeated("1", 400_000)),
+        (
+            json!({"items": {"enum": Vec::from_iter(0..9_000)}}),
+            repeated("8999", 400_000),
+        ),
+        (json!({"pattern": "(a|b|ab){1,990}\\d"}), text),
+    ] {
+        let refused = parse(&schema).validate(payload.as_bytes()).unwrap_err();
+        assert!(
+            refused.to_string().contains("more than 250000000 steps"),
+            "{refused}"
+        );
+    }
+}
+
+#[test]
+fn a_violation_is_not_explained_with_a_copy_of_the_payload_for_each_choice() {
+    let schema = parse(&json!({"anyOf": vec![json!({"type": "string"}); 2_000]}));
+    let keyword = |bytes| {
+        let refused = schema.validate(repeated("1", bytes).as_bytes());
+        refused.unwrap_err().0.remove(0).keyword
+    };
+    assert_eq!(keyword(10), "anyOf");
+    assert_eq!(keyword(50_000), "schema");
+}
+
+#[test]
 fn nesting_of_unevaluated_keywords_is_limited() {
     parse(&around_one_another(SCHEMA_UNEVALUATED_DEPTH_MAX));
     let refused = Schema::parse(&around_one_another(SCHEMA_UNEVALUATED_DEPTH_MAX + 1).to_string());

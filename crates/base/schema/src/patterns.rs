@@ -1,7 +1,8 @@
 //! Limits the size of the regular expressions in a schema, because they run on every payload.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
+use flotilla_regex_cost::{Case, Estimate};
 use regex::RegexBuilder;
 
 use crate::SchemaError;
@@ -18,8 +19,11 @@ const SMALLEST_PROGRAM_BYTES: usize = 4 << 10;
 /// The total size of the regular expressions of one schema so far.
 #[derive(Default)]
 pub(crate) struct Patterns {
-    seen: BTreeSet<String>,
+    /// With the size of each.
+    seen: BTreeMap<String, usize>,
     programs_bytes: usize,
+    /// What `(?i)` costs in addition.
+    folding_bytes: u64,
 }
 
 impl Patterns {
@@ -29,24 +33,33 @@ impl Patterns {
         if pattern.len() > SCHEMA_PATTERN_BYTES_MAX {
             return Err(SchemaError::PatternTooLong { pointer });
         }
-        if self.seen.contains(pattern) {
+        if self.seen.contains_key(pattern) {
             return Ok(());
         }
         if self.seen.len() == SCHEMA_PATTERNS_MAX {
             return Err(SchemaError::TooManyPatterns { pointer });
         }
-        match program_bytes(pattern) {
-            Some(bytes) => self.programs_bytes += bytes,
-            None => {
-                let message = error_message(pattern);
-                return Err(SchemaError::PatternRefused { pointer, message });
-            }
+        // Only ECMA 262 has `\c`. The library reports other errors.
+        let comparable = pattern.replace("\\c", "\\\\c");
+        let estimate = Estimate::of(&comparable, Case::Sensitive);
+        self.folding_bytes += estimate.map_or(0, |estimate| estimate.folding_bytes());
+        if self.folding_bytes > 4 * SCHEMA_PROGRAMS_BYTES_MAX as u64 {
+            return Err(SchemaError::PatternsTooLarge { pointer });
         }
+        let Some(bytes) = program_bytes(pattern) else {
+            let message = error_message(pattern);
+            return Err(SchemaError::PatternRefused { pointer, message });
+        };
+        self.programs_bytes += bytes;
         if self.programs_bytes > SCHEMA_PROGRAMS_BYTES_MAX {
             return Err(SchemaError::PatternsTooLarge { pointer });
         }
-        self.seen.insert(pattern.to_owned());
+        self.seen.insert(pattern.to_owned(), bytes);
         Ok(())
+    }
+
+    pub(crate) fn into_programs(self) -> BTreeMap<String, usize> {
+        self.seen
     }
 }
 

@@ -55,6 +55,7 @@ pub(crate) fn reduce(schema: &Value, draft: Draft) -> Result<Document, SchemaErr
         targets,
         is_read_at_first: reduction.is_read_at_first && !reduction.checks_formats,
         referred_nodes: 0,
+        programs: reduction.patterns.into_programs(),
     })
 }
 

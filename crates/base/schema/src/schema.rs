@@ -9,8 +9,12 @@ use serde_json::Value;
 use crate::bounded_text::bounded;
 use crate::document::{Document, TARGET};
 use crate::draft::Draft;
-use crate::limits::{SCHEMA_BYTES_MAX, SCHEMA_DEPTH_MAX, SCHEMA_NODES_MAX, VIOLATIONS_MAX};
+use crate::limits::{
+    SCHEMA_BYTES_MAX, SCHEMA_DEPTH_MAX, SCHEMA_NODES_MAX, SCHEMA_PROGRAMS_BYTES_MAX,
+    SCHEMA_VALIDATION_STEPS_MAX, VIOLATIONS_MAX,
+};
 use crate::pointer::join;
+use crate::validation::cost::Rates;
 use crate::validation::targets::{Targets, TooDeep};
 use crate::validation::{engine, targets, violation};
 use crate::{SchemaError, Violation, Violations, Warning, meta_schema, reach, reduction, unused};
@@ -18,6 +22,15 @@ use crate::{SchemaError, Violation, Violations, Warning, meta_schema, reach, red
 /// Maximum size of a payload, in bytes, for which all violations are reported. The library stores every violation,
 /// so for larger payloads only the first one is requested.
 const LISTED_PAYLOAD_BYTES_MAX: usize = 64 << 10;
+
+/// Maximum number of steps of a validation for which all violations are reported, for the same reason.
+const LISTED_STEPS_MAX: u64 = 250_000;
+/// Maximum number of values that may be copied to report a violation.
+const COPIES_MAX: u64 = 1_000_000;
+/// The steps are not counted if the size of the payload times the weight of the schema is below this.
+const UNCOUNTED_MAX: usize = 16 << 20;
+/// Each target compiles its own regular expressions, so a schema can have copies of this many times their limit.
+const PROGRAM_COPIES_MAX: usize = 8;
 
 /// Approximate size of a JSON value in the text of a schema, in bytes.
 const REFERRED_NODE_BYTES: usize = 8;
@@ -28,6 +41,7 @@ pub struct Schema {
     document: Document,
     targets: Arc<Targets>,
     validator: jsonschema::Validator,
+    rates: Rates,
 }
 
 impl Schema {
@@ -53,6 +67,11 @@ impl Schema {
         meta_schema::check(&value, draft, "")?;
         document.referred_nodes = reach::check(&document)?;
         let document = document.without_trivial_links();
+        let rates = Rates::of(&document);
+        if rates.programs_bytes > PROGRAM_COPIES_MAX * SCHEMA_PROGRAMS_BYTES_MAX {
+            let pointer = String::new();
+            return Err(SchemaError::PatternsTooLarge { pointer });
+        }
         let refuse = |message| SchemaError::NotASchema {
             pointer: String::new(),
             message: bounded(message),
@@ -64,11 +83,14 @@ impl Schema {
             document,
             targets,
             validator,
+            rates,
         })
     }
 
     /// Validates a payload, which must be one JSON value. Returns up to `VIOLATIONS_MAX` violations for a small
     /// payload, and only the first one for a large payload.
+    ///
+    /// This can take seconds, unless the size of the payload times [`weight`](Self::weight) is small.
     pub fn validate(&self, payload: &[u8]) -> Result<(), Violations> {
         let refuse = |keyword: &str, message: String| {
             Violations(vec![Violation {
@@ -79,11 +101,26 @@ impl Schema {
         };
         let value: Value =
             serde_json::from_slice(payload).map_err(|error| refuse("json", bounded(error)))?;
+        let is_counted = payload.len().saturating_mul(self.weight()) > UNCOUNTED_MAX;
+        let cost = is_counted.then(|| self.rates.cost(&value));
+        if cost.is_some_and(|cost| cost.steps > SCHEMA_VALIDATION_STEPS_MAX) {
+            let message = format!(
+                "the validation needs more than {SCHEMA_VALIDATION_STEPS_MAX} steps, which is the limit: send smaller \
+                 records, or simplify the schema"
+            );
+            return Err(refuse("cost", message));
+        }
         let violations = targets::run(|| {
             if self.validator.is_valid(&value) {
                 return Vec::new();
             }
-            let is_listed = payload.len() <= LISTED_PAYLOAD_BYTES_MAX;
+            let cost = cost.unwrap_or_else(|| self.rates.cost(&value));
+            if cost.copies > COPIES_MAX {
+                let message = "the payload is too large to say where it differs: try a part of it";
+                return refuse("schema", message.to_owned()).0;
+            }
+            let is_listed =
+                payload.len() <= LISTED_PAYLOAD_BYTES_MAX && cost.steps <= LISTED_STEPS_MAX;
             let violations_max = if is_listed { VIOLATIONS_MAX } else { 1 };
             violation::list(&self.validator, &self.targets, &value, violations_max)
         });
@@ -131,7 +168,8 @@ impl Schema {
 
     /// The maximum cost of validating a value, expressed as the size in bytes of a schema without references.
     pub const fn weight(&self) -> usize {
-        self.text.len() + REFERRED_NODE_BYTES * self.document.referred_nodes
+        let nodes = self.text.len() + REFERRED_NODE_BYTES * self.document.referred_nodes;
+        nodes.saturating_add(self.rates.pattern_steps)
     }
 
     /// Whether both are the same JSON value, regardless of whitespace and the order of keys.

@@ -1,7 +1,7 @@
 //! What subscriptions and connectors have in common: changes together with their topics, requests, and the reports of the
 //! nodes that run them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use flotilla_protocol::ApiError;
@@ -68,14 +68,14 @@ pub(crate) async fn wait_for_work(node: &Node, known_version: u64, max_wait_ms: 
 pub(crate) fn refuse_unconfirmed<'a>(
     kind: &str,
     wanted: &[String],
-    listed: impl Iterator<Item = &'a String> + Clone,
+    listed: impl Iterator<Item = &'a String>,
     origin: &Origin,
 ) -> Result<(), ApiError> {
     let Some(missing) = origin.missing_majority() else {
         return Ok(());
     };
-    let is_unlisted = |name: &&String| listed.clone().all(|listed| listed != *name);
-    match wanted.iter().find(is_unlisted) {
+    let listed: BTreeSet<_> = listed.collect();
+    match wanted.iter().find(|name| !listed.contains(name)) {
         Some(name) => Err(missing.doubt(format_args!("there is no {kind} {name}"))),
         None => Ok(()),
     }

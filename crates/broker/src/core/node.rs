@@ -24,6 +24,7 @@ use crate::core::meters::Meters;
 use crate::core::parts::{BrokerParts, RecordRoom};
 use crate::core::peers::Peers;
 use crate::core::reconciled::Reconciled;
+use crate::core::topic_searches::TopicSearches;
 
 /// The broker of one node. All services and loops hold it in an `Arc`.
 pub(crate) struct Node {
@@ -50,6 +51,7 @@ pub(crate) struct Node {
     /// Authenticates callers. `None` if authentication is off.
     pub(crate) authenticator: Option<Authenticator>,
     pub(crate) agreed_time: AgreedTime,
+    pub(crate) topic_searches: TopicSearches,
     parts: BrokerParts,
     state: watch::Receiver<Arc<MetadataState>>,
     failure: watch::Sender<Option<String>>,
@@ -88,6 +90,7 @@ impl Node {
             failure: watch::channel(None).0,
             authenticator,
             agreed_time: AgreedTime::default(),
+            topic_searches: TopicSearches::default(),
             config,
             parts,
         })

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use flotilla_compute::Share;
 use flotilla_protocol::{ApiError, MissingMajority, ReadMode};
 use flotilla_types::{Defect, ErrorCode, Principal};
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
@@ -130,6 +131,11 @@ impl Origin {
     /// The principal on whose behalf the request is made.
     pub(crate) fn caller(&self) -> &Principal {
         &self.caller
+    }
+
+    /// The account of the caller in the pool for computations.
+    pub(crate) fn share(&self) -> Share {
+        Share::of(&self.caller)
     }
 
     /// When the caller's credentials expire.

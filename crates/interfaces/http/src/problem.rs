@@ -220,6 +220,12 @@ impl Problem {
     }
 }
 
+impl From<flotilla_compute::Panicked> for Problem {
+    fn from(error: flotilla_compute::Panicked) -> Self {
+        Self::of_code(ErrorCode::Internal, error.to_string())
+    }
+}
+
 impl From<&ClientError> for Problem {
     fn from(error: &ClientError) -> Self {
         let mut problem = Self::of_code(error.code(), ErrorChain(error).to_string());

@@ -2,17 +2,20 @@
 //! Only a record batch does not wait until the one before it is stored.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use flotilla_net::ConnectionHandle;
+use flotilla_net::limits::UNAUTHENTICATED_MS_MAX;
 use flotilla_net::memory::budget;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::codec::frame::{FrameError, Frames, REQUEST_BYTES_MAX};
+use crate::codec::frame::{FrameError, Frames};
 use crate::handlers::{self, Outcome, PendingResponse};
+use crate::limits::KAFKA_REQUEST_BYTES_MAX;
 use crate::session::Session;
 
 /// Maximum number of requests without a response. Further ones are read later. Kafka's producers have 5.
@@ -38,7 +41,18 @@ where
         // The requests before the end still get their responses.
         () = &mut reading => writing.await,
         () = &mut writing => {}
+        () = stays_unauthenticated(&session) => {}
     }
+}
+
+/// Ready if the client has not authenticated in time.
+async fn stays_unauthenticated(session: &Session) {
+    sleep(Duration::from_millis(UNAUTHENTICATED_MS_MAX)).await;
+    if !session.is_unauthenticated().await {
+        return std::future::pending().await;
+    }
+    let seconds = UNAUTHENTICATED_MS_MAX / 1_000;
+    tracing::warn!(client = %session.address, "closed the connection of a Kafka client that has not authenticated within {seconds} s");
 }
 
 async fn read(
@@ -48,8 +62,14 @@ async fn read(
     stop: &CancellationToken,
 ) {
     let mut frames = Frames::new(input, session.config.unfinished_timeout);
-    let memory = Arc::new(Semaphore::new(REQUEST_BYTES_MAX));
+    let memory = Arc::new(Semaphore::new(KAFKA_REQUEST_BYTES_MAX));
+    frames.is_unauthenticated = true;
     loop {
+        if frames.is_unauthenticated {
+            // One request at a time. The previous one may have been the last step of SASL.
+            drop(memory.acquire_many(KAFKA_REQUEST_BYTES_MAX as u32).await);
+            frames.is_unauthenticated = session.is_unauthenticated().await;
+        }
         if session.produce_order.lock().must_close() {
             tracing::warn!(client = %session.address, "closed the connection of a Kafka producer to keep its records in order: it does not pause after an error, raise its retry.backoff.ms");
             return;

@@ -17,6 +17,7 @@ mod codec;
 mod config;
 mod connection;
 mod handlers;
+mod limits;
 mod mapping;
 mod meters;
 mod server;

@@ -26,6 +26,11 @@ pub trait TextBackend: Send + Sync + 'static {
         token: String,
     ) -> impl Future<Output = Result<Self::Caller, TextError>> + Send;
 
+    /// Whether the caller of a new connection is refused until it sends a token. `None` while that is not known.
+    fn needs_token(&self, _caller: &Self::Caller) -> impl Future<Output = Option<bool>> + Send {
+        async { Some(false) }
+    }
+
     /// The number of partitions of the topic. It is called for every record and for many fetches, so the result should
     /// be cached. `UNKNOWN_TOPIC` should be returned without waiting for the topic to be created.
     fn partitions(

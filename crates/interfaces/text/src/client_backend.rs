@@ -64,6 +64,16 @@ impl TextBackend for ClientBackend {
         }
     }
 
+    async fn needs_token(&self, caller: &OwnedCredentials) -> Option<bool> {
+        match self.callers.enter(caller.borrowed()).await {
+            Ok(_) => Some(false),
+            Err(AuthenticationError::Refused(error)) => {
+                Some(error.code() == ErrorCode::Unauthenticated)
+            }
+            Err(AuthenticationError::Starting) => None,
+        }
+    }
+
     async fn partitions(
         &self,
         caller: &Self::Caller,

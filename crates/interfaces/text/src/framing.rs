@@ -17,6 +17,8 @@
 //! does not depend on how the data was divided into packets.
 
 use bytes::{Buf, Bytes, BytesMut};
+use flotilla_client::ErrorCode;
+use flotilla_net::limits::UNAUTHENTICATED_BYTES_MAX;
 
 use crate::command::{self, Command, Follows, Line, Publish, Verb};
 use crate::config::{DISCARDED_BYTES_MAX, TOKEN_LINE_BYTES_MAX, TextConfig};
@@ -54,6 +56,8 @@ pub(crate) struct Framing<'a> {
     unreported: Option<u64>,
     /// Whether no command was parsed yet. The client may use another protocol.
     is_first: bool,
+    /// While it is set, large payloads are not kept.
+    pub(crate) needs_token: bool,
 }
 
 enum State {
@@ -104,6 +108,7 @@ impl<'a> Framing<'a> {
             refusal: None,
             unreported: None,
             is_first: true,
+            needs_token: false,
         }
     }
 
@@ -260,6 +265,14 @@ impl<'a> Framing<'a> {
         let max = self.config.payload_bytes_max;
         let size = usize::try_from(publish.size).ok();
         match size.filter(|size| *size <= max) {
+            Some(size) if self.needs_token && size > UNAUTHENTICATED_BYTES_MAX => {
+                let code = TextCode::Broker(ErrorCode::Unauthenticated);
+                let error = TextError::new(
+                    code,
+                    "no credentials: send AUTH with a token or an API key first; nothing is stored",
+                );
+                self.begin_discarding(Verb::Pub, error, publish.size)
+            }
             Some(size) => {
                 self.state = State::Payload(publish, size);
                 Step::GoOn

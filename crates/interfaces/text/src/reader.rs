@@ -59,6 +59,14 @@ impl<'a, R: AsyncRead + Unpin> CommandReader<'a, R> {
         Ok(input.map(|input| self.memory.attach(input)))
     }
 
+    pub(crate) fn needs_token(&self) -> bool {
+        self.framing.needs_token
+    }
+
+    pub(crate) fn set_needs_token(&mut self, needs_token: bool) {
+        self.framing.needs_token = needs_token;
+    }
+
     pub(crate) fn is_unfinished(&self) -> bool {
         self.framing.is_unfinished()
     }

@@ -13,12 +13,14 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use flotilla_client::ErrorCode;
 use flotilla_net::RemoteCertificate;
+use flotilla_net::limits::UNAUTHENTICATED_MS_MAX;
 use futures::future::{BoxFuture, ready};
 use futures::stream::{FuturesOrdered, StreamExt};
 use futures::{FutureExt, future};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::time::{sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::backend::TextBackend;
@@ -53,6 +55,8 @@ pub(crate) struct Session<'a, B: TextBackend, R, W> {
     bytes_in_flight: usize,
     final_error: Option<TextError>,
     read_timer: ReadTimer,
+    /// When the connection is closed if it still needs a token.
+    token_due: Instant,
 }
 
 enum Request {
@@ -63,7 +67,7 @@ enum Request {
 struct Starting<'a, C> {
     verb: Verb,
     bytes: usize,
-    at: tokio::time::Instant,
+    at: Instant,
     future: BoxFuture<'a, Started<C>>,
 }
 
@@ -90,6 +94,7 @@ enum Event<C> {
     Read(io::Result<Option<Input>>),
     Stalled,
     Stopped,
+    TokenOverdue,
     Written(io::Result<()>),
 }
 
@@ -125,13 +130,18 @@ where
             bytes_in_flight: 0,
             final_error: None,
             read_timer: ReadTimer::new(config),
+            token_due: Instant::now() + Duration::from_millis(UNAUTHENTICATED_MS_MAX),
         }
     }
 
     /// Serves until the end of the input, a protocol error, a disconnect, or until `stop` is cancelled.
     pub(crate) async fn run(mut self, stop: &CancellationToken) {
-        let mut stopped = false;
+        let (mut stopped, mut needs_token) = (false, None);
         loop {
+            if needs_token.is_none() {
+                needs_token = self.work.backend.needs_token(&self.work.caller).await;
+                self.reader.set_needs_token(needs_token == Some(true));
+            }
             self.begin_next();
             if self.is_done() {
                 break;
@@ -158,10 +168,12 @@ where
         let timed_out = self.read_timer.expiry(self.awaited(may_read));
         let all_responded = self.in_flight.is_empty() && self.writer.is_empty();
         let stalls_at = self.writer.stalls_at(self.config.write_stall_timeout);
+        let awaits_token = self.is_open && self.reader.needs_token();
         let starting = self.starting.as_mut().map(|starting| &mut starting.future);
         tokio::select! {
             biased;
             () = stop.cancelled(), if !stopped => Event::Stopped,
+            () = sleep_until(self.token_due), if awaits_token => Event::TokenOverdue,
             Some(completed) = self.in_flight.next() => Event::Completed(completed),
             started = ready_or_never(starting) => Event::Started(started),
             written = self.writer.write_some(), if !self.writer.is_empty() => Event::Written(written),
@@ -211,6 +223,14 @@ where
                 return Err(Disconnected);
             }
             Event::Stopped => self.on_stop(),
+            Event::TokenOverdue => {
+                let seconds = UNAUTHENTICATED_MS_MAX / 1_000;
+                let text = format!("no valid AUTH within {seconds} s; the connection is closed");
+                self.close_with(TextError::new(
+                    TextCode::Broker(ErrorCode::Unauthenticated),
+                    text,
+                ));
+            }
             Event::Read(Ok(None)) | Event::Written(Ok(())) => {}
         }
         Ok(())
@@ -299,7 +319,7 @@ where
         self.starting = Some(Starting {
             verb,
             bytes,
-            at: tokio::time::Instant::now(),
+            at: Instant::now(),
             future,
         });
     }
@@ -328,6 +348,7 @@ where
             Started::Completed(response) => response,
             Started::Authenticated(caller) => {
                 self.work.caller = caller;
+                self.reader.set_needs_token(false);
                 Response::Done
             }
             Started::Unauthenticated(error) => {

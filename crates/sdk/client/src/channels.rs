@@ -7,6 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_compute::Share;
 use flotilla_dial::{ClientTls, Source, connect_tcp};
 use flotilla_protocol::limits::{
     GRPC_CONNECTION_WINDOW_BYTES, GRPC_FRAME_BYTES, GRPC_KEEPALIVE_INTERVAL_MS,
@@ -63,6 +64,13 @@ impl Channels {
         Self {
             read_mode: self.read_mode,
             ..Self::new(Arc::clone(&self.connections.factory), self.caller.clone())
+        }
+    }
+
+    pub(crate) fn compute_share(&self) -> Share {
+        match &self.caller {
+            Caller::Principal(principal) => Share::of(principal),
+            Caller::Connection | Caller::Credentials(_) => Share::for_purpose("clients"),
         }
     }
 

@@ -55,6 +55,12 @@ impl Client {
         self.acting_as(Caller::Principal(principal), self.core.config.clone())
     }
 
+    /// The account of the caller in the node's pool for computations.
+    #[doc(hidden)]
+    pub fn compute_share(&self) -> flotilla_compute::Share {
+        self.core.channels.compute_share()
+    }
+
     /// Returns a client that uses the same connections with other credentials, for example with the token of the
     /// caller whose request a service handles. It requests the metadata of its topics itself, so keep it for as long as
     /// the token is in use.

@@ -118,7 +118,7 @@ async fn look(
     let send = |channel, _| async move {
         let opened = open(channel, &options.request(wait)).await?;
         let (headers, responses, extensions) = opened.into_parts();
-        let fetched = read_responses(options, responses).await?;
+        let fetched = read_responses(core, options, responses).await?;
         Ok(Response::from_parts(headers, fetched, extensions))
     };
     let Some(replica) = options.replica else {
@@ -163,6 +163,7 @@ pub(crate) fn read_batches(mut pieces: Pieces) -> Result<VecDeque<RecordBatch>, 
 
 /// Reads until the stream ends or the requested number of records or bytes is reached.
 async fn read_responses(
+    core: &Core,
     options: &FetchOptions,
     mut responses: FetchResponses,
 ) -> Result<FetchedRecords, Status> {
@@ -179,7 +180,7 @@ async fn read_responses(
         fetched.high_watermark = Offset::new(response.high_watermark);
         let response_end = Offset::new(response.next_offset);
         for batch in read_batches(response.batches).map_err(invalid_batch)? {
-            for record in batch.records().map_err(invalid_batch)? {
+            for record in decode(core, batch).await? {
                 if record.offset < fetched.next {
                     continue;
                 }
@@ -198,6 +199,17 @@ async fn read_responses(
         fetched.next = fetched.next.max(response_end);
     }
     fetched.ok_or_else(|| Status::internal("the node's response lacks its start offset"))
+}
+
+/// A batch of a kilobyte can contain megabytes, which must not delay the other tasks of the thread.
+async fn decode(core: &Core, batch: RecordBatch) -> Result<Vec<Record>, Status> {
+    if let Some(records) = batch.records_briefly() {
+        return records.map_err(invalid_batch);
+    }
+    let share = core.channels.compute_share();
+    let decoded = flotilla_compute::run(&share, move || batch.records()).await;
+    let records = decoded.map_err(|error| Status::internal(error.to_string()))?;
+    records.map_err(invalid_batch)
 }
 
 fn payload_bytes(record: &Record) -> usize {

@@ -134,7 +134,7 @@ impl Connectors {
                 error = watching => Err(error),
             };
         }
-        let (settings, source) = resolve::resolve(&connector, &context, &report.slot())?;
+        let (settings, source) = resolve::resolve(&connector, &context, &report.slot()).await?;
         // The creation of a slot can take long.
         let reconfigured = wait_for_restart(connector, config.clone());
         let starting = Capture::start(StartOptions {
@@ -226,6 +226,21 @@ impl Work for Connectors {
     type Config = ConnectorDescription;
 
     async fn run(self: Arc<Self>, assignment: Assignment<ConnectorDescription>) {
+        self.serve(assignment, None).await;
+    }
+
+    fn progress_topic(connector: &ConnectorDescription) -> Option<flotilla_client::TopicName> {
+        Some(connector_progress_topic(&connector.name))
+    }
+
+    async fn show_parked(&self, assignment: Assignment<ConnectorDescription>, reason: String) {
+        self.serve(assignment, Some(reason)).await;
+    }
+}
+
+impl Connectors {
+    /// Reports and answers questions, and captures unless there is a reason for which the connector is parked.
+    async fn serve(&self, assignment: Assignment<ConnectorDescription>, parked: Option<String>) {
         let name = assignment.config.borrow().name.clone();
         let clock = Arc::clone(&self.config.clock);
         let ownership = Arc::clone(&assignment.ownership);
@@ -243,15 +258,46 @@ impl Work for Connectors {
             report: report.clone(),
             captures: Arc::clone(&captures),
         };
+        let working = async {
+            match &parked {
+                None => self.capture_all(&assignment, &report, &captures).await,
+                Some(reason) => self.stay_parked(&assignment, &report, reason).await,
+            }
+        };
         tokio::select! {
             () = report.clone().repeat() => {}
             () = questions.serve() => {}
-            () = self.capture_all(&assignment, &report, &captures) => {}
+            () = working => {}
         }
     }
-}
 
-impl Connectors {
+    /// Only finds out which slot belongs to the connector, so that a deletion can drop it.
+    async fn stay_parked(
+        &self,
+        assignment: &Assignment<ConnectorDescription>,
+        report: &Report,
+        reason: &str,
+    ) {
+        let detail = format!(
+            "{reason}; the database keeps its log: change or delete the connector, or restart it to try at once"
+        );
+        report.set_phase(ConnectorPhase::Stopped, &detail);
+        let connector = assignment.config.borrow().clone();
+        let place = JournalPlace {
+            topic: connector_progress_topic(&connector.name),
+            partition: PartitionIndex::new(0),
+            incarnation: Incarnation(connector.created_at),
+        };
+        loop {
+            let (client, owner) = (self.client.clone(), assignment.ownership.producer_owner());
+            match Journal::<Progress>::take_over(client, place.clone(), owner).await {
+                Ok((_, progress)) => break report.note_slot(progress.own_slot()),
+                Err(_) => tokio::time::sleep(RETRY_DELAY_MAX).await,
+            }
+        }
+        std::future::pending().await
+    }
+
     /// Restarts the capture until the assignment ends. A database can be corrected at any time, so all errors are retried, with
     /// growing delays.
     async fn capture_all(

@@ -56,7 +56,7 @@ impl Questions {
 
     async fn diagnose(&self) -> Bytes {
         let (connector, slot) = (self.config.borrow().clone(), self.report.slot());
-        let findings = match resolve::resolve(&connector, &self.context, &slot) {
+        let findings = match resolve::resolve(&connector, &self.context, &slot).await {
             Ok((settings, source)) => doctor::diagnose(&source, &settings, &slot).await,
             Err(error) => vec![doctor::error(error.to_string(), "")],
         };

@@ -6,6 +6,7 @@ use flotilla_cdc_config::{
     ConnectorSettings, Placeholder, PlaceholderSource, Properties, TlsMode, substitute,
 };
 use flotilla_client::admin::ConnectorDescription;
+use flotilla_compute::Share;
 use flotilla_postgres::{Session, Source, TlsMode as PostgresTls, TlsSettings};
 use flotilla_secrets::{connector_place, is_sealed, read_secret_file, read_secret_variable};
 
@@ -18,7 +19,7 @@ const VARIABLE_PREFIX: &str = "FLOTILLA_SECRET_";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The settings, and the database that they name.
-pub(crate) fn resolve(
+pub(crate) async fn resolve(
     connector: &ConnectorDescription,
     context: &Context,
     slot: &OwnSlot,
@@ -27,7 +28,12 @@ pub(crate) fn resolve(
     let opened = open(name, &connector.properties, context)?;
     let resolved = substitute(&opened, |placeholder| value(placeholder, context));
     let resolved = resolved.map_err(|error| CaptureError::Permanent(error.to_string()))?;
-    let parsed = ConnectorSettings::parse(name, &resolved);
+    let (share, own_name) = (Share::of(&context.creator), name.to_owned());
+    let parsed = flotilla_compute::run(&share, move || {
+        ConnectorSettings::parse(&own_name, &resolved)
+    })
+    .await;
+    let parsed = parsed.map_err(|error| CaptureError::Transient(error.to_string()))?;
     let parsed = parsed.map_err(|error| CaptureError::Permanent(error.to_string()))?;
     let mut settings = parsed.settings;
     if slot.has_plain_name {
@@ -43,7 +49,7 @@ pub(crate) async fn connect(
     context: &Context,
     slot: &OwnSlot,
 ) -> Result<(Session, ConnectorSettings), CaptureError> {
-    let (settings, source) = resolve(connector, context, slot)?;
+    let (settings, source) = resolve(connector, context, slot).await?;
     let session = Session::connect(&source).await?;
     Ok((session, settings))
 }

@@ -1,16 +1,15 @@
 //! Evaluates the filter of a subscription. Messages that it does not select are acknowledged without a request.
 //!
-//! Only brief evaluations run on the threads that serve requests. All others share a few background threads.
+//! Only brief evaluations run on the threads that serve requests. All others run in the pool of `flotilla-compute`, in
+//! the share of the subscription's owner.
 
-use std::num::NonZero;
-use std::sync::{Arc, LazyLock};
-use std::thread::available_parallelism;
+use std::sync::Arc;
 
 use flotilla_client::ConsumerRecord;
+use flotilla_compute::{Share, is_abandoned};
 use flotilla_filter::{Facts, Filter, OverBudget};
-use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 use tokio::task::coop::consume_budget;
-use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::backlog::{Backlog, Message, Operation};
 use crate::progress::MessagePlace;
@@ -18,14 +17,8 @@ use crate::progress::MessagePlace;
 /// Maximum number of messages of one subscription that are filtered in the background, or wait for that.
 const FILTERING_MAX: usize = 4;
 
-/// One permit for each background evaluation of this process, so that filters leave CPU time for everything else.
-static THREADS: LazyLock<Semaphore> = LazyLock::new(|| {
-    let cores = available_parallelism().map_or(1, NonZero::get);
-    Semaphore::new((cores / 2).max(2))
-});
-
-#[derive(Default)]
 pub(crate) struct Filtering {
+    share: Share,
     tasks: JoinSet<Filtered>,
 }
 
@@ -48,6 +41,11 @@ pub(crate) struct Filtered {
 }
 
 impl Filtering {
+    pub(crate) fn new(share: Share) -> Self {
+        let tasks = JoinSet::new();
+        Self { share, tasks }
+    }
+
     /// Evaluates the filter for a message that is due.
     pub(crate) fn check(
         &mut self,
@@ -63,9 +61,9 @@ impl Filtering {
             return Check::Evaluated { is_selected };
         }
         let operation = backlog.begin(place);
-        let (filter, message) = (Arc::clone(filter), message.clone());
+        let (share, filter, message) = (self.share.clone(), Arc::clone(filter), message.clone());
         self.tasks.spawn(async move {
-            let is_selected = in_background(filter, Arc::clone(&message.record)).await;
+            let is_selected = in_background(&share, filter, Arc::clone(&message.record)).await;
             Filtered {
                 operation,
                 message,
@@ -87,26 +85,24 @@ impl Filtering {
 
 /// Whether the filter selects a record. Lets other tasks run, even if it is called for many records in a row.
 pub(crate) async fn selects(
+    share: &Share,
     filter: &Arc<Filter>,
     record: &ConsumerRecord,
 ) -> Result<bool, OverBudget> {
     consume_budget().await;
     match filter.evaluate_briefly(&facts(record)) {
         Some(is_selected) => Ok(is_selected),
-        None => in_background(Arc::clone(filter), Arc::new(record.clone())).await,
+        None => in_background(share, Arc::clone(filter), Arc::new(record.clone())).await,
     }
 }
 
 async fn in_background(
+    share: &Share,
     filter: Arc<Filter>,
     record: Arc<ConsumerRecord>,
 ) -> Result<bool, OverBudget> {
-    // The semaphore is never closed. The thread keeps the permit, because it goes on if this future is dropped.
-    let permit = THREADS.acquire().await;
-    let evaluated = spawn_blocking(move || {
-        let _permit = permit;
-        filter.evaluate(&facts(&record))
-    });
+    let evaluate = move || filter.evaluate_until(&facts(&record), is_abandoned);
+    let evaluated = flotilla_compute::run(share, evaluate);
     // Delivering a message is better than losing it.
     evaluated.await.unwrap_or(Ok(true))
 }

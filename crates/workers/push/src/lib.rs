@@ -27,6 +27,7 @@ mod expiry;
 mod filtering;
 mod limits;
 mod metadata_changes;
+mod parked;
 mod pausing;
 mod progress;
 mod reading;

@@ -176,6 +176,17 @@ impl Push {
 impl Work for Push {
     type Config = SubscriptionDescription;
 
+    fn progress_topic(
+        subscription: &SubscriptionDescription,
+    ) -> Option<flotilla_client::TopicName> {
+        Some(progress_topic(&subscription.name))
+    }
+
+    async fn show_parked(&self, assignment: Assignment<SubscriptionDescription>, reason: String) {
+        let (node, clock) = (self.config.node, &self.config.clock);
+        crate::parked::report(&assignment.ownership, node, clock, &reason).await;
+    }
+
     async fn run(self: Arc<Self>, assignment: Assignment<SubscriptionDescription>) {
         while !assignment.stop.is_cancelled() {
             let delivered = Box::pin(self.deliver(&assignment));

@@ -12,6 +12,9 @@ const TAKE_OVER: u8 = 0;
 const EVENTS: u8 = 1;
 const SNAPSHOT: u8 = 2;
 
+/// An entry with an empty list of events.
+pub(crate) const NO_EVENTS: &[u8] = &[FORMAT, 0x82, EVENTS, 0x81, 0x80];
+
 #[derive(Encode, Decode)]
 struct TakeOverBody {
     #[n(0)]
@@ -79,6 +82,10 @@ impl<P: Progress> Entry<P> {
     }
 }
 
+pub(crate) fn is_takeover(entry: &[u8]) -> bool {
+    entry.starts_with(&[FORMAT, 0x82, TAKE_OVER])
+}
+
 fn encode(kind: u8, body: impl Encode<()>) -> Vec<u8> {
     let mut bytes = vec![FORMAT];
     minicbor::encode((kind, body), &mut bytes).expect("invariant: writing to a vector cannot fail");
@@ -116,7 +123,8 @@ mod tests {
 
     #[test]
     fn entries_have_the_released_bytes() {
-        let entries: [(Entry<Sum>, &[u8]); 3] = [
+        let entries: [(Entry<Sum>, &[u8]); 4] = [
+            (Entry::Events(Vec::new()), NO_EVENTS),
             (Entry::TakeOver(incarnation(5)), &[1, 0x82, 0, 0x81, 5]),
             (Entry::Events(vec![3, 4]), &[1, 0x82, 1, 0x81, 0x82, 3, 4]),
             (

@@ -313,7 +313,8 @@ async fn read<P: Progress>(
     loop {
         let options = FetchOptions::new(place.topic.clone(), place.partition, start);
         let fetched = client.fetch(options).await?;
-        for record in &fetched.records {
+        // Records with a key are the marks of `parking`. They say nothing about the state.
+        for record in fetched.records.iter().filter(|record| record.key.is_none()) {
             let value = record.value.as_deref().unwrap_or_default();
             match P::decode(value) {
                 Some(Entry::Events(events)) if is_ours => {

@@ -11,17 +11,22 @@
 //! take it if the nodes ahead of them are down. A failed owner is replaced after its session timeout.
 //!
 //! The owner appends the events of its state to a topic, see [`Journal`]. The next owner restores the state from there.
+//! Work that stops one owner after the other is parked.
 //!
 //! This crate is independent of the kind of work.
 
 mod clock;
 mod envelope;
 mod journal;
+mod limits;
+mod parking;
 mod questions;
 mod rank;
 mod supervisor;
+mod work;
 
 pub use clock::Clock;
 pub use journal::{Entry, Incarnation, Journal, JournalPlace, MissedRecoveries, Progress};
 pub use questions::receive_questions;
-pub use supervisor::{Assignment, Configured, Supervisor, Work};
+pub use supervisor::{Configured, Supervisor};
+pub use work::{Assignment, Work};

@@ -10,7 +10,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::parking::run_guarded;
 use crate::rank::rank;
+use crate::work::{Assignment, Work};
 
 /// Interval between checks for free jobs.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
@@ -28,27 +30,6 @@ const NODES_INTERVAL: Duration = Duration::from_secs(30);
 const STABLE_AFTER: Duration = Duration::from_secs(180);
 /// Minimum interval between two jobs that a node returns.
 const RETURN_INTERVAL: Duration = Duration::from_secs(10);
-
-/// A kind of work.
-pub trait Work: Send + Sync + 'static {
-    /// Configuration of one job.
-    type Config: Clone + PartialEq + Send + Sync + 'static;
-
-    /// Does the work until `assignment.stop` is cancelled or the ownership is lost. If it returns earlier, it is
-    /// restarted after a short delay.
-    fn run(
-        self: Arc<Self>,
-        assignment: Assignment<Self::Config>,
-    ) -> impl Future<Output = ()> + Send;
-}
-
-/// A job assigned to this node.
-pub struct Assignment<C> {
-    /// Updated while the work is running.
-    pub config: watch::Receiver<C>,
-    pub ownership: Arc<JobOwnership>,
-    pub stop: CancellationToken,
-}
 
 /// Configurations by job.
 pub type Configured<C> = BTreeMap<JobName, C>;
@@ -217,9 +198,10 @@ impl<W: Work> Supervisor<W> {
             stop: stop.clone(),
         };
         let (work, job_name) = (Arc::clone(&self.work), job.clone());
+        let client = self.client.clone();
         self.tasks.spawn(async move {
             tokio::select! {
-                () = work.run(assignment) => {}
+                () = run_guarded(work, client, assignment) => {}
                 () = ownership.lost() => {
                     tracing::warn!(job = %job_name, "another node may have taken over: this one stops");
                 }

@@ -118,6 +118,10 @@ pub(crate) fn nearest(
     name: &str,
     known: impl Iterator<Item = &'static str> + Clone,
 ) -> Option<&'static str> {
+    // No known name is half as long, and the distance takes time and memory for each pair of letters.
+    if name.len() > 200 {
+        return None;
+    }
     let distance = |known| strsim::damerau_levenshtein(name, known);
     let (distance, nearest) = known.clone().map(|known| (distance(known), known)).min()?;
     if distance <= 2 + name.len() / 8 {

@@ -17,7 +17,8 @@ use crate::validation::targets::Targets;
 pub struct Violation {
     /// JSON pointer to the value in the payload; empty for the whole payload.
     pub pointer: String,
-    /// The keyword of the rule, or `json` if the payload is not valid JSON.
+    /// The keyword of the rule, `json` if the payload is not valid JSON, `cost` if it is too expensive to validate, or
+    /// `schema` if it is too expensive to find the rule.
     pub keyword: String,
     /// A description in one line of limited length.
     pub message: String,

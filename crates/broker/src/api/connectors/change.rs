@@ -6,7 +6,7 @@ use flotilla_state::metadata::{MetadataCommand, MetadataState, WorkCommand};
 use flotilla_types::{ErrorCode, WorkName};
 use tokio::time::Instant;
 
-use super::messages::{Config, check};
+use super::messages::{Config, check_for};
 use super::secrets::seal;
 use super::service::ConnectorService;
 use super::{questions, topics, work_id};
@@ -21,7 +21,7 @@ pub(super) async fn create_connector(
     properties: Properties,
     origin: &Origin,
 ) -> Result<(), ApiError> {
-    check(name, &properties)?;
+    check_for(origin, name, &properties).await?;
     let keys = node.config.secret_keys.as_ref();
     let config = Config {
         properties: seal(keys, name, properties, &Properties::new())?,
@@ -45,6 +45,7 @@ pub(super) async fn alter_connector(
     node: &Node,
     request: v1::AlterConnectorRequest,
     name: &WorkName,
+    origin: &Origin,
 ) -> Result<(), ApiError> {
     node.catch_up().await?;
     let state = node.state();
@@ -60,7 +61,7 @@ pub(super) async fn alter_connector(
         properties.remove(key);
     }
     properties.extend(request.set);
-    check(name, &properties)?;
+    check_for(origin, name, &properties).await?;
     let keys = node.config.secret_keys.as_ref();
     let config = Config {
         properties: seal(keys, name, properties, &present.properties)?,

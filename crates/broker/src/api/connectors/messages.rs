@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_cdc_config::{ConnectorSettings, Properties, shown};
+use flotilla_cdc_config::{ConnectorSettings, Properties, PropertyMessage, shown};
 use flotilla_protocol::v1::connector_request::{CopyAgain, Kind, Restart};
 use flotilla_protocol::{ApiError, v1};
-use flotilla_state::metadata::{Work, WorkId};
+use flotilla_state::limits::WORK_CONFIG_BYTES_MAX;
+use flotilla_state::metadata::{MetadataRejection, Work, WorkId};
 use flotilla_types::{ErrorCode, WorkName};
 
+use crate::core::compute::{compute, refuse_when_abandoned};
 use crate::core::errors;
+use crate::core::origin::Origin;
 
 /// Key in the metadata that is not a property: whether the connector is paused.
 const PAUSED: &str = "flotilla.paused";
@@ -41,21 +44,42 @@ impl Config {
     }
 }
 
-/// Refuses invalid properties, with a message about each.
+/// Like [`check`], in the background.
+pub(super) async fn check_for(
+    origin: &Origin,
+    name: &WorkName,
+    properties: &Properties,
+) -> Result<Vec<v1::PropertyWarning>, ApiError> {
+    let (name, properties) = (name.clone(), properties.clone());
+    compute(&origin.share(), move || check(&name, &properties)).await
+}
+
+/// Refuses invalid properties, with a message about each. It can take a second.
 pub(crate) fn check(
     name: &WorkName,
     properties: &Properties,
 ) -> Result<Vec<v1::PropertyWarning>, ApiError> {
+    // A topics file has many connectors.
+    refuse_when_abandoned()?;
+    let bytes = properties
+        .iter()
+        .map(|(key, value)| key.len() + value.len());
+    let bytes = bytes.sum();
+    if bytes > WORK_CONFIG_BYTES_MAX {
+        let rejection = MetadataRejection::WorkConfigTooLarge { bytes };
+        return Err(errors::from_metadata_rejection(&rejection));
+    }
     let parsed = ConnectorSettings::parse(name.as_str(), properties)
         .map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.to_string()))?;
-    let warnings = parsed
-        .warnings
-        .into_iter()
-        .map(|warning| v1::PropertyWarning {
-            property: warning.property,
-            message: warning.message,
-        });
-    Ok(warnings.collect())
+    Ok(warning_messages(parsed.warnings))
+}
+
+fn warning_messages(warnings: Vec<PropertyMessage>) -> Vec<v1::PropertyWarning> {
+    let messages = warnings.into_iter().map(|warning| v1::PropertyWarning {
+        property: warning.property,
+        message: warning.message,
+    });
+    messages.collect()
 }
 
 /// Secrets are hidden unless `sealed`, which returns them as they are stored.
@@ -81,7 +105,10 @@ pub(super) fn connector(id: &WorkId, work: &Work, sealed: bool) -> v1::Connector
             .filter_map(|(number, text)| Some((*number, read_request(text)?)))
             .collect(),
         state: None,
-        warnings: check(&id.name, &config.properties).unwrap_or_default(),
+        warnings: warning_messages(ConnectorSettings::warnings(
+            id.name.as_str(),
+            &config.properties,
+        )),
     }
 }
 

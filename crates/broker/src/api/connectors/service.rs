@@ -1,5 +1,6 @@
 //! The `Connectors` service.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use flotilla_protocol::{ApiError, connector_progress_topic, v1};
@@ -39,9 +40,10 @@ impl ConnectorService {
     /// Returns the connectors that the caller may see, without their state.
     fn list(&self, origin: &Origin, names: &[String], sealed: bool) -> Vec<v1::Connector> {
         let state = self.node.state();
+        let names: HashSet<_> = names.iter().map(String::as_str).collect();
         let listed = state.work().of_kind(WorkKind::Connector).filter(|(id, _)| {
             let name = id.name.as_str();
-            let is_named = names.is_empty() || names.iter().any(|one| one == name);
+            let is_named = names.is_empty() || names.contains(name);
             is_named && self.node.sees(origin, Resource::Job(name))
         });
         listed
@@ -50,7 +52,7 @@ impl ConnectorService {
     }
 
     /// What a connector would be after its creation.
-    fn rehearse(
+    async fn rehearse(
         &self,
         name: &WorkName,
         request: v1::CreateConnectorRequest,
@@ -59,7 +61,7 @@ impl ConnectorService {
         topics::refuse_existing(&self.node.state(), name)?;
         Ok(v1::Connector {
             name: name.to_string(),
-            warnings: messages::check(name, &request.properties)?,
+            warnings: messages::check_for(origin, name, &request.properties).await?,
             properties: request.properties,
             creator: origin.caller().to_string(),
             created_at_ms: Timestamp::as_millis(self.node.now()),
@@ -101,7 +103,7 @@ impl LocalCall for v1::CreateConnectorRequest {
     ) -> Result<Self::Response, ApiError> {
         let name = messages::read_name(&self.name)?;
         let connector = if self.dry_run {
-            service.rehearse(&name, self, &origin)?
+            service.rehearse(&name, self, &origin).await?
         } else {
             create_connector(&service.node, &name, self.properties, &origin).await?;
             service.find(&name)?
@@ -137,10 +139,10 @@ impl LocalCall for v1::AlterConnectorRequest {
     async fn handle(
         self,
         service: &ConnectorService,
-        _: Origin,
+        origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         let name = messages::read_name(&self.name)?;
-        alter_connector(&service.node, self, &name).await?;
+        alter_connector(&service.node, self, &name, &origin).await?;
         let connector = Some(service.find(&name)?);
         Ok(v1::AlterConnectorResponse { connector })
     }

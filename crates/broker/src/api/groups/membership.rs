@@ -19,13 +19,15 @@ use tonic::{Request, Response, Status};
 
 use super::messages::{assignment_message, knows_topics_of, read_held};
 use super::pattern_rights::note_caller;
-use super::rebalance::{matcher, rebalance};
+use super::patterns::matcher;
+use super::rebalance::rebalance;
 use super::service::GroupService;
 use crate::api::sessions::{Session, Sessions, read_client_name, read_session_timeout};
 use crate::core::call::{
     Access, Audit, Call, CoordinatorCall, RESPONSE_TIMEOUT, ToCoordinator, not_leader,
     remaining_wait_ms,
 };
+use crate::core::compute::compute;
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -69,7 +71,8 @@ impl CoordinatorCall for v1::JoinGroupRequest {
         let node = &service.node;
         let member = MemberId::parse(&self.member_id)?;
         let session_timeout_ms = read_session_timeout(self.session_timeout_ms)?;
-        let subscription = read_subscription(self.subscription.unwrap_or_default())?;
+        let subscription =
+            check_subscription(self.subscription.unwrap_or_default(), origin).await?;
         let start = self.start.map(read_start).transpose()?;
         let command = CoordinatorCommand::Join {
             group: group.clone(),
@@ -332,7 +335,18 @@ fn assignment_of(
     })
 }
 
-pub(super) fn read_subscription(subscription: v1::Subscription) -> Result<Subscription, ApiError> {
+/// A pattern is compiled in the background.
+pub(super) async fn check_subscription(
+    subscription: v1::Subscription,
+    origin: &Origin,
+) -> Result<Subscription, ApiError> {
+    if subscription.pattern.is_empty() {
+        return read_subscription(subscription);
+    }
+    compute(&origin.share(), move || read_subscription(subscription)).await
+}
+
+fn read_subscription(subscription: v1::Subscription) -> Result<Subscription, ApiError> {
     let v1::Subscription { topics, pattern } = subscription;
     match (topics.is_empty(), pattern.is_empty()) {
         (true, true) => Err(errors::invalid(

@@ -9,6 +9,7 @@ mod kafka;
 mod membership;
 mod messages;
 mod pattern_rights;
+mod patterns;
 mod rebalance;
 mod service;
 mod settle;

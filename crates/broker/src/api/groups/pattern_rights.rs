@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flotilla_compute::Share;
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::{Member, Subscription};
@@ -90,6 +91,14 @@ impl<'a> PatternRights<'a> {
         let mut members = self.members.values();
         self.node.authenticator.is_none()
             || members.any(|(own, rights)| own == pattern && self.suffice(rights, topic))
+    }
+
+    /// Who pays for matching the pattern of a member.
+    pub(super) fn share_of(&self, member: &MemberId) -> Share {
+        match self.members.get(member) {
+            Some((_, Rights::Of(caller))) => Share::of(caller),
+            _ => Share::for_purpose("patterns"),
+        }
     }
 
     fn suffice(&self, rights: &Rights, topic: &Topic) -> bool {

@@ -2,6 +2,7 @@
 //! assignment is applied only if the membership has not changed in the meantime.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use flotilla_raft::Coordinator;
 use flotilla_state::groups::kafka::Assignor;
@@ -10,15 +11,12 @@ use flotilla_state::groups::{
 };
 use flotilla_state::metadata::{MetadataState, Topic};
 use flotilla_types::{GroupId, MemberId, PartitionId, PartitionIndex};
-use regex::{Regex, RegexBuilder};
 
 use super::pattern_rights::PatternRights;
+use super::patterns::{Matches, Searches};
 use super::settle::{Newcomer, settle};
 use crate::api::sessions::Sessions;
 use crate::core::node::Node;
-
-/// Memory that a compiled pattern may take. Bytes.
-const PATTERN_SIZE_MAX: usize = 1 << 20;
 
 type Shares = BTreeMap<MemberId, BTreeSet<PartitionId>>;
 type Subscriptions = Vec<(MemberId, Subscription)>;
@@ -35,7 +33,20 @@ pub(crate) async fn rebalance(
     // The same metadata is used for both steps, so that every assigned partition has a start offset.
     let metadata = node.state();
     let rights = PatternRights::of(node, sessions, coordinator, id);
-    settle(node, &metadata, &rights, coordinator, id, newcomer).await;
+    let Some(matches) = match_patterns(node, &metadata, &rights, coordinator, id, newcomer).await
+    else {
+        return false;
+    };
+    settle(
+        node,
+        &metadata,
+        &rights,
+        &matches,
+        coordinator,
+        id,
+        newcomer,
+    )
+    .await;
     let read = coordinator.look(|state| {
         // The members of a classic group assign the partitions themselves.
         let group = state.group(id).filter(|group| group.classic().is_none())?;
@@ -56,7 +67,9 @@ pub(crate) async fn rebalance(
     };
     // A member that has joined in the meantime must not lose what its own call has assigned to it.
     let rights = PatternRights::of(node, sessions, coordinator, id);
-    let wanted = wanted(&metadata, &subscriptions, &rights);
+    let Some(wanted) = wanted(&metadata, &subscriptions, &rights, &matches) else {
+        return false;
+    };
     let shares = match range_order {
         Some(order) => assignment::assign_ranges(&wanted, &Vec::from_iter(&order)),
         None => assignment::assign(&wanted, &current),
@@ -85,6 +98,30 @@ pub(crate) async fn rebalance(
     }
 }
 
+/// `None` if that takes long. Only a new member waits for it: other groups must not wait for this one.
+async fn match_patterns(
+    node: &Node,
+    metadata: &Arc<MetadataState>,
+    rights: &PatternRights<'_>,
+    coordinator: &Coordinator,
+    id: &GroupId,
+    newcomer: Option<Newcomer<'_>>,
+) -> Option<Matches> {
+    let patterns: BTreeMap<_, _> = coordinator.look(|state| {
+        let members = state.group(id).into_iter().flat_map(Group::members);
+        let patterns = members.filter_map(|(id, member)| match &member.subscription {
+            Subscription::Pattern(pattern) => Some((pattern.clone(), rights.share_of(id))),
+            Subscription::Topics(_) => None,
+        });
+        patterns.collect()
+    });
+    let searches = Searches::start(node, metadata, patterns);
+    match newcomer {
+        Some(_) => searches.finish().await,
+        None => searches.finish_if_brief().await,
+    }
+}
+
 /// The order in which the members get ranges of partitions, if they want ranges. A static member keeps its place.
 fn range_order(group: &Group) -> Option<Vec<MemberId>> {
     (group.assignor() == Assignor::Range).then(|| {
@@ -94,43 +131,30 @@ fn range_order(group: &Group) -> Option<Vec<MemberId>> {
     })
 }
 
-/// The topics that each member subscribes to, according to the current metadata.
+/// The topics that each member subscribes to, according to the current metadata. `None` if a member has joined with
+/// another pattern in the meantime.
 fn wanted(
     metadata: &MetadataState,
     subscriptions: &Subscriptions,
     rights: &PatternRights<'_>,
-) -> Shares {
-    let mut matched: BTreeMap<&str, Vec<&Topic>> = BTreeMap::new();
+    matches: &Matches,
+) -> Option<Shares> {
     let wanted = subscriptions.iter().map(|(id, subscription)| {
         let partitions = match subscription {
             Subscription::Topics(topics) => {
                 let topics = topics.iter().filter_map(|name| metadata.topic_named(name));
                 topics.flat_map(partitions_of).collect()
             }
-            // Cached, because many members have the same pattern.
-            Subscription::Pattern(pattern) => matched
-                .entry(pattern)
-                .or_insert_with(|| matching(metadata, pattern))
-                .iter()
+            Subscription::Pattern(pattern) => matches
+                .topics(metadata, pattern)?
+                .into_iter()
                 .filter(|topic| rights.allows(id, topic))
-                .flat_map(|topic| partitions_of(topic))
+                .flat_map(partitions_of)
                 .collect(),
         };
-        (id.clone(), partitions)
+        Some((id.clone(), partitions))
     });
     wanted.collect()
-}
-
-/// The topics whose names match a pattern.
-pub(super) fn matching<'a>(metadata: &'a MetadataState, pattern: &str) -> Vec<&'a Topic> {
-    // The pattern was validated when the member joined.
-    let Ok(matcher) = matcher(pattern) else {
-        return Vec::new();
-    };
-    let topics = metadata.public_topics();
-    topics
-        .filter(|topic| matcher.is_match(topic.name.as_str()))
-        .collect()
 }
 
 pub(super) fn partitions_of(topic: &Topic) -> impl Iterator<Item = PartitionId> {
@@ -139,35 +163,4 @@ pub(super) fn partitions_of(topic: &Topic) -> impl Iterator<Item = PartitionId> 
         topic: id,
         index: PartitionIndex::new(index),
     })
-}
-
-/// Compiles a pattern that must match the whole name of a topic.
-pub(super) fn matcher(pattern: &str) -> Result<Regex, regex::Error> {
-    // First compiled on its own: an unbalanced closing parenthesis would otherwise end the group that is added
-    // below.
-    RegexBuilder::new(pattern)
-        .size_limit(PATTERN_SIZE_MAX)
-        .build()?;
-    RegexBuilder::new(&format!("^(?:{pattern})$"))
-        .size_limit(PATTERN_SIZE_MAX)
-        .build()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pattern_matches_whole_names() {
-        let matcher = matcher("orders|refunds").unwrap();
-        assert!(matcher.is_match("orders") && matcher.is_match("refunds"));
-        assert!(!matcher.is_match("orders.eu") && !matcher.is_match("old-refunds"));
-    }
-
-    #[test]
-    fn invalid_or_oversized_patterns_are_refused() {
-        for wrong in ["(", "a)(?:b", "[z-a]", "(?<=a)b", "((a{100}){100}){100}"] {
-            assert!(matcher(wrong).is_err(), "{wrong}");
-        }
-    }
 }

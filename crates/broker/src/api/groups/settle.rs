@@ -14,7 +14,8 @@ use futures::StreamExt;
 use tokio::time::Instant;
 
 use super::pattern_rights::PatternRights;
-use super::rebalance::{matching, partitions_of};
+use super::patterns::Matches;
+use super::rebalance::partitions_of;
 use crate::api::records::offset_at_leader;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -47,6 +48,7 @@ pub(super) async fn settle(
     node: &Node,
     metadata: &MetadataState,
     rights: &PatternRights<'_>,
+    matches: &Matches,
     coordinator: &Coordinator,
     id: &GroupId,
     newcomer: Option<Newcomer<'_>>,
@@ -60,12 +62,12 @@ pub(super) async fn settle(
     let Some(interests) = interests else { return };
     let matched: BTreeMap<_, _> = interests
         .into_iter()
-        .map(|interest| {
-            let mut topics = topics_of(metadata, &interest);
+        .filter_map(|interest| {
+            let mut topics = topics_of(metadata, matches, &interest)?;
             if let Interest::Pattern(pattern) = &interest {
                 topics.retain(|topic| rights.allows_any(pattern, topic));
             }
-            (interest, topics)
+            Some((interest, topics))
         })
         .collect();
     let member = newcomer.map(|(member, _)| member);
@@ -89,10 +91,15 @@ fn interests(group: &Group) -> BTreeSet<Interest> {
         .collect()
 }
 
-fn topics_of<'a>(metadata: &'a MetadataState, interest: &Interest) -> Vec<&'a Topic> {
+/// `None` for the pattern of a member that has just joined. Its own call settles it.
+fn topics_of<'a>(
+    metadata: &'a MetadataState,
+    matches: &Matches,
+    interest: &Interest,
+) -> Option<Vec<&'a Topic>> {
     match interest {
-        Interest::Topic(name) => metadata.topic_named(name).into_iter().collect(),
-        Interest::Pattern(pattern) => matching(metadata, pattern),
+        Interest::Topic(name) => Some(Vec::from_iter(metadata.topic_named(name))),
+        Interest::Pattern(pattern) => matches.topics(metadata, pattern),
     }
 }
 

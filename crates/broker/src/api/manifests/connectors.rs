@@ -124,6 +124,7 @@ pub(super) fn kept_topics(wanted: &Wanted, rehearsal: &MetadataState) -> Vec<Top
     connectors.extend(named.map(|(name, connector)| (name, connector.properties.clone())));
     let parsed = connectors
         .iter()
+        .take_while(|_| !flotilla_compute::is_abandoned())
         .filter_map(|(name, properties)| ConnectorSettings::parse(name.as_str(), properties).ok());
     parsed
         .map(|parsed| TopicPatterns::with_dead_letters(&parsed.settings))

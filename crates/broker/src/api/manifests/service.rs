@@ -29,11 +29,12 @@ use crate::api::jobs::JobService;
 use crate::api::subscriptions::{start_offsets, work_id};
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::compute::compute;
 use crate::core::majority;
 use crate::core::metadata::level_for_factors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
-use crate::limits::METADATA_COMMAND_BYTES_MAX;
+use crate::limits::{MANIFEST_PLAN_MS_MAX, METADATA_COMMAND_BYTES_MAX};
 
 /// Timeout for a decision of the metadata group.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -50,8 +51,6 @@ const CONCURRENT_MAX: usize = 16;
 pub(crate) struct ManifestService {
     node: Arc<Node>,
     jobs: Arc<JobService>,
-    /// Permit to compute a plan: one at a time.
-    planning: Semaphore,
     /// Permit to hold a manifest that exceeds the size of one message: one at a time.
     pub(super) receiving: Semaphore,
 }
@@ -61,7 +60,6 @@ impl ManifestService {
         Self {
             node,
             jobs,
-            planning: Semaphore::new(1),
             receiving: Semaphore::new(1),
         }
     }
@@ -83,7 +81,7 @@ impl ManifestService {
         self.node.leave_out_later_settings(topics).await;
         let timeout =
             CHANGE_TIMEOUT + Duration::from_secs((manifest.size() / BYTES_PER_SECOND_MIN) as u64);
-        let wanted = Arc::new(self.compute(move || Wanted::read(manifest)).await?);
+        let wanted = Arc::new(compute_in_time(origin, move || Wanted::read(manifest)).await?);
         let factors = wanted.topics.values();
         let factors: Vec<_> = factors
             .filter_map(|topic| topic.replication_factor)
@@ -226,7 +224,7 @@ impl ManifestService {
         let spared = prune.then(|| access::spared(&self.node, origin, &state, &wanted));
         let changes_factors = !changed_factors(&state, &wanted).is_empty();
         let nodes = availability(&self.node, changes_factors).await;
-        self.compute(move || {
+        compute_in_time(origin, move || {
             let rules = Rules {
                 prune,
                 spared: &spared.unwrap_or_default(),
@@ -243,22 +241,6 @@ impl ManifestService {
             Ok((plan, entries))
         })
         .await
-    }
-
-    /// Uses a blocking thread, because checking many schemas and filters can take long.
-    async fn compute<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
-    ) -> Result<T, ApiError> {
-        // The semaphore is never closed.
-        let _turn = self.planning.acquire().await;
-        tokio::task::spawn_blocking(work)
-            .await
-            .unwrap_or_else(|error| {
-                tracing::error!(%error, "comparing a manifest with the cluster failed");
-                let message = "the manifest could not be compared with the cluster";
-                Err(ApiError::new(ErrorCode::Internal, message))
-            })
     }
 
     /// Proposes the plan and waits until this node has applied it.
@@ -284,6 +266,21 @@ impl ManifestService {
         }
         Ok(())
     }
+}
+
+/// Checking many schemas and connectors can take long.
+async fn compute_in_time<T: Send + 'static>(
+    origin: &Origin,
+    work: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
+) -> Result<T, ApiError> {
+    let (share, limit) = (origin.share(), Duration::from_millis(MANIFEST_PLAN_MS_MAX));
+    let computed = tokio::time::timeout(limit, compute(&share, work)).await;
+    computed.map_err(|_| {
+        invalid(&format!(
+            "the manifest was not checked within {} s, which is the limit: divide it into several files",
+            limit.as_secs()
+        ))
+    })?
 }
 
 impl ApiService for ManifestService {

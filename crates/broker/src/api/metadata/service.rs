@@ -1,6 +1,6 @@
 //! The `Metadata` service: nodes, topics, partition leaders and producer ids.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use flotilla_protocol::limits::TOPICS_PER_REQUEST_MAX;
@@ -15,6 +15,7 @@ use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::{errors, majority};
+use crate::limits::REPEATED_PARTITIONS_MAX;
 
 pub(crate) struct MetadataService {
     node: Arc<Node>,
@@ -169,6 +170,7 @@ pub(crate) async fn find_topics(
             .map(|topic| (topic.name.as_str().to_owned(), Ok(topic)))
             .collect());
     }
+    refuse_repeats(node, names, origin)?;
     let find_all = |state: &MetadataState| {
         let find = |text: &String| (text.clone(), find_topic(node, state, text, origin));
         names.iter().map(find).collect::<Vec<_>>()
@@ -190,6 +192,25 @@ pub(crate) async fn find_topics(
             })
             .collect()),
     }
+}
+
+/// Each name gets its own entry, so repeated names could make a response of hundreds of megabytes.
+fn refuse_repeats(node: &Node, names: &[String], origin: &Origin) -> Result<(), ApiError> {
+    let (state, mut seen) = (node.state(), HashSet::new());
+    let repeated = names.iter().filter(|name| !seen.insert(*name));
+    let repeated = repeated.filter_map(|name| find_topic(node, &state, name, origin).ok());
+    let mut partitions = 0;
+    for topic in repeated {
+        partitions += topic.partition_count();
+        if partitions > REPEATED_PARTITIONS_MAX {
+            return Err(errors::invalid(format!(
+                "the request repeats topics with more than {REPEATED_PARTITIONS_MAX} partitions in all, which is the \
+                 limit: name {} once",
+                topic.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn find_topic(

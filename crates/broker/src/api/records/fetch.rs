@@ -84,7 +84,7 @@ impl FetchService {
         let options = FetchOptions::read(&request)?;
         let responses = self.open(request, &options, origin).await?;
         Ok(if options.plain_records {
-            Box::pin(PlainResponses::new(responses, &options).into_stream())
+            Box::pin(PlainResponses::new(responses, &options, origin.share()).into_stream())
         } else {
             responses
         })
@@ -106,7 +106,7 @@ impl FetchService {
             }
             let responses = self.forward_to(leader, request, &options, &origin).await?;
             Ok::<FetchResponses, _>(
-                PlainResponses::new(responses, &options)
+                PlainResponses::new(responses, &options, origin.share())
                     .into_stream()
                     .boxed(),
             )

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use flotilla_batch::RecordBatch;
+use flotilla_compute::Share;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::Offset;
 
@@ -16,12 +17,13 @@ const FULL_BYTES: usize = GRPC_RECEIVED_BYTES_DEFAULT / 2;
 /// Replaces each batch with gaps by several batches without them. Returns at least one response.
 pub(super) async fn divide(
     mut response: v1::FetchResponse,
+    share: &Share,
 ) -> Result<VecDeque<v1::FetchResponse>, ApiError> {
     let mut batches = VecDeque::new();
     while !response.batches.is_empty() {
         let batch = take_batch(&mut response)?;
         if batch.has_gaps() {
-            batches.extend(payload::walk(&batch, RecordBatch::split_at_gaps).await?);
+            batches.extend(payload::walk(&batch, share, RecordBatch::split_at_gaps).await?);
         } else {
             batches.push_back(batch);
         }

@@ -1,6 +1,7 @@
 //! Looks up the start and end offsets of logs, and offsets by timestamp, at the partition leaders, or at a
 //! remaining replica if there is no majority.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use flotilla_protocol::v1::fetch_client::FetchClient;
@@ -58,9 +59,9 @@ pub(crate) async fn list_offsets(
         return Err(invalid("`after_deletion` requires the spec earliest"));
     }
     if request.partitions.len() > TOPIC_PARTITIONS_MAX as usize {
-        return Err(invalid(
-            "the request names more partitions than a topic can have",
-        ));
+        return Err(invalid(&format!(
+            "the request names more partitions than a topic can have, which is {TOPIC_PARTITIONS_MAX}"
+        )));
     }
     let partition_count = node.partition_count(&name).await?;
     let partitions = if request.partitions.is_empty() {
@@ -74,16 +75,19 @@ pub(crate) async fn list_offsets(
     };
     let deadline = Instant::now() + timeout;
     let name = &name;
-    let offsets = futures::stream::iter(partitions.into_iter().enumerate())
-        .map(async |(place, index)| {
+    // A partition that is named twice is looked up once: a timestamp can take a search.
+    let offsets = futures::stream::iter(BTreeSet::from_iter(partitions.iter().copied()))
+        .map(async |index| {
             let deadline = deadline.min(Instant::now() + partition_timeout);
             let offset = partition_offset(node, name, index, wanted, deadline, origin);
-            (place, offset.await)
+            (index, offset.await)
         })
         .buffer_unordered(CONCURRENT_MAX);
-    let mut offsets: Vec<_> = offsets.collect().await;
-    offsets.sort_unstable_by_key(|(place, _)| *place);
-    Ok(offsets.into_iter().map(|(_, offset)| offset).collect())
+    let offsets: BTreeMap<_, _> = offsets.collect().await;
+    Ok(partitions
+        .iter()
+        .map(|index| offsets[index].clone())
+        .collect())
 }
 
 async fn partition_offset(

@@ -14,6 +14,7 @@ use flotilla_batch::{
     BatchBuilder, BatchContents, BatchError, Compression, Header, Record, RecordBatch,
     TimestampType,
 };
+use flotilla_compute::{Share, Turn};
 use flotilla_config::TopicConfig;
 use flotilla_net::memory::budget;
 use flotilla_protocol::v1::produce_request::Payload;
@@ -22,10 +23,8 @@ use flotilla_types::{
     ErrorCode, MessageId, PartitionIndex, SourcePosition, Timestamp, partition_of_key,
 };
 
-/// Compressed batches above this size are checked on a blocking thread, in bytes.
-const COMPRESSED_INLINE_MAX: usize = 64 << 10;
-/// The same limit for uncompressed batches.
-const PLAIN_INLINE_MAX: usize = 1 << 20;
+use crate::core::compute::failed;
+
 const NO_KEY: &str =
     "a record has no key, but the topic keeps the newest record of each key: give it a key";
 /// Approximate overhead of a record in addition to its key, value and headers, in bytes.
@@ -85,11 +84,14 @@ pub(crate) async fn to_batch(
     payload: &Payload,
     config: &TopicConfig,
     now: Timestamp,
+    share: &Share,
 ) -> Result<RecordBatch, ApiError> {
     match payload {
         Payload::Records(records) => pack(records.records.iter(), config, now),
-        Payload::Batch(bytes) => check(bytes.clone(), config, now).await,
-        Payload::Positioned(positioned) => check(positioned.batch.clone(), config, now).await,
+        Payload::Batch(bytes) => check(bytes.clone(), config, now, share).await,
+        Payload::Positioned(positioned) => {
+            check(positioned.batch.clone(), config, now, share).await
+        }
     }
 }
 
@@ -130,9 +132,10 @@ async fn check(
     bytes: Bytes,
     config: &TopicConfig,
     now: Timestamp,
+    share: &Share,
 ) -> Result<RecordBatch, ApiError> {
     let batch = RecordBatch::parse(bytes)?;
-    let contents = verify(&batch).await?;
+    let contents = verify(&batch, share).await?;
     check_record_bytes(contents.largest_record_bytes, config)?;
     if config.cleanup_policy.compacts() && contents.keyless_count > 0 {
         return Err(invalid(NO_KEY));
@@ -147,31 +150,30 @@ fn stamp(batch: RecordBatch, config: &TopicConfig, now: Timestamp) -> RecordBatc
     }
 }
 
-async fn verify(batch: &RecordBatch) -> Result<BatchContents, ApiError> {
-    walk(batch, RecordBatch::verify_records).await
+async fn verify(batch: &RecordBatch, share: &Share) -> Result<BatchContents, ApiError> {
+    match batch.verify_records_briefly() {
+        Some(contents) => Ok(contents?),
+        None => walk(batch, share, RecordBatch::verify_records).await,
+    }
 }
 
 /// Decodes all records of a stored batch.
-pub(super) async fn unpack(batch: RecordBatch) -> Result<Vec<Record>, ApiError> {
-    walk(&batch, RecordBatch::records).await
+pub(super) async fn unpack(batch: RecordBatch, share: &Share) -> Result<Vec<Record>, ApiError> {
+    match batch.records_briefly() {
+        Some(records) => Ok(records?),
+        None => walk(&batch, share, RecordBatch::records).await,
+    }
 }
 
-/// Runs a function that reads all records. Large batches are processed on a blocking thread, so that other
-/// tasks are not delayed.
+/// Runs a function that reads all records in the background, so that other tasks are not delayed.
 pub(super) async fn walk<T: Send + 'static>(
     batch: &RecordBatch,
+    share: &Share,
     read: fn(&RecordBatch) -> Result<T, BatchError>,
 ) -> Result<T, ApiError> {
-    let inline_max = match batch.compression() {
-        Compression::None => PLAIN_INLINE_MAX,
-        Compression::Gzip | Compression::Snappy | Compression::Lz4 | Compression::Zstd => {
-            COMPRESSED_INLINE_MAX
-        }
-    };
-    if batch.len() <= inline_max {
-        return Ok(read(batch)?);
-    }
     let batch = batch.clone();
+    // The place comes first: memory that waits for a busy principal would be missing for all others.
+    let turn = Turn::take(share).await;
     let memory = match batch.compression() {
         Compression::None => None,
         _ => Some(
@@ -181,15 +183,11 @@ pub(super) async fn walk<T: Send + 'static>(
                 .await,
         ),
     };
-    let walked = tokio::task::spawn_blocking(move || {
+    let walked = turn.run(move || {
         let _memory = memory;
         read(&batch)
     });
-    let walked = walked.await.map_err(|error| {
-        tracing::error!(%error, "reading a batch failed");
-        ApiError::new(ErrorCode::Internal, "the batch could not be read")
-    })?;
-    Ok(walked?)
+    Ok(walked.await.map_err(failed)??)
 }
 
 fn check_record_bytes(bytes: usize, config: &TopicConfig) -> Result<(), ApiError> {

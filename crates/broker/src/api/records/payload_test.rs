@@ -7,6 +7,7 @@ use flotilla_batch::limits::{BATCH_BYTES_MAX, BATCH_DECOMPRESSED_BYTES_MAX};
 use super::*;
 
 const NOW: Timestamp = Timestamp::from_millis(1_000);
+const SHARE: Share = Share::for_purpose("test");
 
 fn record(key: Option<&'static str>, value: &'static str) -> v1::Record {
     v1::Record {
@@ -62,7 +63,7 @@ fn small_records(max_record_bytes: u32) -> TopicConfig {
 }
 
 async fn code_of(payload: &Payload, config: &TopicConfig) -> Option<ErrorCode> {
-    to_batch(payload, config, NOW)
+    to_batch(payload, config, NOW, &SHARE)
         .await
         .err()
         .map(|error| error.code)
@@ -73,7 +74,7 @@ async fn plain_records_keep_order_and_fields_when_packed() {
     let mut dated = record(Some("k"), "two");
     dated.timestamp_ms = Some(77);
     let payload = plain(vec![record(None, "one"), dated]);
-    let batch = to_batch(&payload, &TopicConfig::default(), NOW)
+    let batch = to_batch(&payload, &TopicConfig::default(), NOW, &SHARE)
         .await
         .unwrap();
     let records = batch.records().unwrap();
@@ -158,7 +159,10 @@ async fn batch_header_is_normalized_from_its_records() {
         bytes[51..57].fill(0);
     });
     let config = TopicConfig::default();
-    assert_eq!(to_batch(&payload, &config, NOW).await.unwrap(), sound);
+    assert_eq!(
+        to_batch(&payload, &config, NOW, &SHARE).await.unwrap(),
+        sound
+    );
 }
 
 #[tokio::test]

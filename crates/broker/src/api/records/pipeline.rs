@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_compute::Share;
 use flotilla_otlp::Produced;
 use flotilla_protocol::{ApiError, OffsetRange, v1};
 use flotilla_raft::{AppendChain, AppendError, Partition, ProposeError};
@@ -52,6 +53,7 @@ pub(crate) struct Pipeline {
     node: Arc<Node>,
     schemas: Arc<SchemasInForce>,
     origin: Origin,
+    share: Share,
     key: PipelineKey,
     responses: ResponseSender,
     /// Requests to process before newly received ones.
@@ -90,6 +92,7 @@ impl Pipeline {
         Self {
             node: Arc::clone(&service.node),
             schemas: Arc::clone(&service.schemas),
+            share: origin.share(),
             origin,
             key,
             responses,
@@ -315,8 +318,15 @@ impl Pipeline {
         if self.node.room() == RecordRoom::DiskFull {
             return Err(Outcome::Failed(errors::disk_full(self.node.id)));
         }
-        let now = self.node.now();
-        let reading = Submission::read(&self.node, &self.schemas, &arrival.payload, located, now);
+        let (now, payload) = (self.node.now(), &arrival.payload);
+        let reading = Submission::read(
+            &self.node,
+            &self.schemas,
+            payload,
+            located,
+            now,
+            &self.share,
+        );
         let submission = match timeout_at(arrival.deadline, reading).await {
             Ok(submission) => submission.map_err(Outcome::Failed)?,
             Err(_) => return Err(Outcome::Failed(not_checked_in_time())),

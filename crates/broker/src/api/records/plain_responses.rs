@@ -9,6 +9,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use flotilla_batch::limits::BATCH_DECOMPRESSED_BYTES_MAX;
 use flotilla_batch::{Compression, Record, RecordBatch};
+use flotilla_compute::Share;
 use flotilla_net::ConnectionHandle;
 use flotilla_net::memory::{Lease, budget};
 use flotilla_protocol::{ApiError, v1};
@@ -26,6 +27,7 @@ const HEADER_OVERHEAD_BYTES: usize = 16;
 
 pub(super) struct PlainResponses<S> {
     responses: Pin<Box<S>>,
+    share: Share,
     bytes_max: usize,
     end_offset: Option<Offset>,
     records_left: u64,
@@ -42,9 +44,10 @@ impl<S> PlainResponses<S>
 where
     S: Stream<Item = Result<v1::FetchResponse, Status>> + Send,
 {
-    pub(super) fn new(responses: S, options: &FetchOptions) -> Self {
+    pub(super) fn new(responses: S, options: &FetchOptions, share: Share) -> Self {
         Self {
             responses: Box::pin(responses),
+            share,
             bytes_max: options.bytes_max,
             end_offset: options.end_offset,
             records_left: options.records_max.unwrap_or(u64::MAX),
@@ -132,7 +135,7 @@ where
         } else {
             pool.charge(0, connection)
         };
-        self.records = payload::unpack(batch).await?.into();
+        self.records = payload::unpack(batch, &self.share).await?.into();
         // The records of an uncompressed batch share its memory.
         let own = self
             .records
@@ -243,7 +246,11 @@ mod tests {
         stored: Vec<Result<v1::FetchResponse, Status>>,
         options: &FetchOptions,
     ) -> Vec<v1::FetchResponse> {
-        let responses = PlainResponses::new(futures::stream::iter(stored), options);
+        let responses = PlainResponses::new(
+            futures::stream::iter(stored),
+            options,
+            Share::for_purpose("test"),
+        );
         let responses: Vec<_> = responses.into_stream().collect().await;
         let responses = responses
             .into_iter()

@@ -70,6 +70,7 @@ impl ProduceService {
         &self,
         located: &Located,
         record: v1::Record,
+        origin: &Origin,
     ) -> Result<(), ApiError> {
         let payload = Payload::Records(v1::PlainRecords {
             records: vec![record],
@@ -80,6 +81,7 @@ impl ProduceService {
             &payload,
             located,
             self.node.now(),
+            &origin.share(),
         )
         .await;
         read.map(drop)

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 
 use flotilla_batch::RecordBatch;
+use flotilla_compute::Share;
 use flotilla_config::TopicConfig;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, v1};
@@ -15,7 +16,7 @@ use flotilla_types::{MessageId, Offset, SourcePosition, Term, Timestamp};
 
 use super::payload;
 use super::response::{RecordPlace, Stored};
-use super::validation::{SchemasInForce, Unvalidated};
+use super::validation::{SchemasInForce, Unvalidated, validate};
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::router::Located;
@@ -71,14 +72,15 @@ impl Submission {
         payload: &Payload,
         located: &Located,
         now: Timestamp,
+        share: &Share,
     ) -> Result<Self, ApiError> {
         if let Payload::Positioned(_) = payload {
             node.require_support("source positions").await?;
         }
-        let schema = schemas.of_topic(node, located).await?;
-        let submission = Self::unpack(payload, &located.config, now).await?;
+        let schema = schemas.of_topic(node, located, share).await?;
+        let submission = Self::unpack(payload, &located.config, now, share).await?;
         if let Some(schema) = schema {
-            schemas.validate(&schema, submission.unvalidated()).await?;
+            validate(&schema, submission.unvalidated(), share).await?;
         }
         Ok(submission)
     }
@@ -87,6 +89,7 @@ impl Submission {
         payload: &Payload,
         config: &TopicConfig,
         now: Timestamp,
+        share: &Share,
     ) -> Result<Self, ApiError> {
         if let Payload::Records(records) = payload
             && config.deduplication_window_ms > 0
@@ -100,7 +103,7 @@ impl Submission {
             let batch = identified.pack(now)?;
             return Ok(Self::Identified(identified, batch));
         }
-        let batch = payload::to_batch(payload, config, now).await?;
+        let batch = payload::to_batch(payload, config, now, share).await?;
         match payload {
             Payload::Positioned(positioned) => {
                 let producer = batch.producer();

@@ -8,14 +8,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flotilla_batch::{Compression, RecordBatch};
+use flotilla_compute::Share;
 use flotilla_config::Visibility;
 use flotilla_protocol::{ApiError, RefusedRecord};
 use flotilla_schema::Schema;
 use flotilla_state::metadata::Topic;
 use flotilla_types::{ErrorCode, TopicId, TopicName};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 
+use crate::core::compute::{compute, refuse_when_abandoned};
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::router::Located;
@@ -23,31 +24,19 @@ use crate::core::router::Located;
 /// Maximum cost of a validation that runs directly on the async runtime: the size of the records in bytes times
 /// the weight of the schema, which is the worst case.
 const INLINE_MAX: usize = 4 << 20;
-/// Number of requests that are validated concurrently on blocking threads. A schema can make validation slow,
-/// and these threads are also used for other work.
-const TURNS: usize = 2;
 /// Longest list of the refused records of a request, in bytes of its messages.
 const REFUSED_BYTES_MAX: usize = 256 << 10;
 
 /// Compiled schemas of the topics to which records were produced.
+#[derive(Default)]
 pub(crate) struct SchemasInForce {
     compiled: Mutex<HashMap<TopicId, Compiled>>,
-    turns: Semaphore,
 }
 
 #[derive(Clone)]
 struct Compiled {
     version: u32,
     schema: Arc<Schema>,
-}
-
-impl Default for SchemasInForce {
-    fn default() -> Self {
-        Self {
-            compiled: Mutex::default(),
-            turns: Semaphore::new(TURNS),
-        }
-    }
 }
 
 impl SchemasInForce {
@@ -57,6 +46,7 @@ impl SchemasInForce {
         &self,
         node: &Node,
         located: &Located,
+        share: &Share,
     ) -> Result<Option<Arc<Schema>>, ApiError> {
         let state = node.state();
         let topic = state
@@ -73,7 +63,7 @@ impl SchemasInForce {
         if let Some(known) = known.filter(|known| known.version == version) {
             return Ok(Some(known.schema));
         }
-        let schema = compile(topic).await?;
+        let schema = compile(topic, share).await?;
         let compiled = Compiled {
             version,
             schema: schema.clone(),
@@ -83,27 +73,23 @@ impl SchemasInForce {
         known.insert(topic.id, compiled);
         Ok(Some(schema))
     }
+}
 
-    /// Returns an error that describes the first invalid value and names the others.
-    pub(crate) async fn validate(
-        &self,
-        schema: &Arc<Schema>,
-        unvalidated: Unvalidated,
-    ) -> Result<(), ApiError> {
-        if unvalidated.cost(schema) <= INLINE_MAX {
-            return validate_all(schema, &unvalidated.into_values()?);
-        }
-        // Records are decompressed only after the permit is acquired, to limit the memory. The semaphore is
-        // never closed.
-        let _turn = self.turns.acquire().await;
-        let schema = schema.clone();
-        let validate = move || validate_all(&schema, &unvalidated.into_values()?);
-        let validated = tokio::task::spawn_blocking(validate);
-        validated.await.map_err(|error| {
-            tracing::error!(%error, "validating records failed");
-            ApiError::new(ErrorCode::Internal, "the records could not be validated")
-        })?
+/// Returns an error that describes the first invalid value and names the others.
+pub(crate) async fn validate(
+    schema: &Arc<Schema>,
+    unvalidated: Unvalidated,
+    share: &Share,
+) -> Result<(), ApiError> {
+    if unvalidated.cost(schema) <= INLINE_MAX {
+        return validate_all(schema, &unvalidated.into_values()?);
     }
+    // Records are decompressed only when they have a place in the pool, which limits the memory.
+    let schema = schema.clone();
+    compute(share, move || {
+        validate_all(&schema, &unvalidated.into_values()?)
+    })
+    .await
 }
 
 /// Records to validate.
@@ -135,7 +121,7 @@ impl Unvalidated {
     }
 }
 
-async fn compile(topic: &Topic) -> Result<Arc<Schema>, ApiError> {
+async fn compile(topic: &Topic, share: &Share) -> Result<Arc<Schema>, ApiError> {
     let unreadable = |error: String| {
         tracing::error!(topic = %topic.name, error, "the schema of a topic cannot be compiled");
         let message = "the schema of the topic cannot be read by this node: register it again";
@@ -145,7 +131,7 @@ async fn compile(topic: &Topic) -> Result<Arc<Schema>, ApiError> {
         return Err(unreadable("it does not exist".to_owned()));
     };
     let text = latest.text.clone();
-    let compiled = tokio::task::spawn_blocking(move || Schema::parse(&text));
+    let compiled = flotilla_compute::run(share, move || Schema::parse(&text));
     let compiled = compiled
         .await
         .map_err(|error| unreadable(error.to_string()))?;
@@ -159,6 +145,7 @@ fn validate_all(schema: &Schema, values: &[Option<Bytes>]) -> Result<(), ApiErro
     let mut refused_bytes = 0;
     for (position, value) in (0..).zip(values) {
         let Some(value) = value else { continue };
+        refuse_when_abandoned()?;
         if let Err(violations) = schema.validate(value) {
             let error = |which: &str| {
                 let message = format!("{which} does not match the topic's schema: {violations}");

@@ -51,6 +51,7 @@ impl ScheduledService {
     async fn schedule(
         &self,
         request: v1::ScheduleMessageRequest,
+        origin: &Origin,
     ) -> Result<v1::ScheduleMessageResponse, ApiError> {
         let node = &self.node;
         let topic = TopicName::parse(&request.topic)?;
@@ -73,7 +74,9 @@ impl ScheduledService {
         let message_id = record.message_id.take();
         add_message_id(&mut record, message_id.as_deref());
         let message_id = message_id.map(|id| own_id(&id, &located)).transpose()?;
-        self.produce.refuse_record(&located, record.clone()).await?;
+        self.produce
+            .refuse_record(&located, record.clone(), origin)
+            .await?;
         require_schedule(node).await?;
         self.load.refuse_when_full(node, &self.jobs)?;
         record.timestamp_ms = None;
@@ -295,9 +298,9 @@ impl LocalCall for v1::ScheduleMessageRequest {
     async fn handle(
         self,
         service: &ScheduledService,
-        _: Origin,
+        origin: Origin,
     ) -> Result<Self::Response, ApiError> {
-        service.schedule(self).await
+        service.schedule(self, &origin).await
     }
 }
 

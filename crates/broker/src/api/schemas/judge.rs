@@ -6,6 +6,7 @@ use flotilla_schema::{Schema, SchemaError, check_compatible};
 use flotilla_state::metadata::{FormatLevel, SchemaVersion};
 use flotilla_types::{ErrorCode, SchemaCompatibility};
 
+use crate::core::compute::refuse_when_abandoned;
 use crate::core::errors;
 
 /// The result for a valid schema.
@@ -39,6 +40,8 @@ pub(crate) fn judge(
     if latest == Some(text) {
         return Ok(has_latest);
     }
+    // A topics file has many schemas.
+    refuse_when_abandoned()?;
     let invalid = |error: SchemaError| refuse(ErrorCode::SchemaInvalid, &error.to_string());
     let newer = Schema::parse(text).map_err(invalid)?;
     let older = latest.map(Schema::parse);

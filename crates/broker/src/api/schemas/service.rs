@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::{FormatLevel, MetadataCommand, MetadataRejection, Topic};
+use flotilla_state::metadata::{MetadataCommand, MetadataRejection, Topic};
 use flotilla_types::{ErrorCode, TopicName};
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::{Judgement, judge};
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::compute::compute;
 use crate::core::errors;
 use crate::core::majority;
 use crate::core::metadata::Proposed;
@@ -26,16 +26,11 @@ const ATTEMPTS_MAX: usize = 5;
 
 pub(crate) struct SchemaService {
     node: Arc<Node>,
-    /// Permit to validate a schema: one at a time.
-    judging: Semaphore,
 }
 
 impl SchemaService {
     pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self {
-            node,
-            judging: Semaphore::new(1),
-        }
+        Self { node }
     }
 
     /// If another schema was registered in the meantime, validates again, unless the caller has specified the
@@ -43,6 +38,7 @@ impl SchemaService {
     async fn register(
         &self,
         request: v1::RegisterSchemaRequest,
+        origin: &Origin,
     ) -> Result<v1::RegisterSchemaResponse, ApiError> {
         let name = TopicName::parse(&request.topic)?;
         let schema: Arc<str> = request.schema.into();
@@ -53,7 +49,7 @@ impl SchemaService {
             attempts_left -= 1;
             let topic = self.topic(&name).await?;
             refuse_other_version(&topic, expected)?;
-            match self.register_after(topic, &schema, deadline).await {
+            match self.register_after(topic, &schema, deadline, origin).await {
                 Err(error) if error.code == ErrorCode::VersionConflict => {
                     if expected.is_some() || attempts_left == 0 {
                         return Err(error);
@@ -70,6 +66,7 @@ impl SchemaService {
         topic: Topic,
         schema: &Arc<str>,
         deadline: Instant,
+        origin: &Origin,
     ) -> Result<v1::RegisterSchemaResponse, ApiError> {
         let command = MetadataCommand::RegisterSchema {
             name: topic.name.clone(),
@@ -82,7 +79,7 @@ impl SchemaService {
             version,
             is_new,
             warnings,
-        } = self.judge(topic, schema.clone()).await?;
+        } = self.judge(topic, schema.clone(), origin).await?;
         if is_new {
             let proposed = self.node.propose(&command, deadline).await?;
             tracing::info!(topic = %name, version, "schema registered");
@@ -96,11 +93,15 @@ impl SchemaService {
         })
     }
 
-    async fn judge(&self, topic: Topic, schema: Arc<str>) -> Result<Judgement, ApiError> {
+    async fn judge(
+        &self,
+        topic: Topic,
+        schema: Arc<str>,
+        origin: &Origin,
+    ) -> Result<Judgement, ApiError> {
         let level = self.node.settled_format_level().await;
-        // The semaphore is never closed.
-        let _turn = self.judging.acquire().await;
-        judge_blocking(topic, level, schema).await
+        let judging = move || judge(&topic.schemas, &topic.config, level, &schema);
+        compute(&origin.share(), judging).await
     }
 
     /// Returns the current state of the topic in the cluster, because a schema must be compared with the latest
@@ -142,8 +143,12 @@ impl Call for v1::RegisterSchemaRequest {
 }
 
 impl LocalCall for v1::RegisterSchemaRequest {
-    async fn handle(self, service: &SchemaService, _: Origin) -> Result<Self::Response, ApiError> {
-        service.register(self).await
+    async fn handle(
+        self,
+        service: &SchemaService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.register(self, &origin).await
     }
 }
 
@@ -201,35 +206,24 @@ impl Call for v1::CheckSchemaRequest {
 }
 
 impl LocalCall for v1::CheckSchemaRequest {
-    async fn handle(self, service: &SchemaService, _: Origin) -> Result<Self::Response, ApiError> {
+    async fn handle(
+        self,
+        service: &SchemaService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
         let name = TopicName::parse(&self.topic)?;
         let topic = service.topic(&name).await?;
         let Judgement {
             version,
             is_new,
             warnings,
-        } = service.judge(topic, self.schema.into()).await?;
+        } = service.judge(topic, self.schema.into(), &origin).await?;
         Ok(v1::CheckSchemaResponse {
             version,
             is_new,
             warnings,
         })
     }
-}
-
-/// Validates on a blocking thread, because a schema can be expensive to validate.
-async fn judge_blocking(
-    topic: Topic,
-    level: FormatLevel,
-    schema: Arc<str>,
-) -> Result<Judgement, ApiError> {
-    let judged =
-        tokio::task::spawn_blocking(move || judge(&topic.schemas, &topic.config, level, &schema));
-    judged.await.unwrap_or_else(|error| {
-        tracing::error!(%error, "validating a schema failed");
-        let message = "the schema could not be validated";
-        Err(ApiError::new(ErrorCode::Internal, message))
-    })
 }
 
 fn refuse_other_version(topic: &Topic, expected: Option<u32>) -> Result<(), ApiError> {

@@ -19,7 +19,7 @@ use super::forwarded_caller::{self, HOPS};
 use super::valid_until::ValidUntil;
 
 /// This call requires no authentication, so that every user can find out why a token is refused.
-const OPEN_TO_ALL: &str = "/flotilla.v1.Access/ExplainToken";
+pub(super) const OPEN_TO_ALL: &str = "/flotilla.v1.Access/ExplainToken";
 
 /// Authenticates clients by token, API key or certificate.
 pub(crate) fn authenticate_clients(routes: Routes, authenticator: &Authenticator) -> Routes {
@@ -59,7 +59,13 @@ impl AuthLayer {
                     token: token(&head.headers)?,
                     certificate: certificate.and_then(RemoteCertificate::identity),
                 };
-                authenticator.identify(credentials).await
+                let identified = authenticator.identify(credentials).await;
+                match (certificate.map(RemoteCertificate::admission), &identified) {
+                    (Some(admission), Ok(_)) => admission.admit(),
+                    (Some(admission), Err(_)) => admission.refuse(),
+                    (None, _) => {}
+                }
+                identified
             }
             Self::Peers => {
                 let metadata = MetadataMap::from_headers(std::mem::take(&mut head.headers));

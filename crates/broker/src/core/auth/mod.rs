@@ -10,9 +10,11 @@ mod auth_layer;
 mod authenticator;
 mod config;
 pub(crate) mod forwarded_caller;
+mod open_calls;
 mod valid_until;
 
 pub(crate) use auth_layer::{accept_forwarded_callers, authenticate_clients};
 pub(crate) use authenticator::Authenticator;
 pub use config::{AuthConfig, BootstrapKey};
+pub(crate) use open_calls::limit_open_calls;
 pub(crate) use valid_until::ValidUntil;

@@ -8,7 +8,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use flotilla_cdc_config::{ConnectorFile, PropertyChanges};
 use flotilla_client::admin::{ConnectorChange, ConnectorDescription};
-use flotilla_client::{Admin, ClientError, ErrorCode, WorkName};
+use flotilla_client::{Client, ClientError, ErrorCode, WorkName};
 use serde::{Deserialize, Serialize};
 
 use super::bodies::{self, InfoBody, StatusBody};
@@ -72,21 +72,23 @@ pub(super) async fn create(
     file: ConnectorFile,
 ) -> Result<Response, Problem> {
     let name = name_in(&file)?;
-    let admin = caller.client.admin();
-    let created = create_from(&admin, &name, &file).await?;
+    let created = create_from(&caller.client, &name, &file).await?;
     Ok(respond(StatusCode::CREATED, &created))
 }
 
 async fn create_from(
-    admin: &Admin,
+    client: &Client,
     name: &WorkName,
     file: &ConnectorFile,
 ) -> Result<ConnectorDescription, Problem> {
-    let properties = &file.properties.set;
+    let (admin, properties) = (client.admin(), &file.properties.set);
     let created = admin
         .create_connector(name, properties.clone(), false)
         .await;
-    let created = created.map_err(|error| invalid_config(error, name, properties))?;
+    let created = match created {
+        Ok(created) => created,
+        Err(error) => return Err(invalid_config(client, error, name, properties).await),
+    };
     if !file.is_paused {
         return Ok(created);
     }
@@ -133,10 +135,10 @@ pub(super) async fn replace(
     match admin.alter_connector(&name, change).await {
         Ok(changed) => Ok(respond(StatusCode::OK, &changed)),
         Err(error) if error.code() == ErrorCode::UnknownConnector => {
-            let created = create_from(&admin, &name, &file).await?;
+            let created = create_from(&caller.client, &name, &file).await?;
             Ok(respond(StatusCode::CREATED, &created))
         }
-        Err(error) => Err(invalid_config(error, &name, &file.properties.set)),
+        Err(error) => Err(invalid_config(&caller.client, error, &name, &file.properties.set).await),
     }
 }
 
@@ -156,25 +158,25 @@ pub(super) async fn change(
     };
     match admin.alter_connector(&name, change.clone()).await {
         Ok(changed) => Ok(respond(StatusCode::OK, &changed)),
-        Err(error) => Err(invalid_change(&admin, &name, change, error).await),
+        Err(error) => Err(invalid_change(&caller.client, &name, change, error).await),
     }
 }
 
 /// The errors of the properties as they would be after the change.
 async fn invalid_change(
-    admin: &Admin,
+    client: &Client,
     name: &WorkName,
     change: ConnectorChange,
     error: ClientError,
 ) -> Problem {
     let present = match error.code() {
-        ErrorCode::ConfigInvalid => admin.describe_connector(name).await.ok(),
+        ErrorCode::ConfigInvalid => client.admin().describe_connector(name).await.ok(),
         _ => None,
     };
     let mut properties = present.map_or_else(BTreeMap::new, |present| present.properties);
     properties.retain(|key, _| !change.reset.contains(key));
     properties.extend(change.set);
-    invalid_config(error, name, &properties)
+    invalid_config(client, error, name, &properties).await
 }
 
 pub(super) async fn delete(

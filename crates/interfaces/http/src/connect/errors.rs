@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use flotilla_client::{ClientError, ErrorCode, WorkName};
+use flotilla_client::{Client, ClientError, ErrorCode, WorkName};
 use serde::Serialize;
 
 use super::credentials;
@@ -49,7 +49,8 @@ pub(super) async fn route_not_found(request: Request) -> Problem {
 }
 
 /// The error for invalid properties, which programs recognize by its first and last line. Other errors stay as they are.
-pub(super) fn invalid_config(
+pub(super) async fn invalid_config(
+    client: &Client,
     error: ClientError,
     name: &WorkName,
     properties: &BTreeMap<String, String>,
@@ -57,7 +58,10 @@ pub(super) fn invalid_config(
     if error.code() != ErrorCode::ConfigInvalid {
         return error.into();
     }
-    let reports = flotilla_cdc_config::check(name.as_str(), properties).into_iter();
+    let (name, properties) = (name.clone(), properties.clone());
+    let check = move || flotilla_cdc_config::check(name.as_str(), &properties);
+    let reports = flotilla_compute::run(&client.compute_share(), check).await;
+    let reports = reports.unwrap_or_default().into_iter();
     let mut errors: Vec<_> = reports
         .flat_map(|report| {
             let errors = report.errors.into_iter();

@@ -5,14 +5,24 @@ use flotilla_cdc_config::{ConnectorFile, ConnectorFileError, PropertyErrors};
 use flotilla_client::WorkName;
 
 use crate::extract::{read_json, work_name};
-use crate::problem::Problem;
+use crate::problem::{Problem, ProblemCode};
 use crate::state::HttpState;
+
+/// Four times the properties that a cluster stores, for white space and escapes.
+const FILE_BYTES_MAX: usize = 256 << 10;
 
 impl FromRequest<HttpState> for ConnectorFile {
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &HttpState) -> Result<Self, Problem> {
         let body = read_json(request, state).await?;
+        if body.bytes.len() > FILE_BYTES_MAX {
+            let detail = format!(
+                "the configuration has {} bytes, but the limit is {FILE_BYTES_MAX}, and a quarter of that without its syntax",
+                body.bytes.len()
+            );
+            return Err(Problem::new(ProblemCode::BodyTooLarge, detail));
+        }
         Ok(Self::parse(&body.bytes)?)
     }
 }

@@ -120,17 +120,20 @@ pub(super) async fn definitions(
 }
 
 pub(super) async fn validate(
-    _: Caller,
+    Caller(caller): Caller,
     InPath(plugin): InPath<String>,
     file: ConnectorFile,
 ) -> Result<Json<ValidationBody>, Problem> {
     refuse_other_plugin(&plugin)?;
     let name = name_in(&file).ok();
-    let name = name.as_ref().map_or("connector", |name| name.as_str());
+    let name = name.map_or_else(|| "connector".to_owned(), |name| name.to_string());
     let mut properties = file.properties.set;
     let class = properties.entry(CLASS_PROPERTY.to_owned());
     class.or_insert_with(|| CLASS.to_owned());
-    let reports = check(name, &properties);
+    let reports = flotilla_compute::run(&caller.client.compute_share(), move || {
+        check(&name, &properties)
+    })
+    .await?;
     Ok(Json(ValidationBody {
         name: CLASS,
         error_count: reports.iter().map(|report| report.errors.len()).sum(),

@@ -25,7 +25,8 @@ pub(super) async fn list(
     let name = known_name(&name)?;
     let admin = caller.client.admin();
     let connector = admin.describe_connector(&name).await?;
-    let parsed = ConnectorSettings::parse(name.as_str(), &connector.properties);
+    let parse = move || ConnectorSettings::parse(connector.name.as_str(), &connector.properties);
+    let parsed = flotilla_compute::run(&caller.client.compute_share(), parse).await?;
     let patterns = parsed.map(|parsed| TopicPatterns::of(&parsed.settings));
     let topics = admin.list_topics().await?.into_iter();
     let topics = topics.map(|topic| topic.name.to_string());

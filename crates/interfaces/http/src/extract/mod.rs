@@ -81,7 +81,13 @@ impl FromRequestParts<HttpState> for Caller {
             token: token(&parts.headers)?,
             certificate: certificate.and_then(RemoteCertificate::identity),
         };
-        Self::authenticate(state, credentials).await
+        let caller = Self::authenticate(state, credentials).await;
+        match (certificate.map(RemoteCertificate::admission), &caller) {
+            (Some(admission), Ok(_)) => admission.admit(),
+            (Some(admission), Err(_)) => admission.refuse(),
+            (None, _) => {}
+        }
+        caller
     }
 }
 

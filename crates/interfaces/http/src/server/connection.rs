@@ -1,14 +1,17 @@
 //! One connection to the HTTP port, with HTTP/1.1 or HTTP/2.
 
 use std::convert::Infallible;
+use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::IntoResponse;
 use axum::{Extension, Router};
 use flotilla_client::ErrorCode;
-use flotilla_net::Connection;
+use flotilla_net::limits::UNAUTHENTICATED_MS_MAX;
+use flotilla_net::{Admission, Connection};
 use futures::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
@@ -17,7 +20,7 @@ use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::graceful::GracefulConnection;
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tower::{Layer, ServiceExt};
 
@@ -37,6 +40,9 @@ const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
 /// Maximum size of response data that is buffered for a slow client.
 const SEND_BYTES_MAX: usize = 64 << 10;
+
+/// A connection on which no request has authenticated is closed gracefully after this time.
+const UNAUTHENTICATED_TIMEOUT: Duration = Duration::from_millis(UNAUTHENTICATED_MS_MAX);
 
 /// Serves connections. Cheap to clone.
 #[derive(Clone)]
@@ -72,7 +78,7 @@ impl ConnectionServer {
     }
 
     async fn serve_http_1(&self, connection: Connection) {
-        let activity = Activity::new();
+        let (activity, admission) = (Activity::new(), connection.remote().admission().clone());
         let service = self.service(&connection, &activity, None);
         let stream = StallGuard::new(connection, self.config.write_stall_limit);
         let stream = TokioIo::new(stream.reporting_to(activity.clone()));
@@ -81,11 +87,12 @@ impl ConnectionServer {
             .header_read_timeout(None)
             .max_buf_size(HEAD_BYTES_MAX);
         let serving = http.serve_connection(stream, service_fn(service));
-        self.watch(serving, &activity).await;
+        self.watch(serving, &activity, &admission).await;
     }
 
-    async fn serve_http_2(&self, connection: Connection) {
-        let activity = Activity::new();
+    async fn serve_http_2(&self, mut connection: Connection) {
+        connection.require_admission(UNAUTHENTICATED_TIMEOUT + self.config.write_stall_limit);
+        let (activity, admission) = (Activity::new(), connection.remote().admission().clone());
         let permits = Some(Arc::clone(&self.streams));
         let service = self.service(&connection, &activity, permits);
         let stall_timeout = self.config.write_stall_limit;
@@ -101,7 +108,7 @@ impl ConnectionServer {
             .keep_alive_interval(stall_timeout)
             .keep_alive_timeout(stall_timeout);
         let serving = http.serve_connection(stream, service_fn(service));
-        self.watch(serving, &activity).await;
+        self.watch(serving, &activity, &admission).await;
         streams.abort();
     }
 
@@ -131,8 +138,12 @@ impl ConnectionServer {
     }
 
     /// Runs a connection until it ends, exceeds a timeout, or the node stops.
-    async fn watch<C: GracefulConnection>(&self, connection: C, activity: &Activity)
-    where
+    async fn watch<C: GracefulConnection>(
+        &self,
+        connection: C,
+        activity: &Activity,
+        admission: &Admission,
+    ) where
         C::Error: std::error::Error,
     {
         let timeouts = ActivityTimeouts {
@@ -150,6 +161,7 @@ impl ConnectionServer {
             }
             () = self.stop.cancelled() => None,
             overdue = activity.overdue(timeouts) => Some(overdue),
+            () = stays_unauthenticated(admission) => Some(Overdue::Idle),
         };
         // An incomplete request was not processed, so the client can send it again.
         if overdue == Some(Overdue::Arriving) || activity.is_arriving() {
@@ -161,6 +173,13 @@ impl ConnectionServer {
             // All requests have a response. The client can still be reading the last one.
             Some(_) => drop(timeout(self.config.write_stall_limit, connection).await),
         }
+    }
+}
+
+async fn stays_unauthenticated(admission: &Admission) {
+    sleep(UNAUTHENTICATED_TIMEOUT).await;
+    if admission.is_admitted() {
+        pending().await
     }
 }
 

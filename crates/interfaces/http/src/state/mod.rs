@@ -4,6 +4,7 @@ mod examinations;
 
 use std::sync::Arc;
 
+use flotilla_compute::Places;
 use flotilla_ingress::Callers;
 use tokio::sync::Semaphore;
 
@@ -13,7 +14,8 @@ use crate::config::HttpConfig;
 use crate::status::NodeStatus;
 
 /// Further searches wait, so that they leave CPU time for producers.
-const SEARCHES_MAX: usize = 2;
+const SEARCHES_MAX: usize = 3;
+const SEARCHES_PER_PRINCIPAL_MAX: usize = 2;
 
 #[derive(Clone)]
 pub(crate) struct HttpState {
@@ -23,8 +25,8 @@ pub(crate) struct HttpState {
     pub(crate) bodies: Bodies,
     /// One permit for each live tail.
     pub(crate) tails: Arc<Semaphore>,
-    /// One permit for each request that searches a topic.
-    pub(crate) searches: Arc<Semaphore>,
+    /// One place for each request that searches a topic.
+    pub(crate) searches: Arc<Places>,
     pub(crate) examinations: Arc<Examinations>,
 }
 
@@ -36,7 +38,7 @@ impl HttpState {
             status,
             bodies: Bodies::new(config.body_limit, config.bodies_bytes_max),
             tails: Arc::new(Semaphore::new(config.tails_max)),
-            searches: Arc::new(Semaphore::new(SEARCHES_MAX)),
+            searches: Arc::new(Places::new(SEARCHES_MAX, SEARCHES_PER_PRINCIPAL_MAX)),
             examinations: Arc::new(Examinations::new()),
         }
     }

@@ -4,13 +4,13 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use flotilla_net::limits::UNAUTHENTICATED_BYTES_MAX;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::{error::Elapsed, timeout};
 
 use super::large_request::{self, LARGE_BYTES};
+use crate::limits::KAFKA_REQUEST_BYTES_MAX;
 
-/// A request can contain batches for many partitions.
-pub(crate) const REQUEST_BYTES_MAX: usize = 32 << 20;
 const PREFIX_BYTES: usize = 4;
 /// Space for the next read.
 const STEP_BYTES: usize = 4 << 10;
@@ -24,8 +24,12 @@ pub(crate) enum FrameError {
         "it sends TLS, but this port has none: set tls.certificate_file on the node, or security.protocol=PLAINTEXT in the client"
     )]
     Tls,
-    #[error("its request has {0} bytes, and {REQUEST_BYTES_MAX} are allowed")]
+    #[error("its request has {0} bytes, and {KAFKA_REQUEST_BYTES_MAX} are allowed")]
     TooLarge(u32),
+    #[error(
+        "its request has {0} bytes, and {UNAUTHENTICATED_BYTES_MAX} are allowed before it has authenticated with SASL or a certificate"
+    )]
+    TooLargeUnauthenticated(usize),
     #[error("the rest of its request did not arrive in time")]
     Unfinished(#[from] Elapsed),
     #[error(transparent)]
@@ -35,6 +39,8 @@ pub(crate) enum FrameError {
 pub(crate) struct Frames<S> {
     stream: S,
     received: BytesMut,
+    /// While it is set, only small requests are read.
+    pub(crate) is_unauthenticated: bool,
     /// Timeout for the rest of a request.
     unfinished_timeout: Duration,
 }
@@ -44,6 +50,7 @@ impl<S: AsyncRead + Unpin> Frames<S> {
         Self {
             stream,
             received: BytesMut::new(),
+            is_unauthenticated: false,
             unfinished_timeout,
         }
     }
@@ -57,6 +64,9 @@ impl<S: AsyncRead + Unpin> Frames<S> {
             return Ok(None);
         }
         let length = read_length(&self.received[..PREFIX_BYTES])?;
+        if self.is_unauthenticated && length > UNAUTHENTICATED_BYTES_MAX {
+            return Err(FrameError::TooLargeUnauthenticated(length));
+        }
         self.received.advance(PREFIX_BYTES);
         if length >= LARGE_BYTES {
             let (stream, received) = (&mut self.stream, &mut self.received);
@@ -98,7 +108,7 @@ fn read_length(mut prefix: &[u8]) -> Result<usize, FrameError> {
         _ => {}
     }
     let length = prefix.get_u32();
-    if length as usize > REQUEST_BYTES_MAX {
+    if length as usize > KAFKA_REQUEST_BYTES_MAX {
         return Err(FrameError::TooLarge(length));
     }
     Ok(length as usize)

@@ -2,15 +2,22 @@
 
 use bytes::{Buf, Bytes};
 
-/// The request ends early, or has a length that is impossible.
+use self::ReadError::Malformed;
+use crate::limits::KAFKA_REQUEST_ITEMS_MAX;
+
+/// Why a request cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the request does not follow Kafka's protocol")]
-pub(crate) struct Malformed;
+pub(crate) enum ReadError {
+    /// The request ends early, or has a length that is impossible.
+    #[error("the request does not follow Kafka's protocol")]
+    Malformed,
+    #[error(
+        "the lists of the request have more than {KAFKA_REQUEST_ITEMS_MAX} items, which is the limit"
+    )]
+    TooManyItems,
+}
 
-pub(crate) type Read<T> = Result<T, Malformed>;
-
-/// Maximum number of items in all lists of a request. An item of one byte can take a hundred bytes of memory.
-const ITEMS_MAX: usize = 250_000;
+pub(crate) type Read<T> = Result<T, ReadError>;
 
 /// The rest of a request. Flexible versions have other lengths, and tagged fields at the end of each structure.
 #[derive(Clone, Debug)]
@@ -25,7 +32,7 @@ impl Reader {
         Self {
             bytes,
             is_flexible: false,
-            items_left: ITEMS_MAX,
+            items_left: KAFKA_REQUEST_ITEMS_MAX,
         }
     }
 
@@ -124,7 +131,10 @@ impl Reader {
         if length > self.bytes.len() {
             return Err(Malformed);
         }
-        self.items_left = self.items_left.checked_sub(length).ok_or(Malformed)?;
+        self.items_left = self
+            .items_left
+            .checked_sub(length)
+            .ok_or(ReadError::TooManyItems)?;
         (0..length)
             .map(|_| item(self))
             .collect::<Read<_>>()

@@ -5,6 +5,8 @@ use std::io::IoSlice;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use crate::limits::KAFKA_ERROR_MESSAGES_BYTES_MAX;
+
 /// Shorter byte strings are copied, because a piece of its own costs more.
 const COPIED_MAX: usize = 8 << 10;
 
@@ -14,6 +16,7 @@ pub(crate) struct Writer {
     pieces: VecDeque<Bytes>,
     last: BytesMut,
     is_flexible: bool,
+    error_messages_bytes: usize,
 }
 
 /// A response with its length, as it is sent.
@@ -87,6 +90,14 @@ impl Writer {
 
     pub(crate) fn string(&mut self, text: &str) {
         self.nullable_string(Some(text));
+    }
+
+    /// A message is much longer than the item that it is about, so a response has only the first ones.
+    pub(crate) fn error_message(&mut self, message: Option<&str>) {
+        let message =
+            message.filter(|_| self.error_messages_bytes < KAFKA_ERROR_MESSAGES_BYTES_MAX);
+        self.error_messages_bytes += message.map_or(0, str::len);
+        self.nullable_string(message);
     }
 
     /// One byte string that consists of these pieces.

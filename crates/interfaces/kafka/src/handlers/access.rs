@@ -7,6 +7,7 @@ use super::response_error::{ResponseError, write_error};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
+use crate::limits::KAFKA_ACL_FILTERS_MAX;
 use crate::mapping::acl::Acl;
 
 pub(super) async fn describe(
@@ -59,7 +60,14 @@ pub(super) async fn delete(
 ) -> Handled {
     let mut outcomes = Vec::new();
     for filter in request.structures(read_acl)? {
-        outcomes.push(revoke(client, &filter).await);
+        // Each filter reads all rules.
+        outcomes.push(match outcomes.len() {
+            ..KAFKA_ACL_FILTERS_MAX => revoke(client, &filter).await,
+            _ => {
+                let message = format!("a request can have {KAFKA_ACL_FILTERS_MAX} filters");
+                Err(ResponseError::new(KafkaError::INVALID_REQUEST, message))
+            }
+        });
     }
     response.throttle_time();
     response.array(outcomes, |response, deleted| {

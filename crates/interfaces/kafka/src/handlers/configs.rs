@@ -5,6 +5,7 @@ use flotilla_config::TopicConfig;
 use futures::FutureExt;
 
 use super::each_topic::{NO_TIMEOUT, change_all};
+use super::repeats::merged;
 use super::response_error::{ResponseError, parse_name, write_error};
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
@@ -29,15 +30,16 @@ pub(super) async fn describe(
     response: &mut Writer,
 ) -> Handled {
     let resources = request.structures(|request| {
-        let (kind, name) = (request.i8()?, request.string()?);
-        Ok((kind, name, request.nullable_array(Reader::string)?))
+        let resource = (request.i8()?, request.string()?);
+        Ok((resource, vec![request.array(Reader::string)?]))
     })?;
     let creates_topics = call.session.config.creates_topics;
     let mut described = Vec::with_capacity(resources.len());
-    for (kind, name, keys) in resources {
+    for ((kind, name), key_lists) in merged(resources) {
         let mut settings = describe_one(client, kind, &name, creates_topics).await;
-        if let (Ok(settings), Some(keys)) = (&mut settings, keys.filter(|keys| !keys.is_empty())) {
-            settings.retain(|setting| keys.iter().any(|key| key == setting.name));
+        // An empty list means all settings.
+        if let (Ok(settings), false) = (&mut settings, key_lists.iter().any(Vec::is_empty)) {
+            settings.retain(|setting| key_lists.iter().flatten().any(|key| key == setting.name));
         }
         described.push((kind, name, settings));
     }

@@ -1,9 +1,10 @@
 //! DescribeLogDirs: the disk space of partitions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use flotilla_client::Client;
 
+use super::repeats::merged;
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
@@ -25,11 +26,12 @@ pub(super) async fn describe(
     })?;
     let sizes = read_sizes(call, client).await.map(|mut sizes| {
         if let Some(wanted) = wanted {
+            let wanted = merged(wanted).into_iter();
+            let wanted = wanted.map(|(topic, indexes)| (topic, HashSet::from_iter(indexes)));
+            let wanted: BTreeMap<_, HashSet<_>> = wanted.collect();
             sizes.retain(|name, partitions| {
-                let wanted = wanted.iter().find(|(topic, _)| topic == name);
-                partitions.retain(|(index, _)| {
-                    wanted.is_some_and(|(_, indexes)| indexes.contains(index))
-                });
+                partitions
+                    .retain(|(index, _)| wanted.get(name).is_some_and(|all| all.contains(index)));
                 !partitions.is_empty()
             });
         }

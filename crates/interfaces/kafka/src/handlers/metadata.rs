@@ -1,14 +1,15 @@
 //! Metadata and DescribeTopicPartitions: the nodes, and the leaders of the partitions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
-use flotilla_client::admin::{TopicDescription, TopicPartition, TopicSummary};
+use flotilla_client::admin::{TopicDescription, TopicPartition};
 use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, NodeId, PartitionName, TopicName};
 use futures::FutureExt;
 use tokio::sync::OnceCell;
 
 use super::cluster::{Brokers, NO_NODE, NOT_ASKED, number, write_broker};
 use super::each_topic::{NO_TIMEOUT, change_all};
+use super::repeats::distinct;
 use super::response_error::ResponseError;
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
@@ -20,7 +21,7 @@ use crate::session::topic_ids::to_uuid;
 const LEADER_EPOCH_SINCE: i16 = 7;
 
 /// A topic that the client asks for.
-#[derive(PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 struct Wanted {
     id: u128,
     name: Option<String>,
@@ -150,7 +151,10 @@ pub(super) async fn describe_partitions(
 
 fn read_wanted(request: &mut Reader, version: i16) -> Read<Wanted> {
     let id = if version >= 10 { request.uuid()? } else { 0 };
-    let name = request.nullable_string()?;
+    // With an id, the name has no meaning, and must not make a repeated topic look new.
+    let name = request
+        .nullable_string()?
+        .filter(|name| id == 0 || name.is_empty());
     request.end()?;
     Ok(Wanted { id, name })
 }
@@ -174,6 +178,7 @@ async fn find(
         });
         return Ok((brokers, found.collect()));
     };
+    let wanted = distinct(wanted);
     let creates = may_create && call.session.config.creates_topics;
     let existing = &OnceCell::new();
     let topics = change_all(
@@ -200,7 +205,7 @@ async fn find_one(
     client: &Client,
     wanted: &Wanted,
     creates: bool,
-    existing: &OnceCell<Vec<TopicSummary>>,
+    existing: &OnceCell<HashMap<String, TopicName>>,
 ) -> Result<TopicDescription, KafkaError> {
     let of = |error: ClientError| KafkaError::of(&error);
     // With an id, the name is absent or empty.
@@ -214,8 +219,8 @@ async fn find_one(
         Err(error) if error.code() == ErrorCode::UnknownTopic => {
             // A client asks for a missing topic several times a second.
             if creates || call.session.topic_names.is_first_miss() {
-                let listing = || async { client.admin().list_topics().await.unwrap_or_default() };
-                warn_of_other_case(existing.get_or_init(listing).await, &name);
+                let existing = existing.get_or_init(|| by_lowercase_name(client));
+                warn_of_other_case(existing.await, &name);
             }
             let created = if creates {
                 create(client, name).await
@@ -228,11 +233,17 @@ async fn find_one(
     }
 }
 
-fn warn_of_other_case(topics: &[TopicSummary], name: &TopicName) {
-    let mut names = topics.iter().map(|topic| &topic.name);
-    if let Some(existing) =
-        names.find(|one| *one != name && one.as_str().eq_ignore_ascii_case(name.as_str()))
-    {
+async fn by_lowercase_name(client: &Client) -> HashMap<String, TopicName> {
+    let topics = client.admin().list_topics().await.unwrap_or_default();
+    let names = topics.into_iter().map(|topic| topic.name);
+    names
+        .map(|name| (name.as_str().to_ascii_lowercase(), name))
+        .collect()
+}
+
+fn warn_of_other_case(topics: &HashMap<String, TopicName>, name: &TopicName) {
+    let similar = topics.get(&name.as_str().to_ascii_lowercase());
+    if let Some(existing) = similar.filter(|existing| *existing != name) {
         tracing::warn!(topic = %name, %existing, "a Kafka client asks for a topic whose name differs only in case from an existing one: these are two topics");
     }
 }

@@ -16,6 +16,7 @@ mod produce;
 mod producer_id;
 mod rack;
 mod records;
+mod repeats;
 mod response_error;
 mod response_size;
 mod sasl;
@@ -31,7 +32,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 
 use crate::codec::apis::{Api, ApiFacts, VersionRange, VersionedField};
-use crate::codec::reader::{Malformed, Reader};
+use crate::codec::reader::{ReadError, Reader};
 use crate::codec::writer::{Frame, Writer};
 use crate::meters;
 use crate::session::Session;
@@ -52,7 +53,7 @@ pub(crate) type PendingResponse = BoxFuture<'static, Outcome>;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FatalRequestError {
     #[error(transparent)]
-    Malformed(#[from] Malformed),
+    Unreadable(#[from] ReadError),
     #[error("it sends requests of kind {0}, which this node does not know")]
     UnknownApi(i16),
     #[error("it sends version {version} of {api}, and this node knows {} to {}", versions.min, versions.max)]
@@ -110,6 +111,10 @@ pub(crate) async fn begin(
     request.set_flexible(facts.is_flexible(version));
     request.end()?;
     if facts.api == Api::Produce {
+        // As for all other requests. Afterwards, each batch gets an error if the credentials are no longer valid.
+        if !session.has_entered() {
+            session.client().await?;
+        }
         let sent = produce::send(&call, &mut request).boxed().await?;
         return Ok(async move { sent.outcome(&call).await }.boxed());
     }
@@ -212,7 +217,7 @@ impl Call {
             Api::ListPartitionReassignments => cluster::list_reassignments(request, response),
             Api::DescribeCluster => cluster::describe(self, client, request, response).await,
             Api::Produce | Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => {
-                Err(Malformed.into())
+                Err(ReadError::Malformed.into())
             }
         }
     }

@@ -1,10 +1,13 @@
 //! ListOffsets and OffsetForLeaderEpoch.
 
+use std::collections::HashSet;
+
 use flotilla_client::{
     Client, ClientError, FetchOptions, Offset, OffsetSpec, PartitionIndex, StaleReads, Timestamp,
     TopicName,
 };
 
+use super::repeats::merged_distinct;
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
@@ -50,10 +53,15 @@ pub(super) async fn list(
         response.throttle_time();
     }
     let mut found = Vec::with_capacity(topics.len());
-    for (name, partitions) in topics {
-        let mut offsets = Vec::with_capacity(partitions.len());
+    for (name, partitions) in merged_distinct(topics) {
+        let (mut offsets, mut seen) = (Vec::with_capacity(partitions.len()), HashSet::new());
         for (index, timestamp) in partitions {
-            offsets.push((index, look_up(client, &name, index, timestamp).await));
+            // As in Kafka, a request has one timestamp for a partition. Each one can take a search.
+            let found = match seen.insert(index) {
+                true => look_up(client, &name, index, timestamp).await,
+                false => Err(KafkaError::INVALID_REQUEST),
+            };
+            offsets.push((index, found));
         }
         found.push((name, offsets));
     }
@@ -152,7 +160,7 @@ pub(super) async fn of_epochs(
     // A client that has read beyond the end of a copy would conclude that the log was truncated.
     let client = &client.with_confirmed_reads();
     let mut found = Vec::with_capacity(topics.len());
-    for (name, partitions) in topics {
+    for (name, partitions) in merged_distinct(topics) {
         let mut ends = Vec::with_capacity(partitions.len());
         for (index, epoch) in partitions {
             ends.push((

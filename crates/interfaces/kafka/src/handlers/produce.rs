@@ -15,7 +15,7 @@ use super::response_error::ResponseError;
 use super::topic_key::{Partitions, TopicKey};
 use super::{Call, Outcome};
 use crate::codec::errors::KafkaError;
-use crate::codec::reader::{Malformed, Reader};
+use crate::codec::reader::{Read, Reader};
 use crate::session::produce_order::Turn;
 
 /// The first version with topic ids.
@@ -50,7 +50,7 @@ fn refused(error: ClientError) -> ResponseError {
     error
 }
 
-pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, Malformed> {
+pub(super) async fn send(call: &Call, request: &mut Reader) -> Read<Sent> {
     let transactional_id = request.nullable_string()?;
     let acks = request.i16()?;
     let timeout_ms = request.i32()?;
@@ -197,7 +197,7 @@ impl Sent {
                 }
                 if call.version >= 8 {
                     response.empty_array(); // refused records
-                    response.nullable_string(refused.map(|refused| refused.message.as_str()));
+                    response.error_message(refused.map(|refused| refused.message.as_str()));
                 }
                 response.end();
             },

@@ -4,6 +4,7 @@ use flotilla_client::{Client, Offset};
 
 use super::Handled;
 use super::offsets::place;
+use super::repeats::merged_distinct;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
@@ -26,7 +27,7 @@ pub(super) async fn delete(
         Ok((name, partitions))
     })?;
     let mut deleted = Vec::with_capacity(topics.len());
-    for (name, partitions) in topics {
+    for (name, partitions) in merged_distinct(topics) {
         let mut outcomes = Vec::with_capacity(partitions.len());
         for (index, before) in partitions {
             outcomes.push((index, delete_in(client, &name, index, before).await));

@@ -36,7 +36,7 @@ impl From<ClientError> for ResponseError {
 /// Writes the error and its message, or that there is none.
 pub(super) fn write_error(response: &mut Writer, error: Option<&ResponseError>) {
     response.i16(error.map_or(KafkaError::NONE, |error| error.code).0);
-    response.nullable_string(error.map(|error| error.message.as_str()));
+    response.error_message(error.map(|error| error.message.as_str()));
 }
 
 pub(super) fn parse_name(name: &str) -> Result<TopicName, ResponseError> {

@@ -172,7 +172,7 @@ pub(super) async fn delete(
         let error = outcome.as_ref().err();
         response.i16(error.map_or(KafkaError::NONE, |error| error.code).0);
         if call.version >= 5 {
-            response.nullable_string(error.map(|error| error.message.as_str()));
+            response.error_message(error.map(|error| error.message.as_str()));
         }
         response.end();
     });

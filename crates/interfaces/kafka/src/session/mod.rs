@@ -125,6 +125,22 @@ impl Session {
         self.enter(credentials).await
     }
 
+    /// Whether credentials of this connection have been accepted.
+    pub(crate) fn has_entered(&self) -> bool {
+        self.state.lock().caller.is_some()
+    }
+
+    /// Whether requests would be refused: until the client has used SASL, or while the node starts.
+    pub(crate) async fn is_unauthenticated(&self) -> bool {
+        let credentials = self.state.lock().credentials.clone();
+        match credentials {
+            Credentials::Presented(presented) if !self.has_entered() => {
+                self.callers.enter(presented.borrowed()).await.is_err()
+            }
+            _ => false,
+        }
+    }
+
     /// Sets the next step of SASL, and returns the one before.
     pub(crate) fn wait_for(&self, next: Expected) -> Expected {
         std::mem::replace(&mut self.state.lock().expected, next)

@@ -14,6 +14,8 @@ const PREFIX: u128 = 0x464c_4f54_494c_4c41 << 64;
 const AGE_MAX: Duration = Duration::from_secs(5);
 /// Another node may have created the topic, and this one has not heard of it yet.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_millis(500);
+/// For this time after a list has lacked an id, it is not read again for another one.
+const MISS_AGE_MAX: Duration = Duration::from_millis(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) const fn to_uuid(id: TopicId) -> u128 {
@@ -33,6 +35,8 @@ pub(crate) const fn from_uuid(uuid: u128) -> Option<TopicId> {
 pub(crate) struct TopicNames {
     known: Mutex<Option<(Instant, HashMap<TopicId, TopicName>)>>,
     has_missed: AtomicBool,
+    /// When the latest list has lacked an id.
+    missed_at: Mutex<Option<Instant>>,
 }
 
 impl TopicNames {
@@ -56,6 +60,14 @@ impl TopicNames {
         {
             return Ok(Some(name.clone()));
         }
+        // A request can have thousands of unknown IDs, and each one would list all topics.
+        if self
+            .missed_at
+            .lock()
+            .is_some_and(|at| at.elapsed() < MISS_AGE_MAX)
+        {
+            return Ok(None);
+        }
         let asked_at = Instant::now();
         loop {
             let (admin, stale) = (client.admin(), StaleReads::default());
@@ -71,6 +83,7 @@ impl TopicNames {
                 return Err(missing.doubt("there is no topic with this id").into());
             }
             if name.is_some() || !is_newer || asked_at.elapsed() > PROPAGATION_TIMEOUT {
+                *self.missed_at.lock() = name.is_none().then(Instant::now);
                 return Ok(name);
             }
             sleep(POLL_INTERVAL).await;

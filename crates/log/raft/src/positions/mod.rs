@@ -11,7 +11,8 @@ mod scan;
 use std::io;
 
 use bytes::Bytes;
-use flotilla_batch::RecordBatch;
+use flotilla_batch::{Record, RecordBatch};
+use flotilla_compute::Share;
 use flotilla_state::partition::append_time;
 use flotilla_storage::{GroupLog, LogEntry, StorageError};
 use flotilla_types::{LogIndex, Offset, Timestamp};
@@ -335,6 +336,14 @@ pub(crate) async fn read(
     })))
 }
 
+/// The partition does not know its callers, so all of them have one share of the pool.
+async fn decode_in_background(batch: RecordBatch) -> Result<Vec<Record>, ReadError> {
+    let share = Share::for_purpose("timestamps");
+    let decoded = flotilla_compute::run(&share, move || batch.records()).await;
+    let records = decoded.map_err(|error| ReadError::Storage(io::Error::other(error)))?;
+    records.map_err(corrupt)
+}
+
 /// The first offset whose record has this timestamp or a later one, or the log end if there is none.
 pub(crate) async fn offset_at(
     log: &GroupLog,
@@ -351,7 +360,10 @@ pub(crate) async fn offset_at(
             if batch.max_timestamp() < timestamp {
                 continue;
             }
-            let records = batch.records().map_err(corrupt)?;
+            let records = match batch.records_briefly() {
+                Some(records) => records.map_err(corrupt)?,
+                None => decode_in_background(batch).await?,
+            };
             let found = records
                 .iter()
                 .find(|record| record.timestamp >= timestamp && record.offset >= offset);

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use flotilla_net::limits::UNAUTHENTICATED_MS_MAX;
 use flotilla_net::{
     Connection, Listener, Port, PortLimits, RefusalMessages, RemoteCertificate, Security,
 };
@@ -85,6 +86,12 @@ impl GrpcConnection {
         let length = self.read(&mut first).await?;
         self.first = (length > 0).then_some(first[0]);
         Ok(self.first)
+    }
+
+    /// Keeps the connection small and short-lived until one of its calls has authenticated.
+    pub(super) fn require_admission(&mut self) {
+        let timeout = Duration::from_millis(UNAUTHENTICATED_MS_MAX);
+        self.connection.require_admission(timeout);
     }
 
     /// The certificate of the client. It is available after the first read.

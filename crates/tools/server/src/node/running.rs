@@ -1,5 +1,6 @@
 //! A running node: starts, monitors and stops its parts.
 
+use std::io;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -8,15 +9,17 @@ use std::time::Duration;
 use flotilla_broker::{
     Broker, BrokerConfig, BrokerParts, RecordRoom, SystemClock, peer_server, public_server,
 };
-use flotilla_net::{Keyring, OutboundClient, PortKind, Security, Source};
+use flotilla_net::{Keyring, OutboundClient, Port, PortKind, Security, Source};
 use flotilla_otlp::Tracer;
 use flotilla_raft::{Metadata, RaftConfig, RaftNode, recovery};
 use flotilla_storage::{Storage, WritePressure};
 use flotilla_types::NodeId;
+use futures::{Stream, TryStreamExt};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
+use super::connections::GrpcConnection;
 use super::error::NodeError;
 use super::grpc_port::GrpcPort;
 use super::ports::ReservedPort;
@@ -110,12 +113,7 @@ impl RunningNode {
                 CLIENT_PORT,
                 public_server(),
                 broker.public_routes(),
-                connections::accept(
-                    CLIENT_PORT,
-                    client_port.listen()?,
-                    security(keyring, PortKind::Client),
-                    config.connections,
-                ),
+                accept_clients(config, client_port.listen()?, keyring),
             ),
             storage,
             raft,
@@ -182,6 +180,21 @@ impl RunningNode {
             tracing::error!(%error, "closing the storage failed");
         }
     }
+}
+
+fn accept_clients(
+    config: &ServerConfig,
+    port: Port,
+    keyring: Option<&Arc<Keyring>>,
+) -> impl Stream<Item = io::Result<GrpcConnection>> + use<> {
+    let (security, has_auth) = (security(keyring, PortKind::Client), config.auth.is_some());
+    let accepted = connections::accept(CLIENT_PORT, port, security, config.connections);
+    accepted.map_ok(move |mut connection| {
+        if has_auth {
+            connection.require_admission();
+        }
+        connection
+    })
 }
 
 async fn open_metadata(

@@ -31,16 +31,7 @@ pub(super) fn table_topic(settings: &ConnectorSettings, table: &Table) -> String
 
 /// The name after all transformations.
 pub(super) fn renamed(renaming: &[Renaming], topic: &str) -> String {
-    let renamed = renaming.iter().fold(topic.to_owned(), |topic, renaming| {
-        let captures = renaming.expression.captures(&topic);
-        let Some(captures) = captures.filter(|captures| captures[0].len() == topic.len()) else {
-            return topic;
-        };
-        let mut renamed = String::new();
-        captures.expand(&renaming.replacement, &mut renamed);
-        renamed
-    });
-    valid_topic_name(&renamed)
+    valid_topic_name(&Renaming::apply_all(renaming, topic))
 }
 
 #[cfg(test)]

@@ -121,7 +121,7 @@ impl OutboxRouter {
         let context = record.field(&settings.tracing_field).ok();
         let context = context.as_ref().and_then(|context| context.text.as_deref());
         headers.extend(trace::headers(settings, context, &id.unwrap_or_default()));
-        let topic = self.topic(route);
+        let topic = self.settings.topic_of(route);
         TopicName::parse(&topic).map_err(|error| {
             let column = &settings.route_by;
             EventError(format!(
@@ -139,23 +139,6 @@ impl OutboxRouter {
             },
             partition,
         })
-    }
-
-    /// The name of the topic. A value that the regular expression does not match is the name itself.
-    fn topic(&self, route: &str) -> String {
-        let settings = &self.settings;
-        let topic = settings
-            .topic_expression
-            .replace(route, settings.topic_replacement.as_str());
-        settings
-            .renaming
-            .iter()
-            .fold(topic.into_owned(), |topic, renaming| {
-                renaming
-                    .expression
-                    .replace(&topic, renaming.replacement.as_str())
-                    .into_owned()
-            })
     }
 
     fn value(

@@ -105,7 +105,7 @@ impl Delivery {
             reading: Reading::new(shared(), config)?,
             window: throttle::restore(config.max_in_flight, progress.ledger(), context.now()),
             backlog: Backlog::new(progress),
-            filtering: Filtering::default(),
+            filtering: Filtering::new(context.client.compute_share()),
             attempts: Attempts::new(shared(), recorder.clone()),
             dead_letters: DeadLetters::new(shared(), recorder),
             expiry: Expiry::new(shared()),

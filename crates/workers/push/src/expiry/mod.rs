@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_client::{ClientError, FetchedRecords, Offset, PartitionIndex};
+use flotilla_compute::Share;
 use flotilla_filter::Filter;
 use tokio::task::JoinSet;
 
@@ -88,7 +89,9 @@ impl Expiry {
             self.tasks.spawn(async move {
                 let fetched = fetch_again(&client, topic, source.partition, start).await;
                 let unselected = match (&filter, &fetched) {
-                    (Some(filter), Ok(fetched)) => unselected(filter, fetched, end).await,
+                    (Some(filter), Ok(fetched)) => {
+                        unselected(&client.compute_share(), filter, fetched, end).await
+                    }
                     _ => BTreeSet::new(),
                 };
                 Expiring {
@@ -187,6 +190,7 @@ impl Expiring {
 
 /// The offsets before `end` that the filter is known not to select.
 async fn unselected(
+    share: &Share,
     filter: &Arc<Filter>,
     fetched: &FetchedRecords,
     end: Offset,
@@ -196,7 +200,7 @@ async fn unselected(
         if record.offset >= end {
             break;
         }
-        match selects(filter, record).await {
+        match selects(share, filter, record).await {
             Ok(true) => {}
             Ok(false) => offsets.extend([record.offset]),
             // Retention does not wait for such a filter, so the rest is kept as dead letters.

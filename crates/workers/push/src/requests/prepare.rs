@@ -9,6 +9,7 @@ use flotilla_client::{
     Client, ClientError, ConsumerRecord, ErrorCode, Offset, OffsetSpec, PartitionIndex, TopicId,
     TopicName,
 };
+use flotilla_compute::Share;
 use flotilla_filter::Filter;
 use tokio::time::sleep;
 
@@ -26,6 +27,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Clone)]
 pub(crate) struct Topics {
     client: Client,
+    /// Pays for the filters of redrives.
+    share: Share,
     /// The topic of the subscription.
     source: TopicName,
     dead_letters: TopicName,
@@ -42,6 +45,7 @@ impl Topics {
     pub(crate) fn of(context: &Context) -> Self {
         Self {
             client: context.node_client.clone(),
+            share: context.client.compute_share(),
             source: context.topic.clone(),
             dead_letters: context.dead_letters.clone(),
         }
@@ -182,7 +186,7 @@ async fn select_by_filter(
         let fetched = fetch_again(&topics.client, topic, partition, next).await?;
         let records = fetched.records.into_iter();
         let records = records.filter(|record| open.contains(record.offset) && record.offset < end);
-        for offset in accepted(records.collect(), filter).await {
+        for offset in accepted(&topics.share, records.collect(), filter).await {
             if count == room || selection.offsets.range_count() >= ranges_max {
                 return Ok(selection);
             }
@@ -200,10 +204,14 @@ async fn select_by_filter(
 }
 
 /// The offsets of the records for which the filter is true.
-async fn accepted(records: Vec<ConsumerRecord>, filter: &Arc<Filter>) -> Vec<Offset> {
+async fn accepted(
+    share: &Share,
+    records: Vec<ConsumerRecord>,
+    filter: &Arc<Filter>,
+) -> Vec<Offset> {
     let mut offsets = Vec::new();
     for record in &records {
-        match selects(filter, record).await {
+        match selects(share, filter, record).await {
             Ok(is_selected) => offsets.extend(is_selected.then_some(record.offset)),
             Err(error) => {
                 let (topic, partition, offset) = (&record.topic, record.partition, record.offset);

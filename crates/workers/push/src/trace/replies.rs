@@ -131,7 +131,7 @@ impl Replies {
         let Some(record) = self.fetch(message).await else {
             return false;
         };
-        selects(&filter, &record).await == Ok(false)
+        selects(&self.client.compute_share(), &filter, &record).await == Ok(false)
     }
 
     async fn fetch(&self, message: &MessagePosition) -> Option<ConsumerRecord> {

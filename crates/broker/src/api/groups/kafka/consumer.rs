@@ -8,9 +8,10 @@ use flotilla_types::Generation;
 
 use super::led_group::{KafkaCallError, LedGroup};
 use super::messages::{partition_messages, read_applicant, read_claim, read_partitions};
-use crate::api::groups::membership::read_subscription;
+use crate::api::groups::membership::check_subscription;
 use crate::api::groups::pattern_rights::note_caller;
 use crate::api::groups::rebalance;
+use crate::core::origin::Origin;
 
 impl LedGroup<'_> {
     pub(super) async fn consumer_heartbeat(
@@ -61,7 +62,7 @@ impl LedGroup<'_> {
         claim: &MemberClaim,
         request: &internal::ConsumerHeartbeatRequest,
     ) -> Result<Generation, KafkaCallError> {
-        let subscription = changed(Subscription::Topics(Vec::new()), request)?;
+        let subscription = changed(Subscription::Topics(Vec::new()), request, self.origin).await?;
         self.propose(KafkaCommand::JoinConsumer {
             applicant: read_applicant(claim, request.settings.clone(), subscription)?,
             assignor: if request.prefers_ranges {
@@ -86,7 +87,7 @@ impl LedGroup<'_> {
         request: &internal::ConsumerHeartbeatRequest,
     ) -> Result<(), KafkaCallError> {
         let before = self.look(|group| Ok(group.consumer_member(claim)?.0.subscription.clone()))?;
-        let subscription = changed(before.clone(), request)?;
+        let subscription = changed(before.clone(), request, self.origin).await?;
         if subscription != before {
             self.propose(KafkaCommand::Subscribe {
                 claim: claim.clone(),
@@ -111,9 +112,10 @@ impl LedGroup<'_> {
 }
 
 /// The subscription after a heartbeat. Topics that come together with a pattern become a part of it.
-fn changed(
+async fn changed(
     before: Subscription,
     request: &internal::ConsumerHeartbeatRequest,
+    origin: &Origin,
 ) -> Result<Subscription, ApiError> {
     let (topics, pattern) = match before {
         Subscription::Topics(topics) => (
@@ -134,5 +136,5 @@ fn changed(
     } else if topics.is_empty() {
         return Ok(Subscription::Topics(Vec::new()));
     }
-    read_subscription(v1::Subscription { topics, pattern })
+    check_subscription(v1::Subscription { topics, pattern }, origin).await
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_batch::RecordBatch;
+use flotilla_compute::Share;
 use flotilla_net::memory::{Lease, budget};
 use flotilla_protocol::{ApiError, Pieces, v1};
 use flotilla_raft::{Batches, Cursor, Partition};
@@ -83,6 +84,7 @@ pub(crate) struct Reader {
     /// Time spent waiting for this replica since the last response.
     waited: Duration,
     accepts_gaps: bool,
+    share: Share,
     /// The rest of a response that was divided for a client that does not accept gaps.
     divided: VecDeque<v1::FetchResponse>,
     /// It cannot change while a node runs.
@@ -116,6 +118,7 @@ impl Reader {
             is_copy: span.is_copy,
             has_responded: false,
             waited: Duration::ZERO,
+            share: origin.share(),
             accepts_gaps: options.accepts_gaps,
             divided: VecDeque::new(),
         }
@@ -175,7 +178,7 @@ impl Reader {
         if self.accepts_gaps || !is_compacted {
             return Ok(Some(response));
         }
-        self.divided = gaps::divide(response).await?;
+        self.divided = gaps::divide(response, &self.share).await?;
         Ok(self.divided.pop_front())
     }
 

@@ -126,8 +126,10 @@ impl Tail {
         query: TailQuery,
         headers: &HeaderMap,
     ) -> Result<Self, Problem> {
+        let admission = credentials.certificate.admission().clone();
         let credentials = with_token(credentials, query.access_token.as_deref())?;
         let Caller(caller) = Caller::authenticate(state, credentials.borrowed()).await?;
+        admission.admit();
         let topic = topic_name(topic)?;
         let permit = state.tails.clone().try_acquire_owned().map_err(|_| {
             let detail = format!(

@@ -1,6 +1,8 @@
 //! FindCoordinator and ListGroups. Each group is attributed to one of the running nodes, which spreads the connections.
 //! Clients ask all nodes for their groups and expect each group once.
 
+use std::collections::HashSet;
+
 use flotilla_client::Client;
 use flotilla_client::kafka_groups::GroupSummary;
 use flotilla_types::partition_of_key;
@@ -11,6 +13,7 @@ use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
 use crate::handlers::cluster::{Broker, Brokers, NO_NODE, number, write_broker};
+use crate::handlers::repeats::distinct;
 use crate::handlers::response_error::{ResponseError, code_of, write_error};
 use crate::handlers::{Call, Handled, transactions};
 use crate::mapping::group_names::unescape;
@@ -57,7 +60,7 @@ pub(in crate::handlers) async fn find(
         }
         write_broker(response, found.unwrap_or(&no_broker));
     } else {
-        response.array(request.array(Reader::string)?, |response, key| {
+        response.array(distinct(request.array(Reader::string)?), |response, key| {
             let found = find(&key);
             response.string(&key);
             write_broker(response, found.as_ref().unwrap_or(&&no_broker));
@@ -83,9 +86,11 @@ pub(in crate::handlers) async fn list(
             Ok(Vec::new())
         }
     };
-    let (states, types) = (filter(4)?, filter(5)?);
-    let passes = |filter: &[String], value: &str| {
-        filter.is_empty() || filter.iter().any(|one| one.eq_ignore_ascii_case(value))
+    let lowercase =
+        |names: Vec<String>| HashSet::from_iter(names.iter().map(|name| name.to_ascii_lowercase()));
+    let (states, types) = (lowercase(filter(4)?), lowercase(filter(5)?));
+    let passes = |filter: &HashSet<String>, value: &str| {
+        filter.is_empty() || filter.contains(&value.to_ascii_lowercase())
     };
     let listed = groups_here(call, client).await;
     if version >= 1 {

@@ -10,6 +10,7 @@ use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
 use crate::handlers::cluster::NOT_ASKED;
+use crate::handlers::repeats::distinct;
 use crate::handlers::response_error::{ResponseError, code_of, write_error};
 use crate::handlers::{Call, Handled};
 use crate::mapping::group_names::{escape, unescape};
@@ -122,7 +123,7 @@ pub(in crate::handlers) async fn delete(
     response: &mut Writer,
 ) -> Handled {
     let mut deleted = Vec::new();
-    for id in request.array(Reader::string)? {
+    for id in distinct(request.array(Reader::string)?) {
         let outcome = async {
             client
                 .admin()
@@ -148,10 +149,9 @@ pub(in crate::handlers) async fn delete(
 /// A group that is named twice is described once, so that a small request cannot have a huge response.
 async fn describe_all(
     client: &Client,
-    mut ids: Vec<String>,
+    ids: Vec<String>,
 ) -> Vec<(String, Result<KafkaGroup, ResponseError>)> {
-    let mut seen = std::collections::HashSet::new();
-    ids.retain(|id| seen.insert(id.clone()));
+    let ids = distinct(ids);
     let mut groups = Vec::with_capacity(ids.len());
     for id in ids {
         let request = DescribeKafkaGroupRequest {

@@ -14,6 +14,7 @@ use crate::codec::apis::NEVER;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
+use crate::handlers::repeats::{merged, merged_distinct};
 use crate::handlers::response_error::{ResponseError, code_of};
 use crate::handlers::topic_key::{Partitions, TopicKey};
 use crate::handlers::{Call, Handled};
@@ -50,7 +51,7 @@ pub(in crate::handlers) async fn commit(
         Ok((index, offset, metadata))
     })?;
     let (mut offsets, mut checked) = (Vec::new(), Vec::new());
-    for (key, partitions) in topics.unwrap_or_default() {
+    for (key, partitions) in merged(topics.unwrap_or_default()) {
         let topic = describe(call, client, &key).await;
         let partitions = partitions.into_iter().map(|(partition, offset, metadata)| {
             let topic_id = match id_with(&topic, partition) {
@@ -94,7 +95,7 @@ pub(in crate::handlers) async fn delete(
     let group_id = escape(&request.string()?);
     let topics = TopicKey::read_all(request, call.field_since(NEVER), Reader::u32)?;
     let (mut whole, mut outcomes) = (KafkaError::NONE, Vec::new());
-    for (key, indexes) in topics.unwrap_or_default() {
+    for (key, indexes) in merged_distinct(topics.unwrap_or_default()) {
         let topic = describe(call, client, &key).await;
         let partitions = topic.iter().map(|topic| TopicPartitions {
             topic: String::new(),
@@ -232,7 +233,7 @@ fn write_committed(
         .map(|topic| (key_of(&topic[0]), topic.iter().map(index_of).collect()));
     let known: HashMap<_, _> = topics.map(|topic| (key_of(&topic[0]), topic)).collect();
     let found = wanted
-        .unwrap_or_else(|| all.collect())
+        .map_or_else(|| all.collect(), merged_distinct)
         .into_iter()
         .map(|(key, indexes)| {
             let topic = known.get(&key).copied().unwrap_or_default();

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use flotilla_client::ConsumerRecord;
+use flotilla_compute::{Share, is_abandoned};
 use flotilla_filter::{Facts, Filter};
 use memchr::memmem::Finder;
 use serde::Serialize;
@@ -33,8 +34,13 @@ pub(crate) struct FoundRecordBody {
 }
 
 impl Conditions {
-    pub(super) fn read(query: &SearchQuery) -> Result<Self, Problem> {
-        let filter = query.filter.as_deref().map(Filter::parse).transpose();
+    pub(super) async fn read(query: &SearchQuery, share: &Share) -> Result<Self, Problem> {
+        let filter = match query.filter.clone() {
+            Some(text) => flotilla_compute::run(share, move || Filter::parse(&text))
+                .await?
+                .map(Some),
+            None => Ok(None),
+        };
         Ok(Self {
             key: query.key.clone(),
             text: query
@@ -52,7 +58,7 @@ impl Conditions {
             fields.flatten().any(|field| text.find(field).is_some())
         };
         let passes = |filter: &Filter| {
-            let evaluated = filter.evaluate(&Facts {
+            let facts = Facts {
                 topic: record.topic.as_str(),
                 partition: record.partition.get(),
                 offset: record.offset.get(),
@@ -60,8 +66,8 @@ impl Conditions {
                 key: record.key.as_deref(),
                 headers: &record.headers,
                 value: record.value.as_deref(),
-            });
-            evaluated.map_err(|error| {
+            };
+            filter.evaluate_until(&facts, is_abandoned).map_err(|error| {
                 let (offset, partition) = (record.offset, record.partition);
                 Problem::invalid(format!(
                     "filter: too expensive for offset {offset} of partition {partition}: {error}; \

@@ -8,8 +8,6 @@ mod merge;
 mod scan;
 mod selector;
 
-use std::sync::Arc;
-
 use axum::Json;
 use axum::extract::State;
 use flotilla_client::{Admin, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicName};
@@ -97,17 +95,17 @@ pub(crate) async fn search(
         let detail = format!("limit must be a number from 1 to {RECORDS_MAX}");
         return Err(Problem::invalid(detail));
     }
-    let (topic, conditions) = (topic_name(&topic)?, Conditions::read(&query)?);
+    let (topic, share) = (topic_name(&topic)?, caller.client.compute_share());
+    let conditions = Conditions::read(&query, &share).await?;
     let mut scans = query.scans(&caller.client.admin(), &topic).await?;
     let remaining = |scans: &[Scan]| scans.iter().map(Scan::remaining).sum::<u64>();
     let before = remaining(&scans);
-    // The semaphore is never closed.
-    let permit = Arc::clone(&state.searches).acquire_owned().await;
+    let place = state.searches.take(&share).await;
     let source = Source {
         client: caller.client.clone(),
         topic,
         order: query.order,
-        selector: Selector::new(conditions, permit),
+        selector: Selector::new(conditions, place, share),
         limit,
     };
     let records = merge::find(&source, &mut scans).await?;

@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_client::ConsumerRecord;
-use tokio::sync::{AcquireError, Mutex, OwnedSemaphorePermit};
-use tokio::task::spawn_blocking;
-use tokio_util::sync::CancellationToken;
+use flotilla_compute::{Place, Share, is_abandoned};
+use tokio::sync::Mutex;
 
 use super::conditions::Conditions;
 use crate::problem::Problem;
@@ -15,25 +14,25 @@ use crate::problem::Problem;
 const SELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Uses one thread at a time, however many partitions are searched.
-pub(super) struct Selector(Arc<Mutex<Work>>);
+pub(super) struct Selector(Arc<Mutex<Work>>, Share);
 
 struct Work {
     conditions: Conditions,
     spent: Duration,
-    /// The thread can outlive its request by one record, and counts as a search until it ends.
-    _permit: Result<OwnedSemaphorePermit, AcquireError>,
+    /// The thread can outlive its request by a moment, and counts as a search until it ends.
+    _place: Place,
 }
 
 impl Selector {
-    pub(super) fn new(
-        conditions: Conditions,
-        permit: Result<OwnedSemaphorePermit, AcquireError>,
-    ) -> Self {
-        Self(Arc::new(Mutex::new(Work {
-            conditions,
-            spent: Duration::ZERO,
-            _permit: permit,
-        })))
+    pub(super) fn new(conditions: Conditions, place: Place, share: Share) -> Self {
+        Self(
+            Arc::new(Mutex::new(Work {
+                conditions,
+                spent: Duration::ZERO,
+                _place: place,
+            })),
+            share,
+        )
     }
 
     /// The first `count_max` records that meet the conditions, and the time that it took to find them.
@@ -43,12 +42,10 @@ impl Selector {
         count_max: usize,
     ) -> Result<(Vec<ConsumerRecord>, Duration), Problem> {
         let mut work = Arc::clone(&self.0).lock_owned().await;
-        let abandoned = CancellationToken::new();
-        let _abandon_on_drop = abandoned.clone().drop_guard();
-        let selected = spawn_blocking(move || {
+        let selected = flotilla_compute::run(&self.1, move || {
             let (began, mut selected) = (Instant::now(), Vec::new());
             for record in records {
-                if selected.len() == count_max || abandoned.is_cancelled() {
+                if selected.len() == count_max || is_abandoned() {
                     break;
                 }
                 if work.spent + began.elapsed() > SELECTION_TIMEOUT {
@@ -62,7 +59,7 @@ impl Selector {
             work.spent += spent;
             Ok((selected, spent))
         });
-        selected.await.expect("invariant: conditions do not panic")
+        selected.await?
     }
 }
 
