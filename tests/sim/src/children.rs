@@ -1,8 +1,9 @@
 //! Runs each seed in a separate process, so that no run can affect the next one.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::io::{self, Read, Seek};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc::channel;
 use std::thread::scope;
 
@@ -32,13 +33,22 @@ impl Task {
     }
 }
 
-/// Runs the tasks in order, `jobs` at a time. `heed` receives each outcome and returns whether to continue.
+/// The processes of the runs in progress.
+#[derive(Default)]
+struct Children {
+    by_id: BTreeMap<u32, Child>,
+    is_canceled: bool,
+}
+
+/// Runs the tasks in order, `jobs` at a time. `heed` receives each outcome and returns whether to continue. If
+/// not, the runs in progress are canceled.
 pub(crate) fn run_all(
     tasks: Vec<Task>,
     jobs: usize,
     mut heed: impl FnMut(&Task, Outcome) -> bool,
 ) -> anyhow::Result<()> {
     let queue = Mutex::new(VecDeque::from(tasks));
+    let children = &Mutex::default();
     let (sender, outcomes) = channel();
     scope(|scope| {
         for _ in 0..jobs {
@@ -48,7 +58,7 @@ pub(crate) fn run_all(
                     let Some(task) = queue.lock().pop_front() else {
                         return;
                     };
-                    let outcome = run_one(&task, None);
+                    let outcome = run_among(children, &task, None);
                     if sender.send((task, outcome)).is_err() {
                         return;
                     }
@@ -59,6 +69,10 @@ pub(crate) fn run_all(
         for (task, outcome) in outcomes {
             if !heed(&task, outcome?) {
                 queue.lock().clear();
+                let mut children = children.lock();
+                children.is_canceled = true;
+                children.by_id.values_mut().try_for_each(Child::kill)?;
+                break;
             }
         }
         Ok(())
@@ -67,6 +81,14 @@ pub(crate) fn run_all(
 
 /// Runs a seed in a child process, and writes its history to the given path, if any.
 pub(crate) fn run_one(task: &Task, history: Option<&Path>) -> anyhow::Result<Outcome> {
+    run_among(&Mutex::default(), task, history)
+}
+
+fn run_among(
+    children: &Mutex<Children>,
+    task: &Task,
+    history: Option<&Path>,
+) -> anyhow::Result<Outcome> {
     let program = std::env::current_exe().context("the path of this program is unknown")?;
     let mut command = Command::new(program);
     command.arg("seed").arg(task.seed.to_string());
@@ -78,10 +100,8 @@ pub(crate) fn run_one(task: &Task, history: Option<&Path>) -> anyhow::Result<Out
     if let Some(history) = history {
         command.arg("--history").arg(history);
     }
-    let output = command
-        .stderr(Stdio::piped())
-        .output()
-        .context("a seed cannot be run in a process of its own")?;
+    let output =
+        output_of(children, command).context("a seed cannot be run in a process of its own")?;
     if let Ok(outcome) = serde_json::from_slice(&output.stdout) {
         return Ok(outcome);
     }
@@ -91,5 +111,33 @@ pub(crate) fn run_one(task: &Task, history: Option<&Path>) -> anyhow::Result<Out
         seed: task.seed,
         broken: [("crash".to_owned(), format!("{}: {last}", output.status))].into(),
         ..Outcome::default()
+    })
+}
+
+/// Like [`Command::output`], but another thread can kill the process.
+fn output_of(children: &Mutex<Children>, mut command: Command) -> io::Result<Output> {
+    // A second pipe could fill up while the first one is read.
+    let mut errors = tempfile::tempfile()?;
+    command.stdout(Stdio::piped()).stderr(errors.try_clone()?);
+    let mut child = command.spawn()?;
+    let mut pipe = child.stdout.take().expect("invariant: the output is piped");
+    let id = child.id();
+    {
+        let mut children = children.lock();
+        if children.is_canceled {
+            child.kill()?;
+        }
+        children.by_id.insert(id, child);
+    }
+    let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
+    pipe.read_to_end(&mut stdout)?;
+    let child = children.lock().by_id.remove(&id);
+    let status = child.expect("invariant: it was inserted above").wait()?;
+    errors.rewind()?;
+    errors.read_to_end(&mut stderr)?;
+    Ok(Output {
+        status,
+        stdout,
+        stderr,
     })
 }

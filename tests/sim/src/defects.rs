@@ -117,9 +117,6 @@ fn is_noticed(defect: Defect, arguments: &DefectsArguments) -> anyhow::Result<bo
     let mut tried = 0;
     let mut noticed = false;
     run_all(tasks, arguments.jobs, |_, outcome| {
-        if noticed {
-            return false;
-        }
         tried += 1;
         let broken: Vec<_> = outcome.broken.keys().map(String::as_str).collect();
         if broken.is_empty() {

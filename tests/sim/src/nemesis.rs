@@ -190,7 +190,7 @@ impl Nemesis {
         let keeps_sectors = run.rng.random_bool(0.5);
         let mut due = now;
         if run.rng.random_bool(0.5) {
-            run.nodes[at].doom(&mut run.rng);
+            run.nodes[at].doom(4, &mut run.rng);
             due += run.rng.random_range(DOOM_MS);
         }
         self.plan(due, Action::End(at, End::PowerCut { keeps_sectors }));

@@ -262,9 +262,9 @@ impl Node {
         Ok(())
     }
 
-    /// Injects a disk failure before or after one of the next four operations.
-    pub(crate) fn doom(&mut self, rng: &mut StdRng) {
-        let at = self.directory.disk.operations() + rng.random_range(0..4);
+    /// Injects a disk failure before or after one of the next `operations`. Returns the number of that operation.
+    pub(crate) fn doom(&mut self, operations: u64, rng: &mut StdRng) -> u64 {
+        let at = self.directory.disk.operations() + rng.random_range(0..operations);
         let fault = if rng.random_bool(0.5) {
             Fault::StopBefore(at)
         } else {
@@ -272,6 +272,7 @@ impl Node {
         };
         self.directory.disk.inject(fault);
         self.is_doomed = true;
+        at
     }
 
     pub(crate) fn end(&mut self, end: End, rng: &mut StdRng) {

@@ -1,5 +1,5 @@
 //! Wipes disks, or replaces them by old copies, while the other two are intact. Nothing may be lost, and every node must
-//! be rebuilt. Other faults happen at the same time, also while the cluster is formed.
+//! be rebuilt. Other faults happen at the same time, even while the cluster is formed.
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
@@ -15,6 +15,11 @@ const GAP_MS: std::ops::Range<u64> = 50..900;
 const AGING_MS: std::ops::Range<u64> = 300..1_800;
 /// Time in which two nodes could elect leaders and acknowledge records. Milliseconds.
 const ELECTION_MS: std::ops::Range<u64> = 2_000..3_000;
+/// Time for which a node runs alone: longer than it waits for the others before it forms a cluster. Milliseconds.
+const ALONE_MS: std::ops::Range<u64> = 1_050..1_500;
+/// A rebuild is interrupted within this number of disk operations, and this number of milliseconds.
+const REBUILD_OPERATIONS: u64 = 30;
+const REBUILD_MS: u64 = 1_000;
 
 struct Script<'a> {
     run: &'a mut Run,
@@ -72,15 +77,28 @@ impl Script<'_> {
         match self.run.rng.random_range(0..8) {
             0 => return Some(*victim),
             1 => self.copy(*victim),
-            2 => {
-                let now = self.run.time.now_ms();
-                self.run.note_fault("restart-in-rebuild", now);
-                stop(self.run, *victim);
-                self.run.start(*victim);
-            }
+            2 => self.interrupt_rebuild(*victim),
             _ => {}
         }
         None
+    }
+
+    /// Stops a node at one of its next disk operations, and starts it again.
+    fn interrupt_rebuild(&mut self, at: usize) {
+        if !self.run.nodes[at].is_running() {
+            return;
+        }
+        let last = self.run.nodes[at].doom(REBUILD_OPERATIONS, &mut self.run.rng);
+        for _ in 0..REBUILD_MS {
+            if self.run.nodes[at].directory.disk.operations() > last {
+                break;
+            }
+            self.pass(1);
+        }
+        let now = self.run.time.now_ms();
+        self.run.note_fault("interrupted-rebuild", now);
+        stop(self.run, at);
+        self.run.start(at);
     }
 
     fn copy(&mut self, at: usize) {
@@ -94,16 +112,30 @@ impl Script<'_> {
         let (lagging, current) = (others[0], others[1]);
         if self.run.nodes[victim].is_intact() {
             self.copy(victim);
-            if self.run.rng.random_bool(0.5) {
+            if self.run.rng.random_bool(0.4) {
                 return self.lose_disk_beside_lagging_node(victim, lagging, current);
             }
             let aging = self.run.rng.random_range(AGING_MS);
             self.pass(aging);
         }
         self.replace_disk(victim);
-        for other in others {
-            if self.run.rng.random_bool(0.3) {
-                stop(self.run, other);
+        match self.run.rng.random_range(0..3) {
+            0 => {
+                self.run.start(victim);
+                self.interrupt_rebuild(victim);
+            }
+            1 => {
+                stop(self.run, lagging);
+                stop(self.run, current);
+                self.run.start(victim);
+                let alone = self.run.rng.random_range(ALONE_MS);
+                self.pass(alone);
+            }
+            _ => {
+                others.truncate(self.run.rng.random_range(0..=others.len()));
+                for other in others {
+                    stop(self.run, other);
+                }
             }
         }
         self.start_in_any_order();
