@@ -84,7 +84,9 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         Defect::DropDeletions => &["dense", "durable-reads", "int-poll-skip", "poll-skip"],
         Defect::OvertakeRefused => &["send-order"],
         Defect::ForeignClusterAccepted => &["invented-read", "survivor-changed"],
-        Defect::EmptyDiskVotes | Defect::OldCopyTrusted => LOSS,
+        Defect::EmptyDiskVotes | Defect::OldCopyTrusted => {
+            &["inconsistent-offsets", "lost-write", "one-leader"]
+        }
         // The other nodes refuse a node that has skipped its admission.
         Defect::FormClusterAlone => &["stopped"],
     }

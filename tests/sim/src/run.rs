@@ -193,7 +193,7 @@ impl Run {
     /// Starts the clients of a cluster. They replace those of a lost one, and have their own history.
     pub(crate) fn start_clients(&mut self, topic: Option<TopicId>) {
         if let Some(lost) = self.topic() {
-            self.clients = client_runtime().expect("invariant: the first runtime was built");
+            self.drop_clients();
             let record = self.record.successor();
             self.lost_clusters
                 .insert(lost, std::mem::replace(&mut self.record, record));
@@ -210,6 +210,11 @@ impl Run {
         self.field = ClientContext::new(network, record, NODES, topic, self.rng.random());
         let _guard = self.clients.enter();
         clients::start(&self.field);
+    }
+
+    /// Ends the clients at once. Their calls in progress enter the history without an outcome.
+    fn drop_clients(&mut self) {
+        self.clients = client_runtime().expect("invariant: the first runtime was built");
     }
 
     pub(crate) fn break_promise(&mut self, name: &str, what: String) {
@@ -396,6 +401,7 @@ impl Run {
     fn recover_and_judge(&mut self) -> Report {
         let harness = self.record.process();
         self.wait_until(Self::has_recovered);
+        self.drop_clients();
         for group in PARTITIONS {
             for node in &self.nodes {
                 read_whole(&harness, node, group);
