@@ -26,6 +26,8 @@ use tower::service_fn;
 use crate::node_channel::Caller;
 use crate::{ClientConfig, ClientError, NodeChannel};
 
+/// The start of the error for a node that accepts no connection.
+const UNCONNECTED: &str = "cannot connect to";
 /// To clients without a user agent, nodes send errors in the format of the first version of this client.
 const USER_AGENT: &str = concat!("flotilla-client/", env!("CARGO_PKG_VERSION"));
 
@@ -180,7 +182,7 @@ pub(crate) fn read_status(address: &str, status: &Status) -> ApiError {
             .last()
             .map(ToString::to_string)
             .unwrap_or_else(|| status.message().to_owned());
-        let message = format!("cannot connect to {address}: {cause}");
+        let message = format!("{UNCONNECTED} {address}: {cause}");
         return ApiError::new(ErrorCode::LeaderNotAvailable, message);
     }
     // The client's own timeout has ended the call. The connection is still usable.
@@ -194,6 +196,15 @@ pub(crate) fn read_status(address: &str, status: &Status) -> ApiError {
         error.message = format!("the connection to {address} broke: {cause}");
     }
     error
+}
+
+/// Keeps the better explanation of why several nodes have failed. A node that responds knows more than one that is down.
+pub(crate) fn more_telling(earlier: ApiError, later: ApiError) -> ApiError {
+    let is_down = |error: &ApiError| error.message.starts_with(UNCONNECTED);
+    match is_down(&later) && !is_down(&earlier) {
+        true => earlier,
+        false => later,
+    }
 }
 
 /// Whether the node closed the connection before the request was sent. The error of an earlier attempt may contain

@@ -5,6 +5,13 @@ use flotilla_types::ErrorCode;
 pub(crate) const MISSING_MAJORITY: &str = "start the missing nodes, or repair the network between the nodes; `doctor` shows \
      what else can be done";
 
+/// A node that waits for its cluster may not know which nodes are missing, and says so only in the text of its error.
+pub(crate) fn about_starting_node(message: &str) -> Option<&'static str> {
+    message
+        .contains("a majority of the cluster")
+        .then_some(MISSING_MAJORITY)
+}
+
 /// The hint for a connection that failed because of TLS. Only the text of the error identifies the cause.
 pub(crate) fn about_encryption(message: &str) -> Option<&'static str> {
     const PATTERNS: [(&str, &str); 4] = [

@@ -16,7 +16,7 @@ pub(crate) use service_leaders::Destination;
 use service_leaders::ServiceLeaders;
 
 use crate::backoff::Backoff;
-use crate::channels::{ChannelFactory, Channels, is_closed_early, read_status};
+use crate::channels::{ChannelFactory, Channels, is_closed_early, more_telling, read_status};
 use crate::metadata::Metadata;
 use crate::node_channel::Caller;
 use crate::{ClientConfig, ClientError, NodeChannel, deadline};
@@ -222,8 +222,10 @@ impl Core {
                     return Err(error.into());
                 }
                 // That other nodes do not respond is only a consequence of a missing majority.
-                if last.missing_majority().is_none() || error.missing_majority().is_some() {
+                if nth == 0 || error.missing_majority().is_some() {
                     last = error;
+                } else if last.missing_majority().is_none() {
+                    last = more_telling(last, error);
                 }
             }
             let timeout = self.timeout_after(&last, Duration::MAX);

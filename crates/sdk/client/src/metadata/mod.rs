@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 use self::request::ask;
 use crate::backoff::Backoff;
-use crate::channels::Channels;
+use crate::channels::{Channels, more_telling};
 use crate::cluster_view::{ClusterView, TopicView};
 use crate::deadline::share_of;
 use crate::unreachable::Unreachable;
@@ -364,7 +364,10 @@ impl Metadata {
                     if error.code == ErrorCode::Timeout && self.view().has_lost_partitions() {
                         self.note_unreachable(address);
                     }
-                    last = error;
+                    last = match nth {
+                        0 => error,
+                        _ => more_telling(last, error),
+                    };
                 }
             }
         }
