@@ -23,5 +23,8 @@ export const callerQuery = rightQuery({ action: 'describe', resource: 'cluster' 
 export const listRules = get<Bodies['RulesBody']>('/v1/access/rules');
 export const rulesQuery = polled(listRules, POLL_MS.list);
 export const changeRules = (change: Bodies['RuleChangesBody']) => write('PATCH', '/v1/access/rules', change);
+/** Changes nothing. */
+export const previewRules = (change: Bodies['RuleChangesBody']) =>
+  write<Bodies['AccessPreviewBody']>('POST', '/v1/access/previews', change);
 
 export const keysQuery = polled(get<Bodies['KeysBody']>('/v1/access/keys'), POLL_MS.list);

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 const PROTO_ROOT: &str = "../../../proto";
-const FILES: [&str; 23] = [
+const FILES: [&str; 24] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
     "flotilla/v1/records.proto",
@@ -17,6 +17,7 @@ const FILES: [&str; 23] = [
     "flotilla/v1/schemas.proto",
     "flotilla/v1/manifests.proto",
     "flotilla/v1/access.proto",
+    "flotilla/v1/owners.proto",
     "flotilla/v1/subscriptions.proto",
     "flotilla/v1/scheduled.proto",
     "flotilla/v1/connectors.proto",
@@ -29,7 +30,7 @@ const FILES: [&str; 23] = [
     "flotilla/internal/v1/peer.proto",
     "flotilla/internal/v1/schedule.proto",
 ];
-const PUBLIC_FILES: usize = 17;
+const PUBLIC_FILES: usize = 18;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);

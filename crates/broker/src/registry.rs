@@ -16,6 +16,7 @@ use flotilla_protocol::v1::fetch_server::Fetch;
 use flotilla_protocol::v1::jobs_server::{Jobs, JobsServer};
 use flotilla_protocol::v1::manifests_server::{Manifests, ManifestsServer};
 use flotilla_protocol::v1::metadata_server::{Metadata, MetadataServer};
+use flotilla_protocol::v1::owners_server::{Owners, OwnersServer};
 use flotilla_protocol::v1::produce_server::Produce;
 use flotilla_protocol::v1::recoveries_server::{Recoveries, RecoveriesServer};
 use flotilla_protocol::v1::replica_admin_server::{ReplicaAdmin, ReplicaAdminServer};
@@ -39,6 +40,7 @@ use crate::api::groups::GroupService;
 use crate::api::jobs::JobService;
 use crate::api::manifests::ManifestService;
 use crate::api::metadata::{MetadataLinkService, MetadataService};
+use crate::api::owners::OwnerService;
 use crate::api::records::{
     FetchResponses, FetchRoute, FetchService, ProduceResponses, ProduceService,
 };
@@ -226,6 +228,11 @@ services! {
         fn finish_connector_request(v1::FinishConnectorRequestRequest) -> v1::FinishConnectorRequestResponse;
         fn watch_connectors(v1::WatchConnectorsRequest) -> v1::WatchConnectorsResponse;
         fn diagnose_connector(v1::DiagnoseConnectorRequest) -> v1::DiagnoseConnectorResponse;
+    }
+
+    Owners in OwnersServer for Clients, OwnerService = |api| OwnerService::new(api.node.clone()) => {
+        fn set_owner(v1::SetOwnerRequest) -> v1::SetOwnerResponse;
+        fn preview_access_change(v1::PreviewAccessChangeRequest) -> v1::PreviewAccessChangeResponse;
     }
 
     ScheduledMessages in ScheduledMessagesServer for Clients, ScheduledService = |api| api.scheduled.clone() => {

@@ -3,6 +3,7 @@
 pub(crate) mod access;
 mod audit;
 mod cost;
+mod owners;
 mod teams;
 mod tls;
 pub(crate) mod tokens;

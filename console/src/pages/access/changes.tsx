@@ -1,11 +1,11 @@
-import { changeRules, listRules, type Right } from '../../api/access';
+import { changeRules, listRules, previewRules, type Right } from '../../api/access';
 import { send } from '../../api/send';
 import type { Change } from '../../changes/change';
 import { visible } from '../../format/text';
 import { Field, SelectField } from '../../ui/Field';
 import { Notice } from '../../ui/Notice';
 
-export const ACTIONS = ['consume', 'publish', 'describe', 'create', 'alter', 'delete', 'own'];
+export const ACTIONS = ['consume', 'publish', 'describe', 'create', 'alter', 'delete', 'own', 'use'];
 
 const RIGHT: Right = { action: 'alter', resource: 'access' };
 
@@ -30,7 +30,7 @@ export const grant: Change = {
       <Field
         label="Resource"
         name="resource"
-        hint="topic:NAME, group:NAME, job:NAME, service:TYPE, cluster or access. In a name, * matches anything."
+        hint="topic:NAME, group:NAME, job:NAME, service:TYPE, connector:NAME, secret:NAME, cluster or access. In a name, * matches anything."
         required
       />
     </>
@@ -38,6 +38,7 @@ export const grant: Change = {
   async plan(form) {
     const rule = ['principal', 'action', 'resource'].map((field) => form.text(field)).join(' ');
     if (await exists(rule)) throw new Error('this rule exists already');
+    const { warnings } = await send(previewRules({ grant: [rule] }));
     return {
       effect: (
         <>
@@ -47,6 +48,11 @@ export const grant: Change = {
           {rule.includes('*') && (
             <Notice tone="warning">The * also matches names that do not exist yet.</Notice>
           )}
+          {warnings.map((warning) => (
+            <Notice key={warning} tone="warning">
+              {visible(warning)}
+            </Notice>
+          ))}
         </>
       ),
       call: changeRules({ grant: [rule] }),
@@ -63,12 +69,20 @@ export function revocation(rule: string): Change {
     isDestructive: true,
     async plan() {
       if (!(await exists(rule))) throw new Error('someone else has revoked this rule already');
+      const { stops } = await send(previewRules({ revoke: [rule] }));
       return {
         effect: (
-          <p>
-            Requests that only <code>{visible(rule)}</code> allows are refused from now on. This can include
-            your own.
-          </p>
+          <>
+            <p>
+              Requests that only <code>{visible(rule)}</code> allows are refused from now on. This can include
+              your own.
+            </p>
+            {stops.map(({ kind, name, owner, reason }) => (
+              <Notice key={`${kind} ${name}`} tone="warning">
+                {visible(`The ${kind} ${name} will stop, because it belongs to ${owner} and ${reason}.`)}
+              </Notice>
+            ))}
+          </>
         ),
         call: changeRules({ revoke: [rule] }),
         report: () => `Revoked ${rule}.`,

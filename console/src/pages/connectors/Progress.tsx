@@ -85,7 +85,7 @@ export function Progress({ connector }: { connector: Connector }) {
           Publication: code(connector.publication),
           'Confirmed LSN': code(connector.confirmed_lsn),
           'Captured by': node != null && <a href={links.node(node)}>Node {node}</a>,
-          Creator: code(connector.creator),
+          Owner: code(connector.owner),
         }}
       />
     </>

@@ -33,6 +33,7 @@ export function Delivery({ subscription }: { subscription: Subscription }) {
           Topic: <a href={links.topic(topic)}>{topic}</a>,
           Endpoint: <code>{visible(config.endpoint ?? '')}</code>,
           Filter: config.filter !== 'off' && <code>{visible(config.filter ?? '')}</code>,
+          Owner: <code>{visible(subscription.owner)}</code>,
           'Delivered by': subscription.node != null && (
             <a href={links.node(subscription.node)}>Node {subscription.node}</a>
           ),

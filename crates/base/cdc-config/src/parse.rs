@@ -70,6 +70,16 @@ impl ConnectorSettings {
         }
     }
 
+    /// The settings of valid properties, for the names of their files and topics. Expressions are not compiled and must not be
+    /// used, so any thread can run it.
+    pub fn outline(connector_name: &str, properties: &Properties) -> Option<Self> {
+        let mut reader = Reader::new(properties);
+        reader.compiler = Compiler::only_checking();
+        refuse_many(&reader).ok()?;
+        read_class(&mut reader).ok()?;
+        Some(read(connector_name, &mut reader))
+    }
+
     /// The warnings of [`parse`](Self::parse) about valid properties. It compiles no expressions, so any thread can run it.
     pub fn warnings(connector_name: &str, properties: &Properties) -> Vec<PropertyMessage> {
         let mut reader = Reader::new(properties);

@@ -3,7 +3,7 @@
 //! There is no list of its topics, and the names contain those of tables. So existing topics are recognized by the fixed
 //! parts of their names.
 
-use crate::{ConnectorSettings, OnError};
+use crate::{ConnectorSettings, OnError, valid_topic_name};
 
 /// Matches the topics of a connector. Topics whose whole names come from the database, as those of an outbox with
 /// `${routedByValue}`, are not recognized.
@@ -17,6 +17,20 @@ struct Pattern(Vec<String>);
 impl TopicPatterns {
     /// The topics of events.
     pub fn of(settings: &ConnectorSettings) -> Self {
+        let Self(mut patterns) = Self::with_unspecific(settings);
+        // Such a pattern would match all topics.
+        patterns.retain(|pattern| pattern.0.iter().any(|part| !part.is_empty()));
+        Self(patterns)
+    }
+
+    /// The topic of every event begins with one of these. One is empty if whole names come from the database.
+    pub fn prefixes(settings: &ConnectorSettings) -> Vec<String> {
+        let Self(patterns) = Self::with_unspecific(settings);
+        let starts = patterns.iter().filter_map(|pattern| pattern.0.first());
+        starts.map(|start| valid_topic_name(start)).collect()
+    }
+
+    fn with_unspecific(settings: &ConnectorSettings) -> Self {
         let names = &settings.topics;
         let template = names
             .template
@@ -30,9 +44,7 @@ impl TopicPatterns {
             .map(|outbox| &outbox.topic_replacement);
         let names = renamed.chain(outbox).map(String::as_str);
         let patterns = names.chain([template.as_str()]).map(Pattern::parse);
-        // Such a pattern would match all topics.
-        let is_specific = |pattern: &Pattern| pattern.0.iter().any(|part| !part.is_empty());
-        Self(patterns.filter(is_specific).collect())
+        Self(patterns.collect())
     }
 
     /// Includes the dead-letter topic.

@@ -4,6 +4,7 @@
 //! The keys are in a file that is the same on all nodes. The first key encrypts, and all of them decrypt, so a key can be
 //! replaced while the nodes run: add the new one at the beginning, and remove the old one when nothing uses it any more.
 
+mod name;
 mod reference;
 
 use std::fmt;
@@ -17,6 +18,7 @@ use base64::engine::general_purpose::STANDARD;
 use data_encoding::HEXLOWER;
 use flotilla_encoding::read_text;
 
+pub use name::{file_secret_name, has_secret, variable_secret_name};
 pub use reference::{read_secret_file, read_secret_variable};
 
 /// What an encrypted secret begins with. The format is `sealed:1:KEY:NONCE_AND_TEXT`.

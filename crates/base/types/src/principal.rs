@@ -72,6 +72,9 @@ impl PrincipalKind {
 }
 
 impl Principal {
+    /// The name of the owner of a subscription or a connector that belongs to no single principal.
+    pub const ADMINISTRATORS: &'static str = "administrators";
+
     /// A caller that is not authenticated.
     pub fn anonymous() -> Self {
         Self::of(PrincipalKind::Anonymous, String::new())

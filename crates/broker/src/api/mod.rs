@@ -1,7 +1,7 @@
 //! The gRPC services. Each owns its state, and its constructor names the other services that it needs.
 //!
 //! The request type of each call implements [`Call`](crate::core::call::Call), which declares its access rule, its audit entry
-//! and its route. `sessions` and `work` are not services: several services share them.
+//! and its route. `sessions`, `stored_work` and `work` are not services: several services share them.
 
 pub(crate) mod access;
 pub(crate) mod cluster;
@@ -10,6 +10,7 @@ pub(crate) mod groups;
 pub(crate) mod jobs;
 pub(crate) mod manifests;
 pub(crate) mod metadata;
+pub(crate) mod owners;
 pub(crate) mod records;
 pub(crate) mod recoveries;
 pub(crate) mod replicas;
@@ -17,6 +18,7 @@ pub(crate) mod scheduled;
 pub(crate) mod schemas;
 pub(crate) mod services;
 pub(crate) mod sessions;
+pub(crate) mod stored_work;
 pub(crate) mod subscriptions;
 pub(crate) mod topics;
 pub(crate) mod work;

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use flotilla_protocol::ApiError;
 use flotilla_protocol::limits::JOB_WAIT_MS_MAX;
-use flotilla_state::metadata::{MetadataCommand, MetadataState, WorkCommand, WorkId};
+use flotilla_state::metadata::{MetadataCommand, MetadataState, WorkCommand, WorkId, WorkKind};
 use flotilla_types::ErrorCode;
 use tokio::time::{Instant, timeout};
 
 use crate::api::jobs::JobService;
+use crate::api::owners::{WrittenSecrets, authorize, authorize_request, watched_version};
 use crate::core::metadata::{Accepted, Proposed};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -18,19 +19,30 @@ use crate::core::origin::Origin;
 /// Timeout for a decision of the metadata group.
 pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Changes a subscription or a connector, and its topics, atomically.
+/// Creates or deletes a subscription or a connector, and its topics, atomically. The caller becomes the owner of new work.
 pub(crate) async fn change_with_topics(
     node: &Node,
+    origin: &Origin,
     change: &WorkCommand,
     topics: impl Fn(&MetadataState) -> Result<Vec<MetadataCommand>, ApiError>,
 ) -> Result<Proposed, ApiError> {
     node.refuse_when_stopping()?;
+    // Whether an owner is stored depends on the level.
+    node.settled_format_level().await;
     let deadline = Instant::now() + CHANGE_TIMEOUT;
     loop {
         node.catch_up().await?;
         let state = node.state();
-        let mut commands = vec![MetadataCommand::Work(change.clone())];
-        commands.extend(topics(&state)?);
+        let (mut change, topics) = (change.clone(), topics(&state)?);
+        authorize(
+            node,
+            &state,
+            origin,
+            &mut change,
+            &WrittenSecrets::default(),
+        )?;
+        let mut commands = vec![MetadataCommand::Work(change)];
+        commands.extend(topics);
         let command = MetadataCommand::Together {
             topics_version: state.topics_version(),
             commands,
@@ -52,16 +64,30 @@ pub(crate) async fn wait_until_applied(node: &Node, proposed: &Proposed) {
     }
 }
 
-/// Waits until a subscription or a connector changes, but not longer than `max_wait_ms`. Returns immediately if
-/// `known_version` is not the current version.
-pub(crate) async fn wait_for_work(node: &Node, known_version: u64, max_wait_ms: u32) {
+/// Waits until a subscription or a connector changes, but not longer than `max_wait_ms`. Nodes also wait for changes of the
+/// rights of owners. Returns the current version, immediately if it is not `known_version`.
+pub(crate) async fn wait_for_work(
+    node: &Node,
+    kind: WorkKind,
+    for_node: bool,
+    known_version: u64,
+    max_wait_ms: u32,
+) -> u64 {
+    let version = |state: &MetadataState| {
+        if for_node {
+            watched_version(node, state, kind)
+        } else {
+            state.work().version()
+        }
+    };
     let wait = Duration::from_millis(max_wait_ms.min(JOB_WAIT_MS_MAX).into());
     let mut state = node.watch_state();
-    let changed = state.wait_for(|state| state.work().version() != known_version);
+    let changed = state.wait_for(|state| version(state) != known_version);
     tokio::select! {
         _ = timeout(wait, changed) => {}
         () = node.stop.cancelled() => {}
     }
+    version(&node.state())
 }
 
 /// Fails if a list from a copy of the metadata lacks one of the `wanted` names: it may exist all the same.
@@ -106,6 +132,22 @@ pub(crate) async fn request_work(
     };
     let number = number_work(node, command).await?;
     tracing::info!(kind = %id.kind, name = %id.name, request, number, by = %origin.caller(), "request stored");
+    Ok(number)
+}
+
+/// Like [`request_work`], for a request that repeats data. It is checked against the caller, who becomes the owner.
+pub(crate) async fn request_as_owner(
+    node: &Node,
+    id: WorkId,
+    request: &str,
+    origin: &Origin,
+) -> Result<u64, ApiError> {
+    node.catch_up().await?;
+    let Some(transfer) = authorize_request(node, &id, request, origin)? else {
+        return request_work(node, id, request, origin).await;
+    };
+    let number = number_work(node, transfer).await?;
+    tracing::info!(kind = %id.kind, name = %id.name, request, number, owner = %origin.caller(), "request stored");
     Ok(number)
 }
 

@@ -92,6 +92,18 @@ impl Node {
                 && self.state().access_rules().allows(caller, action, resource))
             || self.owned_service(caller, action, resource).is_some()
             || internal_access::is_shown_with_cluster(self, caller, action, resource)
+            || self.is_shown_as_job(caller, action, resource)
+    }
+
+    /// Earlier releases have named a connector `job:NAME`, and rules with that name still show it.
+    pub(crate) fn is_shown_as_job(
+        &self,
+        caller: &Principal,
+        action: AccessAction,
+        resource: Resource<'_>,
+    ) -> bool {
+        matches!((action, resource), (AccessAction::Describe, Resource::Connector(name))
+            if self.may(caller, action, Resource::Job(name)))
     }
 
     /// The caller's own service, if its instances need this access for their inbox.

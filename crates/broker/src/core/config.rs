@@ -1,5 +1,6 @@
 //! Configuration of a node's broker.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_net::OutboundClient;
@@ -21,6 +22,8 @@ pub struct BrokerConfig {
     pub auth: Option<AuthConfig>,
     /// Keys for the secrets of subscriptions and connectors. Without them, both can only refer to secrets.
     pub secret_keys: Option<SecretKeys>,
+    /// The directory with the files that subscriptions and connectors can use as secrets. Default: `secrets`.
+    pub secrets_directory: PathBuf,
     /// Sends the health checks of instances. Without it, there are none.
     pub outbound: Option<OutboundClient>,
     /// Whether administrative changes are recorded in a topic. Default: false.
@@ -68,6 +71,7 @@ impl BrokerConfig {
             join: Vec::new(),
             auth: None,
             secret_keys: None,
+            secrets_directory: PathBuf::from("secrets"),
             outbound: None,
             has_audit_log: false,
             tracer: None,

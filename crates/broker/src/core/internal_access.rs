@@ -55,7 +55,7 @@ pub(crate) fn is_shown_with_cluster(
             InternalUse::AuditLog | InternalUse::Cluster => true,
             InternalUse::Service(name) => sees(Resource::Service(name)),
             InternalUse::Subscription(name) => sees(Resource::Group(name)),
-            InternalUse::Connector(name) => sees(Resource::Job(name)),
+            InternalUse::Connector(name) => sees(Resource::Connector(name)),
         }
 }
 

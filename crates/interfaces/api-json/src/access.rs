@@ -1,5 +1,6 @@
 //! API keys, changes of access rules, and tests of access.
 
+use flotilla_client::admin::AccessPreview;
 use flotilla_client::{AccessAnswer, ChangedRules, KeySummary};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -11,6 +12,32 @@ pub struct ChangedRulesBody {
     granted: u32,
     #[schema(minimum = 0)]
     revoked: u32,
+    /// Subscriptions and connectors that lose a right that they need. Present if there are any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    stops: Vec<StoppedWorkBody>,
+    /// Other effects that may not be intended, such as a rule for a secret that does not exist. Present if there are any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    warnings: Vec<String>,
+}
+
+/// What a change of rules or keys would do to subscriptions and connectors.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct AccessPreviewBody {
+    /// Those that would lose a right that they need.
+    stops: Vec<StoppedWorkBody>,
+    /// Other effects that may not be intended.
+    warnings: Vec<String>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct StoppedWorkBody {
+    /// `subscription` or `connector`.
+    kind: String,
+    name: String,
+    owner: String,
+    reason: String,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -35,11 +62,30 @@ pub struct AccessAnswerBody {
     reason: String,
 }
 
-impl From<ChangedRules> for ChangedRulesBody {
-    fn from(changed: ChangedRules) -> Self {
+impl ChangedRulesBody {
+    /// `preview` was taken before the change.
+    pub fn new(changed: ChangedRules, preview: AccessPreview) -> Self {
+        let AccessPreviewBody { stops, warnings } = preview.into();
         Self {
             granted: changed.granted,
             revoked: changed.revoked,
+            stops,
+            warnings,
+        }
+    }
+}
+
+impl From<AccessPreview> for AccessPreviewBody {
+    fn from(preview: AccessPreview) -> Self {
+        let stops = preview.stops.into_iter().map(|work| StoppedWorkBody {
+            kind: work.kind,
+            name: work.name,
+            owner: work.owner,
+            reason: work.reason,
+        });
+        Self {
+            stops: stops.collect(),
+            warnings: preview.warnings,
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_client::admin::{
-    ConnectorDescription, ConnectorFinding, ConnectorState, FindingLevel, TableCopy,
+    ConnectorDescription, ConnectorFinding, ConnectorState, FindingLevel, TableCopy, WorkOwner,
 };
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -38,6 +38,8 @@ pub struct ConnectorBody {
     warnings: Vec<PropertyWarningBody>,
     /// The principal with whose rights the records are written.
     creator: String,
+    /// The same principal, or `administrators`.
+    owner: String,
     created_at: Option<String>,
     /// Numbers of the requests that are not carried out yet.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -126,6 +128,7 @@ impl From<&ConnectorDescription> for ConnectorBody {
                 })
                 .collect(),
             creator: connector.creator.clone(),
+            owner: WorkOwner::name_of(&connector.creator).to_owned(),
             created_at: connector.created_at.to_rfc_3339(),
             open_requests: Some(connector.requests.keys().copied().collect()),
         }

@@ -21,7 +21,7 @@ mod services;
 mod subscriptions;
 mod traces;
 
-pub use access::{AccessAnswerBody, ChangedRulesBody, KeysBody};
+pub use access::{AccessAnswerBody, AccessPreviewBody, ChangedRulesBody, KeysBody};
 pub use cluster::{ClusterFindingBody, ReplicaBody, StopCheckBody};
 pub use connectors::{ConnectorBody, DiagnosisBody, connector_phase, finding_level};
 pub use groups::GroupLine;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_client::WorkName;
 use flotilla_client::admin::{
-    DeliveryAttempt, SubscriptionDescription, SubscriptionState, TestResult,
+    DeliveryAttempt, SubscriptionDescription, SubscriptionState, TestResult, WorkOwner,
 };
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
@@ -19,6 +19,8 @@ pub struct SubscriptionBody {
     config: BTreeMap<String, String>,
     /// The principal with whose rights the messages are read.
     creator: String,
+    /// The same principal, or `administrators`.
+    owner: String,
     created_at: Option<String>,
     /// The same as `name`.
     subscription: String,
@@ -105,6 +107,7 @@ impl From<&SubscriptionDescription> for SubscriptionBody {
             topic: subscription.topic.to_string(),
             config: config.map(|(key, value)| (key.to_owned(), value)).collect(),
             creator: subscription.creator.clone(),
+            owner: WorkOwner::name_of(&subscription.creator).to_owned(),
             created_at: subscription.created_at.to_rfc_3339(),
             subscription: subscription.name.to_string(),
             state: subscription_phase(state),

@@ -8,6 +8,7 @@ mod duration;
 mod examination;
 mod findings;
 mod nodes;
+mod owners;
 mod placement;
 mod recoveries;
 mod replication;

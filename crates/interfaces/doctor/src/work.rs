@@ -2,12 +2,13 @@
 
 use flotilla_client::admin::{
     ClusterSurvey, ConnectorDescription, ConnectorPhase, DeadLetters, SubscriptionDescription,
-    SubscriptionPhase,
+    SubscriptionPhase, SubscriptionState,
 };
-use flotilla_client::{ServiceDescription, ServiceHealth};
+use flotilla_client::{ServiceDescription, ServiceHealth, TopicName, dead_letter_topic};
 
 use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
+use crate::owners;
 use crate::topics::LAG_MAX;
 
 const RETAINED_BYTES_MAX: u64 = 1 << 30;
@@ -15,12 +16,22 @@ const RETAINED_BYTES_MAX: u64 = 1 << 30;
 pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
     for one in survey.subscriptions.iter().flatten() {
         findings.about("subscription", &one.name, |findings| {
-            examine_subscription(findings, one)
+            let owner = survey.subscription_owners.get(&one.name);
+            let waiting = one.state.as_ref().map(waiting_messages);
+            if !owners::examine(findings, "subscription", &one.name, owner, waiting) {
+                examine_subscription(findings, one);
+            }
         });
     }
     for one in survey.connectors.iter().flatten() {
         findings.about("connector", &one.name, |findings| {
-            examine_connector(findings, one)
+            let owner = survey.connector_owners.get(&one.name);
+            let waiting = (one.state.as_ref())
+                .map(|state| format!("it is {} behind its database", roughly(state.lag)));
+            if !owners::examine(findings, "connector", &one.name, owner, waiting) {
+                examine_connector(findings, one);
+            }
+            examine_refused_changes(findings, one);
         });
     }
     for one in survey.services.iter().flat_map(|list| &list.services) {
@@ -76,11 +87,7 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
         );
         return;
     };
-    let waiting = format!(
-        "{} messages wait, the oldest since {}",
-        state.lag_messages,
-        roughly(state.lag)
-    );
+    let waiting = waiting_messages(state);
     let detail = if state.detail.is_empty() {
         String::new()
     } else {
@@ -124,6 +131,39 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
         }
         SubscriptionPhase::Starting | SubscriptionPhase::Delivering => {}
     }
+}
+
+fn waiting_messages(state: &SubscriptionState) -> String {
+    format!(
+        "{} messages wait, the oldest since {}",
+        state.lag_messages,
+        roughly(state.lag)
+    )
+}
+
+fn examine_refused_changes(findings: &mut Findings, connector: &ConnectorDescription) {
+    let count = connector
+        .state
+        .as_ref()
+        .map(|state| state.counts.dead_lettered);
+    let Some(count) = count.filter(|count| *count > 0) else {
+        return;
+    };
+    let name = &connector.name;
+    let topic = connector
+        .properties
+        .get("errors.deadletterqueue.topic.name");
+    let topic = topic.and_then(|topic| TopicName::parse(topic).ok());
+    let topic = topic.unwrap_or_else(|| dead_letter_topic(name));
+    let problem = format!(
+        "changes that connector {name} has written to its dead-letter topic since a node took it over: {count}"
+    );
+    findings
+        .add(Severity::Note, "connector-dead-letters", problem)
+        .remedy(
+            "read their causes",
+            format!("flotilla consume {topic} --count 5 -o json"),
+        );
 }
 
 fn examine_connector(findings: &mut Findings, connector: &ConnectorDescription) {

@@ -19,6 +19,7 @@ pub use crate::administration::{
     TopicChange, TopicChangeKind, TopicDescription, TopicPartition, TopicSpec, TopicSummary,
     WorkChange,
 };
+pub use crate::administration::{AccessChange, AccessPreview, NewOwner, StoppedWork, WorkOwner};
 pub use crate::administration::{
     AssignedTopic, FactorChange, GroupRisk, MoveStatus, PlacementRisks, Reassignment,
     ReplicaChange, ReplicaGoal,
@@ -28,7 +29,7 @@ pub use crate::administration::{
     ReplicatedGroup, Replication, StopCheck, StopObstacle, StopObstacleKind,
 };
 #[doc(hidden)]
-pub use crate::administration::{KafkaNode, NearReplicas, TopicSettings};
+pub use crate::administration::{KafkaNode, NearReplicas, Owned, TopicSettings};
 pub use crate::administration::{
     MovedOffset, RecordLoss, RecoveredPartition, Recovery, TopicRecoveries,
 };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::admin::{ConnectorDescription, ConnectorPhase, ConnectorRequest};
-use flotilla_client::{Client, ClientError, JobName, NodeId, PartitionIndex, Principal};
+use flotilla_client::{Client, ClientError, JobName, NodeId, PartitionIndex};
 use flotilla_net::OutboundClient;
 use flotilla_protocol::connector_progress_topic;
 use flotilla_secrets::SecretKeys;
@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::access::{OwnedConnector, Secrets};
 use crate::capture::{Capture, Ended, StartOptions, needs_restart, note_lost_changes};
 use crate::context::Context;
 use crate::copy::Delivered;
@@ -70,20 +71,20 @@ pub async fn run(client: Client, config: CaptureConfig, stop: CancellationToken)
 
 async fn watch_connectors(
     client: &Client,
-    configured: &watch::Sender<Arc<Configured<ConnectorDescription>>>,
+    configured: &watch::Sender<Arc<Configured<OwnedConnector>>>,
 ) {
     let mut version = 0;
     loop {
         match client
             .admin()
-            .watch_connectors(version, WATCH_TIMEOUT, true)
+            .watch_owned_connectors(version, WATCH_TIMEOUT, true)
             .await
         {
-            Ok(view) if view.version == version => {}
-            Ok(view) => {
-                version = view.version;
-                let connectors = view.connectors.into_iter();
-                let jobs = connectors.map(|connector| (job_name(&connector.name), connector));
+            Ok((latest, _)) if latest == version => {}
+            Ok((latest, connectors)) => {
+                version = latest;
+                let connectors = connectors.into_iter();
+                let jobs = connectors.map(|connector| (job_name(&connector.work.name), connector));
                 configured.send_replace(Arc::new(jobs.collect()));
             }
             Err(error) => {
@@ -104,7 +105,8 @@ impl Connectors {
     /// Captures until something changes or fails.
     async fn capture(
         &self,
-        assignment: &Assignment<ConnectorDescription>,
+        assignment: &Assignment<OwnedConnector>,
+        context: &Context,
         report: &Report,
         delivered: &Delivered,
         captures: &watch::Sender<CancellationToken>,
@@ -113,32 +115,36 @@ impl Connectors {
         captures.send_replace(stop.clone());
         let mut config = assignment.config.clone();
         let connector = config.borrow_and_update().clone();
-        self.finish_restarts(&connector).await?;
+        self.finish_restarts(&connector.work).await?;
         let place = JournalPlace {
-            topic: connector_progress_topic(&connector.name),
+            topic: connector_progress_topic(&connector.work.name),
             partition: PartitionIndex::new(0),
-            incarnation: Incarnation(connector.created_at),
+            incarnation: Incarnation(connector.work.created_at),
         };
         let owner = assignment.ownership.producer_owner();
         let (mut journal, mut progress) =
             Journal::<Progress>::take_over(self.client.clone(), place, owner.clone()).await?;
         note_lost_changes(&self.client, &mut journal, &mut progress).await?;
         report.note_slot(progress.own_slot());
-        let creator =
-            Principal::parse(&connector.creator).unwrap_or_else(|_| Principal::anonymous());
-        let context = self.context(creator);
-        if connector.is_paused {
-            let watching = paused::watch_log(&connector, &context, report);
+        if connector.work.is_paused {
+            let watching = paused::watch_log(&connector, context, report);
             return tokio::select! {
                 ended = wait(&mut config, &stop) => Ok(ended),
                 error = watching => Err(error),
             };
         }
-        let (settings, source) = resolve::resolve(&connector, &context, &report.slot()).await?;
+        if let Some(reason) = connector.owner.refusal {
+            return Err(CaptureError::Denied {
+                reason,
+                topic: None,
+            });
+        }
+        let (settings, source) = resolve::resolve(&connector, context, &report.slot()).await?;
         // The creation of a slot can take long.
-        let reconfigured = wait_for_restart(connector, config.clone());
+        let reconfigured = wait_for_restart(connector.clone(), config.clone());
         let starting = Capture::start(StartOptions {
-            context,
+            context: context.clone(),
+            connector,
             owner,
             delivered: delivered.clone(),
             settings,
@@ -160,13 +166,12 @@ impl Connectors {
         on_own_thread(capturing).await
     }
 
-    fn context(&self, creator: Principal) -> Context {
+    fn context(&self) -> Context {
         Context {
             client: self.client.clone(),
-            creator,
             outbound: self.config.outbound.clone(),
             clock: Arc::clone(&self.config.clock),
-            secrets_directory: self.config.secrets_directory.clone(),
+            secrets: Secrets::new(self.config.secrets_directory.clone()),
             secret_keys: self.config.secret_keys.clone(),
         }
     }
@@ -183,28 +188,37 @@ impl Connectors {
         }
         Ok(())
     }
+}
 
-    /// Drops the slot, because the database would otherwise run out of disk space.
-    async fn release_log(
-        &self,
-        connector: &ConnectorDescription,
-        report: &Report,
-    ) -> Result<(), CaptureError> {
-        let (context, slot) = (self.context(Principal::anonymous()), report.slot());
-        let (session, settings) = resolve::connect(connector, &context, &slot).await?;
-        if setup::is_here(&session, &slot).await? {
-            setup::drop_slot(&session, resolve::own_name(&settings, &slot)).await?;
+/// Drops the slot, because the database would otherwise run out of disk space. Returns whether that has succeeded.
+async fn stop_without_slot(connector: &OwnedConnector, context: &Context, report: &Report) -> bool {
+    let released = release_log(connector, context, report).await;
+    match &released {
+        Ok(()) => report.set_phase(ConnectorPhase::Stopped, &CaptureError::DropSlot.to_string()),
+        Err(cause) => {
+            let detail = format!("cannot drop the replication slot: {cause}");
+            report.set_phase(ConnectorPhase::Failing, &detail);
         }
-        Ok(())
     }
+    released.is_ok()
+}
+
+async fn release_log(
+    connector: &OwnedConnector,
+    context: &Context,
+    report: &Report,
+) -> Result<(), CaptureError> {
+    let slot = report.slot();
+    let (session, settings) = resolve::connect(connector, context, &slot).await?;
+    if setup::is_here(&session, &slot).await? {
+        setup::drop_slot(&session, resolve::own_name(&settings, &slot)).await?;
+    }
+    Ok(())
 }
 
 /// Waits for a configuration with which a capture has to start again.
-async fn wait_for_restart(
-    connector: ConnectorDescription,
-    mut config: watch::Receiver<ConnectorDescription>,
-) {
-    let restarts = |new: &ConnectorDescription| needs_restart(&connector, new);
+async fn wait_for_restart(connector: OwnedConnector, mut config: watch::Receiver<OwnedConnector>) {
+    let restarts = |new: &OwnedConnector| needs_restart(&connector.work, &connector.owner, new);
     let is_closed = config.wait_for(restarts).await.is_err();
     if is_closed {
         std::future::pending::<()>().await;
@@ -212,36 +226,55 @@ async fn wait_for_restart(
 }
 
 /// Waits for another configuration.
-async fn wait(
-    config: &mut watch::Receiver<ConnectorDescription>,
-    stop: &CancellationToken,
-) -> Ended {
+async fn wait(config: &mut watch::Receiver<OwnedConnector>, stop: &CancellationToken) -> Ended {
     tokio::select! {
         () = stop.cancelled() => Ended::Stopped,
         _ = config.changed() => Ended::Configured,
     }
 }
 
-impl Work for Connectors {
-    type Config = ConnectorDescription;
+/// Waits for a change of the connector or of its owner's rights. Without a timeout, the slot is gone, and only a change of
+/// the connector itself starts it again.
+async fn is_changed_within(
+    timeout: Duration,
+    config: &mut watch::Receiver<OwnedConnector>,
+    stop: &CancellationToken,
+    known: &ConnectorDescription,
+) -> bool {
+    let changing = async {
+        while wait(config, stop).await == Ended::Configured {
+            let is_closed = config.has_changed().is_err();
+            if timeout != Duration::MAX || is_closed || config.borrow().work != *known {
+                return true;
+            }
+        }
+        false
+    };
+    tokio::time::timeout(timeout, changing)
+        .await
+        .unwrap_or(false)
+}
 
-    async fn run(self: Arc<Self>, assignment: Assignment<ConnectorDescription>) {
+impl Work for Connectors {
+    type Config = OwnedConnector;
+
+    async fn run(self: Arc<Self>, assignment: Assignment<OwnedConnector>) {
         self.serve(assignment, None).await;
     }
 
-    fn progress_topic(connector: &ConnectorDescription) -> Option<flotilla_client::TopicName> {
-        Some(connector_progress_topic(&connector.name))
+    fn progress_topic(connector: &OwnedConnector) -> Option<flotilla_client::TopicName> {
+        Some(connector_progress_topic(&connector.work.name))
     }
 
-    async fn show_parked(&self, assignment: Assignment<ConnectorDescription>, reason: String) {
+    async fn show_parked(&self, assignment: Assignment<OwnedConnector>, reason: String) {
         self.serve(assignment, Some(reason)).await;
     }
 }
 
 impl Connectors {
     /// Reports and answers questions, and captures unless there is a reason for which the connector is parked.
-    async fn serve(&self, assignment: Assignment<ConnectorDescription>, parked: Option<String>) {
-        let name = assignment.config.borrow().name.clone();
+    async fn serve(&self, assignment: Assignment<OwnedConnector>, parked: Option<String>) {
+        let name = assignment.config.borrow().work.name.clone();
         let clock = Arc::clone(&self.config.clock);
         let ownership = Arc::clone(&assignment.ownership);
         let report = Report::new(
@@ -250,17 +283,21 @@ impl Connectors {
             self.config.node,
             name.to_string(),
         );
+        let context = self.context();
         let captures = Arc::new(watch::Sender::default());
         let questions = Questions {
             ownership,
             config: assignment.config.clone(),
-            context: self.context(Principal::anonymous()),
+            context: context.clone(),
             report: report.clone(),
             captures: Arc::clone(&captures),
         };
         let working = async {
             match &parked {
-                None => self.capture_all(&assignment, &report, &captures).await,
+                None => {
+                    self.capture_all(&assignment, &context, &report, &captures)
+                        .await
+                }
                 Some(reason) => self.stay_parked(&assignment, &report, reason).await,
             }
         };
@@ -274,7 +311,7 @@ impl Connectors {
     /// Only finds out which slot belongs to the connector, so that a deletion can drop it.
     async fn stay_parked(
         &self,
-        assignment: &Assignment<ConnectorDescription>,
+        assignment: &Assignment<OwnedConnector>,
         report: &Report,
         reason: &str,
     ) {
@@ -282,7 +319,7 @@ impl Connectors {
             "{reason}; the database keeps its log: change or delete the connector, or restart it to try at once"
         );
         report.set_phase(ConnectorPhase::Stopped, &detail);
-        let connector = assignment.config.borrow().clone();
+        let connector = assignment.config.borrow().work.clone();
         let place = JournalPlace {
             topic: connector_progress_topic(&connector.name),
             partition: PartitionIndex::new(0),
@@ -302,7 +339,8 @@ impl Connectors {
     /// growing delays.
     async fn capture_all(
         &self,
-        assignment: &Assignment<ConnectorDescription>,
+        assignment: &Assignment<OwnedConnector>,
+        context: &Context,
         report: &Report,
         captures: &watch::Sender<CancellationToken>,
     ) {
@@ -310,9 +348,20 @@ impl Connectors {
         let delivered = Delivered::default();
         let mut config = assignment.config.clone();
         while !assignment.stop.is_cancelled() {
-            config.mark_unchanged();
+            let known = config.borrow_and_update().work.clone();
             let started = Instant::now();
-            let ended = Box::pin(self.capture(assignment, report, &delivered, captures)).await;
+            let capturing = self.capture(assignment, context, report, &delivered, captures);
+            let ended = match Box::pin(capturing).await {
+                Err(CaptureError::Denied { topic, .. }) => {
+                    let waiting =
+                        paused::wait_for_rights(&mut config, &known, topic, context, report);
+                    let waited = assignment.stop.run_until_cancelled(Box::pin(waiting)).await;
+                    waited.map_or(Ok(Ended::Stopped), |waited| {
+                        waited.map(|()| Ended::Configured)
+                    })
+                }
+                ended => ended,
+            };
             if started.elapsed() > RETRY_DELAY_MAX {
                 retry_delay = RETRY_DELAY_MIN;
             }
@@ -326,35 +375,31 @@ impl Connectors {
                 // It should have been dropped.
                 Ok(Ended::Stopped) => retry_delay,
                 Err(CaptureError::Lost(error)) => {
-                    tracing::warn!(connector = %config.borrow().name, %error, "another node has taken over");
+                    tracing::warn!(connector = %config.borrow().work.name, %error, "another node has taken over");
                     return;
                 }
                 Err(CaptureError::Transient(error)) => {
                     report.set_phase(ConnectorPhase::Failing, &error);
                     retry_delay
                 }
-                Err(CaptureError::Permanent(error)) => {
+                Err(
+                    CaptureError::Permanent(error) | CaptureError::Denied { reason: error, .. },
+                ) => {
                     report.set_phase(ConnectorPhase::Stopped, &error);
                     retry_delay
                 }
-                Err(error @ CaptureError::DropSlot) => {
+                Err(CaptureError::DropSlot) => {
                     let connector = config.borrow().clone();
-                    match self.release_log(&connector, report).await {
-                        Ok(()) => {
-                            report.set_phase(ConnectorPhase::Stopped, &error.to_string());
-                            Duration::MAX
-                        }
-                        Err(cause) => {
-                            let detail = format!("cannot drop the replication slot: {cause}");
-                            report.set_phase(ConnectorPhase::Failing, &detail);
-                            retry_delay
-                        }
+                    if stop_without_slot(&connector, context, report).await {
+                        Duration::MAX
+                    } else {
+                        retry_delay
                     }
                 }
             };
-            let waiting = wait(&mut config, &assignment.stop);
-            let waited = tokio::time::timeout(waits_for, waiting);
-            if waits_for.is_zero() || matches!(waited.await, Ok(Ended::Configured)) {
+            if waits_for.is_zero()
+                || is_changed_within(waits_for, &mut config, &assignment.stop, &known).await
+            {
                 report.set_phase(ConnectorPhase::Starting, "");
                 retry_delay = RETRY_DELAY_MIN;
             } else {

@@ -4,20 +4,26 @@ use flotilla_cdc_config::OnError;
 use flotilla_client::admin::NewTopic;
 use flotilla_client::{Client, ErrorCode, Producer, ProducerConfig, ProducerRecord, TopicName};
 
+use crate::access::TopicAccess;
+
 /// Additional size of a dead letter, for the cause of the failure.
 const REASON_BYTES_MAX: usize = 4 << 10;
 /// The value of a record that is too large for a dead letter is cut.
 const VALUE_BYTES_MAX: usize = 512 << 10;
 
 pub(crate) struct DeadLetters {
-    client: Client,
+    access: TopicAccess,
     producer: Producer,
     /// `None` if the connector stops at the first change that cannot be written.
     topic: Option<TopicName>,
 }
 
 impl DeadLetters {
-    pub(crate) fn new(client: Client, on_error: &OnError) -> Result<Self, String> {
+    pub(crate) fn new(
+        client: &Client,
+        access: &TopicAccess,
+        on_error: &OnError,
+    ) -> Result<Self, String> {
         let topic = match on_error {
             OnError::Stop => None,
             OnError::DeadLetter { topic } => {
@@ -27,7 +33,7 @@ impl DeadLetters {
         let producer = client.producer(ProducerConfig::default());
         Ok(Self {
             producer: producer.map_err(|error| error.to_string())?,
-            client,
+            access: access.for_dead_letters(),
             topic,
         })
     }
@@ -43,6 +49,8 @@ impl DeadLetters {
                 "a change cannot be written, and errors.tolerance is none: {reason}"
             ));
         };
+        let allowed = self.access.require_publish(topic).await;
+        allowed.map_err(|error| format!("cannot write a dead letter: {error}"))?;
         let mut reason = reason.to_owned();
         reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
         for record in records {
@@ -72,7 +80,7 @@ impl DeadLetters {
         match sent.await {
             Err(error) if error.code() == ErrorCode::UnknownTopic => {
                 let topic = NewTopic::new(letter.topic.clone()).partitions(1);
-                match self.client.admin().create_topic(topic).await {
+                match self.access.admin().create_topic(topic).await {
                     Err(error) if error.code() != ErrorCode::TopicExists => {
                         return Err(text(error));
                     }

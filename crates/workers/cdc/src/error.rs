@@ -1,6 +1,6 @@
 //! Why a capture has ended.
 
-use flotilla_client::{ClientError, ErrorCode};
+use flotilla_client::{ClientError, ErrorCode, TopicName};
 use flotilla_postgres::PostgresError;
 
 #[derive(Debug, thiserror::Error)]
@@ -11,6 +11,13 @@ pub(crate) enum CaptureError {
     /// Requires operator action.
     #[error("{0}")]
     Permanent(String),
+    /// The owner lacks a right. A retry is useless until the rules or the connector change.
+    #[error("{reason}")]
+    Denied {
+        reason: String,
+        /// `None` if the connector may not run at all.
+        topic: Option<TopicName>,
+    },
     /// The database keeps too much of its log for the slot, which therefore has to be dropped.
     #[error(
         "the replication slot is dropped, because the database has kept more of its log than retained.wal.max.bytes"

@@ -11,6 +11,7 @@
 //!
 //! This crate uses only the public client and does not depend on the broker.
 
+mod access;
 mod capture;
 mod change;
 mod connectors;

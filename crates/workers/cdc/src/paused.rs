@@ -1,21 +1,27 @@
-//! Watches the log that a database keeps for a paused connector.
+//! Watches the log that a database keeps for a connector that is paused, or whose owner lacks a right.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
+use flotilla_client::TopicName;
 use flotilla_client::admin::{ConnectorDescription, ConnectorPhase};
 use flotilla_postgres::Lsn;
+use tokio::sync::watch;
 
+use crate::access::{OwnedConnector, TopicAccess};
+use crate::capture::asks_for_restart;
 use crate::context::Context;
 use crate::error::CaptureError;
 use crate::report::Report;
 use crate::{resolve, setup};
 
 const INTERVAL: Duration = Duration::from_secs(30);
+/// Shorter, because nobody has planned this stop.
+const DENIED_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Returns only if the slot has to be dropped.
 pub(crate) async fn watch_log(
-    connector: &ConnectorDescription,
+    connector: &OwnedConnector,
     context: &Context,
     report: &Report,
 ) -> CaptureError {
@@ -25,8 +31,63 @@ pub(crate) async fn watch_log(
     }
 }
 
+/// Waits until the owner has the rights that the connector needs, and may publish to `topic`, or until the connector is
+/// changed. `known` is the connector that was stopped.
+pub(crate) async fn wait_for_rights(
+    config: &mut watch::Receiver<OwnedConnector>,
+    known: &ConnectorDescription,
+    topic: Option<TopicName>,
+    context: &Context,
+    report: &Report,
+) -> Result<(), CaptureError> {
+    loop {
+        let connector = config.borrow_and_update().clone();
+        if connector.work.properties != known.properties || asks_for_restart(&connector.work) {
+            return Ok(());
+        }
+        let refusal = match (&connector.owner.refusal, &topic) {
+            (Some(refusal), _) => refusal.clone(),
+            (None, None) => return Ok(()),
+            (None, Some(topic)) => {
+                let access = TopicAccess::new(context.client.clone(), connector.owner.clone());
+                let Some(refusal) = access.refusal(topic).await? else {
+                    return Ok(());
+                };
+                refusal
+            }
+        };
+        tokio::select! {
+            Ok(()) = config.changed() => {}
+            error = watch_denied(&connector, context, report, &refusal) => return Err(error),
+        }
+    }
+}
+
+/// Reports why the connector is stopped, and its lag. Returns only if the slot has to be dropped.
+async fn watch_denied(
+    connector: &OwnedConnector,
+    context: &Context,
+    report: &Report,
+    refusal: &str,
+) -> CaptureError {
+    report.set_denied(refusal);
+    let oldest_micros = report.oldest_micros();
+    loop {
+        report.note_lag(Some(oldest_micros));
+        match check(connector, context, report).await {
+            Err(error @ CaptureError::DropSlot) => return error,
+            Err(error) => report.set_denied(&format!(
+                "{refusal}; it is unknown how much of its log the database keeps: {error}"
+            )),
+            Ok(Some(warning)) => report.set_denied(&format!("{refusal}; {warning}")),
+            Ok(None) => report.set_denied(refusal),
+        }
+        tokio::time::sleep(DENIED_INTERVAL).await;
+    }
+}
+
 async fn check_periodically(
-    connector: &ConnectorDescription,
+    connector: &OwnedConnector,
     context: &Context,
     report: &Report,
 ) -> Result<Infallible, CaptureError> {
@@ -46,7 +107,7 @@ async fn check_periodically(
 
 /// Returns a warning if the database keeps too much of its log.
 async fn check(
-    connector: &ConnectorDescription,
+    connector: &OwnedConnector,
     context: &Context,
     report: &Report,
 ) -> Result<Option<String>, CaptureError> {
@@ -69,7 +130,7 @@ async fn check(
     if slot.wal_status == "lost" {
         let advice = format!(
             "`flotilla connector resnapshot {}` copies all tables again",
-            connector.name
+            connector.work.name
         );
         let lost = "the database has removed the log that the connector needs, because of max_slot_wal_keep_size";
         return Ok(Some(format!("{lost}: {advice}")));

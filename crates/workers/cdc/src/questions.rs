@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_client::JobOwnership;
-use flotilla_client::admin::{ConnectorDescription, ConnectorFinding};
+use flotilla_client::admin::ConnectorFinding;
 use flotilla_postgres::quote_identifier;
 use flotilla_protocol::ConnectorQuestion;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::access::OwnedConnector;
 use crate::context::Context;
 use crate::error::CaptureError;
 use crate::report::Report;
@@ -22,7 +23,7 @@ const OWN_PREFIX: &str = "flotilla_";
 
 pub(crate) struct Questions {
     pub(crate) ownership: Arc<JobOwnership>,
-    pub(crate) config: watch::Receiver<ConnectorDescription>,
+    pub(crate) config: watch::Receiver<OwnedConnector>,
     pub(crate) context: Context,
     pub(crate) report: Report,
     /// Ends the capture that is running.
@@ -56,6 +57,9 @@ impl Questions {
 
     async fn diagnose(&self) -> Bytes {
         let (connector, slot) = (self.config.borrow().clone(), self.report.slot());
+        if let Some(refusal) = &connector.owner.refusal {
+            return ConnectorFinding::to_answer(&[doctor::error(refusal.clone(), "")]);
+        }
         let findings = match resolve::resolve(&connector, &self.context, &slot).await {
             Ok((settings, source)) => doctor::diagnose(&source, &settings, &slot).await,
             Err(error) => vec![doctor::error(error.to_string(), "")],

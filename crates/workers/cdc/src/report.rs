@@ -22,6 +22,7 @@ const ESTIMATED_ROWS: &str = "flotilla_connector_copy_rows_estimated";
 const LAG_BYTES: &str = "flotilla_connector_lag_bytes";
 const LAG_SECONDS: &str = "flotilla_connector_lag_seconds";
 const RETAINED: &str = "flotilla_connector_retained_wal_bytes";
+const ACCESS_LOST: &str = "flotilla_connector_access_lost";
 const RUNNING: &str = "flotilla_connector_running";
 /// How long to wait for the progress of the previous node.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -60,6 +61,10 @@ pub(crate) fn describe_metrics() {
         "Bytes of its log that a database keeps for a connector"
     );
     describe_gauge!(
+        ACCESS_LOST,
+        "1 while a connector is stopped because its owner lacks a right"
+    );
+    describe_gauge!(
         RUNNING,
         "1 while a connector captures changes, 0 if it is paused, fails or has stopped"
     );
@@ -94,7 +99,7 @@ impl Inner {
 impl Drop for Inner {
     /// Another node may capture now.
     fn drop(&mut self) {
-        for name in [LAG_BYTES, LAG_SECONDS, RETAINED, RUNNING] {
+        for name in [LAG_BYTES, LAG_SECONDS, RETAINED, ACCESS_LOST, RUNNING] {
             gauge!(name, "connector" => self.name.clone()).set(0.0);
         }
         for copy in &self.state.lock().copies {
@@ -185,6 +190,17 @@ impl Report {
     }
 
     pub(crate) fn set_phase(&self, phase: ConnectorPhase, detail: &str) {
+        gauge!(ACCESS_LOST, "connector" => self.0.name.clone()).set(0);
+        self.change_phase(phase, detail);
+    }
+
+    /// The connector is stopped, because its owner lacks a right.
+    pub(crate) fn set_denied(&self, detail: &str) {
+        gauge!(ACCESS_LOST, "connector" => self.0.name.clone()).set(1);
+        self.change_phase(ConnectorPhase::Stopped, detail);
+    }
+
+    fn change_phase(&self, phase: ConnectorPhase, detail: &str) {
         let is_new = {
             let mut state = self.0.state.lock();
             let is_new = state.phase != phase || state.detail != detail;
@@ -223,6 +239,15 @@ impl Report {
         let now = (self.0.clock)().as_millis();
         let lag_ms = oldest_micros.map_or(0, |oldest| now - oldest / 1_000);
         self.0.state.lock().lag = Duration::from_millis(u64::try_from(lag_ms).unwrap_or_default());
+    }
+
+    /// The time from which the lag is counted, if nothing more is stored.
+    pub(crate) fn oldest_micros(&self) -> i64 {
+        let lag_ms = u64::try_from(self.0.state.lock().lag.as_millis()).unwrap_or(u64::MAX);
+        (self.0.clock)()
+            .minus_millis(lag_ms)
+            .as_millis()
+            .saturating_mul(1_000)
     }
 
     pub(crate) fn note_copies(&self, mut copies: Vec<TableCopy>) {

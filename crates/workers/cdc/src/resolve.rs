@@ -5,30 +5,36 @@ use std::time::Duration;
 use flotilla_cdc_config::{
     ConnectorSettings, Placeholder, PlaceholderSource, Properties, TlsMode, substitute,
 };
-use flotilla_client::admin::ConnectorDescription;
+use flotilla_client::Principal;
 use flotilla_compute::Share;
 use flotilla_postgres::{Session, Source, TlsMode as PostgresTls, TlsSettings};
-use flotilla_secrets::{connector_place, is_sealed, read_secret_file, read_secret_variable};
+use flotilla_secrets::{connector_place, is_sealed};
 
+use crate::access::OwnedConnector;
 use crate::context::Context;
 use crate::error::CaptureError;
 use crate::progress::OwnSlot;
 
-/// Variables that connectors can read begin with this, so that a connector cannot send others to its database.
-const VARIABLE_PREFIX: &str = "FLOTILLA_SECRET_";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The settings, and the database that they name.
 pub(crate) async fn resolve(
-    connector: &ConnectorDescription,
+    connector: &OwnedConnector,
     context: &Context,
     slot: &OwnSlot,
 ) -> Result<(ConnectorSettings, Source), CaptureError> {
-    let name = connector.name.as_str();
-    let opened = open(name, &connector.properties, context)?;
-    let resolved = substitute(&opened, |placeholder| value(placeholder, context));
+    let name = connector.work.name.as_str();
+    let opened = open(name, &connector.work.properties, context)?;
+    let resolved = substitute(&opened, |placeholder| {
+        value(placeholder, connector, context)
+    });
     let resolved = resolved.map_err(|error| CaptureError::Permanent(error.to_string()))?;
-    let (share, own_name) = (Share::of(&context.creator), name.to_owned());
+    let owner = connector
+        .owner
+        .principal
+        .clone()
+        .unwrap_or_else(Principal::node);
+    let (share, own_name) = (Share::of(&owner), name.to_owned());
     let parsed = flotilla_compute::run(&share, move || {
         ConnectorSettings::parse(&own_name, &resolved)
     })
@@ -39,13 +45,13 @@ pub(crate) async fn resolve(
     if slot.has_plain_name {
         settings.use_plain_name();
     }
-    let source = source(name, &settings, context);
+    let source = source(connector, &settings, context)?;
     Ok((settings, source))
 }
 
 /// Connects to the database of a connector.
 pub(crate) async fn connect(
-    connector: &ConnectorDescription,
+    connector: &OwnedConnector,
     context: &Context,
     slot: &OwnSlot,
 ) -> Result<(Session, ConnectorSettings), CaptureError> {
@@ -85,19 +91,15 @@ fn open(
     opened.collect()
 }
 
-fn value(placeholder: &Placeholder, context: &Context) -> Result<String, String> {
+fn value(
+    placeholder: &Placeholder,
+    connector: &OwnedConnector,
+    context: &Context,
+) -> Result<String, String> {
     match &placeholder.source {
-        PlaceholderSource::Variable { name } => {
-            let name = if name.starts_with(VARIABLE_PREFIX) {
-                name.clone()
-            } else {
-                format!("{VARIABLE_PREFIX}{name}")
-            };
-            read_secret_variable(&name)
-                .map_err(|_| format!("set the environment variable {name} of the nodes"))
-        }
+        PlaceholderSource::Variable { name } => context.secrets.variable(connector, name),
         PlaceholderSource::File { path, key } => {
-            let text = read_secret_file(path, &context.secrets_directory)?;
+            let text = context.secrets.file(connector, path)?;
             let Some(key) = key else {
                 return Ok(text);
             };
@@ -109,13 +111,21 @@ fn value(placeholder: &Placeholder, context: &Context) -> Result<String, String>
     }
 }
 
-fn source(name: &str, settings: &ConnectorSettings, context: &Context) -> Source {
+fn source(
+    connector: &OwnedConnector,
+    settings: &ConnectorSettings,
+    context: &Context,
+) -> Result<Source, CaptureError> {
     let database = &settings.database;
-    let file = |name: &Option<String>| {
-        name.as_ref()
-            .map(|name| context.secrets_directory.join(name))
+    let file = |property: &str, path: &Option<String>| {
+        let path = path
+            .as_ref()
+            .map(|path| context.secrets.tls_file(connector, path));
+        path.transpose().map_err(|error| {
+            CaptureError::Permanent(format!("cannot use the file in {property}: {error}"))
+        })
     };
-    Source {
+    Ok(Source {
         host: database.host.clone(),
         port: database.port,
         database: database.name.clone(),
@@ -129,12 +139,12 @@ fn source(name: &str, settings: &ConnectorSettings, context: &Context) -> Source
                 TlsMode::VerifyCa => PostgresTls::VerifyCa,
                 TlsMode::VerifyFull => PostgresTls::VerifyFull,
             },
-            authorities: file(&database.authorities),
-            certificate: file(&database.certificate),
-            key: file(&database.key),
+            authorities: file("database.sslrootcert", &database.authorities)?,
+            certificate: file("database.sslcert", &database.certificate)?,
+            key: file("database.sslkey", &database.key)?,
         },
-        application: format!("flotilla connector {name}"),
+        application: format!("flotilla connector {}", connector.work.name),
         connect_limit: CONNECT_TIMEOUT,
         outbound: context.outbound.clone(),
-    }
+    })
 }

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use flotilla_cdc_config::ConnectorSettings;
-use flotilla_client::admin::{AccessQuestion, NewTopic};
-use flotilla_client::{
-    Client, ErrorCode, Header, PartitionIndex, ProducerRecord, Timestamp, TopicName,
-};
-use flotilla_types::{PrincipalKind, partition_of_key};
+use flotilla_client::admin::NewTopic;
+use flotilla_client::{ErrorCode, Header, PartitionIndex, ProducerRecord, Timestamp, TopicName};
+use flotilla_types::partition_of_key;
 
+use crate::access::TopicAccess;
 use crate::error::CaptureError;
 use crate::event::Event;
 use crate::lanes::Lanes;
@@ -55,6 +54,13 @@ impl Sink {
 
     pub(crate) fn knows(&self, topic: &str) -> bool {
         self.topics.contains_key(topic)
+    }
+
+    pub(crate) fn topics(&self) -> Vec<TopicName> {
+        self.topics
+            .values()
+            .map(|(topic, _)| topic.clone())
+            .collect()
     }
 
     pub(crate) fn learn(&mut self, topic: TopicName, partitions: u32) {
@@ -131,16 +137,16 @@ fn size(event: &Event) -> usize {
     RECORD_OVERHEAD_BYTES + headers.sum::<usize>() + content.sum::<usize>()
 }
 
-/// Creates a topic unless it exists, with the rights of the connector's creator, and returns its number of partitions.
+/// Creates a topic unless it exists, with the rights of the connector's owner, and returns its number of partitions.
 /// Only a topic whose records have keys can be compacted.
 pub(crate) async fn open_topic(
-    client: &Client,
-    creator: &flotilla_client::Principal,
+    access: &TopicAccess,
     settings: &ConnectorSettings,
     name: &TopicName,
     has_keys: bool,
 ) -> Result<u32, CaptureError> {
-    let admin = client.on_behalf_of(creator.clone()).admin();
+    access.require_publish(name).await?;
+    let admin = access.admin();
     let described = match admin.describe_topic(name).await {
         Err(error) if error.code() == ErrorCode::UnknownTopic => {
             let mut new = NewTopic::new(name.clone());
@@ -162,22 +168,5 @@ pub(crate) async fn open_topic(
         }
         described => described,
     };
-    let described = described?;
-    if creator.kind() != PrincipalKind::Node {
-        // The node writes the records, because only it owns the job. So the permission of the creator is checked here.
-        let question = AccessQuestion {
-            principal: Some(creator.to_string()),
-            scopes: creator.scopes().map(str::to_owned).collect(),
-            claims: BTreeMap::new(),
-            action: "publish".to_owned(),
-            resource: format!("topic:{name}"),
-        };
-        let decision = client.admin().test_access(question).await?;
-        if !decision.allowed {
-            return Err(CaptureError::Permanent(format!(
-                "{creator}, who has created this connector, may not publish to {name}"
-            )));
-        }
-    }
-    Ok(described.partitions.len() as u32)
+    Ok(described?.partitions.len() as u32)
 }

@@ -1,12 +1,16 @@
 //! The clients, the clock and the names that all parts of a delivery use.
 
+use flotilla_client::admin::{Owned, SubscriptionDescription};
 use flotilla_client::{Client, Timestamp, TopicName};
 use flotilla_net::OutboundClient;
 use flotilla_otlp::Tracer;
 use flotilla_types::WorkName;
 use flotilla_worker::Clock;
+use tokio::sync::watch;
 
 use crate::progress::Origin;
+
+pub(crate) type OwnedSubscription = Owned<SubscriptionDescription>;
 
 /// Does not change while a delivery runs.
 pub(crate) struct Context {
@@ -15,8 +19,10 @@ pub(crate) struct Context {
     pub(crate) dead_letters: TopicName,
     /// Client with the identity of the node.
     pub(crate) node_client: Client,
-    /// Client with the identity of the subscription's creator.
+    /// Client with the identity of the subscription's owner.
     pub(crate) client: Client,
+    /// The subscription with the latest decision about the rights of its owner.
+    pub(crate) access: watch::Receiver<OwnedSubscription>,
     pub(crate) outbound: OutboundClient,
     pub(crate) tracer: Option<Tracer>,
     pub(crate) clock: Clock,
@@ -26,6 +32,18 @@ impl Context {
     /// The cluster time.
     pub(crate) fn now(&self) -> Timestamp {
         (self.clock)()
+    }
+
+    /// Waits while the owner lacks a right that the subscription needs.
+    pub(crate) async fn wait_for_access(&self) {
+        let mut access = self.access.clone();
+        let is_closed = access
+            .wait_for(|latest| latest.owner.refusal.is_none())
+            .await
+            .is_err();
+        if is_closed {
+            std::future::pending::<()>().await;
+        }
     }
 
     /// Returns the client and the topic name for an origin.

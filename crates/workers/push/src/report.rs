@@ -33,6 +33,7 @@ const LAG_MESSAGES: &str = "flotilla_push_lag_messages";
 const LAG_SECONDS: &str = "flotilla_push_lag_seconds";
 const WINDOW: &str = "flotilla_push_window";
 const BREAKER: &str = "flotilla_push_breaker_open";
+const ACCESS_LOST: &str = "flotilla_push_access_lost";
 const PAUSED_BY_FAILURE: &str = "flotilla_push_paused_by_failure";
 
 pub(crate) fn describe_metrics() {
@@ -69,6 +70,10 @@ pub(crate) fn describe_metrics() {
         "1 while the endpoint of a subscription counts as down"
     );
     describe_gauge!(
+        ACCESS_LOST,
+        "1 while a subscription is stopped because its owner lacks a right"
+    );
+    describe_gauge!(
         PAUSED_BY_FAILURE,
         "1 while a subscription is paused because its endpoint has failed persistently"
     );
@@ -98,6 +103,7 @@ struct Gauges {
     lag_seconds: Gauge,
     window: Gauge,
     breaker: Gauge,
+    access_lost: Gauge,
     paused_by_failure: Gauge,
     dead_letters: Counter,
     expired: Counter,
@@ -112,6 +118,7 @@ impl Drop for Gauges {
             &self.lag_seconds,
             &self.window,
             &self.breaker,
+            &self.access_lost,
             &self.paused_by_failure,
         ];
         for gauge in gauges {
@@ -133,6 +140,7 @@ impl Report {
             lag_seconds: gauge!(LAG_SECONDS, "subscription" => label.clone()),
             window: gauge!(WINDOW, "subscription" => label.clone()),
             breaker: gauge!(BREAKER, "subscription" => label.clone()),
+            access_lost: gauge!(ACCESS_LOST, "subscription" => label.clone()),
             paused_by_failure: gauge!(PAUSED_BY_FAILURE, "subscription" => label.clone()),
             dead_letters: counter!(DEAD_LETTERS, "subscription" => label.clone()),
             expired: counter!(EXPIRED, "subscription" => label.clone()),
@@ -212,6 +220,10 @@ impl Report {
     pub(crate) fn note_expired(&self, count: u64) {
         self.gauges.expired.increment(count);
         tracing::warn!(subscription = %self.name, count, "messages were past their retention before they could be delivered");
+    }
+
+    pub(crate) fn note_access(&self, is_lost: bool) {
+        self.gauges.access_lost.set(u8::from(is_lost));
     }
 
     pub(crate) fn problem(&self) -> Option<&str> {

@@ -2,18 +2,23 @@
 
 use std::sync::Arc;
 
-use flotilla_client::SubscriptionConfig;
 use flotilla_client::admin::SubscriptionDescription;
+use flotilla_client::{Principal, SubscriptionConfig};
 use flotilla_filter::{Filter, FilterError};
 use tokio::sync::watch;
 
+use crate::context::OwnedSubscription;
 use crate::endpoint::{Recipient, Recipients};
 use crate::report::Report;
 
 pub(crate) struct Settings {
-    updates: watch::Receiver<SubscriptionDescription>,
+    updates: watch::Receiver<OwnedSubscription>,
     /// The latest applied value of `updates`.
     subscription: SubscriptionDescription,
+    /// The owner at the start of the delivery. `None` for the administrators.
+    owner: Option<Principal>,
+    /// Why the owner may not run this version of the subscription.
+    refusal: Option<String>,
     recipients: Recipients,
     recipient: Arc<Recipient>,
     filter: Option<Arc<Filter>>,
@@ -21,15 +26,22 @@ pub(crate) struct Settings {
     refused_filter: Option<(String, FilterError)>,
 }
 
+pub(crate) enum Update {
+    Applied,
+    /// Another subscription has the name now.
+    Recreated,
+    OtherOwner,
+}
+
 impl Settings {
     /// The filter and the secrets are missing until the first [`load`](Self::load).
     pub(crate) fn new(
-        subscription: SubscriptionDescription,
-        updates: watch::Receiver<SubscriptionDescription>,
+        owned: OwnedSubscription,
+        updates: watch::Receiver<OwnedSubscription>,
         recipients: Recipients,
     ) -> Self {
         let recipient = Recipient {
-            config: subscription.config.clone(),
+            config: owned.work.config.clone(),
             signing_secrets: Vec::new(),
             bearer_token: None,
             access_tokens: None,
@@ -37,7 +49,9 @@ impl Settings {
         };
         Self {
             updates,
-            subscription,
+            subscription: owned.work,
+            owner: owned.owner.principal,
+            refusal: owned.owner.refusal,
             recipients,
             recipient: Arc::new(recipient),
             filter: None,
@@ -62,24 +76,38 @@ impl Settings {
         self.filter.as_ref()
     }
 
+    /// Whether the owner lacks a right that the subscription needs.
+    pub(crate) fn is_refused(&self) -> bool {
+        self.refusal.is_some()
+    }
+
     /// Waits until the subscription changes. Returns `None` if it can no longer change. Cancel safe.
     pub(crate) async fn changed(&mut self) -> Option<()> {
         self.updates.changed().await.ok()
     }
 
-    /// Applies the latest change. Returns false if the subscription was recreated under the same name.
-    pub(crate) fn update(&mut self) -> bool {
-        let subscription = self.updates.borrow_and_update().clone();
-        if subscription.created_at != self.subscription.created_at {
-            return false;
+    /// Applies the latest change, unless the delivery has to start again for it.
+    pub(crate) fn update(&mut self) -> Update {
+        let owned = self.updates.borrow_and_update().clone();
+        if owned.work.created_at != self.subscription.created_at {
+            return Update::Recreated;
         }
-        self.subscription = subscription;
-        true
+        if owned.owner.principal != self.owner {
+            return Update::OtherOwner;
+        }
+        self.subscription = owned.work;
+        self.refusal = owned.owner.refusal;
+        Update::Applied
     }
 
-    /// Loads the filter, the secrets and the certificates. Reports a problem while one of them cannot be read, which
-    /// suspends delivery. Returns whether the filter has changed.
+    /// Loads the filter, the secrets and the certificates. Reports a problem while one of them cannot be read, or the
+    /// owner lacks a right, which suspends delivery. Returns whether the filter has changed.
     pub(crate) fn load(&mut self, report: &mut Report) -> bool {
+        report.note_access(self.is_refused());
+        if let Some(refusal) = &self.refusal {
+            report.note_problem(refusal.clone());
+            return false;
+        }
         let recipient = self.recipients.read(&self.subscription.config);
         let filter = self.load_filter();
         match (recipient, &filter) {

@@ -4,10 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_client::admin::SubscriptionDescription;
 use flotilla_client::{
-    Client, ClientError, JobName, NodeId, PartitionIndex, Principal, dead_letter_topic,
-    progress_topic,
+    Client, ClientError, JobName, NodeId, PartitionIndex, dead_letter_topic, progress_topic,
 };
 use flotilla_net::OutboundClient;
 use flotilla_otlp::Tracer;
@@ -17,7 +15,7 @@ use flotilla_worker::{Assignment, Clock, Incarnation, JournalPlace, Supervisor, 
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::context::Context;
+use crate::context::{Context, OwnedSubscription};
 use crate::delivery::Delivery;
 use crate::endpoint::{Recipients, Secrets};
 use crate::progress::Progress;
@@ -77,21 +75,21 @@ pub async fn run(client: Client, config: PushConfig, stop: CancellationToken) {
 
 async fn watch_subscriptions(
     client: &Client,
-    configured: &watch::Sender<Arc<std::collections::BTreeMap<JobName, SubscriptionDescription>>>,
+    configured: &watch::Sender<Arc<std::collections::BTreeMap<JobName, OwnedSubscription>>>,
 ) {
     let mut version = 0;
     loop {
         match client
             .admin()
-            .watch_subscriptions(version, WATCH_TIMEOUT, true)
+            .watch_owned_subscriptions(version, WATCH_TIMEOUT, true)
             .await
         {
-            Ok(view) if view.version == version => {}
-            Ok(view) => {
-                version = view.version;
-                let subscriptions = view.subscriptions.into_iter();
-                let jobs =
-                    subscriptions.map(|subscription| (job_name(&subscription.name), subscription));
+            Ok((latest, _)) if latest == version => {}
+            Ok((latest, subscriptions)) => {
+                version = latest;
+                let subscriptions = subscriptions.into_iter();
+                let jobs = subscriptions
+                    .map(|subscription| (job_name(&subscription.work.name), subscription));
                 configured.send_replace(Arc::new(jobs.collect()));
             }
             Err(error) => {
@@ -109,17 +107,17 @@ fn job_name(name: &WorkName) -> JobName {
 }
 
 impl Push {
-    async fn deliver(
-        &self,
-        assignment: &Assignment<SubscriptionDescription>,
-    ) -> Result<(), ClientError> {
-        let subscription = assignment.config.borrow().clone();
+    async fn deliver(&self, assignment: &Assignment<OwnedSubscription>) -> Result<(), ClientError> {
+        let owned = assignment.config.borrow().clone();
+        let subscription = &owned.work;
         let name = subscription.name.clone();
-        let creator =
-            Principal::parse(&subscription.creator).unwrap_or_else(|_| Principal::anonymous());
         let context = Context {
             node_client: self.client.clone(),
-            client: self.client.on_behalf_of(creator),
+            client: match owned.owner.principal.clone() {
+                Some(owner) => self.client.on_behalf_of(owner),
+                None => self.client.clone(),
+            },
+            access: assignment.config.clone(),
             outbound: self.config.outbound.clone(),
             tracer: self.config.tracer.clone(),
             clock: Arc::clone(&self.config.clock),
@@ -138,8 +136,7 @@ impl Push {
             partition: PartitionIndex::new(0),
             incarnation: Incarnation(subscription.created_at),
         };
-        let progress =
-            Progress::take_over(self.client.clone(), place, owner, &subscription).await?;
+        let progress = Progress::take_over(self.client.clone(), place, owner, subscription).await?;
         let report = Report::new(
             Arc::clone(&assignment.ownership),
             self.config.node,
@@ -157,7 +154,7 @@ impl Push {
             states,
         };
         let recipients = Recipients::new(secrets, context.outbound.clone());
-        let settings = Settings::new(subscription, assignment.config.clone(), recipients);
+        let settings = Settings::new(owned, assignment.config.clone(), recipients);
         let delivery = Delivery::new(
             context,
             settings,
@@ -174,24 +171,22 @@ impl Push {
 }
 
 impl Work for Push {
-    type Config = SubscriptionDescription;
+    type Config = OwnedSubscription;
 
-    fn progress_topic(
-        subscription: &SubscriptionDescription,
-    ) -> Option<flotilla_client::TopicName> {
-        Some(progress_topic(&subscription.name))
+    fn progress_topic(subscription: &OwnedSubscription) -> Option<flotilla_client::TopicName> {
+        Some(progress_topic(&subscription.work.name))
     }
 
-    async fn show_parked(&self, assignment: Assignment<SubscriptionDescription>, reason: String) {
+    async fn show_parked(&self, assignment: Assignment<OwnedSubscription>, reason: String) {
         let (node, clock) = (self.config.node, &self.config.clock);
         crate::parked::report(&assignment.ownership, node, clock, &reason).await;
     }
 
-    async fn run(self: Arc<Self>, assignment: Assignment<SubscriptionDescription>) {
+    async fn run(self: Arc<Self>, assignment: Assignment<OwnedSubscription>) {
         while !assignment.stop.is_cancelled() {
             let delivered = Box::pin(self.deliver(&assignment));
             if let Err(error) = delivered.await {
-                let subscription = assignment.config.borrow().name.clone();
+                let subscription = assignment.config.borrow().work.name.clone();
                 tracing::warn!(%subscription, %error, "delivery starts again");
                 assignment
                     .stop

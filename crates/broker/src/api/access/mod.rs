@@ -2,4 +2,4 @@
 
 mod service;
 
-pub(crate) use service::AccessService;
+pub(crate) use service::{AccessService, read_rules};

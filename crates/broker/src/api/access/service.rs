@@ -105,6 +105,9 @@ impl AccessService {
             (_, Explanation::Allowed(rule)) if allowed => {
                 (Some(rule.to_string()), "a rule allows it".to_owned())
             }
+            _ if self.node.is_shown_as_job(&principal, action, resource) => {
+                (None, "it may describe the job with this name".to_owned())
+            }
             _ if let Some(service) = self.node.owned_service(&principal, action, resource) => (
                 None,
                 format!("it may own service:{service}, whose instances need this"),
@@ -410,7 +413,7 @@ impl LocalCall for v1::DeleteKeyRequest {
     }
 }
 
-fn read_rules(texts: &[String]) -> Result<Vec<AccessRule>, ApiError> {
+pub(crate) fn read_rules(texts: &[String]) -> Result<Vec<AccessRule>, ApiError> {
     let read = |text: &String| {
         AccessRule::parse(text).map_err(|error| invalid(&format!("{text:?}: {error}")))
     };

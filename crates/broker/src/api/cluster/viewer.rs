@@ -141,7 +141,7 @@ fn named_in(line: &str) -> impl Iterator<Item = Resource<'_>> {
         Some(match key {
             "topic" => Resource::Topic(name),
             "group" | "subscription" => Resource::Group(name),
-            "connector" => Resource::Job(name),
+            "connector" => Resource::Connector(name),
             "service" => Resource::Service(name),
             "from" | "to" if is_of_services => Resource::Service(name),
             "name" if labels.contains("kind=\"subscription\"") => Resource::Group(name),

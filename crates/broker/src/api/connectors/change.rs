@@ -11,6 +11,7 @@ use super::secrets::seal;
 use super::service::ConnectorService;
 use super::{questions, topics, work_id};
 use crate::api::jobs::JobService;
+use crate::api::owners::{WrittenSecrets, authorize};
 use crate::api::work::{CHANGE_TIMEOUT, change_with_topics, wait_until_applied};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -32,10 +33,11 @@ pub(super) async fn create_connector(
         config: config.into_entries(),
         creator: origin.caller().to_string(),
         now: node.now(),
+        owner: None,
     };
     let replication_factor = node.default_replication_factor();
     let topics = |state: &MetadataState| topics::to_create(state, name, replication_factor);
-    let proposed = change_with_topics(node, &create, topics).await?;
+    let proposed = change_with_topics(node, origin, &create, topics).await?;
     wait_until_applied(node, &proposed).await;
     tracing::info!(connector = %name, by = %origin.caller(), "connector created");
     Ok(())
@@ -62,6 +64,7 @@ pub(super) async fn alter_connector(
     }
     properties.extend(request.set);
     check_for(origin, name, &properties).await?;
+    let written = WrittenSecrets::of_connector(&properties, Some(work));
     let keys = node.config.secret_keys.as_ref();
     let config = Config {
         properties: seal(keys, name, properties, &present.properties)?,
@@ -71,11 +74,14 @@ pub(super) async fn alter_connector(
         // Programs repeat the same configuration. The capture must not start again each time.
         return Ok(());
     }
-    let command = MetadataCommand::Work(WorkCommand::Configure {
+    let mut command = WorkCommand::Configure {
         id,
         version: work.version,
         config: config.into_entries(),
-    });
+        owner: None,
+    };
+    authorize(node, &state, origin, &mut command, &written)?;
+    let command = MetadataCommand::Work(command);
     let proposed = node
         .propose(&command, Instant::now() + CHANGE_TIMEOUT)
         .await?;
@@ -88,6 +94,7 @@ pub(super) async fn delete_connector(
     service: &ConnectorService,
     name: &WorkName,
     force: bool,
+    origin: &Origin,
 ) -> Result<String, ApiError> {
     let node = &service.node;
     node.catch_up().await?;
@@ -102,7 +109,7 @@ pub(super) async fn delete_connector(
     };
     let topics = |state: &MetadataState| Ok(topics::to_delete(state, name));
     let id = work_id(name.clone());
-    let proposed = change_with_topics(node, &WorkCommand::Delete { id }, topics).await?;
+    let proposed = change_with_topics(node, origin, &WorkCommand::Delete { id }, topics).await?;
     wait_until_applied(node, &proposed).await;
     Ok(detail)
 }

@@ -6,15 +6,15 @@ use flotilla_cdc_config::{ConnectorSettings, Properties, PropertyMessage, shown}
 use flotilla_protocol::v1::connector_request::{CopyAgain, Kind, Restart};
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::limits::WORK_CONFIG_BYTES_MAX;
-use flotilla_state::metadata::{MetadataRejection, Work, WorkId};
+use flotilla_state::metadata::{MetadataRejection, MetadataState, Work, WorkId};
 use flotilla_types::{ErrorCode, WorkName};
 
+use crate::api::owners::{owner_message, owner_of};
+use crate::api::stored_work::PAUSED;
 use crate::core::compute::{compute, refuse_when_abandoned};
 use crate::core::errors;
+use crate::core::node::Node;
 use crate::core::origin::Origin;
-
-/// Key in the metadata that is not a property: whether the connector is paused.
-const PAUSED: &str = "flotilla.paused";
 
 /// The configuration of a connector.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,7 +83,13 @@ fn warning_messages(warnings: Vec<PropertyMessage>) -> Vec<v1::PropertyWarning> 
 }
 
 /// Secrets are hidden unless `sealed`, which returns them as they are stored.
-pub(super) fn connector(id: &WorkId, work: &Work, sealed: bool) -> v1::Connector {
+pub(super) fn connector(
+    node: &Node,
+    state: &MetadataState,
+    id: &WorkId,
+    work: &Work,
+    sealed: bool,
+) -> v1::Connector {
     let config = Config::read(work);
     let properties = config.properties.iter().map(|(key, value)| {
         let value = if sealed {
@@ -99,7 +105,8 @@ pub(super) fn connector(id: &WorkId, work: &Work, sealed: bool) -> v1::Connector
         properties: properties.collect(),
         paused: config.is_paused,
         version: work.version,
-        creator: work.creator.clone(),
+        creator: owner_of(node, work).to_string(),
+        owner: Some(owner_message(node, state, id, work, sealed)),
         created_at_ms: work.created_at.as_millis(),
         requests: requests
             .filter_map(|(number, text)| Some((*number, read_request(text)?)))

@@ -1,18 +1,22 @@
 //! The `Connectors` service.
+//!
+//! The audit log names a connector `job:NAME`, as in earlier releases.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use flotilla_protocol::v1::connector_request::Kind;
 use flotilla_protocol::{ApiError, connector_progress_topic, v1};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::WorkKind;
+use flotilla_state::metadata::{WorkCommand, WorkKind};
 use flotilla_types::{ErrorCode, PrincipalKind, Timestamp, WorkName};
 
 use super::change::{alter_connector, create_connector, delete_connector, unknown};
 use super::{messages, questions, topics, work_id};
 use crate::api::jobs::JobService;
+use crate::api::owners::{WrittenSecrets, allow_secrets, authorize};
 use crate::api::work::{
-    finish_request, refuse_unconfirmed, request_work, wait_for_work, work_states,
+    finish_request, refuse_unconfirmed, request_as_owner, request_work, wait_for_work, work_states,
 };
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
@@ -34,7 +38,7 @@ impl ConnectorService {
     fn find(&self, name: &WorkName) -> Result<v1::Connector, ApiError> {
         let (id, state) = (work_id(name.clone()), self.node.state());
         let work = state.work().get(&id).ok_or_else(|| unknown(name))?;
-        Ok(messages::connector(&id, work, false))
+        Ok(messages::connector(&self.node, &state, &id, work, false))
     }
 
     /// Returns the connectors that the caller may see, without their state.
@@ -44,10 +48,10 @@ impl ConnectorService {
         let listed = state.work().of_kind(WorkKind::Connector).filter(|(id, _)| {
             let name = id.name.as_str();
             let is_named = names.is_empty() || names.contains(name);
-            is_named && self.node.sees(origin, Resource::Job(name))
+            is_named && self.node.sees(origin, Resource::Connector(name))
         });
         listed
-            .map(|(id, work)| messages::connector(id, work, sealed))
+            .map(|(id, work)| messages::connector(&self.node, &state, id, work, sealed))
             .collect()
     }
 
@@ -58,10 +62,26 @@ impl ConnectorService {
         request: v1::CreateConnectorRequest,
         origin: &Origin,
     ) -> Result<v1::Connector, ApiError> {
-        topics::refuse_existing(&self.node.state(), name)?;
+        let state = self.node.state();
+        topics::refuse_existing(&state, name)?;
+        let warnings = messages::check_for(origin, name, &request.properties).await?;
+        let mut create = WorkCommand::Create {
+            id: work_id(name.clone()),
+            config: request.properties.clone(),
+            creator: origin.caller().to_string(),
+            now: self.node.now(),
+            owner: None,
+        };
+        authorize(
+            &self.node,
+            &state,
+            origin,
+            &mut create,
+            &WrittenSecrets::default(),
+        )?;
         Ok(v1::Connector {
             name: name.to_string(),
-            warnings: messages::check_for(origin, name, &request.properties).await?,
+            warnings,
             properties: request.properties,
             creator: origin.caller().to_string(),
             created_at_ms: Timestamp::as_millis(self.node.now()),
@@ -82,7 +102,7 @@ impl Call for v1::CreateConnectorRequest {
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
-        Access::Needs(AccessAction::Create, Resource::Job(&self.name))
+        Access::Needs(AccessAction::Create, Resource::Connector(&self.name))
     }
 
     /// Settings can contain secrets, so only their names are recorded.
@@ -120,7 +140,7 @@ impl Call for v1::AlterConnectorRequest {
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
-        Access::Needs(AccessAction::Alter, Resource::Job(&self.name))
+        Access::Needs(AccessAction::Alter, Resource::Connector(&self.name))
     }
 
     /// Settings can contain secrets, so only their names are recorded.
@@ -154,7 +174,7 @@ impl Call for v1::DeleteConnectorRequest {
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
-        Access::Needs(AccessAction::Delete, Resource::Job(&self.name))
+        Access::Needs(AccessAction::Delete, Resource::Connector(&self.name))
     }
 
     fn audit(&self) -> Audit {
@@ -171,7 +191,7 @@ impl LocalCall for v1::DeleteConnectorRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         let name = messages::read_name(&self.name)?;
-        let detail = delete_connector(service, &name, self.force).await?;
+        let detail = delete_connector(service, &name, self.force, &origin).await?;
         tracing::info!(connector = %name, by = %origin.caller(), detail, "connector deleted");
         Ok(v1::DeleteConnectorResponse { detail })
     }
@@ -221,7 +241,7 @@ impl Call for v1::RequestConnectorRequest {
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
-        Access::Needs(AccessAction::Alter, Resource::Job(&self.name))
+        Access::Needs(AccessAction::Alter, Resource::Connector(&self.name))
     }
 
     fn audit(&self) -> Audit {
@@ -236,9 +256,14 @@ impl LocalCall for v1::RequestConnectorRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         let name = messages::read_name(&self.name)?;
-        let text = messages::write_request(&self.request.unwrap_or_default())?;
+        let request = self.request.unwrap_or_default();
+        let text = messages::write_request(&request)?;
         let id = work_id(name);
-        let number = request_work(&service.node, id, &text, &origin).await?;
+        let number = if matches!(request.kind, Some(Kind::Restart(_))) {
+            request_work(&service.node, id, &text, &origin).await?
+        } else {
+            request_as_owner(&service.node, id, &text, &origin).await?
+        };
         Ok(v1::RequestConnectorResponse { number })
     }
 }
@@ -249,7 +274,7 @@ impl Call for v1::FinishConnectorRequestRequest {
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
-        Access::Needs(AccessAction::Alter, Resource::Job(&self.name))
+        Access::Needs(AccessAction::Alter, Resource::Connector(&self.name))
     }
 
     fn audit(&self) -> Audit {
@@ -295,9 +320,17 @@ impl LocalCall for v1::WatchConnectorsRequest {
             let message = "only nodes get the secrets of connectors";
             return Err(ApiError::new(ErrorCode::PermissionDenied, message));
         }
-        wait_for_work(&service.node, self.known_version, self.max_wait_ms).await;
+        let (kind, for_node) = (WorkKind::Connector, self.sealed_secrets);
+        let version = wait_for_work(
+            &service.node,
+            kind,
+            for_node,
+            self.known_version,
+            self.max_wait_ms,
+        )
+        .await;
         Ok(v1::WatchConnectorsResponse {
-            version: service.node.state().work().version(),
+            version,
             connectors: service.list(&origin, &[], self.sealed_secrets),
         })
     }
@@ -309,7 +342,7 @@ impl Call for v1::DiagnoseConnectorRequest {
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
-        Access::Needs(AccessAction::Alter, Resource::Job(&self.name))
+        Access::Needs(AccessAction::Alter, Resource::Connector(&self.name))
     }
 
     fn audit(&self) -> Audit {
@@ -321,16 +354,16 @@ impl LocalCall for v1::DiagnoseConnectorRequest {
     async fn handle(
         self,
         service: &ConnectorService,
-        _: Origin,
+        origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         let name = messages::read_name(&self.name)?;
         service.find(&name)?;
+        allow_secrets(&service.node, &work_id(name.clone()), &origin)?;
         questions::diagnose(&service.jobs, &name).await
     }
 }
 
 fn request_change(request: &v1::RequestConnectorRequest) -> Option<Change> {
-    use v1::connector_request::Kind;
     let change = Change::new("RequestConnector", Resource::Job(&request.name));
     Some(match request.request.as_ref()?.kind.as_ref()? {
         Kind::CopyAgain(copy) => change

@@ -134,6 +134,6 @@ fn resource_of_id(id: &WorkId) -> Resource<'_> {
 fn resource_of(kind: WorkKind, name: &str) -> Resource<'_> {
     match kind {
         WorkKind::Subscription => Resource::Group(name),
-        WorkKind::Connector => Resource::Job(name),
+        WorkKind::Connector => Resource::Connector(name),
     }
 }

@@ -54,6 +54,7 @@ fn create(
         config: config.into_entries(),
         creator: rules.creator.to_owned(),
         now: rules.now,
+        owner: None,
     })];
     commands.extend(topics::to_create(
         state,
@@ -92,6 +93,7 @@ fn update(
         id: work_id(name.clone()),
         version: present.version,
         config: after.into_entries(),
+        owner: None,
     });
     Ok(Some(WorkStep {
         kind: ChangeKind::Update,

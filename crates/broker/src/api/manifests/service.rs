@@ -94,9 +94,9 @@ impl ManifestService {
             let state = self.caught_up().await?;
             refuse_other_etag(&request.if_etag, &state)?;
             let ends = if request.dry_run {
-                TopicEnds::new()
+                None
             } else {
-                self.ends(&state, &wanted, origin).await?
+                Some(self.ends(&state, &wanted, origin).await?)
             };
             let (plan, entries) = self
                 .plan(state, wanted.clone(), request.prune, origin, ends)
@@ -165,14 +165,13 @@ impl ManifestService {
             .await
     }
 
-    /// Requires the same access as changing each subscription and connector by itself: they work with the rights of the
-    /// principal that created them.
+    /// Requires the same access as changing each subscription and connector by itself.
     fn allow_work(&self, plan: &Plan, wanted: &Wanted, origin: &Origin) -> Result<(), ApiError> {
         for change in &plan.work_changes {
             let name = &change.id.name;
             let (resource, create) = match change.id.kind {
                 WorkKind::Subscription => (Resource::Group(name.as_str()), AccessAction::Alter),
-                WorkKind::Connector => (Resource::Job(name.as_str()), AccessAction::Create),
+                WorkKind::Connector => (Resource::Connector(name.as_str()), AccessAction::Create),
             };
             let action = match change.kind {
                 ChangeKind::Create => create,
@@ -207,14 +206,14 @@ impl ManifestService {
         dropped.into_iter().collect()
     }
 
-    /// Returns the plan, and the log entries that execute it.
+    /// Returns the plan, and the log entries that execute it. A dry run has no `ends`, and assigns no owners.
     async fn plan(
         &self,
         state: Arc<MetadataState>,
         wanted: Arc<Wanted>,
         prune: bool,
         origin: &Origin,
-        ends: TopicEnds,
+        ends: Option<TopicEnds>,
     ) -> Result<(Plan, Vec<MetadataCommand>), ApiError> {
         let default_replication_factor = self.node.default_replication_factor();
         let now = self.node.now();
@@ -224,7 +223,10 @@ impl ManifestService {
         let spared = prune.then(|| access::spared(&self.node, origin, &state, &wanted));
         let changes_factors = !changed_factors(&state, &wanted).is_empty();
         let nodes = availability(&self.node, changes_factors).await;
+        let (node, caller) = (Arc::clone(&self.node), origin.clone());
         compute_in_time(origin, move || {
+            let is_dry_run = ends.is_none();
+            let ends = ends.unwrap_or_default();
             let rules = Rules {
                 prune,
                 spared: &spared.unwrap_or_default(),
@@ -236,7 +238,10 @@ impl ManifestService {
                 secret_keys: secret_keys.as_ref(),
                 ends: &ends,
             };
-            let plan = Plan::make(&state, &wanted, &rules)?;
+            let mut plan = Plan::make(&state, &wanted, &rules)?;
+            if !is_dry_run {
+                plan.assign_owners(&node, &state, &wanted, &caller)?;
+            }
             let entries = log_entries(&plan)?;
             Ok((plan, entries))
         })

@@ -60,6 +60,7 @@ fn create(
         config: write_work(&source, &config),
         creator: rules.creator.to_owned(),
         now: rules.now,
+        owner: None,
     })];
     let replication_factor = rules.default_replication_factor;
     commands.extend(topics::to_create(
@@ -130,6 +131,7 @@ fn update(
         id: work_id(name.clone()),
         version: present.version,
         config: write_work(&source, &after),
+        owner: None,
     });
     let is_different = !fields.is_empty();
     Ok(is_different.then(|| WorkStep {

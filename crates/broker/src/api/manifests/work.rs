@@ -8,8 +8,11 @@ use flotilla_types::WorkName;
 
 use super::plan::{ChangeKind, Field, Plan, Spared, rehearse};
 use super::wanted::Wanted;
+use crate::api::owners::{WrittenSecrets, authorize};
 use crate::api::{connectors, subscriptions};
 use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
 
 /// The changes to one subscription or connector.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,6 +80,29 @@ impl Plan {
         Ok(())
     }
 
+    /// Checks new and redirected work against the caller, who becomes its owner. `state` is the one before the plan.
+    pub(super) fn assign_owners(
+        &mut self,
+        node: &Node,
+        state: &MetadataState,
+        wanted: &Wanted,
+        origin: &Origin,
+    ) -> Result<(), ApiError> {
+        for command in &mut self.commands {
+            let MetadataCommand::Work(command) = command else {
+                continue;
+            };
+            let id = match &*command {
+                WorkCommand::Create { id, .. } | WorkCommand::Configure { id, .. } => id.clone(),
+                _ => continue,
+            };
+            let written = wanted.secrets_of(&id, state).unwrap_or_default();
+            authorize(node, state, origin, command, &written)
+                .map_err(|error| about(&id, &error))?;
+        }
+        Ok(())
+    }
+
     /// The connectors that the plan deletes.
     pub(super) fn deleted_connectors(&self) -> impl Iterator<Item = &WorkName> {
         let changes = self.work_changes.iter();
@@ -88,6 +114,18 @@ impl Plan {
 }
 
 impl Wanted {
+    fn secrets_of(&self, id: &WorkId, state: &MetadataState) -> Option<WrittenSecrets> {
+        Some(match id.kind {
+            WorkKind::Subscription => {
+                WrittenSecrets::of_subscription(&self.subscriptions.as_ref()?.get(&id.name)?.config)
+            }
+            WorkKind::Connector => {
+                let connector = self.connectors.as_ref()?.get(&id.name)?;
+                WrittenSecrets::of_connector(&connector.properties, state.work().get(id))
+            }
+        })
+    }
+
     /// `None` if the manifest has no list of this kind.
     fn names_of(&self, kind: WorkKind) -> Option<BTreeSet<&WorkName>> {
         match kind {

@@ -39,6 +39,7 @@ pub(super) async fn create_subscription(
         config: messages::write_work(&source, &config),
         creator: origin.caller().to_string(),
         now: node.now(),
+        owner: None,
     };
     let replication_factor = node.default_replication_factor();
     let id = work_id(name.clone());
@@ -49,16 +50,20 @@ pub(super) async fn create_subscription(
         }
         topics::to_create(state, &name, &source.topic, replication_factor)
     };
-    let proposed = change_with_topics(node, &create, topics).await?;
+    let proposed = change_with_topics(node, origin, &create, topics).await?;
     wait_until_applied(node, &proposed).await;
     tracing::info!(subscription = %name, topic = %source.topic, by = %origin.caller(), "subscription created");
     Ok(name)
 }
 
-pub(super) async fn delete_subscription(node: &Node, name: &WorkName) -> Result<(), ApiError> {
+pub(super) async fn delete_subscription(
+    node: &Node,
+    name: &WorkName,
+    origin: &Origin,
+) -> Result<(), ApiError> {
     let id = work_id(name.clone());
     let topics = |state: &MetadataState| Ok(topics::to_delete(state, name));
-    let proposed = change_with_topics(node, &WorkCommand::Delete { id }, topics).await?;
+    let proposed = change_with_topics(node, origin, &WorkCommand::Delete { id }, topics).await?;
     wait_until_applied(node, &proposed).await;
     Ok(())
 }

@@ -7,16 +7,16 @@ use flotilla_filter::Filter;
 use flotilla_protocol::v1::subscription_request::rewind::To;
 use flotilla_protocol::v1::subscription_request::{Kind, Mode, Redrive, Test};
 use flotilla_protocol::{ApiError, v1};
-use flotilla_state::metadata::{Work, WorkId};
+use flotilla_state::metadata::{MetadataState, Work, WorkId};
 use flotilla_types::limits::FILTER_BYTES_MAX;
 use flotilla_types::{ErrorCode, TopicName, WorkName};
 
 use super::hide;
+use crate::api::owners::{owner_message, owner_of};
+use crate::api::stored_work::{START, TOPIC};
 use crate::core::errors;
+use crate::core::node::Node;
 
-/// Keys in the metadata that are not part of the configuration. Their values never change.
-const TOPIC: &str = "topic";
-const START: &str = "start";
 /// Options of a redrive.
 const RATE: &str = " rate=";
 const FILTER: &str = " filter=";
@@ -61,6 +61,8 @@ pub(crate) fn read_work(work: &Work) -> Result<(Source, SubscriptionConfig), Api
 
 /// Secrets are hidden unless `sealed`, which returns them as they are stored.
 pub(super) fn subscription(
+    node: &Node,
+    state: &MetadataState,
     id: &WorkId,
     work: &Work,
     sealed: bool,
@@ -79,7 +81,8 @@ pub(super) fn subscription(
             .map(|(key, value)| (key.to_owned(), value))
             .collect(),
         version: work.version,
-        creator: work.creator.clone(),
+        creator: owner_of(node, work).to_string(),
+        owner: Some(owner_message(node, state, id, work, sealed)),
         created_at_ms: work.created_at.as_millis(),
         start_offsets: source.start_offsets,
         requests: requests.collect(),

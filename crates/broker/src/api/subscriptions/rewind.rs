@@ -19,6 +19,7 @@ pub(super) async fn check_rewind(
     node: &Node,
     name: &WorkName,
     request: &v1::SubscriptionRequest,
+    origin: &Origin,
 ) -> Result<(), ApiError> {
     let Some(Kind::Rewind(rewind)) = &request.kind else {
         return Ok(());
@@ -47,7 +48,7 @@ pub(super) async fn check_rewind(
         available_only: false,
     };
     node.refuse_when_stopping()?;
-    for end in list_offsets(node, ends, &Origin::default()).await? {
+    for end in list_offsets(node, ends, origin).await? {
         if let Some(error) = end.error {
             return Err(error.into());
         }

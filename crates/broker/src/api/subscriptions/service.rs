@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use flotilla_config::SubscriptionConfig;
-use flotilla_protocol::{ApiError, progress_topic, v1};
+use flotilla_protocol::v1::subscription_request::{Kind, Mode};
+use flotilla_protocol::{ApiError, dead_letter_topic, progress_topic, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataCommand, WorkCommand, WorkKind};
 use flotilla_types::{ErrorCode, PrincipalKind, TopicName, WorkName};
@@ -13,9 +14,10 @@ use super::create::{create_subscription, delete_subscription};
 use super::rewind::check_rewind;
 use super::{check_endpoint, check_filter, checked, messages, seal, trace, work_id};
 use crate::api::jobs::JobService;
+use crate::api::owners::{WrittenSecrets, allow_secrets, authorize};
 use crate::api::work::{
-    CHANGE_TIMEOUT, finish_request, refuse_unconfirmed, request_work, wait_for_work,
-    wait_until_applied, work_states,
+    CHANGE_TIMEOUT, finish_request, refuse_unconfirmed, request_as_owner, request_work,
+    wait_for_work, wait_until_applied, work_states,
 };
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
@@ -43,7 +45,7 @@ impl SubscriptionService {
             );
             ApiError::new(ErrorCode::UnknownSubscription, message)
         })?;
-        messages::subscription(&id, work, false)
+        messages::subscription(&self.node, &state, &id, work, false)
     }
 
     /// Returns the subscriptions that the caller may see, without their state.
@@ -63,13 +65,14 @@ impl SubscriptionService {
                 is_named && self.node.sees(origin, Resource::Group(name))
             });
         listed
-            .map(|(id, work)| messages::subscription(id, work, sealed))
+            .map(|(id, work)| messages::subscription(&self.node, &state, id, work, sealed))
             .collect()
     }
 
     async fn alter(
         &self,
         request: v1::AlterSubscriptionRequest,
+        origin: &Origin,
     ) -> Result<v1::PushSubscription, ApiError> {
         let name = messages::read_name(&request.name)?;
         self.node.catch_up().await?;
@@ -81,12 +84,17 @@ impl SubscriptionService {
         };
         let (source, present) = messages::read_work(work)?;
         let keys = self.node.config.secret_keys.as_ref();
-        let config = seal(&name, altered(&present, &request)?, Some(&present), keys)?;
-        let command = MetadataCommand::Work(WorkCommand::Configure {
+        let config = altered(&present, &request)?;
+        let written = WrittenSecrets::of_subscription(&config);
+        let config = seal(&name, config, Some(&present), keys)?;
+        let mut command = WorkCommand::Configure {
             id,
             version: work.version,
             config: messages::write_work(&source, &config),
-        });
+            owner: None,
+        };
+        authorize(&self.node, &state, origin, &mut command, &written)?;
+        let command = MetadataCommand::Work(command);
         let proposed = self
             .node
             .propose(&command, Instant::now() + CHANGE_TIMEOUT)
@@ -94,6 +102,38 @@ impl SubscriptionService {
         wait_until_applied(&self.node, &proposed).await;
         tracing::info!(subscription = %name, set = ?request.set.keys(), reset = ?request.reset, "subscription altered");
         self.find(&name)
+    }
+
+    /// Stores a request, if the caller may read what it sends or shows. Returns its number.
+    async fn request(
+        &self,
+        name: WorkName,
+        wanted: &v1::SubscriptionRequest,
+        text: &str,
+        origin: &Origin,
+    ) -> Result<u64, ApiError> {
+        let (node, id) = (&*self.node, work_id(name.clone()));
+        match &wanted.kind {
+            Some(Kind::Test(_)) => {
+                node.catch_up().await?;
+                allow_secrets(node, &id, origin)?;
+                request_work(node, id, text, origin).await
+            }
+            Some(Kind::Redrive(redrive)) if redrive.mode() == Mode::DryRun => {
+                // With a filter, the number of dead letters tells what they contain.
+                let topic = dead_letter_topic(&name);
+                node.allow(
+                    origin,
+                    AccessAction::Consume,
+                    Resource::Topic(topic.as_str()),
+                )?;
+                request_work(node, id, text, origin).await
+            }
+            _ => {
+                check_rewind(node, &name, wanted, origin).await?;
+                request_as_owner(node, id, text, origin).await
+            }
+        }
     }
 }
 
@@ -170,6 +210,7 @@ impl Call for v1::AlterSubscriptionRequest {
     type Response = v1::AlterSubscriptionResponse;
     type Route = Local;
 
+    /// A change that redirects messages also needs all rights of an owner.
     fn access(&self) -> Access<'_> {
         Access::Needs(AccessAction::Alter, Resource::Group(&self.name))
     }
@@ -189,9 +230,9 @@ impl LocalCall for v1::AlterSubscriptionRequest {
     async fn handle(
         self,
         service: &SubscriptionService,
-        _: Origin,
+        origin: Origin,
     ) -> Result<Self::Response, ApiError> {
-        let subscription = Some(service.alter(self).await?);
+        let subscription = Some(service.alter(self, &origin).await?);
         Ok(v1::AlterSubscriptionResponse { subscription })
     }
 }
@@ -220,7 +261,7 @@ impl LocalCall for v1::DeleteSubscriptionRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         let name = messages::read_name(&self.name)?;
-        delete_subscription(&service.node, &name).await?;
+        delete_subscription(&service.node, &name, &origin).await?;
         tracing::info!(subscription = %name, by = %origin.caller(), "subscription deleted");
         Ok(v1::DeleteSubscriptionResponse {})
     }
@@ -269,6 +310,7 @@ impl Call for v1::RequestSubscriptionRequest {
     type Response = v1::RequestSubscriptionResponse;
     type Route = Local;
 
+    /// A rewind or a redrive also needs all rights of an owner.
     fn access(&self) -> Access<'_> {
         Access::Needs(AccessAction::Alter, Resource::Group(&self.name))
     }
@@ -287,9 +329,7 @@ impl LocalCall for v1::RequestSubscriptionRequest {
         let name = messages::read_name(&self.name)?;
         let wanted = self.request.unwrap_or_default();
         let text = messages::write_request(&wanted)?;
-        check_rewind(&service.node, &name, &wanted).await?;
-        let id = work_id(name);
-        let number = request_work(&service.node, id, &text, &origin).await?;
+        let number = service.request(name, &wanted, &text, &origin).await?;
         Ok(v1::RequestSubscriptionResponse { number })
     }
 }
@@ -346,9 +386,17 @@ impl LocalCall for v1::WatchSubscriptionsRequest {
             let message = "only nodes get the secrets of subscriptions";
             return Err(ApiError::new(ErrorCode::PermissionDenied, message));
         }
-        wait_for_work(&service.node, self.known_version, self.max_wait_ms).await;
+        let (kind, for_node) = (WorkKind::Subscription, self.sealed_secrets);
+        let version = wait_for_work(
+            &service.node,
+            kind,
+            for_node,
+            self.known_version,
+            self.max_wait_ms,
+        )
+        .await;
         Ok(v1::WatchSubscriptionsResponse {
-            version: service.node.state().work().version(),
+            version,
             subscriptions: service.list(&origin, &[], self.sealed_secrets)?,
         })
     }
@@ -384,7 +432,7 @@ impl LocalCall for v1::TraceDeliveryRequest {
 }
 
 fn request_change(request: &v1::RequestSubscriptionRequest) -> Option<Change> {
-    use v1::subscription_request::{Kind, Mode, rewind::To};
+    use v1::subscription_request::rewind::To;
     let change = Change::new("RequestSubscription", Resource::Group(&request.name));
     match request.request.as_ref()?.kind.as_ref()? {
         Kind::Rewind(rewind) => Some(match rewind.to.as_ref()? {

@@ -42,6 +42,11 @@ pub(crate) fn to_create(
     let mut commands = Vec::new();
     let dead_letters = dead_letter_topic(name);
     if let Some(present) = state.topic_named(&dead_letters) {
+        if present.is_internal {
+            return Err(errors::invalid(format!(
+                "{dead_letters} is an internal topic, and cannot take dead letters: use another name"
+            )));
+        }
         refuse_compaction(&present.name, present.config.cleanup_policy)?;
     } else {
         commands.push(MetadataCommand::CreateTopic {

@@ -14,6 +14,8 @@ use crate::core::node::Node;
 
 /// The format level of the features that do not name their own.
 const LEVEL: FormatLevel = FormatLevel::new(1);
+/// From this format level on, owners are stored, and rules can name connectors and secrets.
+pub(crate) const OWNERS_LEVEL: FormatLevel = FormatLevel::new(2);
 /// Maximum time for a cluster to detect that all of its nodes support the same format level.
 const FINDING_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -84,6 +86,10 @@ impl Node {
         &self,
         command: &MetadataCommand,
     ) -> Result<(), ApiError> {
+        if has_rules_for_owners(command) {
+            self.require_level(OWNERS_LEVEL, "rules for connectors and secrets")
+                .await?;
+        }
         let Some(key) = later_key(command) else {
             return Ok(());
         };
@@ -95,6 +101,18 @@ impl Node {
         );
         Err(ApiError::new(ErrorCode::ConfigInvalid, message))
     }
+}
+
+/// Earlier releases cannot read such a rule, even if it is revoked.
+fn has_rules_for_owners(command: &MetadataCommand) -> bool {
+    let MetadataCommand::ChangeAccess { grant, revoke } = command else {
+        return false;
+    };
+    let mut kinds = grant
+        .iter()
+        .chain(revoke)
+        .map(|rule| rule.resource().kind());
+    kinds.any(|kind| matches!(kind, ResourceKind::Connector | ResourceKind::Secret))
 }
 
 /// The first thing in the command that only later releases know.

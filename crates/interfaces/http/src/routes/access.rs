@@ -1,9 +1,9 @@
 //! `/v1/access`: access rules, the names of API keys, and tests of access.
 
 use axum::Json;
-use flotilla_api_json::{AccessAnswerBody, ChangedRulesBody, KeysBody};
+use flotilla_api_json::{AccessAnswerBody, AccessPreviewBody, ChangedRulesBody, KeysBody};
 use flotilla_client::ErrorCode;
-use flotilla_client::admin::AccessQuestion;
+use flotilla_client::admin::{AccessChange, AccessQuestion};
 use flotilla_ingress::CallerClient;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -35,6 +35,15 @@ pub(crate) struct AccessTestBody {
     action: String,
     /// As in `topic:orders`.
     resource: String,
+}
+
+impl RuleChangesBody {
+    fn to_change(&self) -> AccessChange {
+        let mut change = AccessChange::default();
+        change.grant.clone_from(&self.grant);
+        change.revoke.clone_from(&self.revoke);
+        change
+    }
 }
 
 /// List the access rules.
@@ -72,8 +81,34 @@ pub(crate) async fn change_rules(
     InBody(body): InBody<RuleChangesBody>,
 ) -> Result<Json<ChangedRulesBody>, Problem> {
     let admin = caller.client.admin();
+    // Access must be revocable without a preview, and a refusal belongs in the audit log.
+    let preview = admin.preview_access_change(body.to_change()).await;
+    let preview = preview.ok().flatten().unwrap_or_default();
     let changed = admin.change_access_rules(body.grant, body.revoke).await?;
-    Ok(Json(changed.into()))
+    Ok(Json(ChangedRulesBody::new(changed, preview)))
+}
+
+/// Show which subscriptions and connectors a change of the rules would stop.
+///
+/// It changes nothing.
+#[utoipa::path(
+    post,
+    operation_id = "preview_access_change",
+    path = "/v1/access/previews",
+    tag = "access",
+    request_body = RuleChangesBody,
+    responses(
+        (status = 200, description = "The effects", body = AccessPreviewBody),
+        (status = "default", description = "Error", body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn preview(
+    Caller(caller): Caller,
+    InBody(body): InBody<RuleChangesBody>,
+) -> Result<Json<AccessPreviewBody>, Problem> {
+    let admin = caller.client.admin();
+    let preview = admin.preview_access_change(body.to_change()).await?;
+    Ok(Json(preview.unwrap_or_default().into()))
 }
 
 /// List the API keys, without their secrets.

@@ -10,6 +10,7 @@ mod groups;
 mod health;
 mod history;
 mod metrics;
+mod owners;
 pub(crate) mod records;
 mod replicas;
 mod scheduled;
@@ -132,6 +133,8 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(subscriptions::rewind))
         .routes(routes!(subscriptions::redrive))
         .routes(routes!(subscriptions::test_message::test))
+        .routes(routes!(owners::set_for_subscription))
+        .routes(routes!(owners::set_for_connector))
         .routes(routes!(connectors::list, connectors::create))
         .routes(routes!(
             connectors::describe,
@@ -149,6 +152,7 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(history::read))
         .routes(routes!(access::list_rules, access::change_rules))
         .routes(routes!(access::list_keys))
+        .routes(routes!(access::preview))
         .routes(routes!(access::test))
         .routes(routes!(services::list))
         .routes(routes!(services::describe, services::delete))

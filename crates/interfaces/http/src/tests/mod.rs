@@ -170,6 +170,7 @@ const OPERATIONS: &[&str] = &[
     "post /broker/services/{type}/messages/{message_type}",
     "post /publish/{topic}",
     "post /scheduled/{topic}",
+    "post /v1/access/previews",
     "post /v1/access/tests",
     "post /v1/cluster/moves",
     "post /v1/connectors",
@@ -188,7 +189,9 @@ const OPERATIONS: &[&str] = &[
     "post /v1/topics/{topic}/schemas",
     "put /broker/services/{type}/instances/{id}",
     "put /v1/cluster/replication-factor",
+    "put /v1/connectors/{name}/owner",
     "put /v1/groups/{group}/offsets",
+    "put /v1/subscriptions/{name}/owner",
     "put /v1/topics/{topic}/replication-factor",
 ];
 

@@ -14,6 +14,8 @@ pub enum AccessAction {
     Delete,
     /// Acquiring and owning a job, or running an instance of a service.
     Own,
+    /// Referring to a secret in a subscription or a connector.
+    Use,
     /// All actions that are possible for this kind of resource.
     All,
 }
@@ -27,6 +29,7 @@ impl AccessAction {
         Self::Alter,
         Self::Delete,
         Self::Own,
+        Self::Use,
         Self::All,
     ];
 
@@ -39,6 +42,7 @@ impl AccessAction {
             Self::Alter => "alter",
             Self::Delete => "delete",
             Self::Own => "own",
+            Self::Use => "use",
             Self::All => "all",
         }
     }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use flotilla_types::Principal;
 use flotilla_types::internal_names::{AUDIT_TOPIC, PREFIX};
+use flotilla_types::limits::NAME_BYTES_MAX;
 
 use super::AccessRuleError;
 
@@ -82,6 +83,16 @@ impl NamePattern {
         } else {
             has_prefix && self.runs.len() == 1
         }
+    }
+
+    /// Whether the pattern matches any name that begins with `prefix`.
+    pub(super) fn matches_name_with_prefix(&self, prefix: &str, principal: &Principal) -> bool {
+        let start = self.runs.first();
+        let start = start.and_then(|run| text_of(run, principal, NAME_BYTES_MAX));
+        let has_wildcard = self.runs.len() > 1;
+        start.is_some_and(|start| {
+            start.starts_with(prefix) || (has_wildcard && prefix.starts_with(&*start))
+        })
     }
 
     /// Matches each run at the first possible position. If any position allows the rest to match, the first one

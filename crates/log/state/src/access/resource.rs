@@ -3,7 +3,7 @@
 use std::fmt;
 
 use flotilla_types::internal_names::PREFIX;
-use flotilla_types::{GroupId, JobName, NameError, Principal, ServiceType, TopicName};
+use flotilla_types::{GroupId, JobName, NameError, Principal, ServiceType, TopicName, WorkName};
 
 use super::{AccessAction, AccessRuleError, NamePattern};
 
@@ -19,6 +19,10 @@ pub enum ResourceKind {
     Access,
     /// From format level 1 on.
     Service,
+    /// From format level 2 on.
+    Connector,
+    /// A file or an environment variable of the nodes. From format level 2 on.
+    Secret,
 }
 
 /// A single resource.
@@ -28,6 +32,8 @@ pub enum Resource<'a> {
     Group(&'a str),
     Job(&'a str),
     Service(&'a str),
+    Connector(&'a str),
+    Secret(&'a str),
     Cluster,
     Access,
 }
@@ -44,7 +50,8 @@ pub struct ResourcePattern {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ResourceError {
     #[error(
-        "invalid resource: write topic:NAME, group:NAME, job:NAME, service:TYPE, cluster or access"
+        "invalid resource: write topic:NAME, group:NAME, job:NAME, service:TYPE, connector:NAME, \
+         secret:NAME, cluster or access"
     )]
     Unreadable,
     #[error(transparent)]
@@ -57,6 +64,8 @@ impl ResourceKind {
         Self::Group,
         Self::Job,
         Self::Service,
+        Self::Connector,
+        Self::Secret,
         Self::Cluster,
         Self::Access,
     ];
@@ -67,6 +76,8 @@ impl ResourceKind {
             Self::Group => "group",
             Self::Job => "job",
             Self::Service => "service",
+            Self::Connector => "connector",
+            Self::Secret => "secret",
             Self::Cluster => "cluster",
             Self::Access => "access",
         }
@@ -78,7 +89,12 @@ impl ResourceKind {
 
     pub const fn has_names(self) -> bool {
         match self {
-            Self::Topic | Self::Group | Self::Job | Self::Service => true,
+            Self::Topic
+            | Self::Group
+            | Self::Job
+            | Self::Service
+            | Self::Connector
+            | Self::Secret => true,
             Self::Cluster | Self::Access => false,
         }
     }
@@ -107,6 +123,13 @@ impl ResourceKind {
                 AccessAction::Describe,
                 AccessAction::Delete,
             ],
+            Self::Connector => &[
+                AccessAction::Create,
+                AccessAction::Describe,
+                AccessAction::Alter,
+                AccessAction::Delete,
+            ],
+            Self::Secret => &[AccessAction::Use],
             Self::Cluster | Self::Access => &[AccessAction::Describe, AccessAction::Alter],
         }
     }
@@ -124,6 +147,8 @@ impl<'a> Resource<'a> {
             ResourceKind::Group => Self::Group(name),
             ResourceKind::Job => Self::Job(name),
             ResourceKind::Service => Self::Service(name),
+            ResourceKind::Connector => Self::Connector(name),
+            ResourceKind::Secret => Self::Secret(name),
             ResourceKind::Cluster => Self::Cluster,
             ResourceKind::Access => Self::Access,
         }
@@ -145,7 +170,9 @@ impl<'a> Resource<'a> {
             Self::Group(name) => drop(GroupId::parse(name)?),
             Self::Job(name) => drop(JobName::parse(name)?),
             Self::Service(name) => drop(ServiceType::parse(name)?),
-            Self::Cluster | Self::Access => {}
+            Self::Connector(name) => drop(WorkName::parse(name)?),
+            Self::Secret("") => return Err(ResourceError::Unreadable),
+            Self::Secret(_) | Self::Cluster | Self::Access => {}
         }
         Ok(resource)
     }
@@ -156,6 +183,8 @@ impl<'a> Resource<'a> {
             Self::Group(_) => ResourceKind::Group,
             Self::Job(_) => ResourceKind::Job,
             Self::Service(_) => ResourceKind::Service,
+            Self::Connector(_) => ResourceKind::Connector,
+            Self::Secret(_) => ResourceKind::Secret,
             Self::Cluster => ResourceKind::Cluster,
             Self::Access => ResourceKind::Access,
         }
@@ -169,7 +198,12 @@ impl<'a> Resource<'a> {
     /// The name, or an empty string for kinds without names.
     pub const fn name(self) -> &'a str {
         match self {
-            Self::Topic(name) | Self::Group(name) | Self::Job(name) | Self::Service(name) => name,
+            Self::Topic(name)
+            | Self::Group(name)
+            | Self::Job(name)
+            | Self::Service(name)
+            | Self::Connector(name)
+            | Self::Secret(name) => name,
             Self::Cluster | Self::Access => "",
         }
     }
@@ -201,11 +235,17 @@ impl ResourcePattern {
     }
 
     /// The name, if the pattern matches exactly one resource for every caller. Empty for kinds without names.
-    pub(super) fn literal(&self) -> Option<&str> {
+    pub fn literal(&self) -> Option<&str> {
         match &self.name {
             None => Some(""),
             Some(name) => name.literal(),
         }
+    }
+
+    /// Whether the pattern matches a topic whose name begins with `prefix`, for this principal.
+    pub fn matches_topic_with_prefix(&self, prefix: &str, principal: &Principal) -> bool {
+        let matches = |name: &NamePattern| name.matches_name_with_prefix(prefix, principal);
+        self.kind == ResourceKind::Topic && self.name.as_ref().is_some_and(matches)
     }
 
     /// Whether the pattern matches this resource for this principal.

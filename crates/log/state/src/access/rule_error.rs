@@ -41,7 +41,8 @@ pub enum AccessRuleError {
         kind: ResourceKind,
     },
     #[error(
-        "unknown resource {found:?}: write topic:NAME, group:NAME, job:NAME, service:TYPE, cluster or access"
+        "unknown resource {found:?}: write topic:NAME, group:NAME, job:NAME, service:TYPE, connector:NAME, \
+         secret:NAME, cluster or access"
     )]
     UnknownKind { found: String },
     #[error("the name of the {kind} is missing: write {kind}:NAME, or {kind}:* for all")]

@@ -69,6 +69,25 @@ impl AccessRules {
             .any(|granted| granted.about(resource).any(allows))
     }
 
+    /// Whether a rule allows the action on any topic whose name begins with `prefix`. The topic need not exist.
+    pub fn allows_topic_with_prefix(
+        &self,
+        principal: &Principal,
+        action: AccessAction,
+        prefix: &str,
+    ) -> bool {
+        self.index.about(principal).any(|granted| {
+            let literal = granted.literal.get(&ResourceKind::Topic).into_iter();
+            let literal = literal.flat_map(BTreeMap::values);
+            let open = granted.open.get(&ResourceKind::Topic);
+            literal.chain(open).flatten().any(|rule| {
+                rule.action().covers(action)
+                    && rule.principal().matches(principal)
+                    && rule.resource().matches_topic_with_prefix(prefix, principal)
+            })
+        })
+    }
+
     /// Whether the principal may see that this resource exists. The name is ignored for kinds without names.
     pub fn visible(&self, principal: &Principal, kind: ResourceKind, name: &str) -> bool {
         let resource = Resource::new(kind, name);

@@ -53,4 +53,4 @@ pub use replicas::{ChosenReplicas, NewFactor, ReplicaCommand, Zone, Zones};
 pub use staging::TransactionPart;
 pub use state::MetadataState;
 pub use topic::{Partition, SchemaVersion, Topic};
-pub use work::{Work, WorkCommand, WorkId, WorkKind, WorkTable};
+pub use work::{Work, WorkCommand, WorkId, WorkKind, WorkOwner, WorkTable};

@@ -11,6 +11,7 @@ use flotilla_types::{ErrorCode, Timestamp, WorkName};
 
 use super::Admin;
 use super::connector_state::ConnectorState;
+use super::owners::{Owned, WorkOwner, without_owners};
 use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel};
 
@@ -26,7 +27,7 @@ pub struct ConnectorDescription {
     pub is_paused: bool,
     /// Version of the configuration.
     pub version: u64,
-    /// The principal with whose rights records are written.
+    /// The principal with whose rights records are written: the owner. See [`WorkOwner::name_of`].
     pub creator: String,
     pub created_at: Timestamp,
     /// Pending requests, by number.
@@ -143,7 +144,7 @@ impl Admin {
 
     /// Lists all connectors with their last reported state, sorted by name.
     pub async fn list_connectors(&self) -> Result<Vec<ConnectorDescription>, ClientError> {
-        self.find_connectors(Vec::new()).await
+        self.find_connectors(Vec::new()).await.map(without_owners)
     }
 
     pub async fn describe_connector(
@@ -151,7 +152,7 @@ impl Admin {
         name: &WorkName,
     ) -> Result<ConnectorDescription, ClientError> {
         let mut found = self.find_connectors(vec![name.to_string()]).await?;
-        found.pop().ok_or_else(|| {
+        found.pop().map(|owned| owned.work).ok_or_else(|| {
             let message = format!("there is no connector {name}");
             ApiError::new(ErrorCode::UnknownConnector, message).into()
         })
@@ -205,6 +206,22 @@ impl Admin {
         wait: Duration,
         sealed_secrets: bool,
     ) -> Result<ConnectorsView, ClientError> {
+        let watching = self.watch_owned_connectors(known_version, wait, sealed_secrets);
+        let (version, all) = watching.await?;
+        Ok(ConnectorsView {
+            version,
+            connectors: without_owners(all),
+        })
+    }
+
+    /// Like [`Self::watch_connectors`], with the owners. Nodes are also told when the rights of an owner change.
+    #[doc(hidden)]
+    pub async fn watch_owned_connectors(
+        &self,
+        known_version: u64,
+        wait: Duration,
+        sealed_secrets: bool,
+    ) -> Result<(u64, Vec<Owned<ConnectorDescription>>), ClientError> {
         let send = |channel, timeout: Duration| {
             // Leaves time for the response.
             let wait = wait.min(timeout / 2);
@@ -217,11 +234,8 @@ impl Admin {
             async move { connectors_client(channel).watch_connectors(request).await }
         };
         let response = self.core.call(Repeat::Always, send).await?;
-        let connectors = response.connectors.into_iter().map(read_connector);
-        Ok(ConnectorsView {
-            version: response.version,
-            connectors: connectors.collect::<Result<_, _>>()?,
-        })
+        let connectors = response.connectors.into_iter().map(read_owned);
+        Ok((response.version, connectors.collect::<Result<_, _>>()?))
     }
 
     /// Checks the settings, the permissions and the tables of the database, from the node that captures the changes.
@@ -245,21 +259,17 @@ impl Admin {
         Ok(findings.map(ConnectorFinding::read).collect())
     }
 
-    async fn find_connectors(
+    pub(crate) async fn find_connectors(
         &self,
         names: Vec<String>,
-    ) -> Result<Vec<ConnectorDescription>, ClientError> {
+    ) -> Result<Vec<Owned<ConnectorDescription>>, ClientError> {
         let send = |channel, timeout| {
             let names = names.clone();
             let request = within(timeout, v1::ListConnectorsRequest { names });
             async move { connectors_client(channel).list_connectors(request).await }
         };
         let response = self.core.call(Repeat::Always, send).await?;
-        response
-            .connectors
-            .into_iter()
-            .map(read_connector)
-            .collect()
+        response.connectors.into_iter().map(read_owned).collect()
     }
 }
 
@@ -304,6 +314,13 @@ fn connectors_client(channel: NodeChannel) -> ConnectorsClient<NodeChannel> {
 
 fn read_response(connector: Option<v1::Connector>) -> Result<ConnectorDescription, ClientError> {
     read_connector(connector.ok_or_else(|| ClientError::missing("the connector"))?)
+}
+
+fn read_owned(mut connector: v1::Connector) -> Result<Owned<ConnectorDescription>, ClientError> {
+    Ok(Owned {
+        owner: WorkOwner::read(connector.owner.take(), &connector.creator),
+        work: read_connector(connector)?,
+    })
 }
 
 fn read_connector(connector: v1::Connector) -> Result<ConnectorDescription, ClientError> {

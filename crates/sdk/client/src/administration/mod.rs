@@ -11,6 +11,7 @@ mod groups;
 mod manifests;
 mod nodes;
 mod offsets;
+mod owners;
 mod placement;
 mod recoveries;
 mod replicas;
@@ -50,6 +51,8 @@ pub use manifests::{
 };
 pub use nodes::{NodeCondition, NodeReport};
 pub use offsets::{PartitionOffset, SizeDeletion};
+pub(crate) use owners::without_owners;
+pub use owners::{AccessChange, AccessPreview, NewOwner, Owned, StoppedWork, WorkOwner};
 pub use placement::{
     DutyChange, MoveSubject, PlacementChange, PlacementGoal, PlacementMove, PlacementOptions,
 };

@@ -10,6 +10,7 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, Timestamp, TopicName, WorkName};
 
 use super::Admin;
+use super::owners::{Owned, WorkOwner, without_owners};
 use super::subscription_state::SubscriptionState;
 use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel, Offset, PartitionIndex};
@@ -45,7 +46,7 @@ pub struct SubscriptionDescription {
     pub config: SubscriptionConfig,
     /// Version of the configuration.
     pub version: u64,
-    /// The principal with whose rights messages are read.
+    /// The principal with whose rights messages are read: the owner. See [`WorkOwner::name_of`].
     pub creator: String,
     pub created_at: Timestamp,
     /// The offsets at which delivery started. Partitions that are absent started at offset 0.
@@ -180,7 +181,9 @@ impl Admin {
 
     /// Lists all subscriptions with their last reported state, sorted by name.
     pub async fn list_subscriptions(&self) -> Result<Vec<SubscriptionDescription>, ClientError> {
-        self.find_subscriptions(Vec::new()).await
+        self.find_subscriptions(Vec::new())
+            .await
+            .map(without_owners)
     }
 
     pub async fn describe_subscription(
@@ -188,7 +191,7 @@ impl Admin {
         name: &WorkName,
     ) -> Result<SubscriptionDescription, ClientError> {
         let mut found = self.find_subscriptions(vec![name.to_string()]).await?;
-        found.pop().ok_or_else(|| {
+        found.pop().map(|owned| owned.work).ok_or_else(|| {
             let message = format!(
                 "there is no subscription {name}: `subscription list` shows the subscriptions"
             );
@@ -249,6 +252,22 @@ impl Admin {
         wait: Duration,
         sealed_secrets: bool,
     ) -> Result<SubscriptionsView, ClientError> {
+        let watching = self.watch_owned_subscriptions(known_version, wait, sealed_secrets);
+        let (version, all) = watching.await?;
+        Ok(SubscriptionsView {
+            version,
+            subscriptions: without_owners(all),
+        })
+    }
+
+    /// Like [`Self::watch_subscriptions`], with the owners. Nodes are also told when the rights of an owner change.
+    #[doc(hidden)]
+    pub async fn watch_owned_subscriptions(
+        &self,
+        known_version: u64,
+        wait: Duration,
+        sealed_secrets: bool,
+    ) -> Result<(u64, Vec<Owned<SubscriptionDescription>>), ClientError> {
         let send = |channel, timeout: Duration| {
             // Leaves time for the response.
             let wait = wait.min(timeout / 2);
@@ -265,17 +284,14 @@ impl Admin {
             }
         };
         let response = self.core.call(Repeat::Always, send).await?;
-        let subscriptions = response.subscriptions.into_iter().map(read_subscription);
-        Ok(SubscriptionsView {
-            version: response.version,
-            subscriptions: subscriptions.collect::<Result<_, _>>()?,
-        })
+        let subscriptions = response.subscriptions.into_iter().map(read_owned);
+        Ok((response.version, subscriptions.collect::<Result<_, _>>()?))
     }
 
-    async fn find_subscriptions(
+    pub(crate) async fn find_subscriptions(
         &self,
         names: Vec<String>,
-    ) -> Result<Vec<SubscriptionDescription>, ClientError> {
+    ) -> Result<Vec<Owned<SubscriptionDescription>>, ClientError> {
         let send = |channel, timeout| {
             let names = names.clone();
             let request = within(timeout, v1::ListSubscriptionsRequest { names });
@@ -286,7 +302,7 @@ impl Admin {
             }
         };
         let response = self.core.call(Repeat::Always, send).await?;
-        let subscriptions = response.subscriptions.into_iter().map(read_subscription);
+        let subscriptions = response.subscriptions.into_iter().map(read_owned);
         subscriptions.collect()
     }
 }
@@ -300,6 +316,15 @@ fn read_response(
     subscription: Option<v1::PushSubscription>,
 ) -> Result<SubscriptionDescription, ClientError> {
     read_subscription(subscription.ok_or_else(|| ClientError::missing("the subscription"))?)
+}
+
+fn read_owned(
+    mut subscription: v1::PushSubscription,
+) -> Result<Owned<SubscriptionDescription>, ClientError> {
+    Ok(Owned {
+        owner: WorkOwner::read(subscription.owner.take(), &subscription.creator),
+        work: read_subscription(subscription)?,
+    })
 }
 
 fn read_subscription(

@@ -76,13 +76,12 @@ fn resources(metric: &str, name: &str) -> Option<Vec<String>> {
         _ => (metric.split_once('_')?.0, name),
     };
     Some(match kind {
-        "topic" | "service" => vec![format!("{kind}:{name}")],
+        "topic" | "service" | "connector" => vec![format!("{kind}:{name}")],
         "group" => {
             let (group, topic) = name.rsplit_once('/')?;
             vec![format!("group:{group}"), format!("topic:{topic}")]
         }
         "subscription" => vec![format!("group:{name}")],
-        "connector" => vec![format!("job:{name}")],
         "scheduled" => vec![format!("topic:{}", schedule_dead_letter_topic())],
         _ => return None,
     })

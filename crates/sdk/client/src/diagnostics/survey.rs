@@ -9,13 +9,14 @@ use flotilla_protocol::services::{
 };
 use flotilla_protocol::{dead_letter_topic, schedule_dead_letter_topic};
 use flotilla_types::internal_names::HIDDEN_TOPIC;
-use flotilla_types::{ErrorCode, GroupId, Offset, RaftGroupId, Timestamp, TopicName};
+use flotilla_types::{ErrorCode, GroupId, Offset, RaftGroupId, Timestamp, TopicName, WorkName};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{sleep, timeout};
 
 use crate::administration::{
     Admin, ClusterDescription, ConnectorDescription, FirstRecord, GroupDescription, NodeCondition,
-    PartitionDescription, PlacementRisks, Recovery, Replication, Scope, SubscriptionDescription,
+    Owned, PartitionDescription, PlacementRisks, Recovery, Replication, Scope,
+    SubscriptionDescription, WorkOwner, without_owners,
 };
 use crate::{ApiError, ClientError, ServiceList, ServiceQuery, ServiceRegistry};
 
@@ -47,6 +48,8 @@ pub struct ClusterSurvey {
     pub lags: Result<Vec<GroupLag>, ClientError>,
     pub subscriptions: Result<Vec<SubscriptionDescription>, ClientError>,
     pub connectors: Result<Vec<ConnectorDescription>, ClientError>,
+    pub subscription_owners: BTreeMap<WorkName, WorkOwner>,
+    pub connector_owners: BTreeMap<WorkName, WorkOwner>,
     pub services: Result<ServiceList, ClientError>,
     /// Of the nodes that respond.
     pub conditions: Result<Vec<NodeCondition>, ClientError>,
@@ -135,8 +138,8 @@ impl Surveyor {
         let (placement, groups, subscriptions, connectors, services, conditions, recoveries) = tokio::join!(
             self.of_cluster("replicas", admin.list_placement_risks()),
             in_time("consumer groups", groups(admin)),
-            in_time("subscriptions", admin.list_subscriptions()),
-            in_time("connectors", admin.list_connectors()),
+            in_time("subscriptions", admin.find_subscriptions(Vec::new())),
+            in_time("connectors", admin.find_connectors(Vec::new())),
             in_time("services", registry.list(&all)),
             self.of_cluster("conditions", admin.list_node_conditions()),
             self.of_cluster("recoveries", admin.list_recoveries()),
@@ -184,16 +187,17 @@ impl Surveyor {
                 },
             )
         });
-        let topics = topics.collect();
         Ok(ClusterSurvey {
             taken_at: now,
+            topics: topics.collect(),
             placement,
             cluster,
             replication,
-            topics,
             lags,
-            subscriptions,
-            connectors,
+            subscription_owners: owners(&subscriptions, |one| &one.name),
+            connector_owners: owners(&connectors, |one| &one.name),
+            subscriptions: subscriptions.map(without_owners),
+            connectors: connectors.map(without_owners),
             services,
             conditions,
             recoveries,
@@ -323,6 +327,15 @@ impl GroupLag {
         service_of_inbox(self.topic.as_str())
             .filter(|_| service_of_group(self.group.as_str()).is_some())
     }
+}
+
+fn owners<T>(
+    listed: &Result<Vec<Owned<T>>, ClientError>,
+    name: fn(&T) -> &WorkName,
+) -> BTreeMap<WorkName, WorkOwner> {
+    let all = listed.iter().flatten();
+    all.map(|one| (name(&one.work).clone(), one.owner.clone()))
+        .collect()
 }
 
 async fn in_time<T>(

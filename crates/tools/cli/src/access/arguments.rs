@@ -14,14 +14,26 @@ pub enum AclCommand {
     /// `anonymous`, `token:NAME`, `token:*`, the same with `key` and `certificate`, or `scope:SCOPE`.
     /// Actions on `topic:NAME` are publish, consume, describe, create, alter and delete; on `group:NAME`
     /// consume, describe, alter and delete; on `job:NAME` own and describe; on `service:TYPE`
-    /// own, describe and delete; on `cluster` and `access`
+    /// own, describe and delete; on `connector:NAME` create, describe, alter and delete; on `secret:NAME`
+    /// use; on `cluster` and `access`
     /// describe and alter. `all` stands for all actions of a resource. In a name, `*` matches any
     /// characters, `{claim:NAME}` is a claim of the caller's token, and `{name}` is the caller's name.
     #[command(after_help = "Example: flotilla acl grant 'token:*' publish \
                             'topic:integrations.{claim:client_id}.data'")]
     Grant(RuleArgs),
     /// Remove access rules
-    Revoke(RuleArgs),
+    ///
+    /// The command first names the subscriptions and connectors that will stop. If there are any, it asks for confirmation
+    /// on a terminal.
+    Revoke {
+        #[command(flatten)]
+        rule: RuleArgs,
+        /// Only show which subscriptions and connectors would stop
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        confirmation: Confirmation,
+    },
     /// Show whether a request would be allowed, and why
     ///
     /// The exit code is 0 if it is allowed and 7 if it is not.
@@ -86,9 +98,12 @@ pub enum KeyCommand {
     List,
     /// Delete an API key, which is no longer accepted; this cannot be undone
     ///
-    /// On a terminal, the command asks for confirmation.
+    /// The command first names the subscriptions and connectors that will stop. On a terminal, it asks for confirmation.
     Delete {
         name: String,
+        /// Only show which subscriptions and connectors would stop
+        #[arg(long)]
+        dry_run: bool,
         #[command(flatten)]
         confirmation: Confirmation,
     },
@@ -96,7 +111,7 @@ pub enum KeyCommand {
     Generate,
 }
 
-fn parse_claim(text: &str) -> Result<(String, String), String> {
+pub(super) fn parse_claim(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
         _ => Err("expected NAME=VALUE".to_owned()),

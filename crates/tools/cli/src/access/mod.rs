@@ -1,10 +1,12 @@
 //! `acl`: list, grant, revoke, test. `auth`: explain. `key`: create, list, delete, generate.
 
 mod arguments;
+mod owners;
 mod render;
 
 use std::io::Read;
 
+use flotilla_client::admin::{AccessChange, AccessPreview};
 use flotilla_client::{AccessQuestion, Admin};
 use flotilla_encoding::read_text;
 use flotilla_identity::ApiKey;
@@ -17,6 +19,7 @@ use crate::prompt::Prompt;
 use crate::{Exit, Output};
 
 pub(crate) use arguments::{AclCommand, AuthCommand, KeyCommand};
+pub(crate) use owners::OwnerArgs;
 
 /// Upper limit of the input. A token is much smaller.
 const TOKEN_BYTES_MAX: u64 = 64 << 10;
@@ -25,7 +28,12 @@ pub(crate) async fn run_acl(
     command: AclCommand,
     context: Context<'_>,
 ) -> Result<Exit, CommandError> {
-    let Context { global, output, .. } = context;
+    let Context {
+        global,
+        output,
+        user,
+        ..
+    } = context;
     let admin = global.admin().await?;
     match command {
         AclCommand::List => {
@@ -35,10 +43,31 @@ pub(crate) async fn run_acl(
             Ok(Exit::Done)
         }
         AclCommand::Grant(rule) => {
-            change(&admin, texts(&rule), Vec::new(), global.output, output).await
+            let mut wanted = AccessChange::default();
+            wanted.grant = texts(&rule);
+            let preview = owners::warn(&admin, wanted.clone(), output).await;
+            change(&admin, wanted, preview, global.output, output).await
         }
-        AclCommand::Revoke(rule) => {
-            change(&admin, Vec::new(), texts(&rule), global.output, output).await
+        AclCommand::Revoke {
+            rule,
+            dry_run,
+            confirmation,
+        } => {
+            let mut wanted = AccessChange::default();
+            wanted.revoke = texts(&rule);
+            if dry_run {
+                return owners::dry_run(&admin, wanted, global.output, output).await;
+            }
+            let preview = owners::warn(&admin, wanted.clone(), output).await;
+            let prompt = Prompt::new(user.as_deref_mut(), output);
+            if !preview.stops.is_empty()
+                && !confirmation
+                    .is_given("Revoke anyway? (y/n)", prompt)
+                    .await?
+            {
+                return Ok(Exit::Failed);
+            }
+            change(&admin, wanted, preview, global.output, output).await
         }
         AclCommand::Test(args) => test(&admin, args, global.output, output).await,
     }
@@ -84,6 +113,9 @@ pub(crate) async fn run_keys(
     let admin = global.admin().await?;
     match command {
         KeyCommand::Create { name } => {
+            let mut wanted = AccessChange::default();
+            wanted.create_key = Some(name.clone());
+            owners::warn(&admin, wanted, output).await;
             let key = admin.create_key(&name).await;
             let key = key.map_err(CommandError::cluster(format!("create key {name}")))?;
             render::key(&name, &key, global.output, output)?;
@@ -93,7 +125,17 @@ pub(crate) async fn run_keys(
             let keys = keys.map_err(CommandError::cluster("list the keys"))?;
             render::keys(&keys, global.output, output)?;
         }
-        KeyCommand::Delete { name, confirmation } => {
+        KeyCommand::Delete {
+            name,
+            dry_run,
+            confirmation,
+        } => {
+            let mut wanted = AccessChange::default();
+            wanted.delete_key = Some(name.clone());
+            if dry_run {
+                return owners::dry_run(&admin, wanted, global.output, output).await;
+            }
+            owners::warn(&admin, wanted, output).await;
             let question = format!("Delete key {name}? Programs that use it lose access (y/n)");
             let prompt = Prompt::new(user.as_deref_mut(), output);
             if !confirmation.is_given(&question, prompt).await? {
@@ -122,16 +164,16 @@ fn texts(rule: &RuleArgs) -> Vec<String> {
 
 async fn change(
     admin: &Admin,
-    grant: Vec<String>,
-    revoke: Vec<String>,
+    wanted: AccessChange,
+    preview: AccessPreview,
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
     let changed = admin
-        .change_access_rules(grant, revoke)
+        .change_access_rules(wanted.grant, wanted.revoke)
         .await
         .map_err(CommandError::cluster("change the access rules"))?;
-    render::changed(changed, format, output)?;
+    render::changed(changed, preview, format, output)?;
     Ok(Exit::Done)
 }
 

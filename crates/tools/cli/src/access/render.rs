@@ -1,6 +1,7 @@
 //! Access rules, API keys and the results of checks as text and as JSON.
 
 use flotilla_api_json::{AccessAnswerBody, ChangedRulesBody, KeysBody};
+use flotilla_client::admin::AccessPreview;
 use flotilla_client::{AccessAnswer, AccessQuestion, ChangedRules, KeySummary, TokenExplanation};
 use serde_json::json;
 
@@ -28,6 +29,7 @@ pub(super) fn rules(
 
 pub(super) fn changed(
     changed: ChangedRules,
+    preview: AccessPreview,
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), CommandError> {
@@ -35,7 +37,7 @@ pub(super) fn changed(
     match format {
         OutputFormat::Table if granted + revoked == 0 => output.line("nothing to change"),
         OutputFormat::Table => output.line(format!("{granted} granted, {revoked} revoked")),
-        OutputFormat::Json => output.json(&json!(ChangedRulesBody::from(changed))),
+        OutputFormat::Json => output.json(&json!(ChangedRulesBody::new(changed, preview))),
     }
 }
 

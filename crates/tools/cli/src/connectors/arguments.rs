@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 use flotilla_client::WorkName;
 
+use crate::access::OwnerArgs;
 use crate::prompt::Confirmation;
 use crate::source::Source;
 use crate::values::{KeyValue, parse_key_value};
@@ -21,6 +22,10 @@ pub enum ConnectorCommand {
     Status(NameArgs),
     /// Change properties of a connector
     Alter(AlterArgs),
+    /// Change the principal with whose rights a connector works
+    ///
+    /// The new owner must have the rights that the connector needs.
+    SetOwner(OwnerArgs),
     /// Stop the capture until `connector resume`; the database keeps its log meanwhile
     Pause(NameArgs),
     /// Continue the capture

@@ -1,4 +1,4 @@
-//! `connector`: create, list, status, alter, pause, resume, restart, doctor, resnapshot, delete.
+//! `connector`: create, list, status, alter, set-owner, pause, resume, restart, doctor, resnapshot, delete.
 
 mod arguments;
 mod create;
@@ -12,6 +12,7 @@ use flotilla_client::admin::{
 };
 use flotilla_client::{Admin, WorkName};
 
+use crate::access::OwnerArgs;
 use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
@@ -55,6 +56,9 @@ pub(crate) async fn run(
         }
         ConnectorCommand::Alter(args) => {
             alter(args, &global.admin().await?, format, output).await?
+        }
+        ConnectorCommand::SetOwner(args) => {
+            set_owner(&args, &global.admin().await?, format, output).await?;
         }
         ConnectorCommand::Pause(args) => {
             set_paused(&args.name, true, &global.admin().await?, format, output).await?;
@@ -149,6 +153,20 @@ async fn alter(
         args.name
     )))?;
     render::connector(&altered, format, output)
+}
+
+async fn set_owner(
+    args: &OwnerArgs,
+    admin: &Admin,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    let name = &args.name;
+    let owner = admin.set_connector_owner(name, args.new_owner()).await;
+    let owner = owner.map_err(CommandError::cluster(format!(
+        "change the owner of connector {name}"
+    )))?;
+    render::done(name, &format!("belongs to {}", owner.name), format, output)
 }
 
 async fn set_paused(

@@ -2,7 +2,9 @@
 
 use flotilla_api_json::{ConnectorBody, DiagnosisBody, connector_phase, finding_level};
 use flotilla_client::WorkName;
-use flotilla_client::admin::{ConnectorDescription, ConnectorFinding, ConnectorState, TableCopy};
+use flotilla_client::admin::{
+    ConnectorDescription, ConnectorFinding, ConnectorState, TableCopy, WorkOwner,
+};
 use serde_json::json;
 
 use crate::Output;
@@ -53,6 +55,10 @@ pub(super) fn connector(
         "connector {}: {}",
         connector.name,
         connector_phase(connector)
+    ))?;
+    output.line(format_args!(
+        "owner: {}",
+        WorkOwner::name_of(&connector.creator)
     ))?;
     if let Some(state) = &connector.state {
         if !state.detail.is_empty() {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use flotilla_client::{DeliveryOrder, MessageFormat, RetryPolicy, TopicName, WorkName};
 
+use crate::access::OwnerArgs;
 use crate::prompt::Confirmation;
 use crate::records::Start;
 use crate::values::{KeyValue, parse_duration, parse_key_value};
@@ -23,6 +24,10 @@ pub enum SubscriptionCommand {
     Lag(NameArgs),
     /// Change the configuration of a subscription
     Alter(AlterArgs),
+    /// Change the principal with whose rights a subscription works
+    ///
+    /// The new owner must have the rights that the subscription needs.
+    SetOwner(OwnerArgs),
     /// Stop deliveries until `subscription resume`
     Pause(NameArgs),
     /// Continue deliveries

@@ -1,4 +1,4 @@
-//! `subscription`: create, list, describe, lag, alter, pause, resume, rewind, redrive, test, delete.
+//! `subscription`: create, list, describe, lag, alter, set-owner, pause, resume, rewind, redrive, test, delete.
 
 mod arguments;
 mod create;
@@ -10,6 +10,7 @@ use std::time::Duration;
 use flotilla_client::admin::{RedriveOptions, SubscriptionDescription, SubscriptionRequest};
 use flotilla_client::{Admin, Offset, OffsetSpec, Timestamp, WorkName};
 
+use crate::access::OwnerArgs;
 use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
@@ -72,6 +73,9 @@ pub(crate) async fn run(
         }
         SubscriptionCommand::Alter(args) => {
             alter(args, &global.admin().await?, format, output).await
+        }
+        SubscriptionCommand::SetOwner(args) => {
+            set_owner(&args, &global.admin().await?, format, output).await
         }
         SubscriptionCommand::Pause(args) => {
             let name = named(
@@ -149,6 +153,20 @@ async fn alter(
         args.name
     )))?;
     render::subscription(&altered, format, output)
+}
+
+async fn set_owner(
+    args: &OwnerArgs,
+    admin: &Admin,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    let name = &args.name;
+    let owner = admin.set_subscription_owner(name, args.new_owner()).await;
+    let owner = owner.map_err(CommandError::cluster(format!(
+        "change the owner of subscription {name}"
+    )))?;
+    render::requested(name, &format!("belongs to {}", owner.name), format, output)
 }
 
 async fn set_paused(

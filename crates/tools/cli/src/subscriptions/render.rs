@@ -1,7 +1,7 @@
 //! Subscriptions as tables and as JSON.
 
 use flotilla_api_json::{SubscriptionBody, SubscriptionLagBody, TestBody, subscription_phase};
-use flotilla_client::admin::{SubscriptionDescription, TestResult};
+use flotilla_client::admin::{SubscriptionDescription, TestResult, WorkOwner};
 use flotilla_client::{WorkName, dead_letter_topic};
 
 use crate::Output;
@@ -59,6 +59,10 @@ pub(super) fn subscription(
         "subscription {name}: topic {topic}, {}, dead-letter topic {}",
         subscription_phase(subscription.state.as_ref()),
         dead_letter_topic(name),
+    ))?;
+    output.line(format_args!(
+        "owner: {}",
+        WorkOwner::name_of(&subscription.creator)
     ))?;
     let mut config = Table::new(["KEY", "VALUE"]);
     for (key, value) in subscription.config.entries() {

@@ -287,6 +287,7 @@ fn broker_config(
         tracer,
         auth: config.auth.clone(),
         secret_keys: config.secret_keys.clone(),
+        secrets_directory: config.secrets_directory.clone(),
         kafka_address: config
             .listen
             .kafka

@@ -182,7 +182,13 @@ impl Capture {
         // Messages without an event count too, so that changes keep their numbers if the configuration changes.
         let origin = self.stream.count_message(message.lsn);
         let counts = self.status.counts();
-        let events = self.router.route_message(message, &origin, counts).await?;
+        let mut events = self.router.route_message(message, &origin, counts).await?;
+        if self.settings.outbox.is_some() {
+            events = self
+                .writer
+                .divert_refused(events, self.progress.current(), counts)
+                .await?;
+        }
         if events.is_empty() {
             Ok(())
         } else if self.stream.is_in_transaction() {
@@ -201,8 +207,10 @@ impl Capture {
                 return self.write_alone(vec![event], message.lsn).await;
             }
             match self.writer.open_topic(&event, &mut self.progress).await {
-                // The creator of the connector has no permission to write to this topic.
-                Err(CaptureError::Permanent(error)) => {
+                // The owner of the connector has no permission to write to this topic.
+                Err(
+                    CaptureError::Permanent(error) | CaptureError::Denied { reason: error, .. },
+                ) => {
                     tracing::warn!(error, "heartbeats have no events")
                 }
                 opened => {
@@ -220,12 +228,15 @@ impl Capture {
         captured: &Captured,
         change: &Change<'_>,
     ) -> Result<Vec<Event>, CaptureError> {
-        if let Captured::Outbox(table) = captured {
-            self.cleaner
-                .note_row(table, &change.kind, self.stream.position());
-        }
-        self.router
-            .route_change(captured, change, self.status.counts())
+        let counts = self.status.counts();
+        let Captured::Outbox(table) = captured else {
+            return self.router.route_change(captured, change, counts).await;
+        };
+        self.cleaner
+            .note_row(table, &change.kind, self.stream.position());
+        let events = self.router.route_change(captured, change, counts).await?;
+        self.writer
+            .divert_refused(events, self.progress.current(), counts)
             .await
     }
 

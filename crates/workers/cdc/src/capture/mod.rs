@@ -34,7 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_cdc_config::ConnectorSettings;
-use flotilla_client::admin::ConnectorDescription;
+use flotilla_client::admin::{ConnectorDescription, WorkOwner};
 use flotilla_postgres::Session;
 use flotilla_worker::Clock;
 use tokio::sync::watch;
@@ -51,8 +51,9 @@ pub(crate) use self::start::StartOptions;
 use self::status::Status;
 use self::stream::Stream;
 use self::upkeep::Timers;
-pub(crate) use self::upkeep::needs_restart;
+pub(crate) use self::upkeep::{asks_for_restart, needs_restart};
 use self::writer::Writer;
+use crate::access::OwnedConnector;
 use crate::error::CaptureError;
 use crate::lanes::LaneReport;
 use crate::progress::Event;
@@ -69,9 +70,10 @@ const SET_LOCK_TIMEOUT: &str = "SET lock_timeout = '2s'";
 pub(crate) struct Capture {
     clock: Clock,
     settings: Arc<ConnectorSettings>,
-    config: watch::Receiver<ConnectorDescription>,
+    config: watch::Receiver<OwnedConnector>,
     /// The latest configuration that was handled.
     connector: ConnectorDescription,
+    owner: WorkOwner,
     progress: ProgressLog,
     /// For the catalog and the state of the slot.
     session: Session,

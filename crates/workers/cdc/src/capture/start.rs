@@ -21,6 +21,7 @@ use super::stream::Stream;
 use super::upkeep::Timers;
 use super::writer::Writer;
 use super::{Capture, SET_LOCK_TIMEOUT};
+use crate::access::{OwnedConnector, TopicAccess};
 use crate::context::Context;
 use crate::copy::Delivered;
 use crate::dead_letter::DeadLetters;
@@ -41,7 +42,9 @@ pub(crate) struct StartOptions {
     pub(crate) delivered: Delivered,
     pub(crate) settings: ConnectorSettings,
     pub(crate) source: Source,
-    pub(crate) config: watch::Receiver<ConnectorDescription>,
+    /// The configuration from which the settings were made.
+    pub(crate) connector: OwnedConnector,
+    pub(crate) config: watch::Receiver<OwnedConnector>,
     pub(crate) journal: Journal<Progress>,
     /// The state that was restored from the journal.
     pub(crate) progress: Progress,
@@ -54,7 +57,7 @@ impl Capture {
         let settings = Arc::new(options.settings);
         let mut progress = ProgressLog::new(options.journal, options.progress);
         report.set_names(&settings.slot, &settings.publication);
-        let connector = options.config.borrow().clone();
+        let (connector, owner) = (options.connector.work, options.connector.owner);
         let session = connect(source).await?;
         session.set_statement_timeout(STATEMENT_TIMEOUT).await?;
         let forgets_new_tables = setup::forgets_new_tables(&session).await?;
@@ -81,7 +84,8 @@ impl Capture {
             options.delivered,
             forgets_new_tables,
         );
-        let dead_letters = DeadLetters::new(context.client.clone(), &settings.on_error);
+        let access = TopicAccess::new(context.client.clone(), owner.clone());
+        let dead_letters = DeadLetters::new(&context.client, &access, &settings.on_error);
         let dead_letters = Arc::new(dead_letters.map_err(CaptureError::Permanent)?);
         let slot = slot_of(&connector, progress.current());
         copier.watch_new_outboxes(progress.current());
@@ -89,12 +93,14 @@ impl Capture {
             clock: Arc::clone(&context.clock),
             config: options.config,
             connector,
+            owner,
             progress,
             session,
             stream: Stream::new(replication, Arc::clone(&context.clock), report.clone()),
             router: Router::new(Arc::clone(&settings), Arc::clone(&dead_letters)),
             writer: Writer::new(
                 context,
+                access,
                 Arc::clone(&settings),
                 options.owner,
                 slot,

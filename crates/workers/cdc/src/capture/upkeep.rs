@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_client::admin::{ConnectorDescription, ConnectorRequest};
+use flotilla_client::admin::{ConnectorDescription, ConnectorRequest, WorkOwner};
 use flotilla_postgres::VisibleTransactions;
 use tokio::time::Instant;
 
@@ -11,6 +11,7 @@ use super::changes::heartbeat;
 use super::new_tables::{copy_of_new, full_copy_event};
 use super::status::Observed;
 use super::timer::Timer;
+use crate::access::OwnedConnector;
 use crate::copy::emit_message;
 use crate::error::CaptureError;
 use crate::progress::Event;
@@ -67,9 +68,13 @@ impl Capture {
     /// Returns whether the capture has to start again.
     pub(super) async fn on_configured(&mut self) -> Result<bool, CaptureError> {
         let new = self.config.borrow_and_update().clone();
-        let restarts = needs_restart(&self.connector, &new);
-        self.connector = new;
+        let restarts = needs_restart(&self.connector, &self.owner, &new);
+        let has_other_rules = new.owner.access_version != self.owner.access_version;
+        (self.connector, self.owner) = (new.work, new.owner);
         if !restarts {
+            if has_other_rules {
+                self.writer.check_topics().await?;
+            }
             self.requests.handle(&self.connector, &mut self.progress);
             return Ok(false);
         }
@@ -154,10 +159,21 @@ impl Capture {
     }
 }
 
-/// Whether a capture with the earlier configuration has to start again.
-pub(crate) fn needs_restart(earlier: &ConnectorDescription, new: &ConnectorDescription) -> bool {
-    let mut requests = new.requests.values();
-    new.properties != earlier.properties
-        || new.is_paused
-        || requests.any(|request| *request == ConnectorRequest::Restart)
+/// Whether a capture with the earlier configuration and owner has to start again.
+pub(crate) fn needs_restart(
+    earlier: &ConnectorDescription,
+    owner: &WorkOwner,
+    new: &OwnedConnector,
+) -> bool {
+    new.work.properties != earlier.properties
+        || asks_for_restart(&new.work)
+        || new.owner.refusal.is_some()
+        || (&new.owner.principal, new.owner.is_restricted)
+            != (&owner.principal, owner.is_restricted)
+}
+
+/// Whether the connector is paused, or has a request to start again.
+pub(crate) fn asks_for_restart(connector: &ConnectorDescription) -> bool {
+    let mut requests = connector.requests.values();
+    connector.is_paused || requests.any(|request| *request == ConnectorRequest::Restart)
 }

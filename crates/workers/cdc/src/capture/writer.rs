@@ -7,18 +7,19 @@ use std::sync::Arc;
 
 use flotilla_cdc_config::ConnectorSettings;
 use flotilla_client::admin::ChangeCounts;
-use flotilla_client::{Client, Principal, ProducerOwner, TopicName};
+use flotilla_client::{Header, ProducerOwner, ProducerRecord, TopicName};
 use flotilla_net::memory::{Lease, budget};
 use flotilla_postgres::Lsn;
 use tokio::sync::mpsc;
 
 use super::progress_log::ProgressLog;
+use crate::access::TopicAccess;
 use crate::context::Context;
 use crate::dead_letter::DeadLetters;
 use crate::error::CaptureError;
 use crate::event::Event;
 use crate::lanes::{LaneContext, LaneReport, Lanes};
-use crate::progress;
+use crate::progress::{self, Progress};
 use crate::sink::{Placement, Sink, open_topic};
 use crate::steps::{StepEnd, Steps};
 
@@ -28,9 +29,8 @@ const IN_FLIGHT_BYTES_MAX: usize = 16 << 20;
 const IN_FLIGHT_BYTES_SHORT: usize = 256 << 10;
 
 pub(super) struct Writer {
-    client: Client,
-    /// Topics are created with the permissions of this principal.
-    creator: Principal,
+    access: TopicAccess,
+    dead_letters: Arc<DeadLetters>,
     settings: Arc<ConnectorSettings>,
     sink: Sink,
     reports: mpsc::UnboundedReceiver<LaneReport>,
@@ -45,6 +45,7 @@ impl Writer {
     /// `slot` identifies the replication slot in the positions of partitions.
     pub(super) fn new(
         context: &Context,
+        access: TopicAccess,
         settings: Arc<ConnectorSettings>,
         owner: ProducerOwner,
         slot: u64,
@@ -60,11 +61,11 @@ impl Writer {
             owner,
             slot,
             reports: sender,
-            dead_letters,
+            dead_letters: Arc::clone(&dead_letters),
         });
         Self {
-            client: context.client.clone(),
-            creator: context.creator.clone(),
+            access,
+            dead_letters,
             settings,
             sink: Sink::new(lanes),
             reports,
@@ -133,6 +134,45 @@ impl Writer {
         Ok(())
     }
 
+    /// Moves events of an outbox to the dead-letter topic if they name a topic that the connector may not use, so that one
+    /// row cannot block all others. If the connector has written to the topic before, it has lost a right, and stops instead.
+    pub(super) async fn divert_refused(
+        &mut self,
+        events: Vec<Event>,
+        progress: &Progress,
+        counts: &mut ChangeCounts,
+    ) -> Result<Vec<Event>, CaptureError> {
+        let is_new = |event: &Event| !progress.partitions.contains_key(&event.topic);
+        if !events.iter().any(is_new) {
+            return Ok(events);
+        }
+        let mut allowed = Vec::with_capacity(events.len());
+        for event in events {
+            if is_new(&event)
+                && let Ok(topic) = TopicName::parse(&event.topic)
+                && let Some(refusal) = self.access.refusal(&topic).await?
+            {
+                let stored = self
+                    .dead_letters
+                    .store(&[letter(topic, event)], &refusal)
+                    .await;
+                stored.map_err(CaptureError::Permanent)?;
+                counts.dead_lettered += 1;
+            } else {
+                allowed.push(event);
+            }
+        }
+        Ok(allowed)
+    }
+
+    /// Fails if the owner may no longer publish to one of the open topics.
+    pub(super) async fn check_topics(&mut self) -> Result<(), CaptureError> {
+        for topic in &self.sink.topics() {
+            self.access.require_publish(topic).await?;
+        }
+        Ok(())
+    }
+
     pub(super) fn knows_topic(&self, topic: &str) -> bool {
         self.sink.knows(topic)
     }
@@ -148,14 +188,7 @@ impl Writer {
         let topic =
             TopicName::parse(name).map_err(|error| CaptureError::Permanent(error.to_string()))?;
         let has_keys = event.key.is_some();
-        let opened = open_topic(
-            &self.client,
-            &self.creator,
-            &self.settings,
-            &topic,
-            has_keys,
-        )
-        .await?;
+        let opened = open_topic(&self.access, &self.settings, &topic, has_keys).await?;
         let partitions = match progress.current().partitions.get(name) {
             Some(known) if *known <= opened => *known,
             // The topic is new, or it was recreated with fewer partitions.
@@ -203,5 +236,17 @@ impl Writer {
             next = self.reports.try_recv().ok();
         }
         Ok(())
+    }
+}
+
+fn letter(topic: TopicName, event: Event) -> ProducerRecord {
+    let headers = event.headers.into_iter();
+    ProducerRecord {
+        topic,
+        partition: None,
+        key: event.key,
+        value: event.value,
+        headers: headers.map(|(key, value)| Header { key, value }).collect(),
+        timestamp: None,
     }
 }

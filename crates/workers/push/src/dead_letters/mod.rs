@@ -91,8 +91,7 @@ impl DeadLetters {
             reason: ended.reason(),
             refusals: 0,
         };
-        let client = self.context.node_client.clone();
-        self.tasks.spawn(send(client, letter));
+        self.tasks.spawn(send(Arc::clone(&self.context), letter));
     }
 
     /// The next result, or `None` if nothing is being written. Cancel safe.
@@ -135,14 +134,13 @@ impl DeadLetters {
             dead_letter::shorten(&mut letter.publication, letter.refusals);
         }
         let raises_limit = is_refused && letter.refusals == 1;
-        let client = self.context.node_client.clone();
-        let topic = self.context.dead_letters.clone();
+        let context = Arc::clone(&self.context);
         self.tasks.spawn(async move {
             if raises_limit {
-                raise_limit(&client, &topic).await;
+                raise_limit(&context.node_client, &context.dead_letters).await;
             }
             sleep(RETRY_DELAY).await;
-            send(client, letter).await
+            send(context, letter).await
         });
     }
 
@@ -167,7 +165,9 @@ async fn raise_limit(client: &Client, topic: &TopicName) {
     }
 }
 
-async fn send(client: Client, letter: Letter) -> Written {
+async fn send(context: Arc<Context>, letter: Letter) -> Written {
+    context.wait_for_access().await;
+    let client = &context.node_client;
     let published = client.publish(vec![letter.publication.clone()]).await.pop();
     let stored = published.transpose();
     Written { letter, stored }

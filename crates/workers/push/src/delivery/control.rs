@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::{Delivery, Exit};
 use crate::progress::{Event, Origin};
 use crate::requests::QueryResult;
+use crate::settings::Update;
 use crate::topic::{Measured, Survey};
 use crate::{expiry, pausing, throttle};
 
@@ -43,8 +44,11 @@ impl Delivery {
 
     pub(super) fn on_configured(&mut self) -> ControlFlow<Exit> {
         let ordering = self.settings.subscription().config.ordering;
-        if !self.settings.update() {
-            return ControlFlow::Break(Exit::Recreated);
+        match self.settings.update() {
+            Update::Applied => {}
+            Update::Recreated => return ControlFlow::Break(Exit::Recreated),
+            // The next delivery reads with the identity of the new owner.
+            Update::OtherOwner => return ControlFlow::Break(Exit::Stopped),
         }
         let config = &self.settings.subscription().config;
         let is_other_order = config.ordering != ordering;

@@ -125,7 +125,7 @@ impl Delivery {
     }
 
     /// Delivers until `stop` is cancelled, then waits for open attempts. Returns earlier if the subscription was
-    /// recreated, and with an error if another node has taken over.
+    /// recreated or has another owner, and with an error if another node has taken over.
     pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<(), ClientError> {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -165,7 +165,9 @@ impl Delivery {
     }
 
     pub(super) fn read_expiring(&mut self) {
+        // An owner without access to the topic may still be able to read the dead letters.
         if let Some(survey) = self.surveyor.latest()
+            && !self.settings.is_refused()
             && !self.dead_letters.is_behind()
         {
             let is_stuck = self.is_paused() || self.window.is_open();

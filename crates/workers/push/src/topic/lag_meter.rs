@@ -32,7 +32,8 @@ impl LagMeter {
         if !self.tasks.is_empty() {
             return;
         }
-        let (client, topic) = (self.context.client.clone(), self.context.topic.clone());
+        // The lag is also measured while the owner may not read the topic.
+        let (client, topic) = (self.context.node_client.clone(), self.context.topic.clone());
         let (unfinished, now) = (lag::unfinished(ledger), self.context.now());
         self.tasks
             .spawn(lag::measure(client, topic, unfinished, now));

@@ -27,7 +27,7 @@ pub(crate) struct Replies {
     pub(crate) ownership: Arc<JobOwnership>,
     /// Client with the identity of the node.
     pub(crate) node_client: Client,
-    /// Client with the identity of the subscription's creator.
+    /// Client with the identity of the subscription's owner.
     pub(crate) client: Client,
     pub(crate) clock: Clock,
     pub(crate) recorder: Recorder,

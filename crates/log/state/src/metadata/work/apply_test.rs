@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 
-use flotilla_types::{ErrorCode, Timestamp, WorkName};
+use flotilla_types::{ErrorCode, Principal, Timestamp, WorkName};
 
-use super::{WorkCommand, WorkId, WorkKind};
+use super::{WorkCommand, WorkId, WorkKind, WorkOwner};
 use crate::limits::WORK_REQUESTS_MAX;
 use crate::metadata::{MetadataCommand, MetadataOutcome, MetadataState};
 
@@ -23,6 +23,7 @@ fn create() -> WorkCommand {
         config: config("http://a/"),
         creator: "key:ci".to_owned(),
         now: Timestamp::from_millis(7),
+        owner: None,
     }
 }
 
@@ -51,6 +52,7 @@ fn a_configuration_that_has_changed_since_it_was_read_is_not_replaced() {
         id: id(),
         version,
         config: config(endpoint),
+        owner: None,
     };
     let second = apply(&mut state, configure(first, "http://b/")).unwrap();
     assert!(second > first);
@@ -89,4 +91,36 @@ fn request_stays_until_it_is_handled() {
         apply(&mut state, request()),
         Err(ErrorCode::UnknownSubscription)
     );
+}
+
+#[test]
+fn a_refused_transfer_keeps_the_owner() {
+    let mut state = MetadataState::new();
+    let version = apply(&mut state, create()).unwrap();
+    let owner = |principal: Principal| WorkOwner {
+        principal,
+        secrets_author: Some("key:ci".to_owned()),
+        has_created_dead_letters: true,
+    };
+    let transfer = |version, principal| WorkCommand::Transfer {
+        id: id(),
+        version,
+        owner: owner(principal),
+        request: Some("redrive max=0".into()),
+    };
+    let claims = [("team".to_owned(), "a".to_owned())];
+    let token = Principal::parse("token:shop").unwrap();
+    let token = token.with_facts(["orders.read".to_owned()], claims);
+
+    let stale = apply(&mut state, transfer(version + 1, Principal::node()));
+    assert_eq!(stale, Err(ErrorCode::VersionConflict));
+    assert_eq!(state.work().get(&id()).unwrap().owner, None);
+
+    apply(&mut state, transfer(version, Principal::node())).unwrap();
+    for _ in 1..WORK_REQUESTS_MAX {
+        apply(&mut state, transfer(version, token.clone())).unwrap();
+    }
+    let too_many = apply(&mut state, transfer(version, Principal::node()));
+    assert_eq!(too_many, Err(ErrorCode::Overloaded));
+    assert_eq!(state.work().get(&id()).unwrap().owner, Some(owner(token)));
 }

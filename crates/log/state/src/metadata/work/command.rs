@@ -6,7 +6,8 @@ use std::sync::Arc;
 use flotilla_types::{Timestamp, WorkName};
 use minicbor::{Decode, Encode};
 
-use super::{WorkId, WorkKind};
+use super::owner::OwnerBody;
+use super::{WorkId, WorkKind, WorkOwner};
 use crate::DecodeError;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,12 +17,16 @@ pub enum WorkCommand {
         config: BTreeMap<String, String>,
         creator: String,
         now: Timestamp,
+        /// From format level 2 on.
+        owner: Option<WorkOwner>,
     },
     /// Replaces the configuration, unless it has changed since `version`.
     Configure {
         id: WorkId,
         version: u64,
         config: BTreeMap<String, String>,
+        /// `None` keeps the owner. From format level 2 on.
+        owner: Option<WorkOwner>,
     },
     Delete {
         id: WorkId,
@@ -35,6 +40,14 @@ pub enum WorkCommand {
     FinishRequest {
         id: WorkId,
         number: u64,
+    },
+    /// Replaces the owner and stores its request, unless the configuration has changed since `version`. From format level 2
+    /// on.
+    Transfer {
+        id: WorkId,
+        version: u64,
+        owner: WorkOwner,
+        request: Option<Arc<str>>,
     },
 }
 
@@ -50,6 +63,8 @@ pub(in crate::metadata) enum WorkCommandBody {
         creator: String,
         #[n(3)]
         now_ms: i64,
+        #[n(4)]
+        owner: Option<OwnerBody>,
     },
     #[n(1)]
     Configure {
@@ -59,6 +74,8 @@ pub(in crate::metadata) enum WorkCommandBody {
         version: u64,
         #[n(2)]
         config: BTreeMap<String, String>,
+        #[n(3)]
+        owner: Option<OwnerBody>,
     },
     #[n(2)]
     Delete {
@@ -78,6 +95,17 @@ pub(in crate::metadata) enum WorkCommandBody {
         id: IdBody,
         #[n(1)]
         number: u64,
+    },
+    #[n(5)]
+    Transfer {
+        #[n(0)]
+        id: IdBody,
+        #[n(1)]
+        version: u64,
+        #[n(2)]
+        owner: OwnerBody,
+        #[n(3)]
+        request: Option<String>,
     },
 }
 
@@ -131,20 +159,24 @@ impl WorkCommandBody {
                 config,
                 creator,
                 now,
+                owner,
             } => Self::Create {
                 id: IdBody::of(&id),
                 config,
                 creator,
                 now_ms: now.as_millis(),
+                owner: owner.as_ref().map(OwnerBody::of),
             },
             WorkCommand::Configure {
                 id,
                 version,
                 config,
+                owner,
             } => Self::Configure {
                 id: IdBody::of(&id),
                 version,
                 config,
+                owner: owner.as_ref().map(OwnerBody::of),
             },
             WorkCommand::Delete { id } => Self::Delete {
                 id: IdBody::of(&id),
@@ -156,6 +188,17 @@ impl WorkCommandBody {
             WorkCommand::FinishRequest { id, number } => Self::FinishRequest {
                 id: IdBody::of(&id),
                 number,
+            },
+            WorkCommand::Transfer {
+                id,
+                version,
+                owner,
+                request,
+            } => Self::Transfer {
+                id: IdBody::of(&id),
+                version,
+                owner: OwnerBody::of(&owner),
+                request: request.as_deref().map(str::to_owned),
             },
         }
     }
@@ -170,20 +213,24 @@ impl WorkCommandBody {
                 config,
                 creator,
                 now_ms,
+                owner,
             } => WorkCommand::Create {
                 id: id.read(what)?,
                 config,
                 creator,
                 now: Timestamp::from_millis(now_ms),
+                owner: owner.map(|owner| owner.read(what)).transpose()?,
             },
             Self::Configure {
                 id,
                 version,
                 config,
+                owner,
             } => WorkCommand::Configure {
                 id: id.read(what)?,
                 version,
                 config,
+                owner: owner.map(|owner| owner.read(what)).transpose()?,
             },
             Self::Delete { id } => WorkCommand::Delete { id: id.read(what)? },
             Self::Request { id, request } => WorkCommand::Request {
@@ -193,6 +240,17 @@ impl WorkCommandBody {
             Self::FinishRequest { id, number } => WorkCommand::FinishRequest {
                 id: id.read(what)?,
                 number,
+            },
+            Self::Transfer {
+                id,
+                version,
+                owner,
+                request,
+            } => WorkCommand::Transfer {
+                id: id.read(what)?,
+                version,
+                owner: owner.read(what)?,
+                request: request.map(Arc::from),
             },
         })
     }

@@ -6,6 +6,7 @@ use flotilla_types::Timestamp;
 use minicbor::{Decode, Encode};
 
 use super::command::IdBody;
+use super::owner::OwnerBody;
 use super::{Work, WorkId, WorkTable};
 use crate::DecodeError;
 use crate::metadata::image::{WHAT, ensure};
@@ -32,6 +33,8 @@ struct PieceImage {
     created_at_ms: i64,
     #[n(5)]
     requests: BTreeMap<u64, String>,
+    #[n(6)]
+    owner: Option<OwnerBody>,
 }
 
 impl WorkImage {
@@ -63,6 +66,7 @@ impl WorkImage {
                 config: piece.config.into(),
                 version: piece.version,
                 creator: piece.creator,
+                owner: piece.owner.map(|owner| owner.read(WHAT)).transpose()?,
                 created_at: Timestamp::from_millis(piece.created_at_ms),
                 requests: requests
                     .map(|(number, text)| (number, text.into()))
@@ -81,6 +85,7 @@ fn piece_image(id: &WorkId, work: &Work) -> PieceImage {
         config: work.config.as_ref().clone(),
         version: work.version,
         creator: work.creator.clone(),
+        owner: work.owner.as_ref().map(OwnerBody::of),
         created_at_ms: work.created_at.as_millis(),
         requests: requests
             .map(|(number, text)| (*number, text.to_string()))

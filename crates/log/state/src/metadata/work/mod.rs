@@ -9,6 +9,7 @@ mod apply;
 mod apply_test;
 mod command;
 mod image;
+mod owner;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,6 +20,7 @@ use flotilla_types::{Timestamp, WorkName};
 pub use command::WorkCommand;
 pub(super) use command::WorkCommandBody;
 pub(super) use image::WorkImage;
+pub use owner::WorkOwner;
 
 /// The kind of work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -52,8 +54,10 @@ pub struct Work {
     pub config: Arc<BTreeMap<String, String>>,
     /// Version of the configuration. It is unique among all work and never reused.
     pub version: u64,
-    /// The principal with whose rights the work is done.
+    /// The name of the principal that created the work.
     pub creator: String,
+    /// `None` if the work was made before format level 2 and was not taken over since. It then belongs to its creator.
+    pub owner: Option<WorkOwner>,
     pub created_at: Timestamp,
     /// Pending requests, by number.
     pub requests: BTreeMap<u64, Arc<str>>,

@@ -1,0 +1,83 @@
+//! Compares the rights of a principal with the needs of work.
+
+use flotilla_protocol::ApiError;
+use flotilla_state::access::{AccessAction, AccessRules, Resource};
+use flotilla_types::{ErrorCode, Principal};
+
+use super::needs::Need;
+use crate::core::node::Node;
+
+#[derive(Clone, Copy)]
+pub(super) struct Rights<'a> {
+    node: &'a Node,
+    principal: &'a Principal,
+    /// The rules after a change that is not made yet.
+    revised: Option<&'a AccessRules>,
+}
+
+impl<'a> Rights<'a> {
+    pub(super) fn of(node: &'a Node, principal: &'a Principal) -> Self {
+        Self {
+            node,
+            principal,
+            revised: None,
+        }
+    }
+
+    /// The present rights that would remain with these rules.
+    pub(super) fn remaining(self, rules: &'a AccessRules) -> Self {
+        Self {
+            revised: Some(rules),
+            ..self
+        }
+    }
+
+    pub(super) fn cover(self, need: &Need) -> bool {
+        if self.node.may_everything(self.principal) {
+            return true;
+        }
+        let Need::Targets(prefixes) = need else {
+            return need
+                .access()
+                .is_some_and(|(action, resource)| self.allow(action, resource));
+        };
+        let state = self.node.state();
+        let rules = self.revised.unwrap_or_else(|| state.access_rules());
+        let mut prefixes = prefixes.iter();
+        prefixes.any(|prefix| {
+            rules.allows_topic_with_prefix(self.principal, AccessAction::Publish, prefix)
+        })
+    }
+
+    /// Fails with the first need that the rights do not cover.
+    pub(super) fn require(self, needs: impl IntoIterator<Item = Need>) -> Result<(), ApiError> {
+        let Some(need) = needs.into_iter().find(|need| !self.cover(need)) else {
+            return Ok(());
+        };
+        let why = match (&need, need.access()) {
+            (_, Some((action, resource))) => {
+                self.node.denial_reason(self.principal, action, resource)
+            }
+            (Need::Targets(_), None) => {
+                "no access rule allows it; topic.prefix and topic.name.template choose other names"
+                    .to_owned()
+            }
+            (_, None) => "only an administrator can do that".to_owned(),
+        };
+        let message = format!("{} is not allowed to {need}: {why}", self.principal);
+        Err(ApiError::new(ErrorCode::PermissionDenied, message))
+    }
+
+    pub(super) fn allow(self, action: AccessAction, resource: Resource<'_>) -> bool {
+        let (node, principal) = (self.node, self.principal);
+        let remains = |rules: &AccessRules| {
+            let service = node.owned_service(principal, action, resource);
+            let owns =
+                |service| rules.allows(principal, AccessAction::Own, Resource::Service(service));
+            node.may_everything(principal)
+                || rules.allows(principal, action, resource)
+                || service.is_some_and(owns)
+        };
+        node.may(principal, action, resource) && self.revised.is_none_or(remains)
+    }
+}
