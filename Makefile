@@ -233,6 +233,10 @@ test-memory: dev ## Load a node of 512 MiB with 300 readers, 32 producers and 10
 	@ulimit -n 4096 && FLOTILLA_TEST_MEMORY_SECONDS=$(or $(SECONDS),600) FLOTILLA_TEST_MEMORY_MIB=$(or $(MIB),512) \
 		$(INTEGRATION) --ignored --nocapture small_node_serves
 
+.PHONY: bench-quotas
+bench-quotas: dev $(NODE_TARGET) ## Flood a node through each interface under a quota, and measure the rate and the latency of others, in 7 minutes (SECONDS=)
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_QUOTA_SECONDS=$(or $(SECONDS),60) $(INTEGRATION) --ignored --nocapture floods_stay_within
+
 .PHONY: test-clients
 test-clients: dev ## Build the examples in Go, Java, Node.js and Python, and run them with a node
 	@examples/languages/test $(BINARY)

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 const PROTO_ROOT: &str = "../../../proto";
-const FILES: [&str; 24] = [
+const FILES: [&str; 26] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
     "flotilla/v1/records.proto",
@@ -15,6 +15,7 @@ const FILES: [&str; 24] = [
     "flotilla/v1/groups.proto",
     "flotilla/v1/jobs.proto",
     "flotilla/v1/schemas.proto",
+    "flotilla/v1/quotas.proto",
     "flotilla/v1/manifests.proto",
     "flotilla/v1/access.proto",
     "flotilla/v1/owners.proto",
@@ -28,9 +29,10 @@ const FILES: [&str; 24] = [
     "flotilla/internal/v1/kafka_groups.proto",
     "flotilla/internal/v1/metadata_link.proto",
     "flotilla/internal/v1/peer.proto",
+    "flotilla/internal/v1/quota_link.proto",
     "flotilla/internal/v1/schedule.proto",
 ];
-const PUBLIC_FILES: usize = 18;
+const PUBLIC_FILES: usize = 19;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use flotilla_identity::{IssuersError, ScramKey};
 use flotilla_net::Role;
 use flotilla_protocol::{ApiError, HISTORY_PERIOD, history_topic, scheduled_topic};
+use flotilla_quota::Account;
 use flotilla_state::metadata::Topic;
 use flotilla_types::limits::RECORD_BYTES_MAX;
 use flotilla_types::{CallerCredentials, ErrorCode, NodeId, Principal, RaftGroupId, Timestamp};
@@ -65,6 +66,7 @@ impl Broker {
         tasks.spawn(leader_balance::run(node.clone()));
         tasks.spawn(crate::controllers::lagging::run(node.clone()));
         tasks.spawn(moves::run(node.clone()));
+        tasks.spawn(crate::controllers::quotas::run(node.clone()));
         tasks.spawn(upkeep::run(node.clone()));
         tasks.spawn(zone::run(node.clone()));
         tasks.spawn(metadata_members::run(node.clone()));
@@ -90,9 +92,19 @@ impl Broker {
         serving::public_routes(&self.api, self.audit_log.as_ref(), &self.health)
     }
 
-    /// The services for the other interfaces of this process: the same as for clients, without a connection.
+    /// The services for the workers of this process: the same as for clients, without a connection and without quotas on rates.
     pub fn local_routes(&self) -> Routes {
         serving::local_routes(&self.api, self.audit_log.as_ref())
+    }
+
+    /// Like [`Self::local_routes`], for the other interfaces of this process. Their calls count against quotas.
+    pub fn interface_routes(&self) -> Routes {
+        serving::interface_routes(&self.api, self.audit_log.as_ref())
+    }
+
+    /// What a principal uses on this node, with its quotas.
+    pub fn account_of(&self, principal: &Principal) -> Arc<Account> {
+        crate::core::quotas::account_of(&self.node, principal)
     }
 
     /// Authenticates a caller by its credentials.

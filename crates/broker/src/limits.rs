@@ -78,3 +78,7 @@ pub(crate) const REPEATED_PARTITIONS_MAX: u32 = 4_096;
 pub(crate) const SUBSCRIPTION_PATTERN_PROGRAM_BYTES_MAX: u64 = 8 << 20;
 /// Maximum number of partitions in one request that reassigns them, or that asks for their near replicas.
 pub(crate) const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
+
+/// Maximum time for which a quota delays a single gRPC call, in milliseconds. A call that would wait longer fails with
+/// `OVERLOADED`.
+pub(crate) const QUOTA_CALL_DELAY_MS_MAX: u64 = 1_000;

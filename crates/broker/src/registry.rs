@@ -6,6 +6,7 @@ use flotilla_protocol::ProduceRoute;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::internal::v1::kafka_groups_server::{KafkaGroups, KafkaGroupsServer};
 use flotilla_protocol::internal::v1::metadata_link_server::{MetadataLink, MetadataLinkServer};
+use flotilla_protocol::internal::v1::quota_link_server::{QuotaLink, QuotaLinkServer};
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::access_server::{Access, AccessServer};
@@ -18,6 +19,7 @@ use flotilla_protocol::v1::manifests_server::{Manifests, ManifestsServer};
 use flotilla_protocol::v1::metadata_server::{Metadata, MetadataServer};
 use flotilla_protocol::v1::owners_server::{Owners, OwnersServer};
 use flotilla_protocol::v1::produce_server::Produce;
+use flotilla_protocol::v1::quotas_server::{Quotas, QuotasServer};
 use flotilla_protocol::v1::recoveries_server::{Recoveries, RecoveriesServer};
 use flotilla_protocol::v1::replica_admin_server::{ReplicaAdmin, ReplicaAdminServer};
 use flotilla_protocol::v1::scheduled_messages_server::{
@@ -41,6 +43,7 @@ use crate::api::jobs::JobService;
 use crate::api::manifests::ManifestService;
 use crate::api::metadata::{MetadataLinkService, MetadataService};
 use crate::api::owners::OwnerService;
+use crate::api::quotas::QuotaService;
 use crate::api::records::{
     FetchResponses, FetchRoute, FetchService, ProduceResponses, ProduceService,
 };
@@ -186,6 +189,16 @@ services! {
         fn register_schema(v1::RegisterSchemaRequest) -> v1::RegisterSchemaResponse;
         fn list_schemas(v1::ListSchemasRequest) -> v1::ListSchemasResponse;
         fn check_schema(v1::CheckSchemaRequest) -> v1::CheckSchemaResponse;
+    }
+
+    Quotas in QuotasServer for Clients, QuotaService = |api| QuotaService::new(api.node.clone()) => {
+        fn list_quotas(v1::ListQuotasRequest) -> v1::ListQuotasResponse;
+        fn change_quotas(v1::ChangeQuotasRequest) -> v1::ChangeQuotasResponse;
+        fn describe_quota_usage(v1::DescribeQuotaUsageRequest) -> v1::DescribeQuotaUsageResponse;
+    }
+
+    QuotaLink in QuotaLinkServer for Nodes, QuotaService = |api| QuotaService::new(api.node.clone()) => {
+        fn report_usage(internal::ReportUsageRequest) -> internal::ReportUsageResponse;
     }
 
     Recoveries in RecoveriesServer for Clients, RecoveryService = |api| RecoveryService::new(api.node.clone()) => {

@@ -20,6 +20,7 @@ use crate::core::audit::{self, AuditLog};
 use crate::core::auth;
 use crate::core::memory;
 use crate::core::node::Node;
+use crate::core::quotas;
 use crate::core::status_layer::{self, Callers};
 use crate::limits::GRPC_CONCURRENT_STREAMS_MAX;
 use crate::registry::{self, Audience, add_services};
@@ -63,6 +64,7 @@ pub(crate) fn public_routes(
     let invariant = "invariant: the descriptors were generated with this program";
     let services = audit::through(client_services(api), audit_log);
     let services = memory::for_clients(services, &api.node);
+    let services = quotas::layer::for_clients(services, &api.node);
     let services = match &api.node.authenticator {
         Some(authenticator) => auth::authenticate_clients(services, authenticator),
         None => services,
@@ -81,6 +83,12 @@ pub(crate) fn public_routes(
 
 pub(crate) fn local_routes(api: &Api, audit_log: Option<&Arc<AuditLog>>) -> Routes {
     let services = audit::through(interface_services(api), audit_log);
+    status_layer::through(services, Callers::Gateway).prepare()
+}
+
+pub(crate) fn interface_routes(api: &Api, audit_log: Option<&Arc<AuditLog>>) -> Routes {
+    let services = audit::through(interface_services(api), audit_log);
+    let services = quotas::layer::for_interfaces(services, &api.node);
     status_layer::through(services, Callers::Gateway).prepare()
 }
 

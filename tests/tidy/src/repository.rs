@@ -37,6 +37,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("net", &["dial", "encoding", "types"]),
     ("otlp", &["batch", "net", "protocol", "types"]),
     ("protocol", &["batch", "config", "types"]),
+    ("quota", &["config", "protocol", "types"]),
     ("regex-cost", &[]),
     ("schema", &["json", "regex-cost", "types"]),
     ("secrets", &["encoding"]),
@@ -46,7 +47,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("state", &["batch", "config", "types"]),
     ("storage", &["types"]),
     // broker
-    ("broker", &["batch", "cdc-config", "compute", "config", "filter", "identity", "net", "otlp", "protocol", "raft", "regex-cost", "schema", "secrets", "state", "types"]),
+    ("broker", &["batch", "cdc-config", "compute", "config", "filter", "identity", "net", "otlp", "protocol", "quota", "raft", "regex-cost", "schema", "secrets", "state", "types"]),
     // sdk
     ("client", &["batch", "compute", "config", "dial", "kbroker-config", "protocol", "types"]),
     ("kbroker-config", &[]),
@@ -56,7 +57,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("api-json", &["client", "doctor"]),
     ("doctor", &["client", "types"]),
     ("http", &["api-json", "cdc-config", "client", "compute", "doctor", "filter", "ingress", "json", "net", "types"]),
-    ("ingress", &["client", "identity", "net", "types"]),
+    ("ingress", &["client", "identity", "net", "quota", "types"]),
     ("kafka", &["batch", "client", "config", "identity", "ingress", "net", "types"]),
     ("text", &["client", "ingress", "net", "types"]),
     // workers

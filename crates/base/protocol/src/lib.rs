@@ -49,8 +49,8 @@ pub use internal_use::InternalUse;
 pub use methods::public_method;
 pub use offset_spec::OffsetSpec;
 pub use pieces::{Pieces, PiecesWriter};
-pub use records::MESSAGE_ID_HEADER;
-pub use rich_status::expects_bare_detail;
+pub use records::{MESSAGE_ID_HEADER, PacedByInterface};
+pub use rich_status::{QUOTA_EXCEEDED, expects_bare_detail};
 pub use scheduled_topics::{
     schedule_dead_letter_topic, schedule_job, schedule_progress_topic, scheduled_topic,
 };

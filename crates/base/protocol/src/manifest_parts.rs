@@ -19,6 +19,8 @@ impl v1::Manifest {
         let connectors = self.connectors.iter().flat_map(|all| &all.connectors);
         let sizes = self.topics.iter().map(topic_size);
         let sizes = sizes.chain(subscriptions.map(subscription_size));
+        let quotas = self.quotas.iter().flat_map(|all| &all.quotas);
+        let sizes = sizes.chain(quotas.map(quota_size));
         sizes.chain(connectors.map(connector_size)).sum()
     }
 
@@ -32,6 +34,10 @@ impl v1::Manifest {
         if let Some(more) = part.connectors {
             let all = self.connectors.get_or_insert_default();
             all.connectors.extend(more.connectors);
+        }
+        if let Some(more) = part.quotas {
+            let all = self.quotas.get_or_insert_default();
+            all.quotas.extend(more.quotas);
         }
     }
 }
@@ -66,6 +72,13 @@ impl v1::ApplyManifestRequest {
             let parts = divide(all.connectors, connector_size).into_iter();
             manifests.extend(parts.map(|connectors| v1::Manifest {
                 connectors: Some(v1::ConnectorSpecs { connectors }),
+                ..v1::Manifest::default()
+            }));
+        }
+        if let Some(all) = whole.quotas {
+            let parts = divide(all.quotas, quota_size).into_iter();
+            manifests.extend(parts.map(|quotas| v1::Manifest {
+                quotas: Some(v1::QuotaSpecs { quotas }),
                 ..v1::Manifest::default()
             }));
         }
@@ -105,6 +118,12 @@ fn subscription_size(subscription: &v1::SubscriptionSpec) -> usize {
 
 fn connector_size(connector: &v1::ConnectorSpec) -> usize {
     item_size(&connector.name, &connector.properties)
+}
+
+fn quota_size(quota: &v1::Quota) -> usize {
+    let limits = quota.limits.keys().map(|key| SETTING_BYTES + key.len());
+    let warning = quota.warning.as_ref().map_or(0, String::len);
+    ITEM_BYTES + quota.principal.len() + warning + limits.sum::<usize>()
 }
 
 fn item_size(name: &str, settings: &BTreeMap<String, String>) -> usize {

@@ -8,6 +8,10 @@ use crate::{ApiError, v1};
 /// Record header with the message id. The HTTP interface sets it, and push delivery sends it to the endpoint.
 pub const MESSAGE_ID_HEADER: &str = "message-id";
 
+/// An extension of a fetch within a node: the calling interface counts the records against the quota itself.
+#[derive(Clone, Copy, Debug)]
+pub struct PacedByInterface;
+
 impl From<v1::Header> for Header {
     fn from(header: v1::Header) -> Self {
         Self {

@@ -6,6 +6,7 @@
 //! two messages conflict, so they still get the old one; see [`expects_bare_detail`]. Both forms can be read.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_types::ErrorCode;
@@ -17,6 +18,9 @@ use tonic::{Code, Status};
 use tonic_types::pb::{ErrorInfo, RetryInfo, Status as RpcStatus};
 
 use crate::v1;
+
+/// The reason of errors that a quota causes. They have the nearest error code.
+pub const QUOTA_EXCEEDED: &str = "QUOTA_EXCEEDED";
 
 const ERROR_DETAIL: &str = "type.googleapis.com/flotilla.v1.ErrorDetail";
 const ERROR_INFO: &str = "type.googleapis.com/google.rpc.ErrorInfo";
@@ -47,11 +51,16 @@ pub(crate) fn write(code: Code, reason: ErrorCode, mut detail: v1::ErrorDetail) 
     let info = ErrorInfo {
         reason: reason.as_str().to_owned(),
         domain: DOMAIN.to_owned(),
-        metadata: HashMap::new(),
+        metadata: quota_metadata(&detail),
     };
+    let retry_after = Duration::from_millis(detail.retry_after_ms.into());
+    let retry_after = retry_after
+        .try_into()
+        .ok()
+        .filter(|_| !retry_after.is_zero());
     // Libraries may automatically retry requests whose error has this detail.
     let retry = (detail.definite && detail.retryable).then_some(RetryInfo {
-        retry_delay: Some(RETRY_DELAY),
+        retry_delay: retry_after.or(Some(RETRY_DELAY)),
     });
     let mut details = vec![any(ERROR_INFO, &info), any(ERROR_DETAIL, &detail)];
     details.extend(retry.map(|retry| any(RETRY_INFO, &retry)));
@@ -82,6 +91,14 @@ pub(crate) fn read(status: &Status) -> Option<v1::ErrorDetail> {
 pub fn expects_bare_detail(request: &HeaderMap) -> bool {
     let agent = request.get(USER_AGENT).map(HeaderValue::as_bytes);
     agent.is_some_and(|agent| agent.starts_with(EARLIER_USER_AGENT))
+}
+
+fn quota_metadata(detail: &v1::ErrorDetail) -> HashMap<String, String> {
+    let quota = detail.exceeded_quota.iter();
+    let entries = quota.flat_map(|key| [("reason", QUOTA_EXCEEDED), ("quota", key.as_str())]);
+    entries
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
 }
 
 fn any(type_url: &str, message: &impl Message) -> Any {

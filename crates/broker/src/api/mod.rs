@@ -11,6 +11,7 @@ pub(crate) mod jobs;
 pub(crate) mod manifests;
 pub(crate) mod metadata;
 pub(crate) mod owners;
+pub(crate) mod quotas;
 pub(crate) mod records;
 pub(crate) mod recoveries;
 pub(crate) mod replicas;

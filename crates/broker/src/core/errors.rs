@@ -1,5 +1,6 @@
 //! Converts internal errors to API errors, with advice for the user.
 
+use flotilla_config::QuotaKind;
 use flotilla_protocol::{ApiError, OffsetRange};
 use flotilla_raft::{AppendError, ProposeError, ReadError};
 use flotilla_state::groups::{GroupRejection, JobRejection};
@@ -118,6 +119,13 @@ pub(crate) fn from_metadata_rejection(rejection: &MetadataRejection) -> ApiError
         MetadataRejection::ConfigInvalid(error) => {
             return ApiError::new(rejection.code(), error.to_string());
         }
+        MetadataRejection::PartitionQuota { .. } => {
+            let message =
+                format!("{rejection}: delete topics, or ask an administrator to raise the quota");
+            return ApiError::new(rejection.code(), message)
+                .with_exceeded_quota(QuotaKind::Partitions, None);
+        }
+        MetadataRejection::TooManyQuotas { .. } => "replace some with a default such as token:*",
         MetadataRejection::IdsExhausted => "start a new cluster",
         MetadataRejection::InvalidPartitionCount { .. } => "use a number in that range",
         MetadataRejection::InvalidProducerIdCount => "request at least one",

@@ -4,8 +4,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::ApiError;
 use flotilla_protocol::topics::integration_of;
-use flotilla_types::{ErrorCode, GroupId, TopicName};
+use flotilla_types::{GroupId, TopicName};
 use metrics::{
     Counter, Gauge, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram,
     gauge, histogram,
@@ -137,9 +138,12 @@ impl Meters {
     }
 }
 
-/// Counts an error that was returned to a client of this node.
-pub(crate) fn count_error(code: ErrorCode) {
-    counter!(ERRORS, "code" => code.as_str()).increment(1);
+/// Counts an error that was returned to a client of this node. Refusals by quotas are not faults of the node, and have
+/// their own metric.
+pub(crate) fn count_error(error: &ApiError) {
+    if error.exceeded_quota().is_none() {
+        counter!(ERRORS, "code" => error.code.as_str()).increment(1);
+    }
 }
 
 /// Counts a call of a client when its response begins.

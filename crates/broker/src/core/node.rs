@@ -25,6 +25,7 @@ use crate::core::parts::{BrokerParts, RecordRoom};
 use crate::core::peers::Peers;
 use crate::core::reconciled::Reconciled;
 use crate::core::topic_searches::TopicSearches;
+use crate::core::usage::Usage;
 
 /// The broker of one node. All services and loops hold it in an `Arc`.
 pub(crate) struct Node {
@@ -34,6 +35,7 @@ pub(crate) struct Node {
     pub(crate) metadata: flotilla_raft::Metadata,
     pub(crate) peers: Peers,
     pub(crate) meters: Meters,
+    pub(crate) usage: Usage,
     pub(crate) started: Instant,
     /// Ends every loop and every stream that follows a log, and stops the node from accepting produce requests.
     pub(crate) stop: CancellationToken,
@@ -78,6 +80,7 @@ impl Node {
             metadata: parts.metadata.clone(),
             peers: Peers::new(parts.raft.clone(), config.cluster),
             meters: Meters::new(),
+            usage: Usage::default(),
             started: Instant::now(),
             stop,
             tasks: TaskTracker::new(),

@@ -16,6 +16,7 @@ use crate::core::auth::forwarded_caller::{self, HOPS};
 use crate::core::cluster_identity::ClusterIdentity;
 use crate::core::copy_note::CopyNote;
 use crate::core::status_layer::Callers;
+use crate::core::usage::Payer;
 
 /// Respond from this node's own state, without asking other nodes.
 const LOCAL_ONLY: &str = "flotilla-local-only";
@@ -35,6 +36,7 @@ pub(crate) struct Origin {
     caller: Principal,
     valid_until: ValidUntil,
     counts_errors: bool,
+    payer: Option<Payer>,
     /// `None` if reads must fail without a majority.
     copy_note: Option<CopyNote>,
 }
@@ -48,6 +50,7 @@ impl Default for Origin {
             caller: Principal::node(),
             valid_until: ValidUntil::FOREVER,
             counts_errors: false,
+            payer: None,
             copy_note: None,
         }
     }
@@ -81,6 +84,7 @@ impl Origin {
             caller,
             valid_until,
             counts_errors: Callers::count_errors_of(request.extensions()),
+            payer: request.extensions().get().cloned(),
             copy_note: request.extensions().get().cloned(),
         }
     }
@@ -136,6 +140,11 @@ impl Origin {
     /// The account of the caller in the pool for computations.
     pub(crate) fn share(&self) -> Share {
         Share::of(&self.caller)
+    }
+
+    /// Set on the node that the client has called. Forwarded calls and those of workers do not count against rates.
+    pub(crate) fn payer(&self) -> Option<&Payer> {
+        self.payer.as_ref()
     }
 
     /// When the caller's credentials expire.

@@ -120,7 +120,7 @@ where
                 // Errors without details come from services of other libraries.
                 let has_details = !status.details().is_empty();
                 if has_details && is_counted {
-                    count_error(ApiError::from_status(&status).code);
+                    count_error(&ApiError::from_status(&status));
                 }
                 if has_details && is_bare {
                     with_bare_detail(&status)

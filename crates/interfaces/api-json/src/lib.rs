@@ -15,6 +15,7 @@ mod access;
 mod cluster;
 mod connectors;
 mod groups;
+mod quotas;
 mod replicas;
 mod scheduled;
 mod services;
@@ -25,6 +26,7 @@ pub use access::{AccessAnswerBody, AccessPreviewBody, ChangedRulesBody, KeysBody
 pub use cluster::{ClusterFindingBody, ReplicaBody, StopCheckBody};
 pub use connectors::{ConnectorBody, DiagnosisBody, connector_phase, finding_level};
 pub use groups::GroupLine;
+pub use quotas::{QuotaBody, QuotaUsageBody, QuotasBody};
 pub use replicas::{MoveBody, MovesBody, PlacementChangeBody};
 pub use scheduled::{ScheduledBody, ScheduledListBody};
 pub use services::{GraphBody, ServiceBody};

@@ -1,20 +1,21 @@
 //! Errors as problem details (RFC 9457), with a code that never changes its meaning.
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use flotilla_client::{ClientError, ErrorCode};
+use flotilla_client::{ApiError, ClientError, ErrorCode, QUOTA_EXCEEDED, QuotaKind};
 use flotilla_ingress::{AuthenticationError, told_errors};
 use flotilla_types::{ErrorChain, NameError};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 const MEDIA_TYPE: &str = "application/problem+json";
-/// The value of `Retry-After`, in seconds.
-const RETRY_AFTER: &str = "1";
+/// The value of `Retry-After` if no better one is known, in seconds.
+const RETRY_AFTER: u64 = 1;
 /// The encodings of request bodies that the port accepts, in the format of `Accept-Encoding`.
 pub(crate) const ACCEPTED_ENCODINGS: &str = "gzip, deflate, zstd";
 
@@ -39,6 +40,7 @@ pub(crate) struct Problem {
     status: StatusCode,
     /// Whether the request had no token.
     is_first_challenge: bool,
+    retry_after_seconds: u64,
     body: Box<ProblemBody>,
 }
 
@@ -72,6 +74,12 @@ pub(crate) struct ProblemBody {
     /// If true, the same request can succeed later. Repeat a publish request without a message id only if `definite` is
     /// also true.
     retryable: bool,
+    /// `QUOTA_EXCEEDED` if a quota is the reason for the error.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'static str>,
+    /// The key of that quota, such as `write_bytes_per_second`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    quota: Option<&'static str>,
 }
 
 impl ProblemCode {
@@ -134,6 +142,7 @@ impl Problem {
         Self {
             status,
             is_first_challenge: false,
+            retry_after_seconds: RETRY_AFTER,
             body: Box::new(ProblemBody {
                 kind: "about:blank",
                 title: code.title().into(),
@@ -142,6 +151,8 @@ impl Problem {
                 detail: detail.into(),
                 definite: true,
                 retryable: code.is_retryable(),
+                reason: None,
+                quota: None,
             }),
         }
     }
@@ -160,6 +171,7 @@ impl Problem {
         Self {
             status,
             is_first_challenge: false,
+            retry_after_seconds: RETRY_AFTER,
             body: Box::new(ProblemBody {
                 kind: "about:blank",
                 title: title_of(code),
@@ -168,6 +180,8 @@ impl Problem {
                 detail,
                 definite: code.is_definite(),
                 retryable: code.is_retryable(),
+                reason: None,
+                quota: None,
             }),
         }
     }
@@ -196,6 +210,18 @@ impl Problem {
         }
     }
 
+    fn blame_quota(&mut self, kind: QuotaKind, retry_after: Option<Duration>) {
+        (self.body.reason, self.body.quota) = (Some(QUOTA_EXCEEDED), Some(kind.as_str()));
+        if self.body.retryable && self.body.definite {
+            self.status = StatusCode::TOO_MANY_REQUESTS;
+            self.body.status = self.status.as_u16();
+            self.body.title = "quota exceeded".into();
+        }
+        if let Some(delay) = retry_after {
+            self.retry_after_seconds = delay.as_secs_f64().ceil() as u64;
+        }
+    }
+
     /// Marks that a part of the request was applied before the error.
     pub(crate) fn partly_applied(mut self) -> Self {
         self.body.definite = false;
@@ -212,9 +238,10 @@ impl Problem {
         *self.body
     }
 
-    /// Counts an error that is returned to a client. Errors with codes that only the HTTP port has are not counted.
+    /// Counts an error that is returned to a client. Errors with codes that only the HTTP port has are not counted, and
+    /// refusals by quotas have their own metric.
     fn count(&self) {
-        if let Some(code) = ErrorCode::parse(self.body.code) {
+        if let Some(code) = ErrorCode::parse(self.body.code).filter(|_| self.body.quota.is_none()) {
             told_errors::count(code);
         }
     }
@@ -231,6 +258,9 @@ impl From<&ClientError> for Problem {
         let mut problem = Self::of_code(error.code(), ErrorChain(error).to_string());
         problem.body.definite = error.is_definite();
         problem.body.retryable = error.is_retryable();
+        if let Some(kind) = error.exceeded_quota() {
+            problem.blame_quota(kind, error.api_error().and_then(ApiError::retry_after));
+        }
         problem
     }
 }
@@ -257,6 +287,7 @@ impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let (status, code) = (self.status, self.body.code);
         let challenge = self.challenge();
+        let is_surplus = self.body.quota == Some(QuotaKind::Connections.as_str());
         self.count();
         let message = ProblemMessage(self.body.detail.clone());
         let mut response = (status, Json(self.body)).into_response();
@@ -268,7 +299,7 @@ impl IntoResponse for Problem {
             status,
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS
         ) {
-            headers.insert(header::RETRY_AFTER, HeaderValue::from_static(RETRY_AFTER));
+            headers.insert(header::RETRY_AFTER, self.retry_after_seconds.into());
         }
         if let Some(challenge) = challenge {
             let challenge = HeaderValue::from_static(challenge);
@@ -277,6 +308,9 @@ impl IntoResponse for Problem {
         if code == ProblemCode::UnsupportedEncoding.as_str() {
             let accepted = HeaderValue::from_static(ACCEPTED_ENCODINGS);
             headers.insert(header::ACCEPT_ENCODING, accepted);
+        }
+        if is_surplus {
+            headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
         if code == ProblemCode::BodyTimeout.as_str() || code == ProblemCode::BodyTooLarge.as_str() {
             // The rest of the body is not read.

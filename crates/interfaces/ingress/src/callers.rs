@@ -7,18 +7,21 @@ use std::time::Duration;
 use flotilla_client::{ApiError, CallerCredentials, Client, ClientError, ErrorCode, Principal};
 use flotilla_identity::ScramKey;
 use flotilla_net::{ConnectionHandle, RemoteCertificate, Role};
+use flotilla_quota::Account;
 use futures::future::BoxFuture;
 use lru::LruCache;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
+use crate::allowance::Allowance;
 use crate::publisher::Publisher;
 
 /// Maximum number of callers whose clients are kept. The least recently used client is dropped; its requests in
 /// progress continue.
 const CALLERS_MAX: NonZeroUsize = NonZeroUsize::new(1_024).expect("invariant: it is not zero");
 
-/// How long a record is tried if the disk of its leader is full. Its sender gets the response within 5 s.
+/// How long a record is tried if the disk of its leader is full, and a request if a quota refuses it. Its
+/// sender gets the response within 5 s.
 const FULL_DISK_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a request is tried after the node has found that it reaches no majority.
 const NO_MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,6 +40,11 @@ pub trait Authenticator: Send + Sync + 'static {
     /// Whether the caller may use the reserves of connections and memory.
     fn role_of(&self, _caller: &Principal) -> Role {
         Role::Unknown
+    }
+
+    /// What the principal uses on this node, with its quotas. `None` if nothing is counted.
+    fn account_of(&self, _principal: &Principal) -> Option<Arc<Account>> {
+        None
     }
 }
 
@@ -139,6 +147,14 @@ impl Callers {
             .await
             .map_err(AuthenticationError::Refused)?;
         self.caller(client, principal)
+    }
+
+    /// The quotas of a caller.
+    pub fn allowance(&self, principal: &Principal) -> Allowance<'_> {
+        Allowance {
+            account: self.shared.authenticator.account_of(principal),
+            closing: &self.shared.closing,
+        }
     }
 
     /// What SCRAM needs to check the API key with this name.

@@ -8,12 +8,15 @@
 //!
 //! [`serve_connections`] accepts the connections of protocols that have no server library.
 
+mod allowance;
 mod callers;
 mod connections;
 mod publisher;
 pub mod told_errors;
 
+pub use allowance::Allowance;
 pub use callers::{AuthenticationError, Authenticator, CallerClient, Callers, OwnedCredentials};
 pub use connections::serve_connections;
 pub use flotilla_identity::ScramKey;
+pub use flotilla_quota::{Account, MaxDelay, Rate, Seat};
 pub use publisher::{Publisher, Submitted};

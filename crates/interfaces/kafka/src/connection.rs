@@ -74,6 +74,7 @@ async fn read(
             tracing::warn!(client = %session.address, "closed the connection of a Kafka producer to keep its records in order: it does not pause after an error, raise its retry.backoff.ms");
             return;
         }
+        stop.run_until_cancelled(session.throttle.pause()).await;
         session.produce_order.lock().on_wait_started(Instant::now());
         let next = timeout(session.config.idle_limit, frames.next());
         let next = stop.run_until_cancelled(next).await;

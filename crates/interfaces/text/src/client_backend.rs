@@ -1,7 +1,10 @@
 //! Executes the commands of the text protocol through the client of the caller.
 
-use flotilla_ingress::{AuthenticationError, CallerClient, Callers, OwnedCredentials};
+use flotilla_ingress::{
+    Allowance, AuthenticationError, CallerClient, Callers, MaxDelay, OwnedCredentials, Rate, Seat,
+};
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_client::{
     ApiError, ClientError, ErrorCode, FetchOptions, NewTopic, Publication, StaleReads, TopicName,
@@ -13,9 +16,31 @@ use crate::backend::{Receipt, TextBackend, TextFetch, TextFetched};
 use crate::error::{TextCode, TextError};
 use crate::response::TextRecord;
 
+/// Maximum time that a `FETCH` waits for the quota on reads, and a `PUB` for the payment of its own record.
+const QUOTA_WAIT_MAX: Duration = Duration::from_secs(10);
+/// Commands start one after another, so a delay also stops the reading of the connection, and keeps their order.
+const PUBLISH_DELAY: MaxDelay = MaxDelay {
+    payment: QUOTA_WAIT_MAX,
+    ..MaxDelay::UNLIMITED
+};
+
+/// The caller of a connection.
+#[derive(Clone)]
+pub struct TextCaller {
+    credentials: OwnedCredentials,
+    seat: Seat,
+}
+
 /// Authenticates the caller again for each command, because a token can expire.
 pub struct ClientBackend {
     callers: Callers,
+}
+
+impl TextCaller {
+    fn new(credentials: OwnedCredentials) -> Self {
+        let seat = Seat::default();
+        Self { credentials, seat }
+    }
 }
 
 impl ClientBackend {
@@ -25,10 +50,11 @@ impl ClientBackend {
 
     async fn enter(
         &self,
-        credentials: &OwnedCredentials,
-    ) -> Result<Arc<CallerClient>, ClientError> {
-        self.callers
-            .enter(credentials.borrowed())
+        caller: &TextCaller,
+    ) -> Result<(Arc<CallerClient>, Allowance<'_>), ClientError> {
+        let entered = self
+            .callers
+            .enter(caller.credentials.borrowed())
             .await
             .map_err(|refusal| match refusal {
                 AuthenticationError::Starting => {
@@ -36,27 +62,29 @@ impl ClientBackend {
                     ApiError::new(ErrorCode::LeaderNotAvailable, message).into()
                 }
                 AuthenticationError::Refused(error) => error,
-            })
+            })?;
+        let allowance = self.callers.allowance(&entered.principal);
+        Ok((entered, allowance.seat(&caller.seat)?))
     }
 }
 
 impl TextBackend for ClientBackend {
-    type Caller = OwnedCredentials;
+    type Caller = TextCaller;
 
-    fn initial_caller(&self, certificate: &RemoteCertificate) -> OwnedCredentials {
-        OwnedCredentials {
+    fn initial_caller(&self, certificate: &RemoteCertificate) -> TextCaller {
+        TextCaller::new(OwnedCredentials {
             token: None,
             certificate: certificate.clone(),
-        }
+        })
     }
 
-    async fn authenticate(&self, token: String) -> Result<OwnedCredentials, TextError> {
-        let credentials = OwnedCredentials {
+    async fn authenticate(&self, token: String) -> Result<TextCaller, TextError> {
+        let caller = TextCaller::new(OwnedCredentials {
             token: Some(token.into()),
             certificate: RemoteCertificate::default(),
-        };
-        match self.enter(&credentials).await {
-            Ok(_) => Ok(credentials),
+        });
+        match self.enter(&caller).await {
+            Ok(_) => Ok(caller),
             Err(error) => {
                 let code = TextCode::Broker(error.code());
                 Err(TextError::new(code, error.to_string()))
@@ -64,8 +92,8 @@ impl TextBackend for ClientBackend {
         }
     }
 
-    async fn needs_token(&self, caller: &OwnedCredentials) -> Option<bool> {
-        match self.callers.enter(caller.borrowed()).await {
+    async fn needs_token(&self, caller: &TextCaller) -> Option<bool> {
+        match self.callers.enter(caller.credentials.borrowed()).await {
             Ok(_) => Some(false),
             Err(AuthenticationError::Refused(error)) => {
                 Some(error.code() == ErrorCode::Unauthenticated)
@@ -79,8 +107,13 @@ impl TextBackend for ClientBackend {
         caller: &Self::Caller,
         topic: &TopicName,
     ) -> Result<u32, ClientError> {
-        let caller = self.enter(caller).await?;
-        caller.client.partition_count(topic).await
+        let (caller, allowance) = self.enter(caller).await?;
+        let count = caller.client.partition_count(topic).await;
+        if count.is_err() {
+            // Such a command usually ends here, and has not been counted.
+            allowance.pace(Rate::Requests, 1).await;
+        }
+        count
     }
 
     async fn create_topic(
@@ -88,7 +121,7 @@ impl TextBackend for ClientBackend {
         caller: &Self::Caller,
         topic: &TopicName,
     ) -> Result<(), ClientError> {
-        let caller = self.enter(caller).await?;
+        let (caller, _) = self.enter(caller).await?;
         let topic = NewTopic::new(topic.clone()).partitions(1);
         caller.client.admin().create_topic(topic).await?;
         Ok(())
@@ -99,7 +132,15 @@ impl TextBackend for ClientBackend {
         caller: &Self::Caller,
         publication: Publication,
     ) -> Result<Receipt, ClientError> {
-        let caller = self.enter(caller).await?;
+        let (caller, allowance) = self.enter(caller).await?;
+        let record = &publication.record;
+        let bytes = [&record.key, &record.value]
+            .into_iter()
+            .flatten()
+            .map(|part| part.len())
+            .sum();
+        allowance.pace(Rate::Requests, 1).await;
+        allowance.admit(Rate::Write, bytes, PUBLISH_DELAY).await?;
         let submitted = caller.publisher.submit(publication).await?;
         Ok(submitted.outcome().boxed())
     }
@@ -109,7 +150,9 @@ impl TextBackend for ClientBackend {
         caller: &Self::Caller,
         query: TextFetch,
     ) -> Result<TextFetched, ClientError> {
-        let caller = self.enter(caller).await?;
+        let (caller, allowance) = self.enter(caller).await?;
+        allowance.pace(Rate::Requests, 1).await;
+        allowance.await_credit(Rate::Read, QUOTA_WAIT_MAX).await;
         let options = FetchOptions {
             records_max: query.records_max,
             bytes_max: query.bytes_max,

@@ -126,7 +126,7 @@ mod work;
 mod writer;
 
 pub use backend::{Receipt, TextBackend, TextFetch, TextFetched};
-pub use client_backend::ClientBackend;
+pub use client_backend::{ClientBackend, TextCaller};
 pub use config::TextConfig;
 pub use error::{TextCode, TextError};
 pub use response::TextRecord;

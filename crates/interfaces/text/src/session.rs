@@ -292,6 +292,8 @@ where
                 self.next = Some(Request::Command(command));
             }
             Command::Authenticate(token) => {
+                // Otherwise the connection would count twice against the quota of its caller.
+                self.forget_caller();
                 let work = self.work.clone();
                 let future = async move {
                     match work.authenticate(&token).await {

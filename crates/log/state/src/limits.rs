@@ -8,6 +8,8 @@ pub const ACCESS_RULE_BYTES_MAX: usize = 1_024;
 pub const NEAREST_ACCESS_RULES_MAX: usize = 5;
 /// Maximum number of API keys in a cluster.
 pub const KEYS_MAX: usize = 10_000;
+/// Maximum number of quotas in a cluster.
+pub const QUOTAS_MAX: usize = 10_000;
 /// Maximum length of the id of an API key, in bytes.
 pub const KEY_ID_BYTES_MAX: usize = 64;
 /// Default replication factor. If the cluster has fewer nodes, the default is the number of nodes.

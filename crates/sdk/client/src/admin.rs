@@ -33,6 +33,9 @@ pub use crate::administration::{KafkaNode, NearReplicas, Owned, TopicSettings};
 pub use crate::administration::{
     MovedOffset, RecordLoss, RecoveredPartition, Recovery, TopicRecoveries,
 };
+pub use crate::administration::{
+    Quota, QuotaChange, QuotaChanges, QuotaOptions, QuotaUpdate, QuotaUsage, QuotaUse,
+};
 #[doc(hidden)]
 pub use crate::dead_letter::{
     DEAD_LETTER_ATTEMPTS_HEADER, DEAD_LETTER_OFFSET_HEADER, DEAD_LETTER_PARTITION_HEADER,

@@ -7,10 +7,9 @@ use bytes::{Buf, Bytes};
 use flotilla_protocol::{FetchResponses, OffsetSpec, v1};
 use flotilla_types::{Offset, PartitionIndex, TopicName};
 
-use crate::ClientError;
 use crate::channels::read_status;
 use crate::core::Core;
-use crate::fetch;
+use crate::{ClientError, NodeChannel, fetch};
 
 /// Timeout for the node to open the partition.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,7 +25,7 @@ pub struct BatchQuery {
     pub bytes_max: usize,
 }
 
-/// Follows the replica of a partition on one node.
+/// Follows the replica of a partition on one node. The interface must count what it sends against the quota of its caller.
 pub struct BatchReader {
     responses: FetchResponses,
 }
@@ -58,7 +57,7 @@ impl StoredBatches {
 
 impl BatchReader {
     pub(crate) async fn open(core: &Core, query: &BatchQuery) -> Result<Self, ClientError> {
-        let send = |channel, _| async move {
+        let send = |channel: NodeChannel, _| async move {
             let request = v1::FetchRequest {
                 topic: query.topic.to_string(),
                 partition: query.partition.get(),
@@ -71,7 +70,7 @@ impl BatchReader {
                 accepts_gaps: true,
                 ..v1::FetchRequest::default()
             };
-            fetch::open(channel, &request).await
+            fetch::open(channel.paced_by_interface(), &request).await
         };
         let responses = core.attempt_nth(0, OPEN_TIMEOUT, &send).await?;
         Ok(Self { responses })

@@ -88,8 +88,8 @@ impl Client {
         }
     }
 
-    /// A client over the same connections that gives up a write after `timeout` if the disk of the leader is full.
-    /// Without this timeout, it retries until the deadline of the write.
+    /// A client over the same connections that gives up a write after `timeout` if the disk of the leader is full, and
+    /// any request if a quota refuses it. Without this timeout, it retries until the deadline.
     #[must_use]
     pub fn with_full_disk_limit(&self, timeout: Duration) -> Self {
         Self {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use flotilla_batch::BatchError;
+use flotilla_config::QuotaKind;
 use flotilla_protocol::{ApiError, MissingMajority};
 use flotilla_types::ErrorCode;
 
@@ -52,7 +53,7 @@ impl ClientError {
                 definite: true,
                 last,
                 ..
-            } if last.code.needs_action() => last.code,
+            } if last.code.needs_action() || last.exceeded_quota().is_some() => last.code,
             Self::GaveUp {
                 definite: true,
                 last,
@@ -98,6 +99,11 @@ impl ClientError {
     /// Set if the operation needs a majority that is not reachable.
     pub fn missing_majority(&self) -> Option<&MissingMajority> {
         self.api_error()?.missing_majority()
+    }
+
+    /// Set if a quota is the reason for the error.
+    pub fn exceeded_quota(&self) -> Option<QuotaKind> {
+        self.api_error()?.exceeded_quota()
     }
 
     /// Converts the error to the form in which nodes return errors.

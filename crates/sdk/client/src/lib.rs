@@ -129,8 +129,10 @@ pub use flotilla_config::TopicConfig;
 pub use flotilla_config::{
     DeliveryOrder, MessageFormat, RetryPolicy, SubscriptionConfig, SubscriptionSecret,
 };
+pub use flotilla_config::{QuotaError, QuotaKind, QuotaLimits};
 pub use flotilla_dial::{ClientTls, ClientTlsFiles, KeyFiles, TlsError};
 pub use flotilla_kbroker_config::{KavakConfig, KavakError};
+pub use flotilla_protocol::QUOTA_EXCEEDED;
 pub use flotilla_protocol::{
     ApiError, ErrorFacts, LeaderHint, MESSAGE_ID_HEADER, MissingMajority, OffsetRange, OffsetSpec,
     TraceParent, dead_letter_topic,

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use flotilla_protocol::ReadMode;
+use flotilla_protocol::{PacedByInterface, ReadMode};
 use flotilla_types::Principal;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
@@ -30,6 +30,7 @@ pub struct NodeChannel {
     transport: Transport,
     caller: Caller,
     read_mode: ReadMode,
+    is_paced_by_interface: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -57,6 +58,7 @@ impl NodeChannel {
             transport: Transport::Local(node),
             caller: Caller::default(),
             read_mode: ReadMode::Copy,
+            is_paced_by_interface: false,
         }
     }
 
@@ -71,6 +73,14 @@ impl NodeChannel {
     pub(crate) fn with_read_mode(self, read_mode: ReadMode) -> Self {
         Self { read_mode, ..self }
     }
+
+    /// A node in the same process does not count these calls against quotas.
+    pub(crate) fn paced_by_interface(self) -> Self {
+        Self {
+            is_paced_by_interface: true,
+            ..self
+        }
+    }
 }
 
 impl From<Channel> for NodeChannel {
@@ -79,6 +89,7 @@ impl From<Channel> for NodeChannel {
             transport: Transport::Connection(channel),
             caller: Caller::default(),
             read_mode: ReadMode::Copy,
+            is_paced_by_interface: false,
         }
     }
 }
@@ -119,6 +130,9 @@ impl Service<Request> for NodeChannel {
 
     fn call(&mut self, mut request: Request) -> Self::Future {
         self.caller.identify(&mut request);
+        if self.is_paced_by_interface {
+            request.extensions_mut().insert(PacedByInterface);
+        }
         if self.read_mode == ReadMode::Confirmed {
             self.read_mode.write(request.headers_mut());
         }

@@ -18,6 +18,7 @@ use crate::groups::{self, GroupCommand};
 use crate::jobs::{self, JobCommand};
 use crate::kbroker::{self, KbrokerCommand};
 use crate::manifests::{self, ApplyArgs, DiffArgs, ExportArgs, ValidateArgs};
+use crate::quotas::{self, QuotaCommand};
 use crate::records::{self, ConsumeArgs, ProduceArgs};
 use crate::scheduled::{self, ScheduledCommand};
 use crate::schemas::{self, SchemaCommand};
@@ -86,7 +87,7 @@ pub enum ClientCommand {
     /// Write the state, the settings and the metrics of the cluster to one file, without records and secrets
     #[command(after_help = Exit::HELP)]
     SupportBundle(BundleArgs),
-    /// Copy topics with their records, schemas and groups, and the access rules, to a directory, while the cluster works
+    /// Copy topics with their records, schemas and groups, the access rules and the quotas to a directory, while the cluster works
     #[command(after_help = Exit::HELP)]
     Backup(backup::BackupArgs),
     /// Create the topics of a backup; their records get new offsets from 0, and groups continue with the same record
@@ -104,6 +105,9 @@ pub enum ClientCommand {
     /// Create, list and delete API keys
     #[command(subcommand, after_help = Exit::HELP)]
     Key(KeyCommand),
+    /// Limit what a principal can use, and show its use
+    #[command(subcommand, after_help = Exit::HELP)]
+    Quota(QuotaCommand),
     /// Create TLS certificates for development and tests
     #[command(subcommand, after_help = Exit::HELP)]
     Cert(CertificateCommand),
@@ -178,6 +182,7 @@ async fn dispatch(
         ClientCommand::Acl(command) => access::run_acl(command, context).boxed(),
         ClientCommand::Auth(command) => access::run_auth(command, context).boxed(),
         ClientCommand::Key(command) => access::run_keys(command, context).boxed(),
+        ClientCommand::Quota(command) => quotas::run(command, context).boxed(),
         ClientCommand::Kbroker(command) => kbroker::run(command, context).boxed(),
         // These commands handle interruptions themselves, or never wait.
         ClientCommand::Produce(args) => return records::produce(*args, global, io).await,

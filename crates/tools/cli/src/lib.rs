@@ -36,6 +36,7 @@ pub mod notation;
 mod output;
 mod pace;
 mod prompt;
+mod quotas;
 mod records;
 mod scheduled;
 mod schemas;

@@ -127,6 +127,11 @@ impl Teams {
         ] {
             self.call(&self.bravo, call, request).await.accepted();
         }
+        let quota = r#"updates { principal: "key:bravo" set { key: "partitions" value: 1000 } }"#;
+        let administrator = &self.guarded.administrator;
+        self.call(administrator, "Quotas/ChangeQuotas", quota)
+            .await
+            .accepted();
         let schedule = format!(r#"topic: "bravo.orders" record {record} after_ms: 3600000"#);
         let scheduled = self
             .call(&self.bravo, "ScheduledMessages/ScheduleMessage", &schedule)

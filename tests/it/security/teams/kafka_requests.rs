@@ -7,6 +7,7 @@ use kafka_protocol::protocol::Request;
 
 use super::fixture::Reply;
 use crate::kafka::protocol::{Connection, batch, text, topic_name};
+use crate::security::quotas::alter_user;
 
 /// The type of a resource.
 const TOPIC: i8 = 2;
@@ -303,6 +304,11 @@ async fn about_cluster(to: &mut Connection, kind: &str) -> Option<Reply> {
         "ListTransactions" => ask(to, 0, wire::ListTransactionsRequest::default()).await,
         "ListPartitionReassignments" => {
             ask(to, 0, wire::ListPartitionReassignmentsRequest::default()).await
+        }
+        "DescribeClientQuotas" => ask(to, 1, wire::DescribeClientQuotasRequest::default()).await,
+        "AlterClientQuotas" => ask(to, 1, alter_user("bravo", "producer_byte_rate", 1.0)).await,
+        "DescribeUserScramCredentials" => {
+            ask(to, 0, wire::DescribeUserScramCredentialsRequest::default()).await
         }
         "DescribeAcls" => {
             let request = with!(wire::DescribeAclsRequest; resource_type_filter: ANY, pattern_type_filter: ANY);

@@ -7,8 +7,10 @@
 mod missing_majority;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use flotilla_config::QuotaKind;
 use flotilla_types::{ErrorCode, LeaderEpoch, NodeId, Offset};
 use prost::Message;
 use tonic::{Code, Status};
@@ -26,6 +28,9 @@ pub struct ApiError {
     pub facts: ErrorFacts,
     refused_records: Arc<[RefusedRecord]>,
     missing_majority: Option<Arc<MissingMajority>>,
+    exceeded_quota: Option<QuotaKind>,
+    /// 0 if unknown, as on the wire.
+    retry_after_ms: u32,
 }
 
 /// A record of a request with several that a node refuses.
@@ -73,6 +78,8 @@ impl ApiError {
             facts: ErrorFacts::None,
             refused_records: Arc::default(),
             missing_majority: None,
+            exceeded_quota: None,
+            retry_after_ms: 0,
         }
     }
 
@@ -98,6 +105,24 @@ impl ApiError {
     /// end until the missing nodes are back.
     pub fn missing_majority(&self) -> Option<&MissingMajority> {
         self.missing_majority.as_deref()
+    }
+
+    #[must_use]
+    pub fn with_exceeded_quota(mut self, kind: QuotaKind, retry_after: Option<Duration>) -> Self {
+        let millis = retry_after.map_or(0, |delay| delay.as_millis().max(1));
+        self.exceeded_quota = Some(kind);
+        self.retry_after_ms = u32::try_from(millis).unwrap_or(u32::MAX);
+        self
+    }
+
+    /// Set if a quota is the reason for the error.
+    pub fn exceeded_quota(&self) -> Option<QuotaKind> {
+        self.exceeded_quota
+    }
+
+    /// The time after which the request is likely to be accepted, if the node knows it.
+    pub fn retry_after(&self) -> Option<Duration> {
+        (self.retry_after_ms > 0).then(|| Duration::from_millis(self.retry_after_ms.into()))
     }
 
     #[must_use]
@@ -208,6 +233,8 @@ impl From<ApiError> for v1::ErrorDetail {
             leader,
             offsets,
             missing_node_ids,
+            exceeded_quota: error.exceeded_quota.map(|kind| kind.to_string()),
+            retry_after_ms: error.retry_after_ms,
             refused_records: error
                 .refused_records
                 .iter()
@@ -230,6 +257,8 @@ impl From<v1::ErrorDetail> for ApiError {
         Self {
             code,
             missing_majority: MissingMajority::of(missing).map(Arc::new),
+            exceeded_quota: (detail.exceeded_quota).and_then(|key| QuotaKind::parse(&key).ok()),
+            retry_after_ms: detail.retry_after_ms,
             message: detail.message,
             facts,
             refused_records: detail.refused_records.into_iter().map(Into::into).collect(),
@@ -399,6 +428,8 @@ mod tests {
                 ApiError::new(*code, "no"),
                 ApiError::new(*code, "no").with_leader(leader.clone()),
                 ApiError::new(*code, "no").with_offsets(offsets),
+                ApiError::new(*code, "no")
+                    .with_exceeded_quota(QuotaKind::ReadRate, Some(Duration::from_secs(3))),
             ] {
                 let status = Status::from(error.clone());
                 assert_ne!(status.code(), Code::Ok);

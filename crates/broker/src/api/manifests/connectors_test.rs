@@ -44,6 +44,7 @@ fn manifest(topics: &[&str], connectors: &[v1::ConnectorSpec]) -> v1::Manifest {
     v1::Manifest {
         topics: topics.iter().map(|name| spec(name)).collect(),
         subscriptions: None,
+        quotas: None,
         connectors: Some(v1::ConnectorSpecs {
             connectors: connectors.to_vec(),
         }),

@@ -8,6 +8,7 @@ use flotilla_state::metadata::{MetadataState, Topic, Work, WorkId, WorkKind};
 use flotilla_types::TopicName;
 
 use super::plan::{Change, ChangeKind, Field, Plan};
+use super::quotas::QuotaChange;
 use super::work::WorkChange;
 use crate::api::connectors::Config;
 use crate::api::subscriptions::{hide, read_work};
@@ -18,6 +19,8 @@ pub(super) struct Versions {
     pub(super) topics: u64,
     /// The latest configuration version of all subscriptions and connectors. `None` if there are none.
     pub(super) work: Option<u64>,
+    /// 0 if there has never been a quota.
+    pub(super) quotas: u64,
 }
 
 impl Versions {
@@ -26,14 +29,19 @@ impl Versions {
         Self {
             topics: state.topics_version(),
             work: work.max(),
+            quotas: state.quotas().version(),
         }
     }
 
-    /// The etag changes with every change of a topic or of the configuration of a subscription or connector.
+    /// The etag changes with every change of a topic, of a quota, or of the configuration of a subscription or connector.
     pub(super) fn to_etag(self) -> String {
-        match self.work {
+        let etag = match self.work {
             None => self.topics.to_string(),
             Some(work) => format!("{}-{work}", self.topics),
+        };
+        match self.quotas {
+            0 => etag,
+            quotas => format!("{etag}-q{quotas}"),
         }
     }
 }
@@ -67,6 +75,8 @@ pub(super) fn write_manifest(state: &MetadataState) -> Result<v1::Manifest, ApiE
     let connectors = state.work().of_kind(WorkKind::Connector);
     Ok(v1::Manifest {
         topics: state.public_topics().map(spec).collect(),
+        // They depend on the rights of the caller.
+        quotas: None,
         subscriptions: Some(v1::SubscriptionSpecs {
             subscriptions: subscriptions.collect::<Result<_, _>>()?,
         }),
@@ -132,6 +142,13 @@ pub(super) fn write_plan(plan: Plan, versions: Versions) -> v1::ApplyManifestRes
         unchanged_subscriptions: Some(plan.unchanged_subscriptions),
         connector_changes,
         unchanged_connectors: plan.unchanged_connectors,
+        quota_changes: plan
+            .quotas
+            .changes
+            .iter()
+            .map(QuotaChange::to_message)
+            .collect(),
+        unchanged_quotas: Some(plan.quotas.unchanged),
     }
 }
 

@@ -24,6 +24,7 @@ mod parts;
 mod plan;
 #[cfg(test)]
 mod plan_test;
+mod quotas;
 mod service;
 mod subscriptions;
 #[cfg(test)]

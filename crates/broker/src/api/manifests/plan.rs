@@ -16,6 +16,7 @@ use flotilla_types::{Timestamp, TopicName};
 use super::connectors::kept_topics;
 use super::factors::change_factors;
 use super::messages::Versions;
+use super::quotas::QuotaPlan;
 use super::subscriptions::{TopicEnds, kept_dead_letter_topics};
 use super::wanted::{Wanted, WantedTopic, invalid};
 use super::work::WorkChange;
@@ -46,6 +47,7 @@ pub(super) struct Plan {
     pub(super) unchanged_subscriptions: u32,
     /// Number of connectors that the manifest names and that are unchanged.
     pub(super) unchanged_connectors: u32,
+    pub(super) quotas: QuotaPlan,
 }
 
 /// Options for applying a manifest.
@@ -119,6 +121,7 @@ impl Plan {
             work_changes: Vec::new(),
             unchanged_subscriptions: 0,
             unchanged_connectors: 0,
+            quotas: QuotaPlan::default(),
         };
         let mut rehearsal = state.clone();
         if rules.prune {
@@ -161,8 +164,13 @@ impl Plan {
         refuse_compacted_dead_letters(&rehearsal)?;
         plan.match_connectors(wanted, rules, &mut rehearsal)?;
         plan.work_changes.sort_by(|a, b| a.id.cmp(&b.id));
-        let concerns_topics =
-            |command: &MetadataCommand| !matches!(command, MetadataCommand::Work(_));
+        plan.match_quotas(wanted, rules.prune, &mut rehearsal)?;
+        let concerns_topics = |command: &MetadataCommand| {
+            !matches!(
+                command,
+                MetadataCommand::Work(_) | MetadataCommand::Quotas(_)
+            )
+        };
         plan.after = Versions {
             topics: before.topics + u64::from(plan.commands.iter().any(concerns_topics)),
             ..Versions::of(&rehearsal)

@@ -98,7 +98,7 @@ impl ManifestService {
             } else {
                 Some(self.ends(&state, &wanted, origin).await?)
             };
-            let (plan, entries) = self
+            let (mut plan, entries) = self
                 .plan(state, wanted.clone(), request.prune, origin, ends)
                 .await?;
             if Instant::now() >= deadline && !request.dry_run {
@@ -110,6 +110,8 @@ impl ManifestService {
                     .require_level(FormatLevel::new(2), feature)
                     .await?;
             }
+            self.check_quotas(&mut plan, &wanted, request.dry_run, origin)
+                .await?;
             if request.dry_run || plan.commands.is_empty() {
                 let before = plan.before;
                 return Ok(write_plan(plan, before));
@@ -321,6 +323,7 @@ impl LocalCall for v1::ExportManifestRequest {
         let state = service.node.state();
         let mut manifest = write_manifest(&state)?;
         let is_partial = access::retain_visible(&service.node, &origin, &mut manifest);
+        manifest.quotas = super::quotas::export(&service.node, &origin, &state);
         refuse_large_export(&manifest)?;
         Ok(v1::ExportManifestResponse {
             manifest: Some(manifest),
@@ -386,7 +389,7 @@ fn refuse_other_etag(expected: &str, state: &MetadataState) -> Result<(), ApiErr
     }
     Err(ApiError::new(
         ErrorCode::VersionConflict,
-        "topics, subscriptions or connectors have changed since this etag: repeat the dry run, and use the etag that it \
+        "topics, subscriptions, connectors or quotas have changed since this etag: repeat the dry run, and use the etag that it \
          returns",
     ))
 }
@@ -434,7 +437,9 @@ fn applied_changes(change: Change, applied: &v1::ApplyManifestResponse) -> Optio
     let subscriptions = subscriptions.map(|one| ("subscription", &one.subscription, one.kind()));
     let connectors = applied.connector_changes.iter();
     let connectors = connectors.map(|one| ("connector", &one.connector, one.kind()));
-    let all = topics.chain(subscriptions).chain(connectors);
+    let quotas = applied.quota_changes.iter();
+    let quotas = quotas.map(|one| ("quota", &one.principal, one.kind()));
+    let all = topics.chain(subscriptions).chain(connectors).chain(quotas);
     let change = change.with_all(all.map(|(what, name, kind)| {
         let kind = kind.as_str_name().trim_start_matches("KIND_");
         (format!("{what} {name}"), kind.to_lowercase())

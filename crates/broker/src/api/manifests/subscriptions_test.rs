@@ -33,6 +33,7 @@ fn manifest(topics: &[&str], subscriptions: &[v1::SubscriptionSpec]) -> v1::Mani
             subscriptions: subscriptions.to_vec(),
         }),
         connectors: None,
+        quotas: None,
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_cdc_config::Properties;
-use flotilla_config::{SubscriptionConfig, TopicConfig};
+use flotilla_config::{QuotaLimits, QuotaSubject, SubscriptionConfig, TopicConfig};
 use flotilla_protocol::topics::parse_config;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{WorkId, WorkKind};
@@ -13,6 +13,7 @@ use flotilla_types::{ErrorCode, TopicName, WorkName};
 
 use super::work::about;
 use crate::api::connectors;
+use crate::api::quotas::read_quotas;
 use crate::core::errors;
 
 /// The topics, subscriptions and connectors that the manifest specifies.
@@ -23,6 +24,8 @@ pub(super) struct Wanted {
     pub(super) subscriptions: Option<BTreeMap<WorkName, WantedSubscription>>,
     /// `None` if the manifest has no list of connectors.
     pub(super) connectors: Option<BTreeMap<WorkName, WantedConnector>>,
+    /// `None`: quotas are unchanged.
+    pub(super) quotas: Option<BTreeMap<QuotaSubject, QuotaLimits>>,
 }
 
 /// The specified state of a topic.
@@ -83,6 +86,7 @@ impl Wanted {
             topics,
             subscriptions: subscriptions.transpose()?,
             connectors: connectors.transpose()?,
+            quotas: (manifest.quotas.map(|specs| read_quotas(specs.quotas))).transpose()?,
         })
     }
 }

@@ -22,6 +22,7 @@ use tonic::Status;
 use super::fetch_request::FetchOptions;
 use super::list_offsets::{list_offsets, offset_at_leader, offset_in};
 use super::lost_position;
+use super::paced::PacedFetch;
 use super::plain_responses::PlainResponses;
 use super::reader::{Reader, Span};
 use super::relay::relay;
@@ -81,8 +82,15 @@ impl FetchService {
         request: v1::FetchRequest,
         origin: &Origin,
     ) -> Result<FetchResponses, ApiError> {
-        let options = FetchOptions::read(&request)?;
-        let responses = self.open(request, &options, origin).await?;
+        let mut options = FetchOptions::read(&request)?;
+        let paced = origin
+            .payer()
+            .map(|payer| PacedFetch::new(payer, &mut options));
+        let paced = paced.transpose()?;
+        let mut responses = self.open(request, &options, origin).await?;
+        if let Some(paced) = paced {
+            responses = paced.apply(responses, self.node.stop.clone());
+        }
         Ok(if options.plain_records {
             Box::pin(PlainResponses::new(responses, &options, origin.share()).into_stream())
         } else {

@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::{Status, Streaming};
 
 use super::arrival::{Arrival, Parsed, Room};
+use super::paced::{await_turn, written_bytes};
 use super::payload;
 use super::pipeline::{Pipeline, PipelineKey};
 use super::produce::ProduceService;
@@ -20,6 +21,7 @@ use super::response::Response;
 use super::retry_gate::{RetryGate, Succession};
 use crate::core::node::shutting_down;
 use crate::core::origin::Origin;
+use crate::core::quotas::storage;
 use crate::core::unreadable;
 use crate::limits::PRODUCE_STREAM_IN_FLIGHT_MAX;
 
@@ -92,7 +94,7 @@ impl Intake {
         let slots = self.slots.clone();
         loop {
             let next = next_with_slot(&slots, &mut requests);
-            let request = match stop.run_until_cancelled(next).await {
+            let mut request = match stop.run_until_cancelled(next).await {
                 Some(Ok(Some(request))) => request,
                 Some(Ok(None)) => return,
                 Some(Err(status)) => {
@@ -104,6 +106,13 @@ impl Intake {
                     return self.end(shutting_down().into()).await;
                 }
             };
+            tokio::select! {
+                biased;
+                () = await_turn(&self.origin, &mut request) => {}
+                // The request is then refused.
+                () = stop.cancelled() => {}
+                () = self.responses.closed() => return,
+            }
             self.take(request).await;
             if self.responses.is_closed() {
                 return;
@@ -180,9 +189,14 @@ impl Intake {
             .await
             .map_err(|error| (None, error))?;
         let deadline = started + parsed.timeout;
-        let room = self
-            .take_room(payload::held_bytes(&parsed.payload), deadline)
-            .await;
+        let bytes = written_bytes(&parsed.payload);
+        let room = match storage::admit(&self.service.node, &self.origin, &parsed.name, bytes) {
+            Ok(()) => {
+                self.take_room(payload::held_bytes(&parsed.payload), deadline)
+                    .await
+            }
+            Err(error) => Err(error),
+        };
         let pipeline = self.pipeline(parsed.name, index);
         succession.is_pipelined = !pipeline.is_idle();
         let mut arrival = Arrival {

@@ -20,6 +20,7 @@ mod intake;
 mod list_offsets;
 mod lost_position;
 mod own_records;
+mod paced;
 mod payload;
 mod pipeline;
 mod plain_responses;

@@ -16,6 +16,7 @@ use tonic::{Status, Streaming};
 
 use super::fence::Fence;
 use super::intake::{Intake, OnFull};
+use super::paced::{admit_call, throttle_ms};
 use super::submission::Submission;
 use super::validation::SchemasInForce;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall, route};
@@ -122,6 +123,7 @@ impl LocalCall for v1::ProduceRequest {
         service: &ProduceService,
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
+        admit_call(&origin, &self).await?;
         service.produce_one(self, origin).await
     }
 }
@@ -188,16 +190,19 @@ impl LocalCall for Streaming<v1::ProduceRequest> {
             OnFull::Wait
         };
         let is_counted = origin.counts_errors();
-        let intake = Intake::new(service.clone(), origin, on_full, sender);
+        let intake = Intake::new(service.clone(), origin.clone(), on_full, sender);
         service.node.tasks.spawn(intake.run(self));
         let messages = ReceiverStream::new(responses).map(move |response| {
             let response = response?;
             if let Err(error) = &response.result
                 && is_counted
             {
-                count_error(error.code);
+                count_error(error);
             }
-            Ok(response.into_message())
+            Ok(v1::ProduceResponse {
+                throttle_ms: throttle_ms(&origin),
+                ..response.into_message()
+            })
         });
         Ok(Box::pin(messages))
     }

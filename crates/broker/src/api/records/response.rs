@@ -177,6 +177,7 @@ fn stored_message(correlation_id: u64, partition: u32, stored: Stored) -> v1::Pr
         records: records.map(RecordPlace::into_message).collect(),
         append_time_ms: stored.append_time.map(Timestamp::as_millis),
         log_start_offset: stored.log_start.map(Offset::get),
+        throttle_ms: 0,
     }
 }
 

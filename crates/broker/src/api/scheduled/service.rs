@@ -24,6 +24,7 @@ use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::quotas::storage;
 use crate::core::router::Located;
 use crate::limits::{SCHEDULED_LIST_MAX, SCHEDULED_MESSAGE_BYTES_MAX, SCHEDULED_PARTITIONS};
 
@@ -287,6 +288,10 @@ impl Call for v1::ScheduleMessageRequest {
         Audit::NotAudited
     }
 
+    fn written_bytes(&self) -> usize {
+        self.record.as_ref().map_or(0, record_bytes)
+    }
+
     fn validate(&self, node: &Node) -> Result<(), ApiError> {
         node.refuse_when_stopping()?;
         TopicName::parse(&self.topic)?;
@@ -300,6 +305,8 @@ impl LocalCall for v1::ScheduleMessageRequest {
         service: &ScheduledService,
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
+        let topic = TopicName::parse(&self.topic)?;
+        storage::admit(&service.node, &origin, &topic, self.written_bytes())?;
         service.schedule(self, &origin).await
     }
 }

@@ -68,6 +68,13 @@ impl Call for v1::SendServiceMessagesRequest {
         Audit::NotAudited
     }
 
+    fn written_bytes(&self) -> usize {
+        self.messages
+            .iter()
+            .map(|message| message.payload.len())
+            .sum()
+    }
+
     fn validate(&self, _: &Node) -> Result<(), ApiError> {
         messages::read_addresses(messages::first(&self.messages)?)?;
         Ok(())
@@ -96,6 +103,12 @@ impl Call for v1::CallServiceRequest {
 
     fn audit(&self) -> Audit {
         Audit::NotAudited
+    }
+
+    fn written_bytes(&self) -> usize {
+        self.message
+            .as_ref()
+            .map_or(0, |message| message.payload.len())
     }
 
     fn validate(&self, _: &Node) -> Result<(), ApiError> {
@@ -150,6 +163,10 @@ impl Call for v1::ReplyToCallRequest {
 
     fn audit(&self) -> Audit {
         Audit::NotAudited
+    }
+
+    fn written_bytes(&self) -> usize {
+        self.reply.as_ref().map_or(0, |reply| reply.payload.len())
     }
 
     fn validate(&self, _: &Node) -> Result<(), ApiError> {

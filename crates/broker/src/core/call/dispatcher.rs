@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_protocol::ApiError;
+use flotilla_quota::Rate;
 use tonic::Request;
 
 use super::{Access, ApiService, Audit, Call, Route};
@@ -10,6 +11,7 @@ use crate::core::audit::Noted;
 use crate::core::majority;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::quotas::partitions;
 
 /// Serves the calls of one gRPC service.
 pub(crate) struct Dispatcher<S>(Arc<S>);
@@ -34,7 +36,14 @@ impl<S: ApiService> Dispatcher<S> {
         }
         self.0.check_available().await?;
         let copy_note = origin.copy_note();
-        let response = route(&*self.0, call, origin).await;
+        if let Some(payer) = origin.payer().filter(|_| call.written_bytes() > 0) {
+            payer.admit(Rate::Write, call.written_bytes()).await?;
+        }
+        let caller = origin
+            .payer()
+            .map_or_else(|| origin.caller(), |payer| &payer.principal);
+        let response =
+            partitions::on_behalf_of(caller.clone(), route(&*self.0, call, origin)).await;
         let response = response.map_err(|error| match copy_note {
             Some(note) => note.qualify(error),
             None => error,

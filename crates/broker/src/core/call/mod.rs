@@ -53,6 +53,11 @@ pub(crate) trait Call: Sized + Send + 'static {
         false
     }
 
+    /// The size of the messages that the node stores for the caller in a topic of its own. It counts as written.
+    fn written_bytes(&self) -> usize {
+        0
+    }
+
     /// Reports the errors that take precedence over a denial of access, such as an invalid name.
     fn validate(&self, _node: &Node) -> Result<(), ApiError> {
         Ok(())

@@ -18,6 +18,7 @@ use super::founding::found_if_new;
 use super::placing::await_first_zones;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::quotas::partitions;
 use crate::core::{errors, majority};
 
 const GROUP: RaftGroupId = RaftGroupId::METADATA;
@@ -74,6 +75,8 @@ impl Node {
         Box::pin(async move {
             self.refuse_later_settings(command).await?;
             await_first_zones(self, command, deadline).await;
+            let marked = partitions::marked(self, command);
+            let command = marked.as_ref().unwrap_or(command);
             loop {
                 let leader = self.metadata_leader(deadline).await?;
                 let result = if leader == self.id {

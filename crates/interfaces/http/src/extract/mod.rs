@@ -3,6 +3,7 @@
 mod at_most;
 mod from_object;
 mod page;
+mod quotas;
 mod values;
 
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use flotilla_client::{CallerCredentials, ErrorCode, bearer};
-use flotilla_ingress::{CallerClient, OwnedCredentials};
+use flotilla_ingress::{CallerClient, OwnedCredentials, Rate};
 use flotilla_net::RemoteCertificate;
 use serde::de::DeserializeOwned;
 
@@ -23,12 +24,13 @@ use crate::state::HttpState;
 pub(crate) use self::at_most::AtMost;
 pub(crate) use self::from_object::FromObject;
 pub(crate) use self::page::PageQuery;
+pub(crate) use self::quotas::{UncountedCaller, admit};
 pub(crate) use self::values::{read_number, read_time, topic_name, work_name};
 
 /// The default `Content-Type` of curl. It is treated as missing.
 const CURL_DEFAULT_TYPE: &str = "application/x-www-form-urlencoded";
 
-/// The authenticated caller.
+/// The authenticated caller. The request counts against its quota.
 pub(crate) struct Caller(pub(crate) Arc<CallerClient>);
 
 /// Parts of the path.
@@ -72,10 +74,9 @@ impl Caller {
     }
 }
 
-impl FromRequestParts<HttpState> for Caller {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &HttpState) -> Result<Self, Problem> {
+impl Caller {
+    /// Also counts the connection against the caller.
+    async fn of_request(parts: &Parts, state: &HttpState) -> Result<Self, Problem> {
         let certificate = parts.extensions.get::<RemoteCertificate>();
         let credentials = CallerCredentials {
             token: token(&parts.headers)?,
@@ -87,7 +88,21 @@ impl FromRequestParts<HttpState> for Caller {
             (Some(admission), Err(_)) => admission.refuse(),
             (None, _) => {}
         }
-        caller
+        let caller = caller?;
+        if let Some(seat) = parts.extensions.get() {
+            state.callers.allowance(&caller.0.principal).seat(seat)?;
+        }
+        Ok(caller)
+    }
+}
+
+impl FromRequestParts<HttpState> for Caller {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &HttpState) -> Result<Self, Problem> {
+        let caller = Self::of_request(parts, state).await?;
+        admit(state, &caller.0, Rate::Requests, 1).await?;
+        Ok(caller)
     }
 }
 

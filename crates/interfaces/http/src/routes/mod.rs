@@ -11,6 +11,7 @@ mod health;
 mod history;
 mod metrics;
 mod owners;
+mod quotas;
 pub(crate) mod records;
 mod replicas;
 mod scheduled;
@@ -65,6 +66,7 @@ pub use self::metrics::MetricsText;
         (name = "services", description = "The registry of services, their health, and messages and calls between them"),
         (name = "cluster", description = "Nodes, partitions, and problems with their remedies"),
         (name = "access", description = "Access rules and API keys"),
+        (name = "quotas", description = "Limits on what one principal can use"),
         (name = "history", description = "Lag, throughput and health of the last 24 hours"),
         (name = "node", description = "Status of the node; no authentication required"),
     ),
@@ -149,6 +151,9 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(cluster::examine))
         .routes(routes!(cluster::partitions))
         .routes(routes!(cluster::stop_check::can_stop))
+        .routes(routes!(quotas::list))
+        .routes(routes!(quotas::change, quotas::delete))
+        .routes(routes!(quotas::usage))
         .routes(routes!(history::read))
         .routes(routes!(access::list_rules, access::change_rules))
         .routes(routes!(access::list_keys))

@@ -10,6 +10,7 @@ use axum::body::Body;
 use axum::response::IntoResponse;
 use axum::{Extension, Router};
 use flotilla_client::ErrorCode;
+use flotilla_ingress::Seat;
 use flotilla_net::limits::UNAUTHENTICATED_MS_MAX;
 use flotilla_net::{Admission, Connection};
 use futures::future::BoxFuture;
@@ -122,6 +123,7 @@ impl ConnectionServer {
     + use<> {
         let certificate = Extension(connection.remote().clone());
         let routes = certificate.layer(self.routes.clone());
+        let routes = Extension(Seat::default()).layer(routes);
         let (activity, handle) = (activity.clone(), connection.handle().clone());
         move |request| {
             let in_progress = activity.begin();

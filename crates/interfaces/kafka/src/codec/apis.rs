@@ -84,6 +84,9 @@ apis! {
     44 IncrementalAlterConfigs 0 to 1, flexible from 1;
     46 ListPartitionReassignments 0 to 0, flexible from 0;
     47 OffsetDelete 0 to 0, flexible from NEVER;
+    48 DescribeClientQuotas 0 to 1, flexible from 1;
+    49 AlterClientQuotas 0 to 1, flexible from 1;
+    50 DescribeUserScramCredentials 0 to 0, flexible from 0;
     60 DescribeCluster 0 to 2, flexible from 0;
     66 ListTransactions 0 to 2, flexible from 0;
     68 ConsumerGroupHeartbeat 0 to 1, flexible from 0;

@@ -1,6 +1,6 @@
 //! Kafka's error codes for ours.
 
-use flotilla_client::{ClientError, ErrorCode};
+use flotilla_client::{ClientError, ErrorCode, QuotaKind};
 
 /// An error code of Kafka's protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,12 +51,16 @@ impl KafkaError {
     pub(crate) const GROUP_MAX_SIZE_REACHED: Self = Self(81);
     pub(crate) const GROUP_SUBSCRIBED_TO_TOPIC: Self = Self(86);
     pub(crate) const INVALID_RECORD: Self = Self(87);
+    pub(crate) const RESOURCE_NOT_FOUND: Self = Self(91);
     pub(crate) const UNKNOWN_TOPIC_ID: Self = Self(100);
     pub(crate) const UNRELEASED_INSTANCE_ID: Self = Self(111);
     pub(crate) const UNSUPPORTED_ASSIGNOR: Self = Self(112);
 
     pub(crate) fn of(error: &ClientError) -> Self {
-        Self::from(error.code())
+        match error.exceeded_quota() {
+            Some(QuotaKind::Partitions) => Self::POLICY_VIOLATION,
+            _ => Self::from(error.code()),
+        }
     }
 
     /// For a request about a group.

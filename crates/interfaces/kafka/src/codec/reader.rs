@@ -72,6 +72,10 @@ impl Reader {
         Ok(self.take(8)?.get_i64())
     }
 
+    pub(crate) fn f64(&mut self) -> Read<f64> {
+        Ok(self.take(8)?.get_f64())
+    }
+
     pub(crate) fn uuid(&mut self) -> Read<u128> {
         Ok(self.take(16)?.get_u128())
     }

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
+use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -17,6 +18,7 @@ pub(crate) struct Writer {
     last: BytesMut,
     is_flexible: bool,
     error_messages_bytes: usize,
+    throttle: Duration,
 }
 
 /// A response with its length, as it is sent.
@@ -52,9 +54,18 @@ impl Writer {
         self.last.put_i64(value);
     }
 
-    /// The field `throttle_time_ms`. Clients are never throttled.
+    pub(crate) fn f64(&mut self, value: f64) {
+        self.last.put_f64(value);
+    }
+
+    /// Asks the client to send nothing for at least this long. It must come before [`Self::throttle_time`].
+    pub(crate) fn throttle_for(&mut self, time: Duration) {
+        self.throttle = self.throttle.max(time);
+    }
+
+    /// The field `throttle_time_ms`.
     pub(crate) fn throttle_time(&mut self) {
-        self.i32(0);
+        self.i32(self.throttle.as_millis().try_into().unwrap_or(i32::MAX));
     }
 
     pub(crate) fn uuid(&mut self, value: u128) {

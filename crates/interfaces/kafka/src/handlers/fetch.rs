@@ -8,6 +8,7 @@ use flotilla_client::{
     BatchQuery, BatchReader, Client, ClientError, Offset, PartitionIndex, StaleReads,
     StoredBatches, TopicName,
 };
+use flotilla_ingress::Rate;
 use flotilla_net::ConnectionHandle;
 use flotilla_net::memory::budget;
 use futures::stream::FuturesUnordered;
@@ -21,6 +22,7 @@ use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
+use crate::session::throttle::fetch_bytes_max;
 
 /// Maximum size of all batches in a response, unless the first one is larger. Clients ask for the rest in their next request.
 const RESPONSE_BYTES_MAX: usize = 8 << 20;
@@ -64,7 +66,9 @@ pub(super) async fn handle(
     if version <= 14 {
         let _replica = request.i32()?;
     }
-    let limits = read_limits(request)?;
+    let mut limits = read_limits(request)?;
+    let allowance = call.session.allowance()?;
+    limits.bytes_max = limits.bytes_max.min(fetch_bytes_max(&allowance).await);
     let _isolation = request.i8()?;
     if version >= 7 {
         let (_session, _epoch) = (request.i32()?, request.i32()?);
@@ -111,6 +115,15 @@ pub(super) async fn handle(
     let partitions = topics.iter_mut().flat_map(|(_, partitions)| partitions);
     let read = partitions.filter_map(|partition| partition.read.as_mut().ok());
     limit_size(read.map(|read| &mut read.pieces), limits.bytes_max);
+    let partitions = topics.iter().flat_map(|(_, partitions)| partitions);
+    let bytes = partitions
+        .flat_map(|partition| &partition.read)
+        .map(StoredBatches::bytes)
+        .sum();
+    if bytes > 0 {
+        allowance.pace(Rate::Read, bytes).await;
+    }
+    response.throttle_for(allowance.debt(Rate::Read));
     write(response, topics, version);
     Ok(())
 }

@@ -14,6 +14,7 @@ mod offsets;
 mod partitions;
 mod produce;
 mod producer_id;
+mod quotas;
 mod rack;
 mod records;
 mod repeats;
@@ -35,7 +36,7 @@ use crate::codec::apis::{Api, ApiFacts, VersionRange, VersionedField};
 use crate::codec::reader::{ReadError, Reader};
 use crate::codec::writer::{Frame, Writer};
 use crate::meters;
-use crate::session::Session;
+use crate::session::{Session, throttle};
 
 /// The result of a request.
 #[derive(Debug)]
@@ -172,6 +173,8 @@ impl Call {
 
     async fn handle_for_caller(&self, request: &mut Reader, response: &mut Writer) -> Handled {
         let client = &self.client().await?;
+        let allowance = self.session.allowance()?;
+        response.throttle_for(throttle::admit_request(&allowance, self.facts.api).await);
         match self.facts.api {
             Api::Metadata => metadata::handle(self, client, request, response).await,
             Api::FindCoordinator => {
@@ -202,6 +205,9 @@ impl Call {
             Api::DescribeAcls => access::describe(client, request, response).await,
             Api::CreateAcls => access::create(client, request, response).await,
             Api::DeleteAcls => access::delete(client, request, response).await,
+            Api::DescribeClientQuotas => quotas::describe(client, request, response).await,
+            Api::AlterClientQuotas => quotas::alter(client, request, response).await,
+            Api::DescribeUserScramCredentials => quotas::describe_credentials(request, response),
             Api::Fetch => fetch::handle(self, client, request, response).await,
             Api::ListOffsets => offsets::list(self, client, request, response).await,
             Api::OffsetForLeaderEpoch => offsets::of_epochs(self, client, request, response).await,

@@ -13,10 +13,11 @@ use tokio::time::Instant;
 
 use super::response_error::ResponseError;
 use super::topic_key::{Partitions, TopicKey};
-use super::{Call, Outcome};
+use super::{Call, FatalRequestError, Outcome};
 use crate::codec::errors::KafkaError;
-use crate::codec::reader::{Read, Reader};
+use crate::codec::reader::Reader;
 use crate::session::produce_order::Turn;
+use crate::session::throttle::produce_debt;
 
 /// The first version with topic ids.
 const TOPIC_ID_SINCE: i16 = 13;
@@ -38,7 +39,9 @@ fn unsupported(error: KafkaError, message: &str) -> ResponseError {
 }
 
 fn refused(error: ClientError) -> ResponseError {
-    told_errors::count(error.code());
+    if error.exceeded_quota().is_none() {
+        told_errors::count(error.code());
+    }
     if !error.code().is_retryable() || error.code() == ErrorCode::ChecksumMismatch {
         tracing::warn!(%error, "refused a record batch of a Kafka client");
     }
@@ -50,7 +53,7 @@ fn refused(error: ClientError) -> ResponseError {
     error
 }
 
-pub(super) async fn send(call: &Call, request: &mut Reader) -> Read<Sent> {
+pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, FatalRequestError> {
     let transactional_id = request.nullable_string()?;
     let acks = request.i16()?;
     let timeout_ms = request.i32()?;
@@ -61,12 +64,18 @@ pub(super) async fn send(call: &Call, request: &mut Reader) -> Read<Sent> {
     })?
     .unwrap_or_default();
     let timeout = Duration::from_millis(timeout_ms.max(1) as u64);
+    let batches = topics.iter().flat_map(|(_, batches)| batches);
+    let bytes = batches
+        .filter_map(|(_, batch)| batch.as_ref())
+        .map(Bytes::len)
+        .sum();
+    let over_quota = await_turn(call, bytes, (acks != 0).then_some(timeout)).await?;
     let request_error = match acks {
         _ if transactional_id.is_some() => Some((
             KafkaError::INVALID_REQUEST,
             "transactions are not supported",
         )),
-        -1..=1 => None,
+        -1..=1 => (over_quota.as_ref()).map(|error| (error.code, error.message.as_str())),
         _ => Some((
             KafkaError::INVALID_REQUIRED_ACKS,
             "acks must be 0, 1 or all",
@@ -97,6 +106,24 @@ pub(super) async fn send(call: &Call, request: &mut Reader) -> Read<Sent> {
         sent.push((topic, partitions));
     }
     Ok(Sent { acks, topics: sent })
+}
+
+/// Returns the error for all batches if the request would wait too long. Fails if the connection is beyond a quota.
+async fn await_turn(
+    call: &Call,
+    bytes: usize,
+    timeout: Option<Duration>,
+) -> Result<Option<ResponseError>, ClientError> {
+    if call.client().await.is_err() {
+        // Each partition gets this error.
+        return Ok(None);
+    }
+    let allowance = call.session.allowance()?;
+    let admitted = call
+        .session
+        .throttle
+        .admit_produce(&allowance, bytes, timeout);
+    Ok(admitted.await.err().map(refused))
 }
 
 async fn topic_name(call: &Call, topic: &TopicKey) -> Result<TopicName, KafkaError> {
@@ -202,6 +229,9 @@ impl Sent {
                 response.end();
             },
         );
+        if let Ok(allowance) = call.session.allowance() {
+            response.throttle_for(produce_debt(&allowance));
+        }
         response.throttle_time();
         response.end();
         Outcome::Response(response.finish())

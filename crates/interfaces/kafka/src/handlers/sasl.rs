@@ -45,6 +45,10 @@ pub(super) async fn authenticate(
             ))
         }
     };
+    if reply.as_ref().is_ok_and(|_| !call.session.expects_proof()) {
+        // The connection counts from now on. If it is one too many, it is closed, and the client tries again later.
+        call.session.allowance()?;
+    }
     write_error(response, reply.as_ref().err());
     response.bytes(vec![reply.unwrap_or_default().into()]);
     if call.version >= 1 {

@@ -110,7 +110,7 @@ impl Acl {
 }
 
 /// `User:NAME` is an API key. Other principals are written as in rules, after `User:`.
-fn principal_of(user: &str) -> Option<String> {
+pub(super) fn principal_of(user: &str) -> Option<String> {
     Some(match user.strip_prefix("User:")? {
         "ANONYMOUS" => "anonymous".to_owned(),
         name if name == "*" || name.contains(':') => name.to_owned(),
@@ -118,7 +118,7 @@ fn principal_of(user: &str) -> Option<String> {
     })
 }
 
-fn user_of(principal: &str) -> String {
+pub(super) fn user_of(principal: &str) -> String {
     let name = match principal {
         "anonymous" => "ANONYMOUS",
         "key:*" | "key:ANONYMOUS" => principal,

@@ -2,4 +2,5 @@
 
 pub(crate) mod acl;
 pub(crate) mod group_names;
+pub(crate) mod quotas;
 pub(crate) mod topic_settings;

@@ -4,14 +4,17 @@ pub(crate) mod member_ids;
 pub(crate) mod produce_order;
 pub(crate) mod recoveries;
 pub(crate) mod sasl;
+pub(crate) mod throttle;
 pub(crate) mod topic_ids;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_client::{ApiError, BatchWriter, Client, ClientError, ErrorCode};
-use flotilla_ingress::{AuthenticationError, CallerClient, Callers, OwnedCredentials, ScramKey};
+use flotilla_client::{ApiError, BatchWriter, Client, ClientError, ErrorCode, Principal};
+use flotilla_ingress::{
+    Allowance, AuthenticationError, CallerClient, Callers, OwnedCredentials, ScramKey,
+};
 use flotilla_net::RemoteCertificate;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -22,6 +25,7 @@ use crate::session::member_ids::MemberIds;
 use crate::session::produce_order::ProduceOrder;
 use crate::session::recoveries::KnownRecoveries;
 use crate::session::sasl::Expected;
+use crate::session::throttle::Throttle;
 use crate::session::topic_ids::TopicNames;
 
 /// After this time, the credentials are checked again: a token may have expired.
@@ -35,6 +39,7 @@ pub(crate) struct Session {
     pub(crate) recoveries: KnownRecoveries,
     pub(crate) member_ids: Arc<MemberIds>,
     pub(crate) produce_order: Mutex<ProduceOrder>,
+    pub(crate) throttle: Throttle,
     /// The address of the client.
     pub(crate) address: SocketAddr,
     callers: Callers,
@@ -95,6 +100,7 @@ impl Session {
             redirected_at: Mutex::new(Instant::now()),
             member_ids,
             produce_order: Mutex::default(),
+            throttle: Throttle::default(),
             address,
             callers,
             state: Mutex::new(State {
@@ -141,9 +147,22 @@ impl Session {
         }
     }
 
+    /// The quotas of the caller that [`Self::client`] has last authenticated. Fails if it has too many connections.
+    pub(crate) fn allowance(&self) -> Result<Allowance<'_>, ClientError> {
+        let caller = self.state.lock().caller.clone();
+        let principal =
+            caller.map_or_else(Principal::anonymous, |(_, caller)| caller.principal.clone());
+        self.callers.allowance(&principal).seat(&self.throttle.seat)
+    }
+
     /// Sets the next step of SASL, and returns the one before.
     pub(crate) fn wait_for(&self, next: Expected) -> Expected {
         std::mem::replace(&mut self.state.lock().expected, next)
+    }
+
+    /// Whether SCRAM has begun and is not complete.
+    pub(crate) fn expects_proof(&self) -> bool {
+        matches!(self.state.lock().expected, Expected::Proof(_))
     }
 
     pub(crate) fn scram_key(&self, name: &str) -> Result<ScramKey, ClientError> {

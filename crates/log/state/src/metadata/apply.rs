@@ -66,6 +66,8 @@ impl MetadataState {
                 commands,
             } => self.apply_transaction(*topics_version, commands),
             MetadataCommand::Part(part) => self.apply_part(part),
+            MetadataCommand::Quotas(updates) => self.change_quotas(updates),
+            MetadataCommand::OnBehalf(command) => return self.apply_on_behalf(command),
             MetadataCommand::ChangePlacement {
                 placement_version,
                 duties,
@@ -234,6 +236,7 @@ impl MetadataState {
             replication_factor,
             partitions: Vec::new(),
             is_factor_chosen: false,
+            creator: None,
             schemas: Vec::new(),
             is_internal,
         };

@@ -7,6 +7,7 @@ use flotilla_types::{
 };
 
 use super::command_body::CommandBody;
+use super::quotas::{OnBehalf, QuotaUpdate};
 use super::replicas::ReplicaCommand;
 use super::work::WorkCommand;
 use super::{FormatLevel, NodeDuty, TransactionPart};
@@ -119,6 +120,10 @@ pub enum MetadataCommand {
         founding: FoundingId,
     },
     Work(WorkCommand),
+    /// Sets and removes limits, completely or not at all. From format level 2 on.
+    Quotas(Vec<QuotaUpdate>),
+    /// From format level 2 on.
+    OnBehalf(Box<OnBehalf>),
 }
 
 impl MetadataCommand {

@@ -10,6 +10,7 @@ use minicbor::{Decode, Encode};
 use super::access_image::{KeyImage, read_key_name, read_rules, rule_texts};
 use super::command::{FORMAT, WHAT};
 use super::image::DutyImage;
+use super::quotas::{OnBehalfBody, QuotaUpdateBody};
 use super::replicas::ReplicaCommandBody;
 use super::staging::PartImage;
 use super::work::WorkCommandBody;
@@ -154,6 +155,10 @@ pub(super) enum CommandBody {
     Part(#[n(0)] PartImage),
     #[n(19)]
     Replicas(#[n(0)] ReplicaCommandBody),
+    #[n(24)]
+    Quotas(#[n(0)] Vec<QuotaUpdateBody>),
+    #[n(25)]
+    OnBehalf(#[n(0)] OnBehalfBody),
 }
 
 impl CommandBody {
@@ -221,6 +226,10 @@ impl CommandBody {
                 commands: commands.iter().map(|one| one.encode().into()).collect(),
             },
             MetadataCommand::Part(part) => Self::Part(PartImage::of(&part)),
+            MetadataCommand::Quotas(updates) => {
+                Self::Quotas(updates.iter().map(QuotaUpdateBody::of).collect())
+            }
+            MetadataCommand::OnBehalf(command) => Self::OnBehalf(OnBehalfBody::of(&command)),
             MetadataCommand::ChangePlacement {
                 placement_version,
                 duties,
@@ -335,6 +344,8 @@ impl CommandBody {
                 commands: read_together(&commands)?,
             },
             Self::Part(part) => MetadataCommand::Part(part.restore()?),
+            Self::Quotas(updates) => MetadataCommand::Quotas(QuotaUpdateBody::read_all(updates)?),
+            Self::OnBehalf(body) => MetadataCommand::OnBehalf(Box::new(body.read()?)),
             Self::ChangePlacement {
                 placement_version,
                 duties,
@@ -400,7 +411,10 @@ pub(super) fn node_ids(numbers: Vec<u64>) -> Vec<NodeId> {
 pub(super) fn read_together(commands: &[ByteVec]) -> Result<Vec<MetadataCommand>, DecodeError> {
     let read = |bytes: &ByteVec| {
         let body: CommandBody = wire::decode(WHAT, FORMAT, bytes)?;
-        if matches!(body, CommandBody::Together { .. } | CommandBody::Part(_)) {
+        if matches!(
+            body,
+            CommandBody::Together { .. } | CommandBody::Part(_) | CommandBody::OnBehalf(_)
+        ) {
             return Err(DecodeError::Contradiction {
                 what: WHAT,
                 contradiction: "combined commands are nested",

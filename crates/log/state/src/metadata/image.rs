@@ -12,6 +12,7 @@ use flotilla_types::{
 use minicbor::{Decode, Encode};
 
 use super::access_image::AccessImage;
+use super::quotas::{QuotasImage, read_principal};
 use super::replicas::ZonesImage;
 use super::staging::{PartImage, Staged};
 use super::state::partition_id;
@@ -63,6 +64,8 @@ struct StateImage {
     staged: Option<Vec<PartImage>>,
     #[n(15)]
     zones: Option<ZonesImage>,
+    #[n(20)]
+    quotas: Option<QuotasImage>,
 }
 
 #[derive(Encode, Decode)]
@@ -121,6 +124,8 @@ struct TopicImage {
     /// `None` is false.
     #[n(8)]
     is_factor_chosen: Option<bool>,
+    #[n(12)]
+    creator: Option<String>,
 }
 
 #[derive(Encode, Decode)]
@@ -157,6 +162,7 @@ impl MetadataState {
             staged: self.staged.to_image(),
             placement_version: self.placement_version,
             zones: ZonesImage::unless_untouched(&self.zones),
+            quotas: QuotasImage::unless_untouched(&self.quotas),
             access: AccessImage::unless_untouched(self),
             format_level: Some(self.format_level.get()).filter(|level| *level > 0),
             founding: self.founding.map(FoundingId::get),
@@ -189,6 +195,9 @@ impl MetadataState {
         }
         if let Some(zones) = image.zones {
             state.zones = zones.restore(WHAT)?.into();
+        }
+        if let Some(quotas) = image.quotas {
+            state.quotas = quotas.restore(WHAT)?.into();
         }
         for topic in image.topics {
             state.restore_topic(topic)?;
@@ -335,6 +344,7 @@ fn topic_image(topic: &Topic) -> TopicImage {
         config: config.map(|(key, value)| (key.to_owned(), value)).collect(),
         replication_factor: topic.replication_factor,
         is_factor_chosen: topic.is_factor_chosen.then_some(true),
+        creator: topic.creator.as_ref().map(ToString::to_string),
         partitions: partitions.collect(),
         schemas: topic.schemas.iter().map(schema_image).collect(),
         is_internal: topic.is_internal.then_some(true),
@@ -383,6 +393,7 @@ fn decode_topic(image: TopicImage) -> Result<Topic, DecodeError> {
         created_at: Timestamp::from_millis(schema.created_at_ms),
     });
     let partitions = image.partitions.iter().map(decode_partition);
+    let creator = image.creator.map(|text| read_principal(WHAT, &text));
     Ok(Topic {
         id: TopicId::new(image.id),
         name,
@@ -390,6 +401,7 @@ fn decode_topic(image: TopicImage) -> Result<Topic, DecodeError> {
         explicit_defaults: image.explicit_defaults.unwrap_or_default(),
         replication_factor: image.replication_factor,
         is_factor_chosen: image.is_factor_chosen.unwrap_or_default(),
+        creator: creator.transpose()?,
         partitions: partitions.collect::<Result<_, _>>()?,
         schemas: schemas.collect(),
         is_internal: image.is_internal.unwrap_or_default(),

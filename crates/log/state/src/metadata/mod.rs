@@ -20,6 +20,7 @@ mod moves;
 mod node;
 mod outcome;
 mod placement;
+mod quotas;
 mod recovery;
 mod replicas;
 mod staging;
@@ -48,6 +49,7 @@ pub use placement::{
     Assignment, Availability, Goal, GroupRisk, LeaderTransfer, Plan, PlanError, PlanWarning,
     PlannedMove, ReplicaGoal,
 };
+pub use quotas::{OnBehalf, QuotaTable, QuotaUpdate};
 pub use recovery::Succession;
 pub use replicas::{ChosenReplicas, NewFactor, ReplicaCommand, Zone, Zones};
 pub use staging::TransactionPart;

@@ -5,14 +5,14 @@ use std::ops::Range;
 use flotilla_config::TopicConfigError;
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 use flotilla_types::{
-    ErrorCode, Incarnation, KeyName, NodeId, ProducerId, RaftGroupId, TopicId, TopicName,
+    ErrorCode, Incarnation, KeyName, NodeId, Principal, ProducerId, RaftGroupId, TopicId, TopicName,
 };
 
 use super::{FormatLevel, WorkId, WorkKind};
 use crate::access::KeyId;
 use crate::limits::{
-    ACCESS_RULES_MAX, CLUSTER_SCHEMA_BYTES_MAX, KEYS_MAX, NODE_REPLICAS_MAX, SCHEMA_VERSIONS_MAX,
-    WORK_CONFIG_BYTES_MAX, WORK_MAX, WORK_REQUESTS_MAX,
+    ACCESS_RULES_MAX, CLUSTER_SCHEMA_BYTES_MAX, KEYS_MAX, NODE_REPLICAS_MAX, QUOTAS_MAX,
+    SCHEMA_VERSIONS_MAX, WORK_CONFIG_BYTES_MAX, WORK_MAX, WORK_REQUESTS_MAX,
 };
 
 /// The result of one command.
@@ -140,6 +140,16 @@ pub enum MetadataRejection {
     TooManyAccessRules { rules: usize },
     #[error("this cluster already has the maximum of {KEYS_MAX} keys")]
     TooManyKeys,
+    #[error("the cluster would have {quotas} quotas; the maximum is {QUOTAS_MAX}")]
+    TooManyQuotas { quotas: usize },
+    #[error(
+        "the topics of {principal} would have {partitions} partitions, but its quota is {limit}"
+    )]
+    PartitionQuota {
+        principal: Principal,
+        partitions: u64,
+        limit: u64,
+    },
     #[error("topic {name} already has the maximum of {SCHEMA_VERSIONS_MAX} schema versions")]
     TooManySchemas { name: TopicName },
     #[error("topic {name} is protected")]
@@ -219,6 +229,8 @@ impl MetadataRejection {
             | Self::SchemasTooLarge { .. }
             | Self::TooManyAccessRules { .. }
             | Self::TooManyKeys
+            | Self::TooManyQuotas { .. }
+            | Self::PartitionQuota { .. }
             | Self::TooMuchWork
             | Self::WorkConfigTooLarge { .. }
             | Self::TooManySchemas { .. } => ErrorCode::InvalidArgument,
@@ -270,7 +282,7 @@ impl MetadataChange {
         }
     }
 
-    /// Whether it changes access rules or keys.
+    /// Whether it changes access rules, keys or quotas.
     pub(super) fn concerns_access(&self) -> bool {
         match self {
             Self::Access => true,
@@ -350,7 +362,7 @@ pub enum MetadataChange {
     MoveFinished { raft_group: RaftGroupId },
     /// Newer commands and fields may be used from now on.
     FormatLevel,
-    /// Access rules or keys have changed. Cached decisions are no longer valid.
+    /// Access rules, keys or quotas have changed. Cached decisions are no longer valid.
     Access,
     /// Subscriptions or connectors are different.
     Work,

@@ -10,7 +10,7 @@ use flotilla_types::{
 
 use super::staging::Staged;
 use super::totals::Totals;
-use super::{FormatLevel, Node, NodeDuty, Partition, Topic, WorkTable, Zones};
+use super::{FormatLevel, Node, NodeDuty, Partition, QuotaTable, Topic, WorkTable, Zones};
 use crate::access::{AccessKeys, AccessRules};
 use crate::limits::COORDINATORS;
 use crate::recovery::Recovery;
@@ -38,6 +38,7 @@ pub struct MetadataState {
     /// Shared, because the whole state is copied for readers.
     pub(super) access_rules: Arc<AccessRules>,
     pub(super) access_keys: Arc<AccessKeys>,
+    pub(super) quotas: Arc<QuotaTable>,
     pub(super) work: Arc<WorkTable>,
     pub(super) recoveries: Vec<Arc<Recovery>>,
     /// Derived from `topics`, as is `partition_of_group`.
@@ -70,6 +71,7 @@ impl MetadataState {
             access_version: 0,
             access_rules: Arc::default(),
             access_keys: Arc::default(),
+            quotas: Arc::default(),
             work: Arc::default(),
             recoveries: Vec::new(),
             topic_by_name: SharedMap::new(),
@@ -93,7 +95,7 @@ impl MetadataState {
         self.placement_version
     }
 
-    /// Increases with every change of access rules or keys. Cached decisions are valid for one version.
+    /// Increases with every change of access rules, keys or quotas. Cached decisions are valid for one version.
     pub fn access_version(&self) -> u64 {
         self.access_version
     }

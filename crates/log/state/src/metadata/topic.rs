@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_config::{TopicConfig, TopicConfigError};
-use flotilla_types::{NodeId, PartitionIndex, RaftGroupId, Timestamp, TopicId, TopicName};
+use flotilla_types::{
+    NodeId, PartitionIndex, Principal, RaftGroupId, Timestamp, TopicId, TopicName,
+};
 
 use super::FormatLevel;
 
@@ -29,6 +31,9 @@ pub struct Topic {
     pub schemas: Vec<SchemaVersion>,
     /// The nodes keep their own records in it. Lists, patterns and exports leave it out.
     pub is_internal: bool,
+    /// The principal that created it, without scopes and claims. This is recorded from format level 2 on, and not for
+    /// administrators.
+    pub creator: Option<Principal>,
 }
 
 /// One version of the schema of a topic. It was validated before it was proposed.

@@ -10,7 +10,7 @@ use flotilla_protocol::v1::topic_change::Kind;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, TopicName, WorkName};
 
-use super::Admin;
+use super::{Admin, Quota, QuotaChange, QuotaChanges};
 use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel};
 
@@ -105,6 +105,8 @@ pub struct ExportedManifest {
 #[non_exhaustive]
 pub struct Export {
     pub exported: ExportedManifest,
+    /// `None` if there are none, or if the caller may not describe access.
+    pub quotas: Option<Vec<Quota>>,
     /// The cluster has further topics, subscriptions or connectors, which the caller may not describe.
     pub is_partial: bool,
 }
@@ -185,7 +187,7 @@ impl Admin {
         Ok(self.export().await?.exported)
     }
 
-    /// Like [`export_manifest`](Self::export_manifest), and also says whether that is everything.
+    /// Like [`export_manifest`](Self::export_manifest), with the quotas, and also says whether that is everything.
     pub async fn export(&self) -> Result<Export, ClientError> {
         let send = |channel, timeout| {
             let request = within(timeout, v1::ExportManifestRequest {});
@@ -193,13 +195,16 @@ impl Admin {
         };
         let response = self.core.call(Repeat::Always, send).await?;
         let manifest = response.manifest;
+        let mut manifest = manifest.ok_or_else(|| ClientError::missing("the manifest"))?;
+        let quotas = manifest.quotas.take();
         let exported = ExportedManifest {
-            manifest: read_manifest(manifest.ok_or_else(|| ClientError::missing("the manifest"))?)?,
+            manifest: read_manifest(manifest)?,
             etag: response.etag,
             cluster_id: response.cluster_id,
         };
         Ok(Export {
             exported,
+            quotas: quotas.map(|all| all.quotas.into_iter().map(Quota::read).collect()),
             is_partial: response.is_partial,
         })
     }
@@ -210,8 +215,20 @@ impl Admin {
         manifest: &Manifest,
         options: &ApplyOptions,
     ) -> Result<AppliedManifest, ClientError> {
+        let applied = self.apply_manifest_with_quotas(manifest, None, options);
+        Ok(applied.await?.0)
+    }
+
+    /// Like [`apply_manifest`](Self::apply_manifest), and changes quotas in the same step. Limits that a quota does not have
+    /// are removed. With `None`, quotas are unchanged, also with [`ApplyOptions::prune`].
+    pub async fn apply_manifest_with_quotas(
+        &self,
+        manifest: &Manifest,
+        quotas: Option<&[Quota]>,
+        options: &ApplyOptions,
+    ) -> Result<(AppliedManifest, QuotaChanges), ClientError> {
         let request = v1::ApplyManifestRequest {
-            manifest: Some(write_manifest(manifest)),
+            manifest: Some(write_manifest(manifest, quotas)),
             prune: options.prune,
             dry_run: options.dry_run,
             if_etag: options.if_etag.clone().unwrap_or_default(),
@@ -239,10 +256,14 @@ impl Admin {
             deadline += DROP_TIMEOUT;
         }
         let response = self.core.call_until(deadline, Repeat::IfDefinite, send);
-        let response = response.await?;
+        let mut response = response.await?;
         if !manifest.has_only_topics() && response.unchanged_subscriptions.is_none() {
-            return Err(ignored_work(options.dry_run).into());
+            return Err(ignored("subscriptions and connectors", options.dry_run).into());
         }
+        if quotas.is_some_and(|all| !all.is_empty()) && response.unchanged_quotas.is_none() {
+            return Err(ignored("quotas", options.dry_run).into());
+        }
+        let quota_changes = read_quota_changes(&mut response)?;
         let subscription_changes = response.subscription_changes.into_iter();
         let subscription_changes = subscription_changes.map(|change| {
             let kind = change.kind();
@@ -255,7 +276,7 @@ impl Admin {
         });
         let changes = response.changes.into_iter().map(read_change);
         let protected = response.protected.iter().map(|name| read_name(name));
-        Ok(AppliedManifest {
+        let applied = AppliedManifest {
             changes: changes.collect::<Result<_, _>>()?,
             etag: response.etag,
             unchanged: response.unchanged,
@@ -264,21 +285,42 @@ impl Admin {
             unchanged_subscriptions: response.unchanged_subscriptions.unwrap_or_default(),
             connector_changes: connector_changes.collect::<Result<_, _>>()?,
             unchanged_connectors: response.unchanged_connectors,
-        })
+        };
+        Ok((applied, quota_changes))
     }
 }
 
-/// A node of an earlier release applies only the topics.
-fn ignored_work(dry_run: bool) -> ApiError {
+/// A node of an earlier release applies only what it knows.
+fn ignored(what: &str, dry_run: bool) -> ApiError {
     if dry_run {
-        let message = "the node is of an earlier release, which does not support subscriptions and connectors in \
-                       manifests: upgrade it, or remove them";
+        let message = format!(
+            "the node is of an earlier release, which does not support {what} in manifests: upgrade it, or remove them"
+        );
         ApiError::new(ErrorCode::ConfigInvalid, message)
     } else {
-        let message = "the topics were changed, but not the subscriptions and connectors: the node is of an earlier \
-                       release, which does not support them in manifests: upgrade it, and apply the manifest again";
+        let message = format!(
+            "the topics were changed, but not the {what}: the node is of an earlier release, which does not support them \
+             in manifests: upgrade it, and apply the manifest again"
+        );
         ApiError::new(ErrorCode::Internal, message)
     }
+}
+
+fn read_quota_changes(
+    response: &mut v1::ApplyManifestResponse,
+) -> Result<QuotaChanges, ClientError> {
+    let changes = response.quota_changes.drain(..).map(|change| {
+        Ok(QuotaChange {
+            kind: read_kind(change.kind())?,
+            principal: change.principal,
+            fields: read_fields(change.fields),
+            warning: change.warning,
+        })
+    });
+    Ok(QuotaChanges {
+        changes: changes.collect::<Result<_, ClientError>>()?,
+        unchanged: response.unchanged_quotas.unwrap_or_default(),
+    })
 }
 
 fn manifest_client(channel: NodeChannel) -> ManifestsClient<NodeChannel> {
@@ -286,7 +328,7 @@ fn manifest_client(channel: NodeChannel) -> ManifestsClient<NodeChannel> {
     ManifestsClient::new(channel).max_decoding_message_size(2 * MANIFEST_BYTES_MAX)
 }
 
-fn write_manifest(manifest: &Manifest) -> v1::Manifest {
+fn write_manifest(manifest: &Manifest, quotas: Option<&[Quota]>) -> v1::Manifest {
     let topics = manifest.topics.iter().map(|topic| v1::TopicSpec {
         name: topic.name.to_string(),
         partitions: topic.partitions,
@@ -318,6 +360,9 @@ fn write_manifest(manifest: &Manifest) -> v1::Manifest {
         topics: topics.collect(),
         subscriptions,
         connectors,
+        quotas: quotas.map(|all| v1::QuotaSpecs {
+            quotas: all.iter().map(Quota::to_message).collect(),
+        }),
     }
 }
 

@@ -13,6 +13,7 @@ mod nodes;
 mod offsets;
 mod owners;
 mod placement;
+mod quotas;
 mod recoveries;
 mod replicas;
 mod replication;
@@ -55,6 +56,9 @@ pub(crate) use owners::without_owners;
 pub use owners::{AccessChange, AccessPreview, NewOwner, Owned, StoppedWork, WorkOwner};
 pub use placement::{
     DutyChange, MoveSubject, PlacementChange, PlacementGoal, PlacementMove, PlacementOptions,
+};
+pub use quotas::{
+    Quota, QuotaChange, QuotaChanges, QuotaOptions, QuotaUpdate, QuotaUsage, QuotaUse,
 };
 pub use recoveries::{MovedOffset, RecordLoss, RecoveredPartition, Recovery, TopicRecoveries};
 pub use replicas::{

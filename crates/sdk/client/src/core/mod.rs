@@ -124,6 +124,7 @@ impl Core {
     pub(crate) fn timeout_after(&self, error: &ApiError, timeout: Duration) -> Duration {
         let limit = match error.code {
             ErrorCode::DiskFull => self.full_disk_timeout,
+            _ if error.exceeded_quota().is_some() => self.full_disk_timeout,
             _ => error.missing_majority().and(self.no_majority_timeout),
         };
         limit.map_or(timeout, |limit| limit.min(timeout))

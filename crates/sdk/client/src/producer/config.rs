@@ -34,7 +34,8 @@ pub struct ProducerConfig {
     pub batches_in_flight_max: usize,
     /// Timeout for a node to respond to one batch. Default 30 s, at most 120 s.
     pub request_timeout: Duration,
-    /// Maximum time to deliver a batch, including retries, measured from its first record. Default 120 s.
+    /// Maximum time to deliver a batch, including retries, measured from its first record. While a quota delays the
+    /// producer, it is measured from the latest stored batch. Default 120 s.
     pub delivery_timeout: Duration,
     /// The job owner on whose behalf the producer writes. Before its first batch to a partition, the producer
     /// fences the earlier owners of the job there. Once a later owner has done the same, all sends fail with

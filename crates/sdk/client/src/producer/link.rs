@@ -60,6 +60,8 @@ pub struct BatchReceipt {
     pub batch: StoredBatch,
     /// The log start offset of the partition. Nodes of earlier releases do not send it.
     pub log_start: Option<Offset>,
+    /// Whether quotas currently delay the writes of the producer.
+    pub is_throttled: bool,
 }
 
 /// Number of links to one node for partitions that other nodes lead.
@@ -71,6 +73,8 @@ const LINKS_THROUGH_MAX: u64 = 64;
 pub(super) struct Links {
     core: Arc<Core>,
     links: Mutex<HashMap<(RequestTarget, u64), Arc<Link>>>,
+    /// When a node last stored a batch of the producer while a quota delayed it.
+    throttled_at: Mutex<Option<Instant>>,
 }
 
 impl Links {
@@ -78,7 +82,18 @@ impl Links {
         Self {
             core,
             links: Mutex::new(HashMap::new()),
+            throttled_at: Mutex::new(None),
         }
+    }
+
+    pub(super) fn note_throttled(&self) {
+        *self.throttled_at.lock() = Some(Instant::now());
+    }
+
+    /// When the delivery timeout of a batch begins. Batches do not expire while they wait behind others that a quota delays.
+    pub(super) fn timeout_start(&self, opened_at: Instant) -> Instant {
+        let throttled_at = *self.throttled_at.lock();
+        throttled_at.map_or(opened_at, |at| at.max(opened_at))
     }
 
     /// Returns the link for this route and partition. Creates a new one if there is none or it is broken.
@@ -131,6 +146,7 @@ enum Pending {
 struct Waiter {
     outcome: oneshot::Sender<AppendResult>,
     deadline: Instant,
+    timeout: Duration,
     topic: String,
     partition: Option<u32>,
 }
@@ -180,10 +196,11 @@ impl Link {
     ) -> Result<oneshot::Receiver<AppendResult>, ApiError> {
         let (outcome, receiver) = oneshot::channel();
         let timeout = Duration::from_millis(request.timeout_ms.into());
-        let deadline = Instant::now() + timeout + (timeout / 4).clamp(GRACE_MIN, GRACE_MAX);
+        let timeout = timeout + (timeout / 4).clamp(GRACE_MIN, GRACE_MAX);
         let waiter = Waiter {
             outcome,
-            deadline,
+            deadline: Instant::now() + timeout,
+            timeout,
             topic: request.topic.clone(),
             partition: request.partition,
         };
@@ -227,6 +244,13 @@ impl Pending {
         let Some(waiter) = waiters.remove(&response.correlation_id) else {
             return;
         };
+        let is_throttled = response.throttle_ms > 0;
+        if is_throttled {
+            // The node works, and the other requests wait for their turn.
+            for waiter in waiters.values_mut() {
+                waiter.deadline = *silent_since + waiter.timeout;
+            }
+        }
         let outcome = match response.error {
             Some(error) => Err(error.into()),
             None => Ok(BatchReceipt {
@@ -235,6 +259,7 @@ impl Pending {
                     append_time: response.append_time_ms.map(Timestamp::from_millis),
                 },
                 log_start: response.log_start_offset.map(Offset::new),
+                is_throttled,
             }),
         };
         // Fails if the producer was dropped.

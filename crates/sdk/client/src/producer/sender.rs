@@ -177,12 +177,13 @@ impl Sender {
     /// When the oldest batch expires.
     fn deadline(&self) -> Instant {
         let oldest = self.window.oldest().unwrap_or_else(Instant::now);
-        deadline::after(oldest, self.delivery_timeout)
+        deadline::after(self.links.timeout_start(oldest), self.delivery_timeout)
     }
 
     /// Timeout for a node to respond. It leaves time to find another node before the batch expires.
     fn response_timeout(&self, opened_at: Instant) -> Duration {
-        let given_up_at = deadline::after(opened_at, self.delivery_timeout);
+        let given_up_at =
+            deadline::after(self.links.timeout_start(opened_at), self.delivery_timeout);
         let left = given_up_at.saturating_duration_since(Instant::now());
         (left / 2)
             .max(RESPONSE_TIMEOUT_MIN)
@@ -215,6 +216,9 @@ impl Sender {
 
     fn on_response(&mut self, id: u64, response: AppendResult) -> Result<(), ApiError> {
         let outcome = response.as_ref().map(|_| ()).map_err(ApiError::clone);
+        if response.as_ref().is_ok_and(|receipt| receipt.is_throttled) {
+            self.links.note_throttled();
+        }
         self.window
             .on_response(id, response.map(|stored| stored.batch.base_offset));
         if outcome.is_ok() {
@@ -350,10 +354,14 @@ impl Sender {
     fn expire(&mut self, last: &ApiError) {
         let now = Instant::now();
         let timeout = self.core.timeout_after(last, self.delivery_timeout);
+        let expired = now.checked_sub(timeout);
+        if expired.is_some_and(|at| self.links.timeout_start(at) > at) {
+            return;
+        }
         self.window.expire(now, timeout, last);
         // The batches in the partition queue are younger, and expire only after the window is empty.
         if self.window.is_empty()
-            && let Some(expired) = now.checked_sub(timeout)
+            && let Some(expired) = expired
         {
             for batch in self.partition_queue.take_opened_until(expired) {
                 self.window.take_in(batch);

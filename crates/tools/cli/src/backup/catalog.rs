@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use flotilla_client::TopicName;
 use serde::{Deserialize, Serialize};
 
+use super::quotas::SavedQuotas;
 use crate::error::CommandError;
 use crate::output::Output;
 
@@ -22,6 +23,8 @@ pub(super) struct Catalog {
     pub began_at: Option<String>,
     pub topics: Vec<SavedTopic>,
     pub access_rules: Vec<String>,
+    #[serde(default, skip_serializing_if = "SavedQuotas::is_empty")]
+    pub quotas: SavedQuotas,
     #[serde(flatten)]
     pub gaps: Gaps,
 }

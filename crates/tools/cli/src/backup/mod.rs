@@ -3,6 +3,7 @@
 //! The directory has a file of records for each partition, and the catalog, which is written last.
 
 mod catalog;
+mod quotas;
 mod record_file;
 mod restore;
 mod save;

@@ -31,7 +31,7 @@ const UNCHECKED_MAX: usize = 100_000;
 pub struct RestoreArgs {
     /// The directory that `backup` has written
     directory: PathBuf,
-    /// Restore only this topic, and no access rules; can be repeated [default: all topics]
+    /// Restore only this topic, and no access rules or quotas; can be repeated [default: all topics]
     #[arg(long = "topic", value_name = "TOPIC", value_parser = TopicName::parse)]
     topics: Vec<TopicName>,
     /// Leave out the topics that exist, such as those of an interrupted restore [default: refuse the restore]
@@ -50,9 +50,11 @@ pub(crate) async fn run(args: RestoreArgs, context: Context<'_>) -> Result<Exit,
     let Catalog {
         mut topics,
         access_rules,
+        quotas,
         gaps,
         ..
     } = Catalog::read(&args.directory)?;
+    let quotas = quotas.into_updates()?;
     if let Some(name) = args
         .topics
         .iter()
@@ -94,6 +96,9 @@ pub(crate) async fn run(args: RestoreArgs, context: Context<'_>) -> Result<Exit,
             .change_access_rules(access_rules, Vec::new())
             .await
             .map_err(CommandError::cluster("restore the access rules"))?;
+    }
+    if args.topics.is_empty() && !quotas.is_empty() {
+        super::quotas::restore(&client.admin(), &quotas).await?;
     }
     progress
         .output

@@ -7,12 +7,14 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use flotilla_client::admin::{Export, Quota};
 use flotilla_client::{
     Admin, Client, ClientError, ConsumerConfig, ErrorCode, ExportedManifest, Offset, OffsetSpec,
     OutOfRange, PartitionIndex, PartitionName, StaleReads, TopicName, TopicSpec, Until,
 };
 
 use super::catalog::{Catalog, FORMAT, SavedPartition, SavedTopic};
+use super::quotas::SavedQuotas;
 use super::record_file::RecordWriter;
 use super::{Progress, blocking};
 use crate::context::Context;
@@ -48,13 +50,15 @@ async fn save(args: BackupArgs, context: Context<'_>) -> Result<Exit, CommandErr
     let mut offsets = committed_offsets(&admin, &mut progress.gaps.unread)
         .await
         .map_err(CommandError::cluster("read the offsets of the groups"))?;
-    let exported = configuration(&admin, &args, &mut progress.gaps.unread).await?;
+    let Export {
+        exported, quotas, ..
+    } = configuration(&admin, &args, &mut progress.gaps.unread).await?;
     let specs = choose(&exported.manifest.topics, &args.topics)?;
     let access_rules = admin
         .list_access_rules()
         .await
         .map_err(CommandError::cluster("read the access rules"))?;
-    begin(&args.directory, &exported)?;
+    begin(&args.directory, &exported, quotas.as_deref())?;
     for (number, spec) in specs.into_iter().enumerate() {
         let schemas = admin
             .list_schemas(&spec.name)
@@ -93,6 +97,7 @@ async fn save(args: BackupArgs, context: Context<'_>) -> Result<Exit, CommandErr
         began_at,
         topics,
         access_rules,
+        quotas: SavedQuotas::of(quotas.iter().flatten()),
         gaps: progress.gaps.clone(),
     }
     .write(&args.directory)?;
@@ -109,7 +114,7 @@ async fn configuration(
     admin: &Admin,
     args: &BackupArgs,
     unread: &mut Vec<String>,
-) -> Result<ExportedManifest, CommandError> {
+) -> Result<Export, CommandError> {
     let export = admin.export().await;
     let export = export.map_err(CommandError::cluster("read the configuration"))?;
     if export.is_partial && args.topics.is_empty() {
@@ -117,7 +122,7 @@ async fn configuration(
             "the topics, subscriptions and connectors that the caller may not describe".to_owned(),
         );
     }
-    Ok(export.exported)
+    Ok(export)
 }
 
 fn choose<'a>(
@@ -145,14 +150,18 @@ fn choose<'a>(
 }
 
 /// Creates the directory, which only its owner can read, and the topics file with the subscriptions and connectors.
-fn begin(directory: &Path, exported: &ExportedManifest) -> Result<(), CommandError> {
+fn begin(
+    directory: &Path,
+    exported: &ExportedManifest,
+    quotas: Option<&[Quota]>,
+) -> Result<(), CommandError> {
     DirBuilder::new()
         .mode(0o700)
         .create(directory)
         .map_err(CommandError::cannot_create(directory))?;
     let path = directory.join("topics.yaml");
     let written = File::create_new(&path).and_then(|mut file| {
-        file.write_all(manifests::write_yaml(exported).as_bytes())?;
+        file.write_all(manifests::write_yaml(exported, quotas).as_bytes())?;
         file.sync_all()
     });
     written.map_err(CommandError::cannot_write(&path))

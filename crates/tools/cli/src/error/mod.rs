@@ -168,6 +168,9 @@ impl CommandError {
             Self::Cluster { source, .. } if source.missing_majority().is_some() => {
                 Some(hint::MISSING_MAJORITY)
             }
+            Self::Cluster { source, .. } if source.exceeded_quota().is_some() => {
+                Some("`quota describe` shows your quotas and their use")
+            }
             Self::Cluster { source, hint, .. } => hint
                 .or_else(|| hint::about_encryption(&self.message()))
                 .or_else(|| hint::about_starting_node(&self.message()))

@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 use flotilla_cdc_config::HIDDEN;
-use flotilla_client::admin::{ConnectorSpec, SubscriptionSpec};
+use flotilla_client::admin::{ConnectorSpec, Quota, SubscriptionSpec};
 use flotilla_client::{ExportedManifest, Manifest, TopicSpec};
 use flotilla_schema::limits::SCHEMA_BYTES_MAX;
 use serde_json::{Map, Value, json};
@@ -28,10 +28,20 @@ pub(super) fn has_secrets(manifest: &Manifest) -> bool {
 }
 
 /// The whole text of the file.
-pub(super) fn write(exported: &ExportedManifest, format: OutputFormat) -> String {
+pub(super) fn write(
+    exported: &ExportedManifest,
+    quotas: Option<&[Quota]>,
+    format: OutputFormat,
+) -> String {
     match format {
-        OutputFormat::Table => write_yaml(exported),
-        OutputFormat::Json => format!("{}\n", to_json(exported)),
+        OutputFormat::Table => write_yaml(exported, quotas),
+        OutputFormat::Json => {
+            let mut file = to_json(exported);
+            if let Some(quotas) = quotas {
+                file["quotas"] = quotas.iter().map(super::quotas::to_json).collect();
+            }
+            format!("{file}\n")
+        }
     }
 }
 
@@ -50,9 +60,13 @@ pub(super) fn save(path: &Path, text: &str, overwrite: bool) -> Result<(), Comma
     saved.map_err(CommandError::cannot_create(path))
 }
 
-pub(crate) fn write_yaml(exported: &ExportedManifest) -> String {
+pub(crate) fn write_yaml(exported: &ExportedManifest, quotas: Option<&[Quota]>) -> String {
     let mut text = String::new();
-    let written = write_file(exported, &mut text);
+    let written = write_file(exported, &mut text).and_then(|()| {
+        quotas.map_or(Ok(()), |quotas| {
+            super::quotas::write_yaml(quotas, &mut text)
+        })
+    });
     written.expect("invariant: a string takes all text");
     text
 }
@@ -154,7 +168,7 @@ fn write_block(key: &str, value: &str, text: &mut String) -> std::fmt::Result {
 }
 
 /// A JSON string, with escapes for the characters that YAML does not allow.
-fn quoted(value: &str) -> String {
+pub(super) fn quoted(value: &str) -> String {
     flotilla_json::lay_out(&json!(value).to_string())
 }
 
@@ -297,7 +311,7 @@ mod tests {
     #[test]
     fn exported_file_round_trips() {
         for format in [OutputFormat::Table, OutputFormat::Json] {
-            let text = write(&exported(), format);
+            let text = write(&exported(), None, format);
             let file = read(&text);
             assert_eq!(file.cluster.unwrap().to_string(), exported().cluster_id);
             assert_eq!(file.manifest.subscriptions, Some(vec![subscription()]));
@@ -317,7 +331,7 @@ mod tests {
         let title = "x".repeat(SCHEMA_BYTES_MAX - r#"{"title":""}"#.len());
         let mut large = exported();
         large.manifest.topics[0].schema = Some(format!(r#"{{"title":"{title}"}}"#));
-        assert!(read(&write_yaml(&large)).manifest == large.manifest);
+        assert!(read(&write_yaml(&large, None)).manifest == large.manifest);
     }
 
     #[test]
@@ -328,11 +342,11 @@ mod tests {
             subscriptions: Some(Vec::new()),
             connectors: Some(Vec::new()),
         };
-        let text = write(&nothing, OutputFormat::Table);
+        let text = write(&nothing, None, OutputFormat::Table);
         assert_eq!(read(&text).manifest, nothing.manifest);
         nothing.manifest.subscriptions = None;
         nothing.manifest.connectors = None;
-        let text = write(&nothing, OutputFormat::Table);
+        let text = write(&nothing, None, OutputFormat::Table);
         assert_eq!(read(&text).manifest, nothing.manifest);
     }
 

@@ -11,6 +11,7 @@ mod export;
 mod list;
 mod node;
 mod plan;
+mod quotas;
 mod section;
 mod settings;
 mod subscriptions;
@@ -20,7 +21,7 @@ use std::borrow::Borrow;
 use std::io::Read;
 
 use flotilla_client::admin::WorkChange;
-use flotilla_client::{Admin, AppliedManifest, ApplyOptions, ErrorCode, Manifest, TopicChangeKind};
+use flotilla_client::{Admin, ApplyOptions, ClientError, ErrorCode, Manifest, TopicChangeKind};
 use flotilla_types::ClusterId;
 
 use crate::context::Context;
@@ -29,7 +30,7 @@ use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::source::Source;
 use crate::{Exit, Output, later_settings};
-use plan::Counts;
+use plan::{Changes, Counts};
 use topics_file::{FileContext, TopicsFile};
 
 pub use node::read_yaml;
@@ -82,7 +83,7 @@ pub(crate) async fn apply(args: ApplyArgs, context: Context<'_>) -> Result<Exit,
     }
     let change = ApplyOptions {
         dry_run: false,
-        if_etag: Some(plan.etag),
+        if_etag: Some(plan.manifest.etag),
         ..preview
     };
     let applied = request_change(&mut file, &change, &args.file, &admin, output).await?;
@@ -121,7 +122,7 @@ pub(crate) async fn export(args: ExportArgs, context: Context<'_>) -> Result<Exi
         output.note("the file has only what you may describe: another caller must not apply it with --prune");
     }
     let exported = export.exported;
-    let text = export::write(&exported, global.output);
+    let text = export::write(&exported, export.quotas.as_deref(), global.output);
     if export::has_secrets(&exported.manifest) {
         output.note(export::SECRETS_NOTE);
     }
@@ -191,6 +192,7 @@ pub(crate) async fn validate(
                 "topics": topics.collect::<Vec<_>>(),
                 "subscriptions": subscriptions.collect::<Vec<_>>(),
                 "connectors": connectors.collect::<Vec<_>>(),
+                "quotas": file.quotas.iter().flatten().map(|quota| &quota.principal).collect::<Vec<_>>(),
                 "not_checked": ["schema_compatibility", "placement"],
             }))?;
         }
@@ -230,19 +232,19 @@ async fn request_change(
     source: &Source,
     admin: &Admin,
     output: &mut Output,
-) -> Result<AppliedManifest, CommandError> {
+) -> Result<Changes, CommandError> {
     let operation = if options.dry_run {
         format!("compare the topics with {source}")
     } else {
         format!("apply {source}")
     };
-    let mut applied = admin.apply_manifest(&file.manifest, options).await;
+    let mut applied = send(file, options, admin).await;
     let configs = file.manifest.topics.iter_mut();
     let configs = configs.map(|topic| &mut topic.config);
     if let Err(error) = &applied
         && later_settings::leave_out(error, configs)
     {
-        applied = admin.apply_manifest(&file.manifest, options).await;
+        applied = send(file, options, admin).await;
         if applied.is_ok() {
             output.note(later_settings::NOTE);
         }
@@ -257,8 +259,18 @@ async fn request_change(
     ))
 }
 
+async fn send(
+    file: &TopicsFile,
+    options: &ApplyOptions,
+    admin: &Admin,
+) -> Result<Changes, ClientError> {
+    let applied = admin.apply_manifest_with_quotas(&file.manifest, file.quotas.as_deref(), options);
+    let (manifest, quotas) = applied.await?;
+    Ok(Changes { manifest, quotas })
+}
+
 fn show(
-    plan: &AppliedManifest,
+    plan: &Changes,
     is_applied: bool,
     format: OutputFormat,
     output: &mut Output,
@@ -282,8 +294,15 @@ fn contents(manifest: &Manifest) -> String {
     }
 }
 
-fn deletion_question(plan: &AppliedManifest) -> String {
+fn deletion_question(all: &Changes) -> String {
     let is_deleted = |kind| kind == TopicChangeKind::Delete;
+    let plan = &all.manifest;
+    let quotas = all
+        .quotas
+        .changes
+        .iter()
+        .filter(|change| is_deleted(change.kind));
+    let quotas: Vec<_> = quotas.map(|change| change.principal.as_str()).collect();
     let topics = plan.changes.iter();
     let topics = topics.filter(|change| is_deleted(change.kind));
     let topics: Vec<_> = topics.map(|change| change.topic.as_str()).collect();
@@ -302,6 +321,7 @@ fn deletion_question(plan: &AppliedManifest) -> String {
             let names = some_of(&connectors);
             format!("the connectors {names} with their replication slots")
         }),
+        (!quotas.is_empty()).then(|| format!("the quotas of {}", some_of(&quotas))),
     ];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
     format!("Delete {} (y/n)", parts.join(", and "))

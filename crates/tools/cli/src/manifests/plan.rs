@@ -2,14 +2,20 @@
 
 use std::fmt;
 
-use flotilla_client::admin::WorkChange;
+use flotilla_client::admin::{QuotaChanges, WorkChange};
 use flotilla_client::{AppliedManifest, FieldChange, TopicChange, TopicChangeKind};
 use serde_json::{Value, json};
 
 use crate::error::CommandError;
 use crate::{Output, factor_warning};
 
-/// The number of topics, subscriptions and connectors for each kind of change.
+/// The response of the cluster to a topics file.
+pub(super) struct Changes {
+    pub(super) manifest: AppliedManifest,
+    pub(super) quotas: QuotaChanges,
+}
+
+/// The number of topics, subscriptions, connectors and quotas for each kind of change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counts {
     pub(super) created: usize,
@@ -19,12 +25,14 @@ pub(super) struct Counts {
 }
 
 impl Counts {
-    pub(super) fn of(applied: &AppliedManifest) -> Self {
+    pub(super) fn of(changes: &Changes) -> Self {
+        let (applied, quotas) = (&changes.manifest, &changes.quotas);
         let count = |kind| {
             let topics = applied.changes.iter().map(|change| change.kind);
             let subscriptions = applied.subscription_changes.iter();
             let work = subscriptions.chain(&applied.connector_changes);
             let kinds = topics.chain(work.map(|change| change.kind));
+            let kinds = kinds.chain(quotas.changes.iter().map(|change| change.kind));
             kinds.filter(|found| *found == kind).count()
         };
         Self {
@@ -33,7 +41,8 @@ impl Counts {
             deleted: count(TopicChangeKind::Delete),
             unchanged: applied.unchanged as usize
                 + applied.unchanged_subscriptions as usize
-                + applied.unchanged_connectors as usize,
+                + applied.unchanged_connectors as usize
+                + quotas.unchanged as usize,
         }
     }
 
@@ -43,7 +52,8 @@ impl Counts {
 }
 
 /// Prints the planned changes.
-pub(super) fn print(plan: &AppliedManifest, output: &mut Output) -> Result<(), CommandError> {
+pub(super) fn print(all: &Changes, output: &mut Output) -> Result<(), CommandError> {
+    let plan = &all.manifest;
     for change in &plan.changes {
         print_change(change.kind, &change.topic, &change.fields, output)?;
     }
@@ -56,6 +66,10 @@ pub(super) fn print(plan: &AppliedManifest, output: &mut Output) -> Result<(), C
             print_change(change.kind, name, &change.fields, output)?;
         }
     }
+    for change in &all.quotas.changes {
+        let name = format_args!("quota of {}", change.principal);
+        print_change(change.kind, name, &change.fields, output)?;
+    }
     for topic in &plan.protected {
         output.line(format_args!("= keep {topic}, which is protected"))?;
     }
@@ -64,14 +78,23 @@ pub(super) fn print(plan: &AppliedManifest, output: &mut Output) -> Result<(), C
         updated,
         deleted,
         unchanged,
-    } = Counts::of(plan);
+    } = Counts::of(all);
     output.line(format_args!(
         "{created} to create, {updated} to update, {deleted} to delete, {unchanged} unchanged"
     ))
 }
 
-/// Warns of replication factors that are even or become smaller.
-pub(super) fn warn(plan: &AppliedManifest, output: &mut Output) {
+/// Warns of replication factors that are even or become smaller, and of quotas that limit nobody.
+pub(super) fn warn(all: &Changes, output: &mut Output) {
+    for change in &all.quotas.changes {
+        if let Some(warning) = &change.warning {
+            output.note(format_args!(
+                "warning: quota of {}: {warning}",
+                change.principal
+            ));
+        }
+    }
+    let plan = &all.manifest;
     let number = |text: &Option<String>| text.as_ref()?.parse().ok();
     for change in &plan.changes {
         let factor = change
@@ -107,10 +130,7 @@ fn print_change(
 }
 
 /// Prints the completed changes.
-pub(super) fn print_done(
-    applied: &AppliedManifest,
-    output: &mut Output,
-) -> Result<(), CommandError> {
+pub(super) fn print_done(applied: &Changes, output: &mut Output) -> Result<(), CommandError> {
     let Counts {
         created,
         updated,
@@ -122,8 +142,15 @@ pub(super) fn print_done(
     ))
 }
 
-pub(super) fn to_json(plan: &AppliedManifest, is_applied: bool) -> Value {
-    let counts = Counts::of(plan);
+pub(super) fn to_json(all: &Changes, is_applied: bool) -> Value {
+    let (plan, counts) = (&all.manifest, Counts::of(all));
+    let quotas = all.quotas.changes.iter().map(|change| {
+        json!({
+            "principal": change.principal,
+            "kind": kind_text(change.kind),
+            "fields": fields_json(&change.fields),
+        })
+    });
     let changes: Vec<_> = plan.changes.iter().map(change_json).collect();
     let subscriptions = work_json("subscription", &plan.subscription_changes);
     let connectors = work_json("connector", &plan.connector_changes);
@@ -133,6 +160,7 @@ pub(super) fn to_json(plan: &AppliedManifest, is_applied: bool) -> Value {
         "changes": changes,
         "subscription_changes": subscriptions,
         "connector_changes": connectors,
+        "quota_changes": quotas.collect::<Vec<_>>(),
         "created": counts.created,
         "updated": counts.updated,
         "deleted": counts.deleted,
@@ -215,13 +243,13 @@ mod tests {
         }
     }
 
-    fn plan() -> AppliedManifest {
+    fn plan() -> Changes {
         let create = [["partitions", "", "3"]];
         let update = [
             ["retention_ms", "604800000", "-1"],
             ["schema", "version 1", "version 2"],
         ];
-        AppliedManifest {
+        let manifest = AppliedManifest {
             changes: vec![
                 change("a", TopicChangeKind::Create, &create),
                 change("b", TopicChangeKind::Update, &update),
@@ -234,7 +262,9 @@ mod tests {
             unchanged_subscriptions: 0,
             connector_changes: Vec::new(),
             unchanged_connectors: 0,
-        }
+        };
+        let quotas = QuotaChanges::default();
+        Changes { manifest, quotas }
     }
 
     #[test]

@@ -10,6 +10,7 @@
 //!     schema_file: schemas/orders.json
 //! subscriptions: [] # optional: see `subscriptions`
 //! connectors: [] # optional: see `connectors`
+//! quotas: [] # optional: see `quotas`
 //! ```
 //!
 //! The order of precedence of a setting is: the topic, its profile, the defaults, the profile of the defaults. All
@@ -18,6 +19,7 @@
 use std::ops::RangeInclusive;
 use std::path::Path;
 
+use flotilla_client::admin::Quota;
 use flotilla_client::{Manifest, TopicName, TopicSpec};
 use flotilla_schema::Schema;
 use flotilla_types::ClusterId;
@@ -29,7 +31,7 @@ use super::list::{self, Named};
 use super::node::{Node, Value};
 use super::section::Section;
 use super::settings::Settings;
-use super::{connectors, subscriptions};
+use super::{connectors, quotas, subscriptions};
 use crate::error::CommandError;
 use crate::notation::{Variables, expand_home};
 use crate::source;
@@ -39,6 +41,7 @@ const DEFAULTS: &str = "defaults";
 const TOPICS: &str = "topics";
 const SUBSCRIPTIONS: &str = "subscriptions";
 pub(super) const CONNECTORS: &str = "connectors";
+const QUOTAS: &str = "quotas";
 const NAME: &str = "name";
 const PARTITIONS: &str = "partitions";
 const REPLICATION_FACTOR: &str = "replication_factor";
@@ -46,7 +49,7 @@ const DESCRIPTION: &str = "description";
 const SCHEMA: &str = "schema";
 const SCHEMA_FILE: &str = "schema_file";
 
-const FILE_KEYS: [&str; 5] = [CLUSTER, DEFAULTS, TOPICS, SUBSCRIPTIONS, CONNECTORS];
+const FILE_KEYS: [&str; 6] = [CLUSTER, DEFAULTS, TOPICS, SUBSCRIPTIONS, CONNECTORS, QUOTAS];
 const DEFAULTS_KEYS: [&str; 2] = [PARTITIONS, REPLICATION_FACTOR];
 const TOPIC_KEYS: [&str; 6] = [
     DESCRIPTION,
@@ -65,6 +68,7 @@ pub(super) struct TopicsFile {
     /// The only cluster that accepts the file.
     pub(super) cluster: Option<ClusterId>,
     pub(super) manifest: Manifest,
+    pub(super) quotas: Option<Vec<Quota>>,
     /// Properties of connectors that have no effect, with their positions.
     pub(super) warnings: Vec<String>,
 }
@@ -121,6 +125,8 @@ fn read_file(
     let subscriptions = subscriptions.map(|node| subscriptions::read(node, diagnostics));
     let connectors = section.take(CONNECTORS, diagnostics);
     let connectors = connectors.map(|node| connectors::read(node, context.variables, diagnostics));
+    let quotas = section.take(QUOTAS, diagnostics);
+    let quotas = quotas.map(|node| quotas::read(node, diagnostics));
     section.close(FILE_KEYS.into_iter(), diagnostics);
     let Some(topics) = topics else {
         diagnostics.add(
@@ -142,6 +148,7 @@ fn read_file(
             subscriptions,
             connectors,
         },
+        quotas,
         warnings: warnings.collect(),
     })
 }

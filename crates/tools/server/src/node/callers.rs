@@ -8,11 +8,12 @@ use flotilla_client::{
     ApiError, CallerCredentials, Client, ClientConfig, ClientError, ErrorCode, NodeChannel,
     Principal, Routing,
 };
-use flotilla_ingress::Authenticator;
+use flotilla_ingress::{Account, Authenticator};
 use flotilla_net::Role;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tower::util::BoxCloneSyncService;
 
 /// A placeholder for the address of the node. It is never resolved, because calls go to the broker directly.
@@ -57,12 +58,16 @@ impl Authenticator for BrokerAuthenticator {
             .get()
             .map_or(Role::Unknown, |broker| broker.role_of(caller))
     }
+
+    fn account_of(&self, principal: &Principal) -> Option<Arc<Account>> {
+        Some(self.broker.get()?.account_of(principal))
+    }
 }
 
 /// Connects to the broker as soon as the node has the metadata of its cluster. The client acts for the node.
 /// `None` if the node stops before.
-pub(super) async fn connect(broker: Broker, stop: &CancellationToken) -> Option<Client> {
-    let node = NodeChannel::local(BoxCloneSyncService::new(broker.local_routes()));
+pub(super) async fn connect(routes: Routes, stop: &CancellationToken) -> Option<Client> {
+    let node = NodeChannel::local(BoxCloneSyncService::new(routes));
     let config = ClientConfig {
         routing: Routing::ThroughBootstrap,
         ..ClientConfig::new([THIS_NODE])

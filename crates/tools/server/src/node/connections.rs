@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use flotilla_ingress::Seat;
 use flotilla_net::limits::UNAUTHENTICATED_MS_MAX;
 use flotilla_net::{
     Connection, Listener, Port, PortLimits, RefusalMessages, RemoteCertificate, Security,
@@ -13,6 +14,7 @@ use futures::Stream;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
+use tonic::codegen::http;
 use tonic::transport::server::Connected;
 
 use crate::config::ConnectionLimits;
@@ -34,6 +36,7 @@ pub(super) struct GrpcConnection {
     handshake: Option<Handshake>,
     /// The first byte, if it was read to detect the protocol and not yet returned by a read.
     first: Option<u8>,
+    seat: Seat,
 }
 
 struct Handshake {
@@ -77,6 +80,7 @@ impl GrpcConnection {
                 end: Box::pin(sleep(handshake_limit)),
             }),
             first: None,
+            seat: Seat::default(),
         }
     }
 
@@ -136,11 +140,21 @@ fn frame(kind: u8, payload: &[u8]) -> Vec<u8> {
 }
 
 impl Connected for GrpcConnection {
-    type ConnectInfo = RemoteCertificate;
+    type ConnectInfo = (RemoteCertificate, Seat);
 
-    fn connect_info(&self) -> RemoteCertificate {
-        self.remote().clone()
+    fn connect_info(&self) -> Self::ConnectInfo {
+        (self.remote().clone(), self.seat.clone())
     }
+}
+
+/// Makes each part of the `ConnectInfo` an extension of its own, as the broker expects them.
+pub(super) fn split_connect_info<B>(mut request: http::Request<B>) -> http::Request<B> {
+    let extensions = request.extensions_mut();
+    if let Some((certificate, seat)) = extensions.remove::<(RemoteCertificate, Seat)>() {
+        extensions.insert(certificate);
+        extensions.insert(seat);
+    }
+    request
 }
 
 impl AsyncRead for GrpcConnection {
@@ -154,6 +168,10 @@ impl AsyncRead for GrpcConnection {
         {
             buffer.put_slice(&[first]);
             return Poll::Ready(Ok(()));
+        }
+        // The replies to keepalive pings lead here even if the client is idle.
+        if self.seat.is_abandoned() {
+            return Poll::Ready(Err(io::ErrorKind::QuotaExceeded.into()));
         }
         let before = buffer.filled().len();
         let polled = Pin::new(&mut self.connection).poll_read(context, buffer);

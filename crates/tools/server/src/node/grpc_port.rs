@@ -6,10 +6,12 @@ use std::time::Duration;
 use futures::Stream;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
 use tonic::service::Routes;
 use tonic::transport::Server;
+use tower::util::MapRequestLayer;
 
-use super::connections::GrpcConnection;
+use super::connections::{GrpcConnection, split_connect_info};
 
 /// A running gRPC server.
 pub(super) struct GrpcPort {
@@ -21,12 +23,13 @@ pub(super) struct GrpcPort {
 impl GrpcPort {
     pub(super) fn open(
         setting: &'static str,
-        mut server: Server,
+        server: Server,
         routes: Routes,
         incoming: impl Stream<Item = io::Result<GrpcConnection>> + Send + 'static,
     ) -> Self {
         let stop = CancellationToken::new();
         let stopped = stop.clone().cancelled_owned();
+        let mut server = server.layer(MapRequestLayer::new(split_connect_info::<Body>));
         let router = server.add_routes(routes);
         let serving = tokio::spawn(router.serve_with_incoming_shutdown(incoming, stopped));
         Self {

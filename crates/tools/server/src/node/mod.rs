@@ -246,8 +246,12 @@ async fn run_internal_clients(
     stop: CancellationToken,
 ) {
     let partitions = broker.watch_schedule();
-    if let Some(client) = callers::connect(broker.clone(), &stop).await {
-        callers.open(client.clone());
+    let (for_interfaces, for_workers) = tokio::join!(
+        callers::connect(broker.interface_routes(), &stop),
+        callers::connect(broker.local_routes(), &stop),
+    );
+    if let Some((for_interfaces, client)) = for_interfaces.zip(for_workers) {
+        callers.open(for_interfaces);
         // Workers decide what to deliver and to delete by what they read.
         let client = client.with_confirmed_reads();
         let schedule = ScheduleConfig {

@@ -8,14 +8,14 @@ use flotilla_client::{
     ErrorCode, FetchOptions, MESSAGE_ID_HEADER, OffsetSpec, PartitionIndex, ProducerRecord,
     Publication, Published, TopicName,
 };
-use flotilla_ingress::CallerClient;
+use flotilla_ingress::{CallerClient, Rate};
 use flotilla_types::limits::RECORD_BYTES_DEFAULT;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::record::new_message_id;
 use crate::body::{ReadBody, declared_length};
-use crate::extract::{Caller, InPath, read_number, topic_name};
+use crate::extract::{Caller, InPath, admit, read_number, topic_name};
 use crate::problem::{Problem, ProblemBody, ProblemCode};
 use crate::state::HttpState;
 
@@ -111,11 +111,21 @@ pub(crate) async fn publish(
     let topic = topic_name(&topic)?;
     let body = read_payload(&state, &caller, &topic, &headers, body).await?;
     let (id, publication) = read_publication(topic.clone(), &headers, body.bytes.clone())?;
+    admit(&state, &caller, Rate::Write, payload_bytes(&publication)).await?;
     let published = caller.publisher.publish(publication).await?;
     if published.duplicate && headers.contains_key(IDEMPOTENCY_KEY) {
         refuse_other_body(&caller, &topic, &published, &body.bytes).await?;
     }
     Ok(Json(PublishedBody::new(id, &topic, published)))
+}
+
+/// The size of key, value and headers.
+fn payload_bytes(publication: &Publication) -> usize {
+    let record = &publication.record;
+    let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+    let headers = record.headers.iter();
+    let headers = headers.map(|header| header.key.len() + length(&header.value));
+    length(&record.key) + length(&record.value) + headers.sum::<usize>()
 }
 
 /// Refuses an idempotency key that was used with another body. The body is compared with the stored record, so every

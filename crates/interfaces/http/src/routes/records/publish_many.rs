@@ -6,14 +6,14 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use flotilla_client::TopicName;
-use flotilla_ingress::{CallerClient, Submitted};
+use flotilla_ingress::{CallerClient, Rate, Submitted};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use super::publish::PublishedBody;
 use super::record::NewRecord;
-use crate::extract::{AtMost, Caller, InPath, media_type, read_object, topic_name};
+use crate::extract::{AtMost, Caller, InPath, admit, media_type, read_object, topic_name};
 use crate::problem::{Problem, ProblemBody, ProblemCode};
 use crate::state::HttpState;
 
@@ -93,6 +93,7 @@ pub(crate) async fn publish_many(
     } else {
         split_array(&body.bytes)?
     };
+    admit(&state, &caller, Rate::Write, body.bytes.len()).await?;
     let outcomes = publish_in_order(&caller, &topic, records).await;
     Ok(respond(outcomes, is_ndjson))
 }

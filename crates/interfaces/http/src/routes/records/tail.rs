@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
@@ -11,7 +12,7 @@ use flotilla_client::{
     Client, ClientError, Consumer, ConsumerConfig, ConsumerRecord, ErrorCode, Offset, OffsetSpec,
     OutOfRange, PartitionIndex, StaleReads, TopicName,
 };
-use flotilla_ingress::{Callers, OwnedCredentials};
+use flotilla_ingress::{Callers, OwnedCredentials, Rate, Seat};
 use futures::{Stream, StreamExt, stream};
 use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
@@ -21,7 +22,7 @@ use super::fetch::read_offset_spec;
 use super::positions::Positions;
 use super::reachable;
 use super::record::RecordBody;
-use crate::extract::{Caller, InPath, InQuery, topic_name};
+use crate::extract::{Caller, InPath, InQuery, admit, topic_name};
 use crate::problem::{Problem, ProblemBody};
 use crate::state::HttpState;
 
@@ -76,11 +77,13 @@ pub(crate) struct TailQuery {
 pub(crate) async fn tail(
     State(state): State<HttpState>,
     credentials: OwnedCredentials,
+    seat: Option<Extension<Seat>>,
     InPath(topic): InPath<String>,
     InQuery(query): InQuery<TailQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    match Tail::open(&state, credentials, &topic, query, &headers).await {
+    let seat = seat.map(|Extension(seat)| seat).unwrap_or_default();
+    match Tail::open(&state, credentials, &seat, &topic, query, &headers).await {
         Ok(tail) => Ok(respond(tail.events())),
         Err(problem) if is_event_source(&headers) && problem.is_retryable() => {
             let later = Event::default().retry(RETRY).comment(problem.into_json());
@@ -122,6 +125,7 @@ impl Tail {
     async fn open(
         state: &HttpState,
         credentials: OwnedCredentials,
+        seat: &Seat,
         topic: &str,
         query: TailQuery,
         headers: &HeaderMap,
@@ -130,6 +134,8 @@ impl Tail {
         let credentials = with_token(credentials, query.access_token.as_deref())?;
         let Caller(caller) = Caller::authenticate(state, credentials.borrowed()).await?;
         admission.admit();
+        state.callers.allowance(&caller.principal).seat(seat)?;
+        admit(state, &caller, Rate::Requests, 1).await?;
         let topic = topic_name(topic)?;
         let permit = state.tails.clone().try_acquire_owned().map_err(|_| {
             let detail = format!(

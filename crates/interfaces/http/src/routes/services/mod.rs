@@ -15,7 +15,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use self::bodies::{LeaseBody, NewInstanceBody, RenewalBody, ServicesBody, ServicesHealthBody};
-use crate::extract::{Caller, InBody, InPath, InQuery};
+use crate::extract::{Caller, InBody, InPath, InQuery, UncountedCaller};
 use crate::problem::{Problem, ProblemBody};
 
 const WAIT_MS_DEFAULT: u32 = 30_000;
@@ -242,7 +242,7 @@ pub(crate) async fn register(
     ),
 )]
 pub(crate) async fn renew(
-    Caller(caller): Caller,
+    UncountedCaller(caller): UncountedCaller,
     InPath((service, id)): InPath<(String, String)>,
     InBody(body): InBody<RenewalBody>,
 ) -> Result<StatusCode, Problem> {
@@ -272,7 +272,7 @@ pub(crate) async fn renew(
     ),
 )]
 pub(crate) async fn deregister(
-    Caller(caller): Caller,
+    UncountedCaller(caller): UncountedCaller,
     InPath((service, id)): InPath<(String, String)>,
     InQuery(query): InQuery<RegistrationQuery>,
 ) -> Result<StatusCode, Problem> {

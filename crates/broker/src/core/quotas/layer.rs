@@ -1,0 +1,163 @@
+//! Middleware that attaches the [`Payer`] to a call. For gRPC clients, it also enforces the quotas on connections and
+//! requests. It runs after authentication.
+
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use flotilla_protocol::{ApiError, PacedByInterface, read_timeout};
+use flotilla_quota::{Rate, Seat};
+use flotilla_types::Principal;
+use tonic::Status;
+use tonic::codegen::{Service, http};
+use tonic::service::Routes;
+use tower::Layer;
+
+use super::account_of;
+use crate::core::node::Node;
+use crate::core::usage::Payer;
+use crate::limits::QUOTA_CALL_DELAY_MS_MAX;
+
+/// These calls are never counted. If they were late, members and instances would lose their sessions, and work would be
+/// repeated. The calls about quotas let a principal find out why it is slow.
+const FREE_CALLS: &[&str] = &[
+    "ConsumerGroups/CommitOffsets",
+    "ConsumerGroups/Heartbeat",
+    "ConsumerGroups/JoinGroup",
+    "ConsumerGroups/LeaveGroup",
+    "Jobs/AnswerQuestion",
+    "Jobs/ReleaseJob",
+    "Jobs/RenewJob",
+    "Quotas/ChangeQuotas",
+    "Quotas/DescribeQuotaUsage",
+    "Quotas/ListQuotas",
+    "ServiceMessages/ReplyToCall",
+    "Services/DeregisterInstance",
+    "Services/RenewInstance",
+];
+/// Every client begins with this call. Without authentication, it is free, because the caller may be an administrator.
+const FIRST_CALL: &str = "Metadata/GetMetadata";
+
+/// For the client port.
+pub(crate) fn for_clients(routes: Routes, node: &Arc<Node>) -> Routes {
+    through(routes, node, true)
+}
+
+/// For the other interfaces of this process.
+pub(crate) fn for_interfaces(routes: Routes, node: &Arc<Node>) -> Routes {
+    through(routes, node, false)
+}
+
+fn through(routes: Routes, node: &Arc<Node>, is_client_port: bool) -> Routes {
+    let layer = QuotaLayer {
+        node: Arc::clone(node),
+        is_client_port,
+    };
+    Routes::from(routes.into_axum_router().layer(layer))
+}
+
+#[derive(Clone)]
+struct QuotaLayer {
+    node: Arc<Node>,
+    is_client_port: bool,
+}
+
+impl QuotaLayer {
+    async fn admit(&self, head: &mut http::request::Parts) -> Result<(), ApiError> {
+        let Some(payer) = self.payer(head) else {
+            return Ok(());
+        };
+        if let Some(seat) = head.extensions.get::<Seat>() {
+            seat.take(&payer.account)?;
+        }
+        if self.is_client_port && !self.is_free(head.uri.path()) {
+            payer.admit(Rate::Requests, 1).await?;
+        }
+        head.extensions.insert(payer);
+        Ok(())
+    }
+
+    fn payer(&self, head: &http::request::Parts) -> Option<Payer> {
+        let principal = match head.extensions.get::<Principal>() {
+            Some(_) if head.extensions.get::<PacedByInterface>().is_some() => return None,
+            Some(principal) => principal.clone(),
+            None => self.is_client_port.then(Principal::anonymous)?,
+        };
+        // A call can wait for two quotas, and must then still have time for its work.
+        let share = read_timeout(&head.headers).map_or(Duration::MAX, |timeout| timeout / 3);
+        Some(Payer {
+            account: account_of(&self.node, &principal),
+            principal,
+            is_grpc_client: self.is_client_port,
+            wait_max: share.min(Duration::from_millis(QUOTA_CALL_DELAY_MS_MAX)),
+        })
+    }
+
+    fn is_free(&self, path: &str) -> bool {
+        let call = path.strip_prefix("/flotilla.v1.").unwrap_or(path);
+        FREE_CALLS.contains(&call) || (call == FIRST_CALL && self.node.authenticator.is_none())
+    }
+}
+
+impl<S> Layer<S> for QuotaLayer {
+    type Service = WithQuotas<S>;
+
+    fn layer(&self, inner: S) -> WithQuotas<S> {
+        let layer = self.clone();
+        WithQuotas { layer, inner }
+    }
+}
+
+#[derive(Clone)]
+struct WithQuotas<S> {
+    layer: QuotaLayer,
+    inner: S,
+}
+
+impl<S, B, R> Service<http::Request<B>> for WithQuotas<S>
+where
+    S: Service<http::Request<B>, Response = http::Response<R>, Error = Infallible>
+        + Clone
+        + Send
+        + 'static,
+    S::Future: Send,
+    B: Send + 'static,
+    R: Default,
+{
+    type Response = http::Response<R>;
+    type Error = Infallible;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, request: http::Request<B>) -> Self::Future {
+        // The instance that is ready must be used for this request.
+        let next = self.clone();
+        let Self { layer, mut inner } = std::mem::replace(self, next);
+        Box::pin(async move {
+            let (mut head, body) = request.into_parts();
+            match layer.admit(&mut head).await {
+                Ok(()) => inner.call(http::Request::from_parts(head, body)).await,
+                Err(error) => Ok(Status::from(error).into_http()),
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_protocol::public_method;
+
+    use super::*;
+
+    #[test]
+    fn free_calls_exist() {
+        for call in FREE_CALLS.iter().chain([&FIRST_CALL]) {
+            assert_eq!(public_method(&format!("/flotilla.v1.{call}")), Some(*call));
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Enforces quotas.
+//!
+//! | Quota | Checked by |
+//! |---|---|
+//! | requests, connections | [`layer`] for gRPC, before a request is read; the other interfaces for their own protocols |
+//! | written and read bytes | the calls that carry records, with the payer that the layer attaches |
+//! | stored bytes | [`storage`], with sizes that the nodes report to each other |
+//! | partitions | the metadata group, for proposals that [`partitions`] has marked |
+
+pub(crate) mod layer;
+pub(crate) mod partitions;
+pub(crate) mod reports;
+pub(crate) mod storage;
+
+use std::sync::Arc;
+
+use flotilla_config::{QuotaKind, QuotaLimits};
+use flotilla_quota::Account;
+use flotilla_state::access::{AccessAction, Resource};
+use flotilla_state::metadata::{MetadataState, Topic};
+use flotilla_types::{Principal, PrincipalKind};
+
+use crate::core::node::Node;
+
+/// Whether no quota applies. Such a principal could remove its quota anyway. Without authentication, only nodes are exempt.
+pub(crate) fn is_exempt(node: &Node, principal: &Principal) -> bool {
+    principal.kind() == PrincipalKind::Node
+        || (node.authenticator.is_some()
+            && node.may(principal, AccessAction::Alter, Resource::Access))
+}
+
+pub(crate) fn account_of(node: &Node, principal: &Principal) -> Arc<Account> {
+    let is_exempt = is_exempt(node, principal);
+    let accounts = &node.usage.accounts;
+    accounts.open(principal, is_exempt, || limits_of(node, principal))
+}
+
+/// Gives all accounts the limits of the current metadata.
+pub(crate) fn update_limits(node: &Node) {
+    let accounts = &node.usage.accounts;
+    accounts.set_limits(|principal| limits_of(node, principal));
+}
+
+/// The limits of a principal that is not exempt.
+pub(crate) fn limits_of(node: &Node, principal: &Principal) -> QuotaLimits {
+    let limits = node.state().quotas().limits_of(principal);
+    match node.authenticator {
+        Some(_) => limits,
+        // Administrators cannot be recognised, and must always be able to connect.
+        None => limits.without(QuotaKind::Connections),
+    }
+}
+
+/// The topics that count against a principal: its own, and those without an owner on which it may perform one of `actions`.
+fn topics_of<'a>(
+    node: &'a Node,
+    state: &'a MetadataState,
+    principal: &'a Principal,
+    actions: &'a [AccessAction],
+) -> impl Iterator<Item = &'a Topic> {
+    state.public_topics().filter(move |topic| {
+        let may = |action: &AccessAction| {
+            node.may(principal, *action, Resource::Topic(topic.name.as_str()))
+        };
+        match state.owner_of(topic) {
+            Some(owner) => is_same(owner, principal),
+            None => actions.iter().any(may),
+        }
+    })
+}
+
+/// Compares without scopes and claims.
+pub(crate) fn is_same(one: &Principal, other: &Principal) -> bool {
+    one.kind() == other.kind() && one.name() == other.name()
+}

@@ -1,0 +1,102 @@
+//! Collects from all nodes the sizes of their replicas, and what a principal uses there.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use flotilla_config::QuotaKind;
+use flotilla_protocol::internal::v1::quota_link_client::QuotaLinkClient;
+use flotilla_protocol::internal::v1::{ReportUsageRequest, ReportUsageResponse};
+use flotilla_state::metadata::{NodeDuty, QuotaTable, Topic};
+use flotilla_types::{NodeId, Principal, RaftGroupId};
+use futures::future::{BoxFuture, join_all};
+use tokio::time::timeout;
+
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+use crate::core::usage::Sizes;
+
+const ASK_TIMEOUT: Duration = Duration::from_millis(1_200);
+
+#[derive(Default)]
+pub(crate) struct Reports {
+    pub(crate) sizes: Sizes,
+    /// The highest use on one node.
+    pub(crate) used: BTreeMap<QuotaKind, u64>,
+    pub(crate) missing: Vec<NodeId>,
+}
+
+impl Reports {
+    pub(crate) fn collect<'a>(
+        node: &'a Node,
+        principal: Option<&'a Principal>,
+    ) -> BoxFuture<'a, Self> {
+        Box::pin(async move {
+            let request = ReportUsageRequest {
+                principal: principal.map(ToString::to_string),
+            };
+            let mut peers = node.raft.responsive_peers();
+            peers.retain(|peer| node.raft.format_level(*peer) >= Some(QuotaTable::LEVEL));
+            let responses =
+                join_all(peers.iter().map(|peer| ask(node, *peer, request.clone()))).await;
+            let state = node.state();
+            let members = state.nodes().filter(|one| one.duty != NodeDuty::Removed);
+            let mut reports = Self {
+                missing: members.map(|one| one.id).collect(),
+                ..Self::default()
+            };
+            let own = (node.id, Some(own_report(node, principal)));
+            for (from, response) in peers.into_iter().zip(responses).chain([own]) {
+                if let Some(response) = response {
+                    reports.add(from, response);
+                }
+            }
+            reports
+        })
+    }
+
+    fn add(&mut self, from: NodeId, report: ReportUsageResponse) {
+        self.missing.retain(|node| *node != from);
+        for (group, bytes) in report.replica_bytes {
+            let size = self.sizes.entry(RaftGroupId::new(group)).or_default();
+            *size = bytes.max(*size);
+        }
+        for (key, used) in report.used {
+            if let Ok(kind) = QuotaKind::parse(&key) {
+                let highest = self.used.entry(kind).or_default();
+                *highest = used.max(*highest);
+            }
+        }
+    }
+}
+
+pub(crate) fn own_report(node: &Node, principal: Option<&Principal>) -> ReportUsageResponse {
+    let state = node.state();
+    let groups = state.public_topics().flat_map(Topic::raft_groups);
+    let sizes =
+        groups.filter_map(|group| Some((group.get(), node.raft.partition(group)?.stored_bytes())));
+    let mut report = ReportUsageResponse {
+        replica_bytes: sizes.collect(),
+        used: BTreeMap::new(),
+    };
+    let accounts = principal.map(|principal| node.usage.accounts.of(principal));
+    for (kind, used) in accounts.iter().flatten().flat_map(|account| account.used()) {
+        *report.used.entry(kind.to_string()).or_default() += used;
+    }
+    report
+}
+
+async fn ask(
+    node: &Node,
+    peer: NodeId,
+    request: ReportUsageRequest,
+) -> Option<ReportUsageResponse> {
+    let asking = async {
+        let mut client = QuotaLinkClient::new(node.peers.channel(peer).await?);
+        // This timeout would close the connection, which other calls share. So it is the longer one.
+        let request = Origin::ask_only(request, node.peers.cluster(), 2 * ASK_TIMEOUT);
+        let response = client.report_usage(request).await;
+        response.map_err(|status| node.peers.failed_to_read(peer, &status))
+    };
+    let response = timeout(ASK_TIMEOUT, asking).await;
+    Some(response.ok()?.ok()?.into_inner())
+}

@@ -1,0 +1,15 @@
+//! What principals use. [`quotas`](super::quotas) compares it with their limits.
+
+mod payer;
+mod storage;
+
+use flotilla_quota::Accounts;
+
+pub(crate) use self::payer::Payer;
+pub(crate) use self::storage::{Sizes, Storage};
+
+#[derive(Default)]
+pub(crate) struct Usage {
+    pub(crate) accounts: Accounts,
+    pub(crate) storage: Storage,
+}
