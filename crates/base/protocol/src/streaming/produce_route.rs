@@ -22,6 +22,7 @@ use super::messages::{MessagePart, MessageParts};
 use super::{PREFIX_BYTES, PRODUCE_STREAM_PATH};
 use crate::codec::{RoomyCodec, RoomyEncoder};
 use crate::limits::GRPC_MESSAGE_BYTES_MAX;
+use crate::request_items;
 use crate::v1::produce_server::{Produce, ProduceServer};
 use crate::v1::{ProduceRequest, ProduceResponse};
 
@@ -152,7 +153,10 @@ impl Decoder for Bypass {
 
     fn decode(&mut self, small: &mut DecodeBuf<'_>) -> Result<Option<ProduceRequest>, Status> {
         let decoded = match self.replace(None) {
-            Some(large) => ProduceRequest::decode(large),
+            Some(large) => {
+                request_items::check::<ProduceRequest>(&large).map_err(Status::out_of_range)?;
+                ProduceRequest::decode(large)
+            }
             None => ProduceRequest::decode(small),
         };
         decoded
