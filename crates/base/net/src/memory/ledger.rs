@@ -39,7 +39,7 @@ enum Lane {
     Prompt,
     New,
     Slow,
-    /// For administrators, in addition to the capacity. Requests never wait in it.
+    /// For administrators and searches, in addition to the capacity. Requests never wait in it.
     Reserve,
 }
 
@@ -130,6 +130,15 @@ impl<T> Ledger<T> {
             return None;
         };
         Some(self.grant(lane, bytes, connection.cloned()))
+    }
+
+    /// Grants an estimate even if there is no room.
+    pub(super) fn grant_reserve(
+        &mut self,
+        bytes: usize,
+        connection: Option<&ConnectionHandle>,
+    ) -> Grant {
+        self.grant(Lane::Reserve, bytes, connection.cloned())
     }
 
     /// Records memory that is already allocated, even if there is no room.

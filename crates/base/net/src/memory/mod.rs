@@ -19,7 +19,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 pub use ledger::Usage;
-pub use pool::{Lease, Pool, Reservation};
+pub use pool::{Lease, Pool, Reservation, with_priority};
 
 const MIB: usize = 1 << 20;
 /// Shares are given in 64ths of the limit.

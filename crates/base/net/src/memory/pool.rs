@@ -15,6 +15,10 @@ use crate::connection::ConnectionHandle;
 
 type Notify = oneshot::Sender<Lease>;
 
+tokio::task_local! {
+    static HAS_PRIORITY: ();
+}
+
 /// Cheap to clone; clones share all state.
 ///
 /// Methods with a `connection` take memory whose release depends on that client. If it stalls while others wait, its
@@ -46,6 +50,11 @@ struct Leased {
     _lease: Lease,
 }
 
+/// Runs work whose reservations never wait. Only a few of them may run at a time, each with one reservation at a time.
+pub fn with_priority<F: Future>(work: F) -> impl Future<Output = F::Output> + use<F> {
+    HAS_PRIORITY.scope((), work)
+}
+
 impl Pool {
     /// A pool without a limit.
     pub(super) fn new(name: &'static str) -> Self {
@@ -73,6 +82,10 @@ impl Pool {
     pub fn reserve(&self, bytes: usize, connection: Option<&ConnectionHandle>) -> Reservation {
         let mut ledger = self.ledger.lock();
         if let Some(grant) = ledger.try_grant(bytes, connection) {
+            return Reservation(Outcome::Granted(Some(self.lease(grant))));
+        }
+        if HAS_PRIORITY.try_with(|()| ()).is_ok() {
+            let grant = ledger.grant_reserve(bytes, connection);
             return Reservation(Outcome::Granted(Some(self.lease(grant))));
         }
         let (notify, granted) = oneshot::channel();

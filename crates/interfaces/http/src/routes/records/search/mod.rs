@@ -11,6 +11,7 @@ mod selector;
 use axum::Json;
 use axum::extract::State;
 use flotilla_client::{Admin, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicName};
+use flotilla_net::memory::with_priority;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -108,7 +109,8 @@ pub(crate) async fn search(
         selector: Selector::new(conditions, place, share),
         limit,
     };
-    let records = merge::find(&source, &mut scans).await?;
+    // A search reads many times, and others wait for its place meanwhile.
+    let records = with_priority(Box::pin(merge::find(&source, &mut scans))).await?;
     let positions = scans.iter().map(|scan| (scan.partition, scan.position()));
     let remaining = remaining(&scans);
     Ok(Json(SearchBody {
