@@ -23,7 +23,7 @@ const STARVED_AFTER: Duration = Duration::from_millis(500);
 /// A client is stalled if it does not transfer this fraction of what it holds within [`STALL_TIMEOUT`].
 const PROGRESS_DIVISOR: usize = 32;
 /// Less memory does not make a client slow, and is no reason to close its connection.
-const NOTABLE_BYTES: usize = 64 << 10;
+const NOTABLE_BYTES: usize = 8 << 10;
 
 /// The state of a pool, for operators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

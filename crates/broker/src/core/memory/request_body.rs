@@ -19,6 +19,8 @@ use tonic::Status;
 
 /// Smaller messages never wait. Heartbeats, offset commits and nearly all requests of administrators are among them.
 const LARGE_BYTES: usize = 16 << 10;
+/// A smaller request may wait long for its response, even while memory is short.
+const ORDINARY_BYTES: usize = 64 << 10;
 const PRODUCE_PREFIX: &str = "/flotilla.v1.Produce/";
 
 /// Keeps the memory of the last message until the call has its response.
@@ -122,7 +124,7 @@ impl http_body::Body for RequestBody {
                 }
                 Some(MessagePart::Frame(frame)) => {
                     if let Memory::Held(lease) = &self.memory
-                        && self.waits_for_node
+                        && (self.waits_for_node || lease.bytes() < ORDINARY_BYTES)
                         && self.parts.is_between_messages()
                     {
                         lease.detach();

@@ -12,6 +12,8 @@ use tokio::time::timeout;
 
 /// Smaller requests never wait. Heartbeats and nearly all requests of administrators are among them.
 pub(super) const LARGE_BYTES: usize = 8 << 10;
+/// A smaller request may wait long for its response, even while memory is short.
+const ORDINARY_BYTES: usize = 64 << 10;
 /// The first field of a produce request.
 const PRODUCE_KEY: [u8; 2] = [0, 0];
 
@@ -36,8 +38,8 @@ pub(super) async fn read(
                 return Ok(None);
             }
         }
-        // It waits for the disks now. The client decides how long other requests wait.
-        if request.starts_with(&PRODUCE_KEY) {
+        // A produce request waits for the disks now. The client decides how long other requests wait.
+        if request.starts_with(&PRODUCE_KEY) || length < ORDINARY_BYTES {
             lease.detach();
         }
         Ok(Some(lease.attach(request.freeze())))

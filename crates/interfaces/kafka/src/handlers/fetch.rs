@@ -10,7 +10,7 @@ use flotilla_client::{
 };
 use flotilla_ingress::Rate;
 use flotilla_net::ConnectionHandle;
-use flotilla_net::memory::budget;
+use flotilla_net::memory::{Lease, budget};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -121,6 +121,7 @@ pub(super) async fn handle(
         .map(StoredBatches::bytes)
         .sum();
     if bytes > 0 {
+        let _memory = hold(bytes);
         allowance.pace(Rate::Read, bytes).await;
     }
     response.throttle_for(allowance.debt(Rate::Read));
@@ -220,9 +221,7 @@ async fn read_all(client: &Client, partitions: Vec<&mut Partition>, limits: &Lim
         return;
     }
     // A reader gives up the memory of its batches when it is asked for more.
-    let mut memory = budget()
-        .responses
-        .charge(0, ConnectionHandle::current().as_ref());
+    let mut memory = hold(0);
     while !is_enough(bytes) {
         memory.settle(bytes);
         // With enough bytes, other partitions are added only if they need no wait.
@@ -246,6 +245,14 @@ async fn read_all(client: &Client, partitions: Vec<&mut Partition>, limits: &Lim
         }
         waiting.push(next_of(partition, reader));
     }
+}
+
+/// Counts batches that wait in the node before their response is written.
+fn hold(bytes: usize) -> Lease {
+    let connection = ConnectionHandle::current();
+    let lease = budget().responses.charge(bytes, connection.as_ref());
+    lease.detach();
+    lease
 }
 
 /// A request that holds batches must not wait for more memory, because all requests could be doing the same.
