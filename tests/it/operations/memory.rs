@@ -3,21 +3,22 @@
 use std::time::Duration;
 
 use flotilla_client::{
-    Client, Credentials, ErrorCode, FetchOptions, Offset, OffsetSpec, ProducerConfig,
-    ProducerRecord, TopicName, endpoint,
+    Client, ErrorCode, FetchOptions, Offset, OffsetSpec, ProducerConfig, ProducerRecord, TopicName,
+    endpoint,
 };
 use flotilla_harness::cluster::{Cluster, ClusterOptions, Node, flotilla};
 use flotilla_harness::condition::until;
 use flotilla_harness::http::{HttpConnection, HttpRequest, ask, get};
 use flotilla_harness::phase::phase;
 use flotilla_harness::text::TextConnection;
-use flotilla_protocol::v1;
 use flotilla_protocol::v1::fetch_client::FetchClient;
+use flotilla_protocol::{ApiError, v1};
 use tokio::net::TcpStream;
 
 use crate::kafka::protocol::{Connection, connect_to_leader, encode, fetch, framed};
 use crate::security::access::Guarded;
 use crate::support::interfaces::assert_problem;
+use crate::support::raw_api::RawNode;
 use crate::support::topics::{FIRST, create, name};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -161,11 +162,12 @@ async fn administrators_connect_to_full_ports() {
     phase("gRPC");
     let late = guarded.client(administrator).await.unwrap();
     late.admin().list_topics().await.unwrap();
-    let mut hasty = guarded.cluster.client_config();
-    hasty.deadline = Duration::from_millis(500);
-    hasty.credentials = Some(Credentials::bearer(&team).unwrap());
-    let refused = Client::connect(hasty).await.unwrap_err();
-    assert_eq!(refused.code(), ErrorCode::Overloaded, "{refused}");
+    let mut request = tonic::Request::new(v1::ListTopicsRequest::default());
+    let bearer = format!("Bearer {team}").parse().unwrap();
+    request.metadata_mut().insert("authorization", bearer);
+    let refused = RawNode::of(node).topics().list_topics(request).await;
+    let refused = ApiError::from_status(&refused.unwrap_err());
+    assert_eq!(refused.code, ErrorCode::Overloaded, "{refused}");
 
     phase("HTTP");
     let address = node.http_address();
