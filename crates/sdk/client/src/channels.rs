@@ -69,11 +69,17 @@ impl Channels {
         }
     }
 
-    pub(crate) fn compute_share(&self) -> Share {
+    /// `None` unless the client runs inside a node, for one of its callers.
+    pub(crate) fn principal_share(&self) -> Option<Share> {
         match &self.caller {
-            Caller::Principal(principal) => Share::of(principal),
-            Caller::Connection | Caller::Credentials(_) => Share::for_purpose("clients"),
+            Caller::Principal(principal) => Some(Share::of(principal)),
+            Caller::Connection | Caller::Credentials(_) => None,
         }
+    }
+
+    pub(crate) fn compute_share(&self) -> Share {
+        self.principal_share()
+            .unwrap_or_else(|| Share::for_purpose("clients"))
     }
 
     /// Returns the same connections, used on behalf of another caller.

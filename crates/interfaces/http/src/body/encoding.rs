@@ -10,6 +10,8 @@ use crate::problem::{ACCEPTED_ENCODINGS, Problem, ProblemCode};
 
 /// Maximum window size of Zstandard, as a power of two: 8 MiB, the limit of browsers (RFC 9659).
 const ZSTD_WINDOW_LOG_MAX: u32 = 23;
+/// Input is read in steps of this many bytes. Empty blocks give no output, but megabytes of them take seconds.
+const INPUT_STEP_BYTES: usize = 16 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ContentCoding {
@@ -18,7 +20,7 @@ pub(crate) enum ContentCoding {
     Zstd,
 }
 
-/// Decompresses a body incrementally.
+/// Decompresses a body incrementally. A read fails with `WouldBlock` if other tasks should run before it is repeated.
 pub(crate) type Decompressor<'a> = Box<dyn Read + Send + 'a>;
 
 impl ContentCoding {
@@ -49,7 +51,7 @@ impl ContentCoding {
 
     pub(crate) fn decompress(self, compressed: &[u8]) -> io::Result<Decompressor<'_>> {
         Ok(match self {
-            Self::Gzip => Box::new(MultiGzDecoder::new(compressed)),
+            Self::Gzip => Box::new(MultiGzDecoder::new(Paced::new(compressed))),
             Self::Deflate => Box::new(Deflated {
                 // The standard requires the zlib format. Some clients send raw deflate data.
                 state: Decompress::new(is_zlib(compressed)),
@@ -57,11 +59,37 @@ impl ContentCoding {
                 is_complete: false,
             }),
             Self::Zstd => {
-                let mut decoder = zstd::Decoder::with_buffer(compressed)?;
+                let mut decoder = zstd::Decoder::new(Paced::new(compressed))?;
                 decoder.window_log_max(ZSTD_WINDOW_LOG_MAX)?;
                 Box::new(decoder)
             }
         })
+    }
+}
+
+/// Input that fails with `WouldBlock` between two steps.
+struct Paced<'a> {
+    rest: &'a [u8],
+    pauses: bool,
+}
+
+impl<'a> Paced<'a> {
+    const fn new(rest: &'a [u8]) -> Self {
+        Self {
+            rest,
+            pauses: false,
+        }
+    }
+}
+
+impl Read for Paced<'_> {
+    fn read(&mut self, step: &mut [u8]) -> io::Result<usize> {
+        if std::mem::take(&mut self.pauses) {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        let length = (&mut self.rest).take(INPUT_STEP_BYTES as u64).read(step)?;
+        self.pauses = !self.rest.is_empty();
+        Ok(length)
     }
 }
 
@@ -79,17 +107,18 @@ impl Read for Deflated<'_> {
         }
         let (taken, given) = (self.state.total_in(), self.state.total_out());
         let flush = FlushDecompress::None;
-        let status = self
-            .state
-            .decompress(self.compressed, decompressed, flush)?;
+        let step = &self.compressed[..self.compressed.len().min(INPUT_STEP_BYTES)];
+        let status = self.state.decompress(step, decompressed, flush)?;
         let taken = (self.state.total_in() - taken) as usize;
         let given = (self.state.total_out() - given) as usize;
         self.compressed = self.compressed.get(taken..).unwrap_or_default();
         self.is_complete = status == Status::StreamEnd;
-        if given == 0 && !self.is_complete {
-            Err(io::ErrorKind::UnexpectedEof.into())
-        } else {
+        if given > 0 || self.is_complete {
             Ok(given)
+        } else if taken > 0 && !self.compressed.is_empty() {
+            Err(io::ErrorKind::WouldBlock.into())
+        } else {
+            Err(io::ErrorKind::UnexpectedEof.into())
         }
     }
 }
@@ -137,6 +166,37 @@ mod tests {
         assert_eq!(coding("identity").unwrap(), None);
         for refused in ["br", "gzip, gzip", "gzip;q=1"] {
             assert!(coding(refused).is_err(), "{refused}");
+        }
+    }
+
+    #[test]
+    fn input_without_output_is_read_in_steps() {
+        let gzip = |text: &[u8]| {
+            let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+            encoder.write_all(text).unwrap();
+            encoder.finish().unwrap()
+        };
+        let zstd = |text: &[u8]| zstd::encode_all(text, 0).unwrap();
+        let mut deflate = DeflateEncoder::new(Vec::new(), Compression::default());
+        deflate.write_all(TEXT).unwrap();
+        let empty_block = vec![0, 0, 0, 0xff, 0xff];
+        for (coding, empty, last) in [
+            (ContentCoding::Gzip, gzip(b""), gzip(TEXT)),
+            (
+                ContentCoding::Deflate,
+                empty_block,
+                deflate.finish().unwrap(),
+            ),
+            (ContentCoding::Zstd, zstd(b""), zstd(TEXT)),
+        ] {
+            let compressed = [empty.repeat(4 * INPUT_STEP_BYTES / empty.len()), last].concat();
+            let mut reader = coding.decompress(&compressed).unwrap();
+            let (mut text, mut pauses) = (Vec::new(), 0);
+            while let Err(error) = reader.read_to_end(&mut text) {
+                assert_eq!(error.kind(), io::ErrorKind::WouldBlock, "{coding:?}");
+                pauses += 1;
+            }
+            assert!(text == TEXT && pauses >= 2, "{coding:?}: {pauses}");
         }
     }
 

@@ -3,7 +3,7 @@
 
 mod encoding;
 
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,9 +91,13 @@ impl Bodies {
         let mut read = Vec::new();
         let mut step = vec![0; STEP];
         loop {
-            let length = compressed
-                .read(&mut step)
-                .map_err(|error| corrupt(&error))?;
+            let length = match compressed.read(&mut step) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    yield_now().await;
+                    continue;
+                }
+                length => length.map_err(|error| corrupt(&error))?,
+            };
             if length == 0 {
                 return Ok(ReadBody {
                     bytes: read.into(),

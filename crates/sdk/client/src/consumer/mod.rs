@@ -15,6 +15,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use flotilla_batch::{BatchError, Record};
+use flotilla_compute::{Panicked, Share};
 use flotilla_protocol::OffsetSpec;
 use flotilla_types::{Offset, PartitionIndex, TopicId, TopicName};
 use futures::Stream;
@@ -74,12 +75,20 @@ struct Assigned {
     has_failed: bool,
 }
 
+type DecodedBatch = Result<Vec<Record>, BatchError>;
+
 /// The batches of one response, which are decoded one by one.
 struct Current {
     source: PartitionName,
     batches: Batches,
     /// Records of the batch that was decoded last.
     records: std::vec::IntoIter<Record>,
+    /// Set if large batches are decoded in the background, because the consumer runs on the threads of a node.
+    share: Option<Share>,
+    /// Decodes the next batch. It is a task, so that a cancelled `poll` does not start it again.
+    deferred: Option<AbortOnDropHandle<Result<DecodedBatch, Panicked>>>,
+    /// The records of the next batch, if they were decoded in the background.
+    decoded: Option<DecodedBatch>,
 }
 
 impl Consumer {
@@ -289,6 +298,10 @@ impl Consumer {
             if self.has_record()? {
                 return Ok(true);
             }
+            if let Some(current) = &mut self.current {
+                current.finish_deferred().await;
+                continue;
+            }
             match self.queue.try_recv() {
                 Ok(fetched) => self.take_in(fetched)?,
                 Err(_) if self.has_ended() => return Ok(false),
@@ -309,6 +322,9 @@ impl Consumer {
         while records.len() < count {
             if self.has_record()? {
                 self.take_from_current(count, records);
+            } else if self.current.is_some() {
+                // Its next batch is deferred.
+                return Ok(());
             } else {
                 match self.queue.try_recv() {
                     Ok(fetched) => self.take_in(fetched)?,
@@ -345,6 +361,7 @@ impl Consumer {
         };
         match current.decode() {
             Ok(true) => Ok(true),
+            Ok(false) if current.deferred.is_some() => Ok(false),
             Ok(false) => {
                 let (next, end) = (current.batches.next, current.batches.end);
                 let next = end.map_or(next, |end| end.min(next));
@@ -382,6 +399,9 @@ impl Consumer {
                     source: fetched.source,
                     batches,
                     records: Vec::new().into_iter(),
+                    share: self.core.channels.principal_share(),
+                    deferred: None,
+                    decoded: None,
                 });
             }
             Event::Trouble(error) => return Err(error),
@@ -407,7 +427,7 @@ impl Consumer {
 }
 
 impl Current {
-    /// Decodes batches until a requested record is found. Returns false at the end.
+    /// Decodes batches until a requested record is found. Returns false at the end, or at a batch that is deferred.
     fn decode(&mut self) -> Result<bool, BatchError> {
         loop {
             match self.records.as_slice().first() {
@@ -418,11 +438,40 @@ impl Current {
                     let end = self.batches.end;
                     return Ok(end.is_none_or(|end| record.offset < end));
                 }
-                None => match self.batches.batches.pop_front() {
-                    Some(batch) => self.records = batch.records()?.into_iter(),
+                None => match self.decode_next() {
+                    Some(records) => self.records = records?.into_iter(),
                     None => return Ok(false),
                 },
             }
+        }
+    }
+
+    fn decode_next(&mut self) -> Option<DecodedBatch> {
+        let batch = self.batches.batches.front();
+        let batch = batch.filter(|_| self.deferred.is_none())?;
+        let records = match (self.decoded.take(), &self.share) {
+            (Some(records), _) => records,
+            (None, None) => batch.records(),
+            (None, Some(_)) if let Some(records) = batch.records_briefly() => records,
+            (None, Some(share)) => {
+                let (share, batch) = (share.clone(), batch.clone());
+                let task =
+                    async move { flotilla_compute::run(&share, move || batch.records()).await };
+                self.deferred = Some(AbortOnDropHandle::new(tokio::spawn(task)));
+                return None;
+            }
+        };
+        self.batches.batches.pop_front();
+        Some(records)
+    }
+
+    /// Cancel safe.
+    async fn finish_deferred(&mut self) {
+        if let Some(deferred) = &mut self.deferred {
+            self.decoded = deferred.await.ok().and_then(Result::ok);
+            self.deferred = None;
+            // After a panic, the batch is decoded on this thread, so that the caller sees it.
+            self.share.take_if(|_| self.decoded.is_none());
         }
     }
 
