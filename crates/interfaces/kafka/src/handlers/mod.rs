@@ -112,10 +112,6 @@ pub(crate) async fn begin(
     request.set_flexible(facts.is_flexible(version));
     request.end()?;
     if facts.api == Api::Produce {
-        // As for all other requests. Afterwards, each batch gets an error if the credentials are no longer valid.
-        if !session.has_entered() {
-            session.client().await?;
-        }
         let sent = produce::send(&call, &mut request).boxed().await?;
         return Ok(async move { sent.outcome(&call).await }.boxed());
     }

@@ -21,6 +21,8 @@ use crate::session::throttle::produce_debt;
 
 /// The first version with topic ids.
 const TOPIC_ID_SINCE: i16 = 13;
+/// Without credentials, each of this many topics and partitions gets an error. With more, the connection is closed.
+const UNAUTHENTICATED_ITEMS_MAX: usize = 64;
 /// Instead of an offset or a time.
 const ABSENT: i64 = -1;
 const BEHIND_FAILED_BATCH: &str = "the batch was not stored, because an earlier batch for its partition has failed: \
@@ -64,6 +66,10 @@ pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, Fata
     })?
     .unwrap_or_default();
     let timeout = Duration::from_millis(timeout_ms.max(1) as u64);
+    let items: usize = topics.iter().map(|(_, batches)| 1 + batches.len()).sum();
+    if items > UNAUTHENTICATED_ITEMS_MAX && !call.session.has_entered() {
+        call.client().await?;
+    }
     let batches = topics.iter().flat_map(|(_, batches)| batches);
     let bytes = batches
         .filter_map(|(_, batch)| batch.as_ref())
