@@ -50,6 +50,10 @@ impl Image {
 
     /// Creates an empty file system. Existing data is lost.
     pub(super) async fn format(&self) -> Result<(), DiskError> {
+        // Another mount namespace may keep the old file system alive, and a mount of the same file would return to it.
+        if self.file.exists() {
+            fs::remove_file(&self.file).map_err(in_file(&self.file))?;
+        }
         let file = File::create(&self.file).map_err(in_file(&self.file))?;
         file.set_len(self.bytes).map_err(in_file(&self.file))?;
         let options = "-q -F -m 0 -E lazy_itable_init=1,lazy_journal_init=1";
