@@ -12,7 +12,6 @@ mod caller;
 mod codec;
 mod connector_question;
 mod connector_topics;
-mod fetch_stream;
 mod grpc_timeout;
 mod hello;
 mod history;
@@ -40,9 +39,6 @@ pub use api_error::{
 };
 pub use connector_question::ConnectorQuestion;
 pub use connector_topics::connector_progress_topic;
-pub use fetch_stream::{
-    FETCH_PATH, FetchResponses, fetch_request, fetch_response, read_fetch_request,
-};
 pub use grpc_timeout::{read_timeout, write_timeout};
 pub use history::{HISTORY_PERIOD, history_topic};
 pub use internal_use::InternalUse;
@@ -55,7 +51,10 @@ pub use scheduled_topics::{
     schedule_dead_letter_topic, schedule_job, schedule_progress_topic, scheduled_topic,
 };
 pub use status_map::map_status;
-pub use streaming::{MessagePart, MessageParts, ProduceRoute, call_produce_stream};
+pub use streaming::{
+    FETCH_PATH, FetchResponses, MessagePart, MessageParts, ProduceRoute, call_produce_stream,
+    fetch_request, fetch_response, read_fetch_request,
+};
 pub use subscription_topics::{attempts_topic, dead_letter_topic, progress_topic};
 pub use trace_parent::TraceParent;
 

@@ -21,6 +21,7 @@ use tonic::codegen::tokio_stream::Stream;
 use tonic::{Code, Response, Status, Streaming};
 use tonic_prost::ProstDecoder;
 
+use super::PREFIX_BYTES;
 use crate::pieces::{Pieces, PiecesWriter};
 use crate::v1::{FetchRequest, FetchResponse};
 
@@ -28,8 +29,6 @@ use crate::v1::{FetchRequest, FetchResponse};
 pub const FETCH_PATH: &str = "/flotilla.v1.Fetch/Fetch";
 const GRPC_CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/grpc");
 
-/// One byte of flags, and a length of four bytes.
-const PREFIX_BYTES: usize = 5;
 const UNCOMPRESSED: u8 = 0;
 /// Small responses that are available at the same time are combined into a frame of up to this size.
 const SHARED_BYTES: usize = 32 << 10;
