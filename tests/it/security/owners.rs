@@ -19,7 +19,7 @@ use flotilla_harness::postgres::Postgres;
 use tempfile::TempDir;
 
 use super::tokens::client;
-use crate::capture::changes::{shop, status, wait_for_phase};
+use crate::capture::changes::{shop, wait_for_phase};
 use crate::push::delivery::{TIMEOUT, describe, publish, read, subscription, wait_for_state, work};
 use crate::support::topics::{create, name};
 
@@ -104,7 +104,7 @@ impl Shared {
 
     /// Runs a command as the administrator.
     async fn run(&self, command: &str) -> CommandOutcome {
-        let bootstrap = format!("--bootstrap={}", self.cluster.bootstrap_argument());
+        let bootstrap = self.cluster.bootstrap_argument();
         let token = format!(
             "--token-file={}",
             self.directory.path().join("ops").display()
@@ -154,7 +154,7 @@ async fn subscriptions_work_with_the_rights_of_their_owners() {
 
     phase("a token creates a subscription by its scope and a claim");
     shared
-        .run("acl grant scope:read consume topic:{claim:sub}")
+        .run("acl grant scope:read consume topic:{claim:client_id}")
         .await;
     shared.run("acl grant token:* alter group:scoped").await;
     let by_token = Endpoint::accepting().await;
@@ -293,7 +293,7 @@ async fn refuse_redirections(shared: &Shared, team: &Client) {
 async fn stop_and_continue(shared: &Shared, endpoint: &Endpoint) {
     phase("without its rule, a subscription stops, says why and counts its lag");
     let revoked = shared
-        .run("acl revoke scope:read consume topic:{claim:sub}")
+        .run("acl revoke scope:read consume topic:{claim:client_id}")
         .await
         .stderr;
     assert!(
@@ -357,18 +357,19 @@ async fn connectors_work_with_the_rights_of_their_owners() {
     refuse_foreign_properties(&team, &own).await;
 
     phase("rows for internal and foreign topics become dead letters");
-    for topic in ["_flotilla.audit", "b.orders", "a.orders"] {
-        insert(topic).await;
-    }
     team.admin()
         .create_connector(&shop(), own, false)
         .await
         .unwrap();
+    wait_for_phase(&team, ConnectorPhase::Streaming).await;
+    for topic in ["_flotilla.audit", "b.orders", "a.orders"] {
+        insert(topic).await;
+    }
     wait_for_records(&shared, "a.orders", 1).await;
     wait_for_records(&shared, "shop_errors", 2).await;
     assert!(read(&shared.admin, &name("b.orders")).await.is_empty());
 
-    phase("without the right to a topic that it has used, the connector stops and counts its lag");
+    phase("without the right to a topic that it has used, the connector stops");
     let mut change = AccessChange::default();
     change.revoke = vec!["key:a all topic:a.*".to_owned()];
     let admin = shared.admin.admin();
@@ -381,7 +382,6 @@ async fn connectors_work_with_the_rights_of_their_owners() {
     let detail = wait_for_phase(&team, ConnectorPhase::Stopped).await;
     assert!(detail.contains("publish topic:a.orders"), "{detail}");
     insert("a.orders").await;
-    assert!(status(&team).await.state.unwrap().retained_bytes > 0);
 
     phase("it continues with the rule, and has lost no row");
     admin

@@ -60,6 +60,16 @@ impl Compiler {
         built.map_err(|reason| invalid(expression, &reason))
     }
 
+    /// Translates the text that replaces a match of an expression from [`Self::whole`]. An expression that was not compiled
+    /// has no groups, so the references to them stay as they are.
+    pub(crate) fn replacement(&self, text: &str, expression: &Regex) -> Result<String, String> {
+        if self.compiles {
+            replacement(text, expression)
+        } else {
+            Ok(text.replace('\\', ""))
+        }
+    }
+
     /// Expressions with commas between, of which one has to match a whole name. `None` if the list is empty.
     pub(crate) fn names(&mut self, list: &str) -> Result<Option<NamePattern>, String> {
         refuse_long(list)?;
@@ -163,7 +173,7 @@ pub(crate) fn split_list(list: &str) -> Vec<String> {
 }
 
 /// The text with which Java replaces a match, in the form of [`Regex::replace`]: `$1` is a group, and `\$` a dollar.
-pub(crate) fn replacement(text: &str, expression: &Regex) -> Result<String, String> {
+fn replacement(text: &str, expression: &Regex) -> Result<String, String> {
     if text.len() > RENAMING_BYTES_MAX {
         return Err(format!(
             "has {} bytes, but the limit is {RENAMING_BYTES_MAX}",

@@ -1,6 +1,6 @@
 //! `transforms`: the transformations of Kafka Connect that are supported.
 
-use crate::expressions::{self, Case};
+use crate::expressions::Case;
 use crate::limits::CONNECTOR_TRANSFORMS_MAX;
 use crate::property::{Property, Support};
 use crate::reader::Reader;
@@ -83,7 +83,8 @@ pub(crate) fn read_renaming_of(
     let expression = expression
         .map_err(|message| reader.error(regex, message))
         .ok()?;
-    let text = expressions::replacement(&reader.known_or_default(replacement)?, &expression);
+    let text = reader.known_or_default(replacement)?;
+    let text = reader.compiler.replacement(&text, &expression);
     let text = text
         .map_err(|message| reader.error(replacement, message))
         .ok()?;

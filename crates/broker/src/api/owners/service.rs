@@ -23,7 +23,6 @@ use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::compute::compute;
 use crate::core::errors;
-use crate::core::metadata::OWNERS_LEVEL;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
@@ -47,8 +46,7 @@ impl OwnerService {
         let node = &*self.node;
         let id = read_id(&request)?;
         node.refuse_when_stopping()?;
-        node.require_level(OWNERS_LEVEL, "changes of owners")
-            .await?;
+        node.require_owners("changes of owners").await?;
         node.catch_up().await?;
         let principal = read_owner(node, request, origin)?;
         let state = node.state();

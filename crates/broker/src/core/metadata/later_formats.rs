@@ -54,6 +54,12 @@ impl Node {
         Err(ApiError::new(ErrorCode::Overloaded, message))
     }
 
+    /// Like [`Self::require_level`] for [`OWNERS_LEVEL`], with an error that clients do not retry until their deadline.
+    pub(crate) async fn require_owners(&self, feature: &str) -> Result<(), ApiError> {
+        let required = self.require_level(OWNERS_LEVEL, feature).await;
+        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+    }
+
     /// Leaves settings out of the configurations of topics that come from a profile and that some nodes do not know
     /// yet, so that topics of this profile can be created during an upgrade.
     pub(crate) async fn leave_out_later_settings<'a>(
@@ -87,7 +93,7 @@ impl Node {
         command: &MetadataCommand,
     ) -> Result<(), ApiError> {
         if has_rules_for_owners(command) {
-            self.require_level(OWNERS_LEVEL, "rules for connectors and secrets")
+            self.require_owners("rules for connectors and secrets")
                 .await?;
         }
         let Some(key) = later_key(command) else {
