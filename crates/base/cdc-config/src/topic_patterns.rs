@@ -115,4 +115,32 @@ mod tests {
             );
         }
     }
+
+    #[test]
+    fn an_outline_has_the_prefixes_of_the_compiled_settings() {
+        let check = |given: &[(&str, &str)], first: &str| {
+            let all = given
+                .iter()
+                .chain(&[("database.url", "postgres://user@host/db")]);
+            let all = all.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+            let properties = all.collect();
+            let outline = ConnectorSettings::outline("shop", &properties).unwrap();
+            let parsed = ConnectorSettings::parse("shop", &properties).unwrap();
+            let prefixes = TopicPatterns::prefixes(&outline);
+            assert_eq!(prefixes, TopicPatterns::prefixes(&parsed.settings));
+            assert_eq!(prefixes[0], first);
+        };
+        check(&[], "cdc_shop-db_");
+        check(&[("outbox", "true")], "");
+        let router = [
+            ("transforms", "route"),
+            (
+                "transforms.route.type",
+                "org.apache.kafka.connect.transforms.RegexRouter",
+            ),
+            ("transforms.route.regex", "cdc_(.*)"),
+            ("transforms.route.replacement", r"shop\.$1"),
+        ];
+        check(&router, "shop.");
+    }
 }

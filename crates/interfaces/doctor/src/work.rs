@@ -166,12 +166,21 @@ fn examine_refused_changes(findings: &mut Findings, connector: &ConnectorDescrip
         );
 }
 
+/// Only the node that runs a connector knows its topics, so a missing right to one of them is only in its state.
+fn connector_remedy(connector: &ConnectorDescription) -> (&'static str, String) {
+    let (name, state) = (&connector.name, connector.state.as_ref());
+    if state.is_some_and(|state| state.detail.contains("connector set-owner")) {
+        let advice = "grant this right with `flotilla acl grant`, or change its owner";
+        (advice, format!("flotilla connector set-owner {name} OWNER"))
+    } else {
+        let advice = "check its database; this also prints the SQL that helps";
+        (advice, format!("flotilla connector doctor {name}"))
+    }
+}
+
 fn examine_connector(findings: &mut Findings, connector: &ConnectorDescription) {
     let name = &connector.name;
-    let diagnose = (
-        "check its database; this also prints the SQL that helps",
-        format!("flotilla connector doctor {name}"),
-    );
+    let diagnose = connector_remedy(connector);
     let (code, problem, (advice, command)) = match &connector.state {
         _ if connector.is_paused => {
             let remedy = (
