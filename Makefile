@@ -310,6 +310,11 @@ chaos-kafka: ## Run chaos for 30 minutes with producers and consumer groups of l
 chaos-services: ## Run chaos for 5 minutes with services that send each other messages, and that crash (SECONDS=, CHAOS_ARGS=)
 	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--workloads services,groups --rate 200 --faults $(SHORT_FAULTS) $(CHAOS_ARGS)"
 
+ZONE_FAULTS := zone-lost,disk-wiped,old-copy
+.PHONY: chaos-zones
+chaos-zones: ## Run chaos for 5 minutes on six nodes in three zones, of which one is killed or loses its disks (SECONDS=, CHAOS_ARGS=)
+	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--nodes 6 --zones 3 --rate 1000 --faults $(ZONE_FAULTS) $(CHAOS_ARGS)"
+
 # The runs are sequential, because each history must fit into memory.
 .PHONY: chaos-long
 chaos-long: ## Run chaos 8 times for 15 minutes, with different seeds
@@ -319,7 +324,7 @@ chaos-long: ## Run chaos 8 times for 15 minutes, with different seeds
 
 # The binary with defects is copied to another directory, and the normal one is built again, to prevent accidental use.
 .PHONY: chaos-defects
-chaos-defects: deps ## Check that chaos detects 7 planted defects in real nodes, in 8 minutes (needs root)
+chaos-defects: deps ## Check that chaos detects 10 planted defects in real nodes, in 20 minutes (needs root)
 	@.ci/deps e2fsprogs xfsprogs postgresql
 	@.ci/timed "build with defects" $(BUILD_DIST) flotilla --features planted-defects
 	@mkdir -p $(CACHE)/chaos-defects && cp $(DIST)/flotilla $(CACHE)/chaos-defects/flotilla
