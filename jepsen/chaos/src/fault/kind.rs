@@ -154,6 +154,8 @@ impl FaultKind {
                 | Self::CpuStarvation
                 | Self::RollingRestart
                 | Self::Membership
+                | Self::DiskWiped
+                | Self::OldCopy
         )
     }
 
