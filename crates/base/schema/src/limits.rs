@@ -26,7 +26,7 @@ pub const SCHEMA_PATTERN_PROGRAM_BYTES_MAX: usize = 1 << 20;
 /// Maximum total size of the compiled regular expressions of a JSON Schema, in bytes. The size of each is
 /// rounded up to a power of four.
 pub const SCHEMA_PROGRAMS_BYTES_MAX: usize = 8 << 20;
-/// Maximum number of steps to validate one payload, about two seconds. A step is a keyword that applies to a value, or a byte
+/// Maximum number of steps to validate one payload. A step is a keyword that applies to a value, or a byte
 /// that a part of a regular expression reads. All branches of `anyOf` and `oneOf` count.
 pub const SCHEMA_VALIDATION_STEPS_MAX: u64 = 250_000_000;
 /// Maximum number of violations that are reported for one payload, and of incompatibilities for one schema.
