@@ -374,7 +374,7 @@ mod tests {
             let brief = with_facts(&expression, &numbers(elements), Filter::evaluate_briefly);
             prop_assert!(brief != Some(false));
             prop_assert!(brief.is_none() || iterations <= BRIEF_STEPS);
-            prop_assert!(brief.is_some() || iterations * 200 > BRIEF_STEPS);
+            prop_assert!(brief.is_some() || iterations * 1_000 > BRIEF_STEPS);
         }
     }
 

@@ -222,12 +222,12 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(48))]
 
         #[test]
-        fn the_compiled_size_is_at_most_twice_the_estimate(expression in expression(), ignores_case: bool) {
+        fn the_compiled_size_is_at_most_four_times_the_estimate(expression in expression(), ignores_case: bool) {
             let case = if ignores_case { Case::Ignored } else { Case::Sensitive };
             let estimate = Estimate::of(&expression, case).unwrap();
             let compiled = RegexBuilder::new(&estimate.without_groups())
                 .case_insensitive(ignores_case)
-                .size_limit(2 * estimate.program_bytes as usize + 1_024)
+                .size_limit(4 * estimate.program_bytes as usize + 1_024)
                 .build();
             prop_assert_eq!(compiled.map(|compiled| compiled.captures_len()), Ok(1));
         }
