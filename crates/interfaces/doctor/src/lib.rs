@@ -3,6 +3,7 @@
 //! It uses the public client, so it sees what its caller may see. It does not know how findings are shown.
 
 mod access_rules;
+mod command;
 mod conditions;
 mod duration;
 mod examination;

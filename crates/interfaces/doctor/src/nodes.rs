@@ -6,6 +6,7 @@ use std::time::Duration;
 use flotilla_client::NodeDuty;
 use flotilla_client::admin::{ClusterDescription, ClusterSurvey, NodeDescription, NodeReport};
 
+use crate::command::about;
 use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
 use crate::recoveries;
@@ -170,9 +171,10 @@ fn examine_disk(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeRe
             .unwrap_or(Duration::from_secs(2 * 86_400));
         finding.remedy(
             advice,
-            format!(
-                "flotilla topic alter {topic} --config retention_ms={}",
-                (age.as_millis() / 2).max(1_000)
+            about(
+                "topic alter",
+                topic,
+                &format!("--config retention_ms={}", (age.as_millis() / 2).max(1_000)),
             ),
         );
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flotilla_client::admin::{ClusterSurvey, GroupRisk, PlacementRisks};
 use flotilla_client::{MoveSubject, NodeDuty, NodeId};
 
+use crate::command::about;
 use crate::findings::{Finding, Findings, Severity};
 
 const NAMES_MAX: usize = 5;
@@ -59,7 +60,7 @@ fn examine_single(findings: &mut Findings, risks: &PlacementRisks) {
         .collect();
     if !topics.is_empty() {
         let topics = topics.into_iter().collect::<Vec<_>>().join(" ");
-        let command = format!("flotilla cluster set-replication-factor 3 {topics} --wait");
+        let command = about("cluster set-replication-factor 3", topics, "--wait");
         finding.remedy("give these topics three replicas", command);
     }
     if !short.is_empty() {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use flotilla_client::admin::{ClusterSurvey, RecordLoss, Recovery};
 
+use crate::command::about;
 use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
 
@@ -105,7 +106,7 @@ fn examine_positions(
                 .add(severity, "position-moved-back", problem)
                 .remedy(
                     "if its consumers store offsets elsewhere, move those back as well",
-                    format!("flotilla group describe {group}"),
+                    about("group describe", group, ""),
                 );
         });
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use flotilla_client::PartitionDescription;
 use flotilla_client::admin::{ClusterSurvey, GroupLag};
 
+use crate::command::about;
 use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
 use crate::recoveries;
@@ -76,7 +77,7 @@ fn examine_group(findings: &mut Findings, lag: &GroupLag) {
             .remedy("start its consumers", "")
             .remedy(
                 "or, if it is no longer used, delete it",
-                format!("flotilla group delete {group}"),
+                about("group delete", group, ""),
             );
     } else if *time >= LAG_MAX {
         findings
@@ -87,7 +88,7 @@ fn examine_group(findings: &mut Findings, lag: &GroupLag) {
             )
             .remedy(
                 "find the partitions that lag, and restart or add their consumers",
-                format!("flotilla group describe {group}"),
+                about("group describe", group, ""),
             );
     }
 }

@@ -6,6 +6,7 @@ use flotilla_client::admin::{
 };
 use flotilla_client::{ServiceDescription, ServiceHealth, TopicName, dead_letter_topic};
 
+use crate::command::about;
 use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
 use crate::owners;
@@ -62,19 +63,19 @@ fn examine_dead_letters(findings: &mut Findings, letters: &DeadLetters<'_>) {
     );
     finding.remedy(
         "read their causes",
-        format!("flotilla consume {topic} --count 5 -o json"),
+        about("consume", topic, "--count 5 -o json"),
     );
     if kind != "scheduled" {
         finding.remedy(
             "when these are removed, deliver them again",
-            format!("flotilla {kind} redrive {name}"),
+            about(&format!("{kind} redrive"), name, ""),
         );
     }
 }
 
 fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDescription) {
     let name = &subscription.name;
-    let describe = format!("flotilla subscription describe {name}");
+    let describe = about("subscription describe", name, "");
     let Some(state) = &subscription.state else {
         let finding = findings.add(
             Severity::Warning,
@@ -101,12 +102,12 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
                 format!("subscription {name} cannot deliver{detail}; {waiting}"),
             );
             if state.detail.contains("until the filter is changed") {
-                let command = format!("flotilla subscription alter {name} --config filter=FILTER");
+                let command = about("subscription alter", name, "--config filter=FILTER");
                 finding.remedy("change its filter; delivery continues by itself", command);
             } else {
                 finding.remedy(
                     "repair its endpoint, and try it; delivery continues by itself",
-                    format!("flotilla subscription test {name}"),
+                    about("subscription test", name, ""),
                 );
             }
         }
@@ -118,7 +119,7 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
             );
             finding.remedy(
                 "resume it before its messages expire",
-                format!("flotilla subscription resume {name}"),
+                about("subscription resume", name, ""),
             );
         }
         SubscriptionPhase::Starting | SubscriptionPhase::Delivering if state.lag >= LAG_MAX => {
@@ -171,10 +172,13 @@ fn connector_remedy(connector: &ConnectorDescription) -> (&'static str, String) 
     let (name, state) = (&connector.name, connector.state.as_ref());
     if state.is_some_and(|state| state.detail.contains("connector set-owner")) {
         let advice = "grant this right with `flotilla acl grant`, or change its owner";
-        (advice, format!("flotilla connector set-owner {name} OWNER"))
+        (
+            advice,
+            about("connector set-owner", format!("{name} OWNER"), ""),
+        )
     } else {
         let advice = "check its database; this also prints the SQL that helps";
-        (advice, format!("flotilla connector doctor {name}"))
+        (advice, about("connector doctor", name, ""))
     }
 }
 
@@ -185,7 +189,7 @@ fn examine_connector(findings: &mut Findings, connector: &ConnectorDescription) 
         _ if connector.is_paused => {
             let remedy = (
                 "resume it before the disk of the database is full",
-                format!("flotilla connector resume {name}"),
+                about("connector resume", name, ""),
             );
             (
                 "connector-paused",
@@ -241,7 +245,7 @@ fn examine_connector(findings: &mut Findings, connector: &ConnectorDescription) 
 
 fn examine_service(findings: &mut Findings, survey: &ClusterSurvey, service: &ServiceDescription) {
     let (name, why) = (&service.service, service.error().unwrap_or_default());
-    let info = format!("flotilla service info {name}");
+    let info = about("service info", name, "");
     let lag = survey
         .lags
         .iter()
@@ -260,7 +264,7 @@ fn examine_service(findings: &mut Findings, survey: &ClusterSurvey, service: &Se
             .remedy("start or repair an instance; its messages wait", info)
             .remedy(
                 "or, if it is no longer used, delete it",
-                format!("flotilla service delete {name}"),
+                about("service delete", name, ""),
             ),
         (ServiceHealth::Degraded, _) => findings
             .add(
