@@ -90,7 +90,8 @@ struct Inner {
 impl Inner {
     fn show_copy(&self, table: &str, rows: u64, estimated: u64) {
         for (name, value) in [(COPIED_ROWS, rows), (ESTIMATED_ROWS, estimated)] {
-            let (connector, table) = (self.name.clone(), table.to_owned());
+            // The exporter takes a backslash in a label for the start of an escape.
+            let (connector, table) = (self.name.clone(), table.replace('\\', r"\\"));
             gauge!(name, "connector" => connector, "table" => table).set(value as f64);
         }
     }
