@@ -32,7 +32,9 @@ static DEEP: Once = Once::new();
 
 fuzz_target!(|sent: &[u8]| {
     DEEP.call_once(refuse_deep_nesting);
-    if let Ok(read) = within_memory(sent, count, || read_array(sent)) {
+    // The records that were read from a topic are also accepted, in other forms than an array.
+    let is_array = sent.trim_ascii_start().starts_with(b"[");
+    if let (Ok(read), true) = (within_memory(sent, count, || read_array(sent)), is_array) {
         let written: Vec<&RawValue> = serde_json::from_slice(sent).expect("an array was read");
         assert_eq!(read.len(), written.len());
         for (read, written) in read.iter().zip(written) {

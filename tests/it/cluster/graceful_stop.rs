@@ -82,7 +82,7 @@ async fn waiting_consumers_do_not_delay_a_stop() {
     let node = &cluster.nodes()[0];
     let (id, address) = (node.id(), node.http_address());
 
-    let head = |path: &str| format!("GET {path} HTTP/1.1\r\nhost: node\r\n");
+    let head = |path: &str| format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n");
     let mut tail = HttpConnection::open(&address).await.unwrap();
     let request = head("/v1/topics/orders/tail") + "\r\n";
     tail.write(request.as_bytes()).await.unwrap();

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use crate::support::interfaces::{assert_problem, values};
 use crate::support::topics::{FIRST, name};
 
-const PUBLISH: &str = "POST /publish/orders HTTP/1.1\r\nHost: node\r\n";
+const PUBLISH: &str = "POST /publish/orders HTTP/1.1\r\nHost: localhost\r\n";
 
 /// Enough for four chunks of 16 KiB and the headers of the record.
 const RECORD_BYTES: usize = 65_600;
@@ -79,7 +79,7 @@ async fn incomplete_bodies_are_not_stored() {
 
     phase("the rest never comes");
     let announced = format!("{PUBLISH}Content-Length: 10\r\n\r\nhalf");
-    for half in [announced.as_bytes(), &chunked(&[b"half"]), b"POST /publish/orders HTTP/1.1\r\nHost: node\r\nTransfer-Encoding: chunked\r\n\r\na\r\nhalf"] {
+    for half in [announced.as_bytes(), &chunked(&[b"half"]), b"POST /publish/orders HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\na\r\nhalf"] {
         let mut connection = send(&address, half).await;
         assert_problem(&connection.answer().await.unwrap(), 408, "BODY_TIMEOUT");
         connection.rest().await.unwrap();
@@ -130,7 +130,7 @@ async fn oversized_bodies_are_refused_in_every_encoding() {
 async fn bodies_with_ambiguous_length_are_refused() {
     let (_cluster, client, address) = one_node().await;
     let smuggled =
-        "POST /publish/orders HTTP/1.1\r\nHost: node\r\nContent-Length: 8\r\n\r\nsmuggled";
+        "POST /publish/orders HTTP/1.1\r\nHost: localhost\r\nContent-Length: 8\r\n\r\nsmuggled";
     let length = smuggled.len();
     for (headers, body) in [
         ("Content-Length: x".to_owned(), "x"),
@@ -198,8 +198,8 @@ async fn damaged_requests_leave_a_node_healthy() {
     let whole = [
         format!("{PUBLISH}Content-Length: 4\r\nContent-Type: text/plain\r\n\r\nbody").into_bytes(),
         [&chunked(&[b"bo", b"dy"])[..], b"0\r\n\r\n"].concat(),
-        b"GET /v1/topics/orders/records?offset=0&limit=5 HTTP/1.1\r\nHost: node\r\n\r\n".to_vec(),
-        b"POST /v1/topics/orders/records HTTP/1.1\r\nHost: node\r\nContent-Length: 13\r\n\r\n[{\"value\":1}]".to_vec(),
+        b"GET /v1/topics/orders/records?offset=0&limit=5 HTTP/1.1\r\nHost: localhost\r\n\r\n".to_vec(),
+        b"POST /v1/topics/orders/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: 13\r\n\r\n[{\"value\":1}]".to_vec(),
     ];
     let mut requests = Vec::new();
     for _ in 0..REQUESTS {

@@ -9,7 +9,7 @@ use crate::support::topics::{create, name};
 
 const WITH_ID: &str = r#"{"type":"object","required":["id"]}"#;
 const LINE_COUNT: usize = 2_000;
-/// Numbers of the invalid lines, starting with 1. The last one is blank, and the records of the others have no ID.
+/// Numbers of the invalid lines, starting with 1. Their records have no ID.
 const BAD_LINES: [usize; 4] = [2, 700, 701, 2_000];
 
 /// Goal: only the records that do not match the schema of their topic are refused, each with its line number. All
@@ -31,14 +31,13 @@ async fn invalid_line_does_not_affect_valid_ones() {
     let registered = admin.register_schema(&orders, WITH_ID, None);
     registered.await.unwrap();
 
-    phase("produce, with line ends of Windows");
+    phase("produce, with line ends of Windows and a blank last line");
     let is_bad = |line: &usize| BAD_LINES.contains(line);
     let lines = (1..=LINE_COUNT).map(|line| match is_bad(&line) {
-        true if line == LINE_COUNT => "\r\n".to_owned(),
         true => format!("{{\"total\":{line}}}\r\n"),
         false => format!("{{\"id\":{line}}}\r\n"),
     });
-    let input = format!("\u{feff}{}", lines.collect::<String>());
+    let input = format!("\u{feff}{}\r\n", lines.collect::<String>());
     let CommandOutcome {
         code,
         stdout,

@@ -7,5 +7,6 @@ mod owners;
 mod quota_floods;
 mod quotas;
 mod teams;
+mod text_and_files;
 mod tls;
 pub(crate) mod tokens;

@@ -26,9 +26,9 @@ const FOLDERS: &Rows<'_> = &[
 const DEPENDENCIES: &Rows<'_> = &[
     // base
     ("batch", &["types"]),
-    ("cdc-config", &["encoding", "regex-cost"]),
+    ("cdc-config", &["encoding", "json", "regex-cost"]),
     ("compute", &["types"]),
-    ("config", &["batch", "types"]),
+    ("config", &["batch", "encoding", "types"]),
     ("dial", &["encoding"]),
     ("encoding", &[]),
     ("filter", &["batch", "types"]),

@@ -6,7 +6,7 @@ use crate::limits::CONNECTOR_PROPERTIES_MAX;
 use crate::property::{Defaults, Property, PropertyGroup, PropertyKind};
 use crate::reader::Reader;
 use crate::transforms::{self, TransformKind};
-use crate::{ConnectorSettings, Properties, PropertyMessage, properties};
+use crate::{ConnectorSettings, Properties, PropertyMessage, properties, shown};
 
 /// A property with its definition, its value and what is wrong with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,6 +16,7 @@ pub struct PropertyReport {
     /// The default, which depends on the connector class.
     pub default: Option<&'static str>,
     pub is_required: bool,
+    /// Secrets are hidden.
     pub value: Option<String>,
     pub errors: Vec<String>,
     pub warnings: Vec<String>,
@@ -75,7 +76,9 @@ pub fn check(connector_name: &str, written: &Properties) -> Vec<PropertyReport> 
         .map(|(name, definition, defaults)| PropertyReport {
             default: definition.default_of(defaults),
             is_required: definition.is_required || (is_debezium && name == "topic.prefix"),
-            value: written.get(&name).cloned(),
+            value: written
+                .get(&name)
+                .map(|value| shown(&name, value).to_owned()),
             errors: errors.remove(&name).unwrap_or_default(),
             warnings: warnings.remove(&name).unwrap_or_default(),
             definition,
@@ -97,17 +100,4 @@ pub fn documentation() -> impl Iterator<Item = &'static Property> {
     properties::all()
         .chain(properties::OUTBOX_OPTIONS)
         .chain(properties::ROW_OPTIONS)
-}
-
-/// Whether the value of a property must not be shown.
-pub fn is_secret(property: &str) -> bool {
-    const ENDS: [&str; 5] = [
-        "basic.auth.user.info",
-        "password",
-        "sasl.jaas.config",
-        "secret",
-        "token",
-    ];
-    let lowercase = property.trim().to_lowercase();
-    lowercase == "database.url" || ENDS.iter().any(|end| lowercase.ends_with(end))
 }

@@ -1,16 +1,28 @@
 //! The configuration file of a connector, in the form of Kafka Connect.
 //!
 //! People send files that they have saved with other programs, often with `curl -d @FILE`. These can have a byte-order
-//! mark, be UTF-16, contain only the properties, or end a list with a comma.
+//! mark, be UTF-16, contain only the properties, have comments or a code fence, or end a list with a comma. A standalone
+//! worker of Kafka Connect has `.properties` files, which are also read.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
-use flotilla_encoding::{NotText, read_text};
+use flotilla_encoding::{NotText, read_text, without_fence};
 use serde_json::{Map, Value};
 
+use crate::syntax::{self, SyntaxError};
 use crate::{Properties, PropertyErrors, PropertyMessage};
 
 const UTF_16_MARKS: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
+/// The keys that can be beside `config`. Kafka Connect adds `tasks` and `type` when it shows a connector.
+const OUTER_KEYS: [&str; 6] = [
+    "comment",
+    "description",
+    "initial_state",
+    "name",
+    "tasks",
+    "type",
+];
 
 /// `{"name": …, "config": {…}}`, or only the properties.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,8 +54,8 @@ pub enum ConnectorFileError {
         "the file is UTF-16, and `curl -d` has damaged it: save the file as UTF-8, or send it with --data-binary"
     )]
     Damaged,
-    #[error("invalid JSON: {reason}{place}")]
-    InvalidJson { reason: String, place: String },
+    #[error(transparent)]
+    Syntax(#[from] SyntaxError),
     #[error("expected a JSON object with the configuration of a connector")]
     NotAnObject,
     #[error("config must be an object with the properties of the connector")]
@@ -60,7 +72,12 @@ pub enum ConnectorFileError {
 
 impl ConnectorFile {
     pub fn parse(bytes: &[u8]) -> Result<Self, ConnectorFileError> {
-        Self::read(parse_json(&decode(bytes)?)?)
+        let text = decode(bytes)?;
+        let text = without_fence(&text);
+        if text.trim().is_empty() {
+            return Err(ConnectorFileError::Empty);
+        }
+        Self::read(syntax::parse(&text)?)
     }
 
     /// Reads a file that is already parsed.
@@ -73,6 +90,7 @@ impl ConnectorFile {
             Some(_) => return Err(ConnectorFileError::InvalidConfig),
             None => (object, Map::new()),
         };
+        refuse_misplaced(&outside)?;
         let inner = read_name(config.remove("name"))?;
         let outer = read_name(outside.get("name").cloned())?;
         let name = match (outer, inner) {
@@ -93,12 +111,23 @@ impl ConnectorFile {
 }
 
 impl PropertyChanges {
+    /// Reads a JSON object with properties. Numbers stay as they are written.
+    pub fn parse(json: &str) -> Result<Self, ConnectorFileError> {
+        match syntax::parse(json)? {
+            Value::Object(config) => Ok(Self::read(config)?),
+            _ => Err(ConnectorFileError::InvalidConfig),
+        }
+    }
+
     /// Reads properties in JSON. Their values are text, but files also contain numbers and booleans.
     pub fn read(config: Map<String, Value>) -> Result<Self, PropertyErrors> {
         let mut changes = Self::default();
         let mut errors = Vec::new();
+        let mut names = BTreeSet::new();
         for (property, value) in config {
+            let is_new = names.insert(property.trim().to_owned());
             let message = match value {
+                _ if !is_new => "is written twice, with different spaces: remove one",
                 Value::String(text) => {
                     changes.set.insert(property, text);
                     continue;
@@ -124,6 +153,21 @@ impl PropertyChanges {
         } else {
             Err(PropertyErrors(errors))
         }
+    }
+}
+
+/// A property beside `config` would have no effect. Without `table.include.list`, for example, all tables are published.
+fn refuse_misplaced(outside: &Map<String, Value>) -> Result<(), PropertyErrors> {
+    let is_misplaced = |key: &&String| !OUTER_KEYS.contains(&key.as_str()) && !syntax::is_note(key);
+    let errors = outside.keys().filter(is_misplaced).map(|key| PropertyMessage {
+        property: key.clone(),
+        message: "is beside \"config\", where it has no effect: move it into \"config\", or remove it".to_owned(),
+    });
+    let errors: Vec<_> = errors.collect();
+    if errors.is_empty() {
+        Ok(())
+    } else {
+        Err(PropertyErrors(errors))
     }
 }
 
@@ -156,56 +200,6 @@ fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ConnectorFileError> {
         return text.map(Cow::Borrowed).ok_or(ConnectorFileError::Damaged);
     }
     Ok(read_text(bytes)?)
-}
-
-fn parse_json(text: &str) -> Result<Value, ConnectorFileError> {
-    if text.trim().is_empty() {
-        return Err(ConnectorFileError::Empty);
-    }
-    serde_json::from_str(text).or_else(|error| {
-        let corrected = serde_json::from_str(&without_last_commas(text));
-        corrected.map_err(|_| invalid_json(text, &error))
-    })
-}
-
-/// Removes commas after the last item of objects and arrays.
-fn without_last_commas(text: &str) -> String {
-    let mut kept = String::with_capacity(text.len());
-    let (mut is_string, mut is_escaped) = (false, false);
-    for character in text.chars() {
-        if is_string {
-            is_string = is_escaped || character != '"';
-            is_escaped = !is_escaped && character == '\\';
-        } else if matches!(character, '}' | ']') {
-            let end = kept.trim_end().len();
-            if kept[..end].ends_with(',') {
-                kept.truncate(end - 1);
-            }
-        } else {
-            is_string = character == '"';
-        }
-        kept.push(character);
-    }
-    kept
-}
-
-/// `curl -d @FILE` removes line ends, so the position alone says little. Names of properties are no secrets, in contrast
-/// to their values.
-fn invalid_json(text: &str, error: &serde_json::Error) -> ConnectorFileError {
-    let lines = text.split_inclusive('\n');
-    let before: usize = lines
-        .take(error.line().saturating_sub(1))
-        .map(str::len)
-        .sum();
-    let position = text.floor_char_boundary(before + error.column());
-    let names = text[..position].rsplit("\":").nth(1);
-    let name = names.and_then(|text| text.rsplit('"').next());
-    // After an escaped quotation mark, it is a part of a value.
-    let name = name.filter(|name| !name.ends_with('\\'));
-    ConnectorFileError::InvalidJson {
-        reason: error.to_string(),
-        place: name.map_or_else(String::new, |name| format!(", at or after {name:?}")),
-    }
 }
 
 #[cfg(test)]
@@ -243,6 +237,9 @@ mod tests {
         for text in [
             r#"{"name": "shop", "tasks.max": "1"}"#,
             r#"{"name": " shop ", "config": {"name": "shop", "tasks.max": "1",},}"#,
+            "```json\n// a\n{\"name\": \"shop\", /* b */ \"tasks.max\": 1, # c\n}\n```\n",
+            r#"{"//": 1, "//": 2, "name": "shop", "config": {"tasks.max": 1}, "tasks": []}"#,
+            "# a\r\nname = shop\r\n\r\ntasks.max=\\\r\n  1\r\n",
         ] {
             files.push(text.as_bytes().to_vec());
         }
@@ -269,10 +266,34 @@ mod tests {
     }
 
     #[test]
-    fn only_trailing_commas_are_removed() {
-        let text = r#"{"a": ",}", "b": "\",]", "c": [1, ], }"#;
-        let expected = r#"{"a": ",}", "b": "\",]", "c": [1]}"#;
-        assert_eq!(without_last_commas(text), expected);
+    fn numbers_stay_as_written() {
+        let changes =
+            PropertyChanges::parse(r#"{"a": 1.10, "b": 1e3, "c": 123456789012345678901}"#);
+        let values: Vec<_> = changes.unwrap().set.into_values().collect();
+        assert_eq!(values, ["1.10", "1e3", "123456789012345678901"]);
+    }
+
+    #[test]
+    fn misplaced_and_repeated_properties_are_refused_by_name() {
+        for (file, expected) in [
+            (r#"{"a.b": 1, "config": {}}"#, "a.b: is beside \"config\""),
+            (
+                r#"{"config": {"a.b": 1, "a\u002eb": 1}}"#,
+                "a.b: is written twice",
+            ),
+            (
+                r#"{"config": {}, "config": {}}"#,
+                "config: is written twice",
+            ),
+            (r#"{"a.b": 1, "a.b ": 2}"#, "is written twice"),
+            ("a.b=1\na.b=2\n", "a.b: is written twice"),
+            ("name=shoptasks.max=1", "--data-binary"),
+            ("{ // note \"a\": 1}", "--data-binary"),
+            ("Use this:\n```json\n{}\n```", "code fence"),
+        ] {
+            let message = error(file.as_bytes());
+            assert!(message.contains(expected), "{file}: {message}");
+        }
     }
 
     #[test]

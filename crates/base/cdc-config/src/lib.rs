@@ -17,6 +17,7 @@ mod outbox;
 mod parse;
 #[cfg(test)]
 mod parse_test;
+mod passwords;
 mod placeholders;
 mod properties;
 mod property;
@@ -25,6 +26,7 @@ mod renaming;
 mod rows;
 mod secrets;
 mod settings;
+mod syntax;
 mod topic_patterns;
 mod topics;
 mod transforms;
@@ -32,13 +34,13 @@ mod url;
 
 use std::collections::BTreeMap;
 
-pub use check::{PropertyReport, check, documentation, is_secret};
+pub use check::{PropertyReport, check, documentation};
 pub use file::{ConnectorFile, ConnectorFileError, PropertyChanges};
 pub use message::{PropertyErrors, PropertyMessage};
 pub use parse::Parsed;
 pub use placeholders::{Placeholder, PlaceholderSource, placeholders, substitute};
 pub use property::{Importance, Property, PropertyGroup, PropertyKind, Support};
-pub use secrets::{HIDDEN, holds_secret, shown};
+pub use secrets::{HIDDEN, holds_secret, is_secret, shown};
 pub use settings::{
     BinaryMode, ColumnMask, ColumnRule, ConnectorSettings, CopyMode, Database, DecimalMode,
     DeletedRows, EventField, EventFormat, HstoreMode, IntervalMode, KeyColumns, MessageSelection,
@@ -46,6 +48,7 @@ pub use settings::{
     OutboxPlacement, PlainName, PublicationMode, Renaming, RetainedLog, RetainedLogAction,
     RowEvents, Selection, TimeMode, TlsMode, TopicNames, ValueModes,
 };
+pub use syntax::SyntaxError;
 pub use topic_patterns::TopicPatterns;
 pub use topics::valid as valid_topic_name;
 

@@ -65,6 +65,11 @@ pub fn substitute(
     }
 }
 
+/// What the value says by itself: its text, and the defaults of its placeholders.
+pub(crate) fn literal(value: &str) -> String {
+    insert(value, false, &|_| Ok(String::new())).unwrap_or_default()
+}
+
 /// A part in braces that no node replaces, as in `${hostname}` or `${vault:password}`.
 pub(crate) fn unreplaced(value: &str) -> Option<&str> {
     split(value).into_iter().find_map(|part| match part {

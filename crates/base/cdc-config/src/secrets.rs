@@ -1,9 +1,13 @@
 //! Which values of properties must not be shown or stored as they are.
 
-use crate::{Placeholder, is_secret, placeholders};
+use crate::passwords::{contains_password, names_secret};
+use crate::placeholders::literal;
+use crate::property::Support;
+use crate::{Placeholder, placeholders, properties};
 
 /// Stands for a secret.
 pub const HIDDEN: &str = "********";
+const URL: &str = "database.url";
 
 /// The value as it may be shown.
 pub fn shown<'a>(property: &str, value: &'a str) -> &'a str {
@@ -14,24 +18,47 @@ pub fn shown<'a>(property: &str, value: &'a str) -> &'a str {
     }
 }
 
+/// Whether the value of a property must not be shown.
+pub fn is_secret(property: &str) -> bool {
+    const ENDS: [&str; 5] = [
+        "basic.auth.user.info",
+        "password",
+        "sasl.jaas.config",
+        "secret",
+        "token",
+    ];
+    let lowercase = property.trim().to_lowercase();
+    lowercase == URL
+        || ENDS.iter().any(|end| lowercase.ends_with(end))
+        || (names_secret(&lowercase) && !is_used(property))
+}
+
 /// Whether the value contains a secret, and not only says where it is.
 pub fn holds_secret(property: &str, value: &str) -> bool {
     let value = value.trim();
-    if !is_secret(property) || value.is_empty() {
+    if is_reference(value) {
         return false;
     }
-    let is_url = property.trim().eq_ignore_ascii_case("database.url");
-    match (is_url, value.split_once("://")) {
-        (true, Some((_, address))) => {
-            let (server, parameters) = address.split_once('?').unwrap_or((address, ""));
-            let login = server.rsplit_once('@').map_or("", |(login, _)| login);
-            let password = login.split_once(':').map_or("", |(_, password)| password);
-            let mut parameters = parameters
-                .split('&')
-                .filter_map(|parameter| parameter.strip_prefix("password="));
-            !is_reference(password) || parameters.any(|password| !is_reference(password))
-        }
-        _ => !is_reference(value),
+    if property.trim().eq_ignore_ascii_case(URL) && value.contains("://") {
+        return contains_password(&literal(value));
+    }
+    // Files for other systems have secrets under any name. Settings cannot be read from an encrypted value, so this
+    // applies only to properties without effect.
+    let is_telling = || {
+        value == HIDDEN
+            || value.starts_with("sealed:")
+            || value.contains("PRIVATE KEY")
+            || contains_password(&literal(value))
+    };
+    is_secret(property) || (is_telling() && !is_used(property))
+}
+
+/// Whether the connector reads the property.
+fn is_used(property: &str) -> bool {
+    let property = property.trim();
+    match properties::find(property) {
+        Some(known) => !matches!(known.support, Support::Ignored),
+        None => properties::is_in_family(property),
     }
 }
 
@@ -70,6 +97,33 @@ mod tests {
                 true,
             ),
             ("database.url", "sealed:1:ab:cd", true),
+            ("database.url", "postgres://app:12/x@${HOST}/shop", true),
+            ("database.url", "postgres://app:a?b=c@${HOST}/shop", true),
+            ("database.url", "postgres://db/shop?Pass%77ord=a", true),
+            ("database.url", "postgres://db/shop?sslpassword=a", true),
+            (
+                "database.url",
+                "postgres://db/shop?password=${DB}&user=a",
+                false,
+            ),
+            ("database.url", "postgres://db:5432/shop?user=a@b", false),
+            (
+                "database.url",
+                "postgres://app:${file:/run/db}@db/shop",
+                false,
+            ),
+            ("database.pasword", "hunter2", true),
+            ("DB_PASS", "hunter2", true),
+            ("producer.override.ssl.keystore.key", "hunter2", true),
+            ("value.converter.schema.registry.url", "https://a:b@c", true),
+            ("value.converter.schema.registry.url", HIDDEN, true),
+            (
+                "value.converter.schema.registry.url",
+                "https://c:8081",
+                false,
+            ),
+            ("connection.string", "host=db password = a", true),
+            ("message.key.columns", "public.users:password", false),
         ] {
             assert_eq!(
                 holds_secret(property, value),

@@ -1,7 +1,6 @@
 //! `database.url`, which stands for the other properties of the database.
 
-use percent_encoding::percent_decode_str;
-
+use crate::passwords::{UrlParts, contains_password, decoded, names_secret};
 use crate::placeholders;
 use crate::reader::Reader;
 
@@ -21,15 +20,14 @@ const PARAMETERS: [(&str, &str); 6] = [
 
 /// Sets the properties that the URL contains, unless they are set.
 pub(crate) fn read(reader: &mut Reader) {
+    refuse_url_as_host(reader);
     let Some(url) = reader.given(NAME).map(str::to_owned) else {
         return;
     };
     let is_hidden = url.starts_with("sealed:") || url.chars().all(|character| character == '*');
     if is_hidden || !placeholders(&url).is_empty() {
         // Only the node that runs the connector knows the parts of a URL that is encrypted or has placeholders.
-        for name in ["database.hostname", "database.user", "database.dbname"] {
-            reader.set_missing(name, PART.to_owned());
-        }
+        set_unknown_parts(reader);
         return;
     }
     let without_driver = url.strip_prefix("jdbc:").unwrap_or(&url);
@@ -44,28 +42,45 @@ pub(crate) fn read(reader: &mut Reader) {
         );
         return;
     };
-    let (address, parameters) = rest.split_once('?').unwrap_or((rest, ""));
-    read_parameters(reader, parameters);
-    let (server, database) = address.split_once('/').unwrap_or((address, ""));
-    let (login, server) = server.rsplit_once('@').unwrap_or(("", server));
-    let (user, password) = login.split_once(':').unwrap_or((login, ""));
-    let (host, port) = match server.rsplit_once(':') {
-        Some((host, port)) if !port.ends_with(']') => (host, port),
-        _ => (server, ""),
-    };
-    let host = host.trim_start_matches('[').trim_end_matches(']');
+    let parts = UrlParts::split(rest);
+    if let Some(message) = parts.error() {
+        reader.error(NAME, message);
+        set_unknown_parts(reader);
+        return;
+    }
+    read_parameters(reader, parts.parameters);
     for (name, value) in [
-        ("database.hostname", host),
-        ("database.port", port),
-        ("database.user", user),
-        ("database.password", password),
-        ("database.dbname", database),
+        ("database.hostname", parts.host),
+        ("database.port", parts.port),
+        ("database.user", parts.user),
+        ("database.password", parts.password),
+        ("database.dbname", parts.database),
     ] {
         reader.set_missing(name, decoded(value));
     }
 }
 
+/// These properties are stored and shown as they are.
+fn refuse_url_as_host(reader: &mut Reader) {
+    for name in ["database.hostname", "database.dbname"] {
+        if reader.known(name).is_some_and(contains_password) {
+            reader.error(
+                name,
+                "must not contain a password: set database.url or database.password",
+            );
+        }
+    }
+}
+
+/// Keeps the required properties from being reported as missing.
+fn set_unknown_parts(reader: &mut Reader) {
+    for name in ["database.hostname", "database.user", "database.dbname"] {
+        reader.set_missing(name, PART.to_owned());
+    }
+}
+
 fn read_parameters(reader: &mut Reader, parameters: &str) {
+    let mut follows_password = false;
     for parameter in parameters
         .split('&')
         .filter(|parameter| !parameter.is_empty())
@@ -73,12 +88,33 @@ fn read_parameters(reader: &mut Reader, parameters: &str) {
         let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
         match PARAMETERS.iter().find(|(known, _)| *known == name) {
             Some((_, property)) => reader.set_missing(property, decoded(value)),
+            // It can be the rest of the password.
+            None if follows_password => reader.warn(
+                NAME,
+                "a parameter after the password has no effect; in a password, write `&` as %26",
+            ),
             None => reader.warn(NAME, format!("the parameter `{name}` has no effect")),
         }
+        follows_password |= names_secret(name);
     }
 }
 
-/// Replaces `%40` with `@`, and so on.
-fn decoded(text: &str) -> String {
-    percent_decode_str(text).decode_utf8_lossy().into_owned()
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use crate::{ConnectorSettings, Properties, holds_secret};
+
+    proptest! {
+        #[test]
+        fn a_password_is_read_or_refused_and_never_shown(password in "(QZ|12)([/?@:#]QZ){0,3}") {
+            let url = format!("postgres://app:{password}@db:5432/shop");
+            prop_assert!(holds_secret("database.url", &url));
+            let properties = Properties::from([("database.url".to_owned(), url)]);
+            match ConnectorSettings::parse("shop", &properties) {
+                Ok(parsed) => prop_assert_eq!(parsed.settings.database.password, Some(password)),
+                Err(errors) => prop_assert!(!errors.to_string().contains("QZ")),
+            }
+        }
+    }
 }

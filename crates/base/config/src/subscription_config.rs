@@ -235,7 +235,7 @@ impl SubscriptionConfig {
             }
             SubscriptionConfigError::Value {
                 key,
-                value: value.to_owned(),
+                value: flotilla_encoding::without_credentials(value),
                 expected,
             }
         })?;
@@ -369,7 +369,7 @@ mod tests {
         for (key, value) in [
             ("endpoint", "127.0.0.1:9900/hook"),
             ("endpoint", "ftp://example.com/"),
-            ("endpoint", "https://user:secret@example.com/"),
+            ("endpoint", "https://user:c2VjcmV0@example.com/"),
             ("endpoint", "https:///path"),
             ("endpoint", "https://example.com/\r\nX: y"),
             ("max_attempts", "0"),

@@ -2,12 +2,14 @@
 //!
 //! `serde_json` decides what is valid. One tokenizer then serves everything that needs the original text.
 
+mod comments;
 mod duplicates;
 mod layout;
 mod readable;
 mod tokens;
 mod tree;
 
+pub use comments::{with_cause, without_comments};
 pub use duplicates::{DuplicateKey, StrictError, find_duplicate, parse_strict};
 pub use layout::{compact, lay_out, without_spaces};
 pub use readable::check_readable;

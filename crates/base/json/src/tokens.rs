@@ -60,7 +60,7 @@ impl<'a> Iterator for Tokens<'a> {
     }
 }
 
-fn string_length(rest: &[u8]) -> Option<usize> {
+pub(crate) fn string_length(rest: &[u8]) -> Option<usize> {
     let mut length = 1;
     loop {
         match rest.get(length)? {

@@ -3,6 +3,7 @@
 use flotilla_client::WorkName;
 use flotilla_client::admin::WorkOwner;
 
+use crate::command::about;
 use crate::findings::{Findings, Severity};
 
 /// Returns whether the work is stopped because of its owner. `waiting` describes its lag.
@@ -39,7 +40,11 @@ pub(crate) fn examine(
         let command = format!("flotilla acl grant {}", words.join(" "));
         finding.remedy("if the owner should have this right, grant it", command);
     }
-    let command = format!("flotilla {kind} set-owner {name} OWNER");
+    let command = about(
+        &format!("{kind} set-owner"),
+        format_args!("{name} OWNER"),
+        "",
+    );
     finding.remedy("to run it with other rights, change its owner", command);
     owner.refusal.is_some()
 }

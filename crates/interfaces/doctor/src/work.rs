@@ -163,7 +163,7 @@ fn examine_refused_changes(findings: &mut Findings, connector: &ConnectorDescrip
         .add(Severity::Note, "connector-dead-letters", problem)
         .remedy(
             "read their causes",
-            format!("flotilla consume {topic} --count 5 -o json"),
+            about("consume", &topic, "--count 5 -o json"),
         );
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::console::ConsoleConfig;
+use crate::middleware::hosts::AllowedHosts;
 use crate::middleware::origins::AllowedOrigins;
 
 /// Limits of the HTTP port.
@@ -10,6 +11,10 @@ use crate::middleware::origins::AllowedOrigins;
 pub struct HttpConfig {
     /// Origins of web pages that can call the node.
     pub allowed_origins: AllowedOrigins,
+    /// Names under which the port can be called.
+    pub allowed_hosts: AllowedHosts,
+    /// The same for the port of Kafka Connect's REST interface, which can listen on another address.
+    pub connect_allowed_hosts: AllowedHosts,
     pub console: ConsoleConfig,
     /// Maximum size of a request body in bytes. Larger requests are refused with 413.
     pub body_bytes_max: usize,

@@ -23,7 +23,7 @@
 //! | `state` | The state that all handlers share |
 //! | `config` | The configuration of the port |
 //! | `console` | The files of the web console |
-//! | `middleware` | Metrics of requests, and the check of origins |
+//! | `middleware` | Metrics of requests, and the checks of hosts and origins |
 //! | `body` | Reads and decompresses request bodies, with limited memory |
 //! | `status` | The status that the node provides |
 //! | `problem` | Errors as problem details, and their HTTP statuses |
@@ -46,6 +46,7 @@ mod tests;
 
 pub use config::HttpConfig;
 pub use console::{ConsoleConfig, ConsoleOidc};
+pub use middleware::hosts::AllowedHosts;
 pub use middleware::origins::AllowedOrigins;
 pub use routes::MetricsText;
 pub use server::HttpServer;

@@ -24,6 +24,7 @@ pub(crate) const ACCEPTED_ENCODINGS: &str = "gzip, deflate, zstd";
 pub(crate) enum ProblemCode {
     BodyTimeout,
     BodyTooLarge,
+    HostNotAllowed,
     IdempotencyKeyReused,
     MethodNotAllowed,
     NodeStarting,
@@ -87,6 +88,7 @@ impl ProblemCode {
         match self {
             Self::BodyTimeout => "BODY_TIMEOUT",
             Self::BodyTooLarge => "BODY_TOO_LARGE",
+            Self::HostNotAllowed => "HOST_NOT_ALLOWED",
             Self::IdempotencyKeyReused => "IDEMPOTENCY_KEY_REUSED",
             Self::MethodNotAllowed => "METHOD_NOT_ALLOWED",
             Self::NodeStarting => "NODE_STARTING",
@@ -105,7 +107,7 @@ impl ProblemCode {
             Self::IdempotencyKeyReused => StatusCode::UNPROCESSABLE_ENTITY,
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Self::NodeStarting => StatusCode::SERVICE_UNAVAILABLE,
-            Self::OriginNotAllowed => StatusCode::FORBIDDEN,
+            Self::HostNotAllowed | Self::OriginNotAllowed => StatusCode::FORBIDDEN,
             Self::RouteNotFound => StatusCode::NOT_FOUND,
             Self::TlsRequired => StatusCode::BAD_REQUEST,
             Self::UnsupportedEncoding | Self::UnsupportedMediaType => {
@@ -118,6 +120,7 @@ impl ProblemCode {
         match self {
             Self::BodyTimeout => "the request body did not arrive in time",
             Self::BodyTooLarge => "the request body is too large",
+            Self::HostNotAllowed => "the node does not accept requests for this host name",
             Self::IdempotencyKeyReused => "the idempotency key was used with another body",
             Self::MethodNotAllowed => "the path does not support this method",
             Self::NodeStarting => "the node is starting",

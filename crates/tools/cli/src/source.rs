@@ -70,6 +70,11 @@ pub(crate) fn read_file(path: &Path) -> Result<String, CommandError> {
     read_text(file, &name)
 }
 
+/// A JSON file without its comments, and without a code fence around it.
+pub(crate) fn plain_json(text: &str) -> String {
+    flotilla_json::without_comments(&flotilla_encoding::without_fence(text))
+}
+
 fn read_text(from: impl Read, name: &str) -> Result<String, CommandError> {
     let mut bytes = Vec::new();
     let limit = TOPICS_FILE_BYTES_MAX as u64 + 1;

@@ -171,5 +171,5 @@ fn print(text: &str) -> ServerExit {
     reason = "there is no log before the settings are known"
 )]
 pub(crate) fn note(text: &str) {
-    eprintln!("{text}");
+    eprintln!("{}", flotilla_encoding::visible_text(text));
 }

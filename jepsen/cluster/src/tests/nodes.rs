@@ -47,7 +47,7 @@ fn id(id: u64) -> NodeId {
 /// Returns the status code of the response to a GET request.
 async fn get(http: SocketAddr, path: &str) -> String {
     let mut stream = TcpStream::connect(http).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
+    let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).await.unwrap();

@@ -28,6 +28,7 @@ use axum::middleware::{from_fn, from_fn_with_state, map_request, map_response};
 use axum::routing::{MethodRouter, any, get, post, put};
 use flotilla_client::{ErrorCode, WorkName};
 
+use crate::middleware::hosts::check_host;
 use crate::middleware::meters;
 use crate::middleware::origins::check_origin;
 use crate::problem::{Problem, method_not_allowed};
@@ -39,6 +40,7 @@ const TASK: u32 = 0;
 
 pub(super) fn routes(state: &HttpState, status: Arc<dyn NodeStatus>) -> Router {
     let origins = Arc::new(state.config.allowed_origins.clone());
+    let hosts = Arc::new(state.config.connect_allowed_hosts.clone());
     let node_routes = Router::new()
         .route("/", get(worker::describe))
         .route("/health", get(worker::health))
@@ -60,6 +62,7 @@ pub(super) fn routes(state: &HttpState, status: Arc<dyn NodeStatus>) -> Router {
         .layer(DefaultBodyLimit::disable())
         .layer(map_request(credentials::accept_basic))
         .layer(from_fn_with_state(origins, check_origin))
+        .layer(from_fn_with_state(hosts, check_host))
         .layer(map_response(errors::translate))
         .layer(from_fn(meters::count))
 }

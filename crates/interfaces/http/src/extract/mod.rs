@@ -187,7 +187,10 @@ pub(crate) fn read_object<T: DeserializeOwned>(what: &str, text: &[u8]) -> Resul
         return Err(Problem::invalid(format!("{what}: expected a JSON object")));
     }
     let parsed = serde_json::from_slice(text);
-    parsed.map_err(|error| Problem::invalid(format!("{what}: {error}")))
+    parsed.map_err(|error| {
+        let reason = flotilla_json::with_cause(text, &error);
+        Problem::invalid(format!("{what}: {reason}"))
+    })
 }
 
 /// Whether the media type of the body is JSON or missing.

@@ -8,7 +8,7 @@ use flotilla_cdc_config::PropertyChanges;
 use flotilla_client::WorkName;
 use flotilla_client::admin::{ConnectorChange, ConnectorRequest};
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::extract::{Caller, InBody, InBodyIfAny, InPath, InQuery, PageQuery, work_name};
@@ -31,7 +31,7 @@ pub(crate) struct NewConnectorBody {
     name: String,
     /// Properties, with the names of Debezium's connector for PostgreSQL. Values can also be numbers and booleans.
     #[schema(value_type = std::collections::BTreeMap<String, String>)]
-    config: Map<String, Value>,
+    config: Box<RawValue>,
     /// Only check the request.
     #[serde(default)]
     dry_run: bool,
@@ -43,7 +43,7 @@ pub(crate) struct NewConnectorBody {
 pub(crate) struct ConnectorChangeBody {
     /// Properties with their new values. null resets a property to its default.
     #[schema(value_type = std::collections::BTreeMap<String, Option<String>>)]
-    config: Map<String, Value>,
+    config: Box<RawValue>,
     /// Also reset all properties that are not in `config`.
     #[serde(default)]
     replace: bool,
@@ -137,7 +137,7 @@ pub(crate) async fn create(
     InBody(body): InBody<NewConnectorBody>,
 ) -> Result<Response, Problem> {
     let name = work_name(&body.name)?;
-    let properties = PropertyChanges::read(body.config)?.set;
+    let properties = PropertyChanges::parse(body.config.get())?.set;
     let admin = caller.client.admin();
     let created = admin
         .create_connector(&name, properties, body.dry_run)
@@ -193,7 +193,7 @@ pub(crate) async fn change(
     InBody(body): InBody<ConnectorChangeBody>,
 ) -> Result<Json<ConnectorBody>, Problem> {
     let name = work_name(&name)?;
-    let PropertyChanges { set, reset } = PropertyChanges::read(body.config)?;
+    let PropertyChanges { set, reset } = PropertyChanges::parse(body.config.get())?;
     let change = ConnectorChange {
         set,
         reset,

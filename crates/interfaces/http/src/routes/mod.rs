@@ -38,6 +38,7 @@ use self::health::{health, livez, readyz};
 use self::metrics::metrics;
 use self::records::{fetch, publish, publish_many, search, tail};
 use crate::console;
+use crate::middleware::hosts::check_host;
 use crate::middleware::origins::check_origin;
 use crate::middleware::{majority, meters};
 use crate::problem::{method_not_allowed, route_not_found};
@@ -81,6 +82,7 @@ pub(crate) fn router(state: &HttpState, status: Arc<dyn NodeStatus>, text: Metri
     let document = document.expect("invariant: the document can be written as JSON");
     let document: Arc<str> = document.into();
     let origins = Arc::new(state.config.allowed_origins.clone());
+    let hosts = Arc::new(state.config.allowed_hosts.clone());
     let node_routes = Router::new()
         .route("/readyz", get(readyz))
         .route("/health", get(health))
@@ -99,6 +101,7 @@ pub(crate) fn router(state: &HttpState, status: Arc<dyn NodeStatus>, text: Metri
         .layer(DefaultBodyLimit::disable())
         .layer(from_fn_with_state(status, majority::report))
         .layer(from_fn_with_state(origins, check_origin))
+        .layer(from_fn_with_state(hosts, check_host))
         .layer(from_fn(meters::count))
 }
 

@@ -164,6 +164,8 @@ impl RawResponse {
 
 pub(crate) const CONFIG: HttpConfig = HttpConfig {
     allowed_origins: AllowedOrigins::none(),
+    allowed_hosts: crate::AllowedHosts::All,
+    connect_allowed_hosts: crate::AllowedHosts::All,
     console: ConsoleConfig {
         has_authentication: false,
         oidc: None,

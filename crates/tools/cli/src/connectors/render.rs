@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::Output;
 use crate::error::CommandError;
-use crate::output::{OutputFormat, Table, or_dash};
+use crate::output::{OutputFormat, Table, one_line, or_dash};
 
 pub(super) fn list(
     connectors: &[ConnectorDescription],
@@ -62,7 +62,7 @@ pub(super) fn connector(
     ))?;
     if let Some(state) = &connector.state {
         if !state.detail.is_empty() {
-            output.line(&state.detail)?;
+            output.line(one_line(&state.detail))?;
         }
         output.line("")?;
         output.line(state_table(state))?;
@@ -82,7 +82,7 @@ pub(super) fn connector(
 /// Properties that have no effect, on stderr.
 pub(super) fn warnings(connector: &ConnectorDescription, output: &mut Output) {
     for (property, message) in &connector.warnings {
-        output.note(format_args!("warning: {property}: {message}"));
+        output.note(one_line(&format!("warning: {property}: {message}")));
     }
 }
 
@@ -107,7 +107,7 @@ pub(super) fn findings(
         output.line(format_args!(
             "{:<8} {}",
             finding_level(finding.level),
-            finding.message
+            one_line(&finding.message)
         ))?;
         for line in finding.sql.lines() {
             output.line(format_args!("         {line}"))?;

@@ -21,7 +21,8 @@ pub(super) fn list(
         let severity = finding.severity.as_str().to_uppercase();
         output.line(format_args!("{severity:<9} {}", one_line(&finding.problem)))?;
         for Remedy { advice, command } in &finding.remedies {
-            match command.as_str() {
+            let advice = one_line(advice);
+            match one_line(command).as_str() {
                 "" => output.line(format_args!("{:10}{advice}", ""))?,
                 command => output.line(format_args!("{:10}{advice}:\n{:12}{command}", "", ""))?,
             }

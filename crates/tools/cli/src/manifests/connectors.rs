@@ -58,13 +58,10 @@ fn read_one(
     // The description is only for readers of the file.
     let _ = section.take_text(DESCRIPTION, |_| Ok::<_, String>(()), diagnostics);
     let paused = read_paused(&mut section, diagnostics);
-    let node = Node {
-        position: start,
-        value: Value::Map(section.into_entries()),
-    };
+    let node = Node::new(start, Value::Map(section.into_entries()));
     let positions = positions(&node, diagnostics);
     let position_of = |key: &str| positions.get(key).copied().unwrap_or(start);
-    let file = serde_json::to_value(&node).unwrap_or_default();
+    let file = to_json(&node, warnings);
     let file = match ConnectorFile::read(file) {
         Ok(file) => file,
         Err(ConnectorFileError::Properties(errors)) => {
@@ -108,6 +105,33 @@ fn read_one(
     })
 }
 
+/// The connector as JSON, with its values as they are typed. [`positions`] reports the keys that are left out.
+fn to_json(node: &Node, warnings: &mut Vec<(Position, PropertyMessage)>) -> serde_json::Value {
+    let entries = match &node.value {
+        Value::Map(entries) => entries,
+        Value::List(_) => return serde_json::Value::Array(Vec::new()),
+        _ => return node.to_typed().into(),
+    };
+    let has_config = entries.iter().any(|(key, _)| key.name == CONFIG);
+    let mut object = serde_json::Map::new();
+    for (key, value) in entries {
+        if has_config && !KNOWN_KEYS.contains(&key.name.as_str()) {
+            continue;
+        }
+        if value.is_missing() {
+            let warning = PropertyMessage {
+                property: key.name.clone(),
+                message:
+                    "has no value and is not set; put a value that begins with # or & in quotes"
+                        .to_owned(),
+            };
+            warnings.push((key.position, warning));
+        }
+        object.insert(key.name.clone(), to_json(value, warnings));
+    }
+    object.into()
+}
+
 fn read_paused(section: &mut Section, diagnostics: &mut Diagnostics) -> Option<bool> {
     let node = section.take(PAUSED, diagnostics)?;
     let Value::Bool(is_paused) = node.value else {
@@ -133,6 +157,12 @@ fn positions(connector: &Node, diagnostics: &mut Diagnostics) -> BTreeMap<String
         }
         if key.name == INITIAL_STATE {
             let message = format!("{INITIAL_STATE} has no effect here: write `{PAUSED}: true`");
+            diagnostics.add(key.position, message);
+        } else if key.name.contains('.') {
+            let message = format!(
+                "{} is beside {CONFIG}, where it has no effect: move it into {CONFIG}",
+                key.name
+            );
             diagnostics.add(key.position, message);
         } else {
             add_unknown(key, KNOWN_KEYS.into_iter(), diagnostics);

@@ -1,11 +1,13 @@
 //! Parses YAML, which includes JSON, to a tree in which every value has its position.
 
+use std::borrow::Cow;
 use std::fmt;
+use std::ops::Range;
 
-use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde::de::{self, Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
 use serde_json::Number;
-use serde_saphyr::{Location, Spanned, UserMessageFormatter};
+use serde_saphyr::{Location, NonFiniteFloatPolicy, Spanned, UserMessageFormatter};
 
 use super::diagnostics::{Diagnostics, Position};
 use crate::notation::{whole, whole_number};
@@ -29,6 +31,10 @@ pub fn read_yaml(text: &str) -> Result<serde_json::Value, String> {
 pub(super) struct Node {
     pub(super) position: Position,
     pub(super) value: Value,
+    /// The bytes of the file that define the value.
+    span: Range<usize>,
+    /// The text of a number, a boolean or null. YAML reads `007`, `7.0` and `0x7` as the same number.
+    spelling: Option<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -49,14 +55,39 @@ pub(super) struct Key {
 }
 
 impl Node {
+    /// A value that is not in the file in this form.
+    pub(super) fn new(position: Position, value: Value) -> Self {
+        Self {
+            position,
+            value,
+            span: 0..0,
+            spelling: None,
+        }
+    }
+
     /// Reads one document.
     pub(super) fn parse(text: &str) -> Result<Self, Diagnostics> {
+        let text = flotilla_encoding::without_fence(text.trim_start_matches('\u{feff}'));
+        let text = without_json_comments(&text);
+        let mut node = Self::parse_yaml(&text)?;
+        let mut diagnostics = Diagnostics::default();
+        node.read_spellings(&text, &mut diagnostics);
+        if diagnostics.is_empty() {
+            Ok(node)
+        } else {
+            Err(diagnostics)
+        }
+    }
+
+    fn parse_yaml(text: &str) -> Result<Self, Diagnostics> {
         let nodes_max = (text.len() / NODE_BYTES_MIN).max(NODES_MIN);
         let options = serde_saphyr::options! {
             // Otherwise, `no` would be a boolean, although it can be a country code.
             strict_booleans: true,
             reject_unsupported_tags: true,
             with_snippet: false,
+            // A password such as 12e345 is too large for a number.
+            non_finite_float_policy: NonFiniteFloatPolicy::AsString,
             budget: serde_saphyr::budget! {
                 max_depth: DEPTH_MAX,
                 max_nodes: nodes_max,
@@ -67,9 +98,58 @@ impl Node {
         serde_saphyr::from_str_with_options(text, options).map_err(|error| {
             let mut diagnostics = Diagnostics::default();
             let position = error.location().map_or(START, position_of);
-            diagnostics.add(position, explain(&error));
+            match text
+                .lines()
+                .zip(1..)
+                .find(|(line, _)| line.starts_with("```"))
+            {
+                Some((_, line)) => diagnostics.add(Position { line, column: 1 }, FENCE),
+                None => diagnostics.add(position, explain(&error)),
+            }
             diagnostics
         })
+    }
+
+    /// Restores from the file what the parser has dropped.
+    fn read_spellings(&mut self, file: &str, diagnostics: &mut Diagnostics) {
+        let written = file.get(self.span.clone()).unwrap_or_default().trim();
+        match &mut self.value {
+            Value::Null | Value::Bool(_) | Value::Number(_) => {
+                self.spelling = Some(written.to_owned())
+            }
+            Value::Text(text) => {
+                let before = file.get(..self.span.start).unwrap_or_default();
+                let before = before.trim_end_matches([' ', '\t']).strip_suffix('!');
+                if before.is_some_and(|before| before.ends_with([' ', '\t', '[', ','])) {
+                    diagnostics.add(self.position, TAG);
+                }
+                let is_infinite = matches!(text.as_str(), ".inf" | "-.inf" | ".nan");
+                if is_infinite && !written.contains(['"', '\'', '\n']) {
+                    written.clone_into(text);
+                }
+            }
+            Value::List(items) => {
+                for item in items {
+                    item.read_spellings(file, diagnostics);
+                }
+            }
+            Value::Map(entries) => {
+                for (_, value) in entries {
+                    value.read_spellings(file, diagnostics);
+                }
+            }
+        }
+    }
+
+    /// A scalar value as it is typed, for settings that are text.
+    pub(super) fn to_typed(&self) -> Option<String> {
+        let scalar = self.to_scalar()?;
+        Some(self.spelling.clone().unwrap_or(scalar))
+    }
+
+    /// Whether nothing follows the key, not even `null`.
+    pub(super) fn is_missing(&self) -> bool {
+        matches!(self.value, Value::Null) && self.spelling.as_deref() != Some("null")
     }
 
     /// The kind of value, for error messages.
@@ -113,6 +193,20 @@ impl Node {
 }
 
 const START: Position = Position { line: 1, column: 1 };
+const FENCE: &str = "this is a code fence: remove it, and the text around the file";
+/// The value is not shown, because it can be a password.
+const TAG: &str = "YAML reads a ! at the beginning of a value as a tag: put the value in quotes";
+
+/// YAML has other comments than those that people write in JSON.
+fn without_json_comments(text: &str) -> Cow<'_, str> {
+    if text.trim_start().starts_with(['{', '/']) {
+        let json = flotilla_json::without_comments(text);
+        if serde_json::from_str::<IgnoredAny>(&json).is_ok() {
+            return Cow::Owned(json);
+        }
+    }
+    Cow::Borrowed(text)
+}
 
 /// The error message, without the names of functions and options of the parser.
 fn explain(error: &serde_saphyr::Error) -> String {
@@ -124,6 +218,7 @@ fn explain(error: &serde_saphyr::Error) -> String {
         serde_saphyr::Error::DuplicateMappingKey { key: Some(key), .. } => {
             format!("duplicate key {key}")
         }
+        serde_saphyr::Error::UnsupportedTag { .. } => TAG.to_owned(),
         error => {
             // The message may contain the position, which is already reported.
             let message = error.render_with_formatter(&UserMessageFormatter);
@@ -143,9 +238,17 @@ fn position_of(location: Location) -> Position {
 impl<'de> Deserialize<'de> for Node {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let spanned = Spanned::<Value>::deserialize(deserializer)?;
+        let span = spanned.defined.span();
+        let [start, length] = [span.byte_offset(), span.byte_len()].map(|bytes| {
+            bytes
+                .and_then(|bytes| usize::try_from(bytes).ok())
+                .unwrap_or(0)
+        });
         Ok(Self {
             position: position_of(spanned.referenced),
             value: spanned.value,
+            span: start..start + length,
+            spelling: None,
         })
     }
 }
@@ -257,6 +360,34 @@ mod tests {
         let tree = r#"{"b":[1,-2,1.5],"a":{"x":"yes","y":"no","z":true,"n":null}}"#;
         assert_eq!(json(yaml), tree);
         assert_eq!(json(tree), tree);
+    }
+
+    #[test]
+    fn scalars_keep_their_spelling() {
+        for typed in [
+            "007", "1.10", "1e3", "0x1F", "1_000", "+1", "True", "12e345", ".NaN",
+        ] {
+            let text = format!("# ä\r\nä: &a {typed} # b\r\nb: *a\r\nc: {typed}");
+            let Value::Map(entries) = Node::parse(&text).unwrap().value else {
+                panic!("it is a mapping");
+            };
+            for (_, node) in entries {
+                assert_eq!(node.to_typed().as_deref(), Some(typed));
+            }
+        }
+    }
+
+    #[test]
+    fn an_exclamation_mark_is_not_dropped() {
+        for text in ["filter: ! has(a)", "filter: !has(a)", "filter:\n  ! has(a)"] {
+            assert!(error(text).ends_with(TAG), "{}", error(text));
+        }
+        assert_eq!(json("a: # b !\n  '! c'"), r#"{"a":"! c"}"#);
+    }
+
+    #[test]
+    fn json_can_have_comments() {
+        assert_eq!(json("// a\n{\"b\": /* c */ \"//\"}"), r#"{"b":"//"}"#);
     }
 
     #[test]

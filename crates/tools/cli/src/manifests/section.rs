@@ -134,6 +134,6 @@ pub(super) fn add_unknown<'a>(
 pub(super) fn found(node: &Node) -> String {
     match &node.value {
         Value::Text(text) => format!("{text:?}"),
-        _ => node.to_scalar().unwrap_or_else(|| node.kind().to_owned()),
+        _ => node.to_typed().unwrap_or_else(|| node.kind().to_owned()),
     }
 }

@@ -107,22 +107,23 @@ fn read_value(
     node: &Node,
     diagnostics: &mut Diagnostics,
 ) -> Option<String> {
-    let written = match &node.value {
+    let join = |scalar: fn(&Node) -> Option<String>| match &node.value {
         Value::List(items) if LISTS.contains(&known) => {
-            let items: Option<Vec<_>> = items.iter().map(Node::to_scalar).collect();
+            let items: Option<Vec<_>> = items.iter().map(scalar).collect();
             items.map(|items| items.join(","))
         }
-        _ => node.to_scalar(),
+        _ => scalar(node),
     };
-    let Some(written) = written else {
+    let Some((typed, written)) = join(Node::to_typed).zip(join(Node::to_scalar)) else {
         let (name, kind) = (&key.name, node.kind());
         let message = format!("{name} must be a single value, not {kind}");
         diagnostics.add(key.position, message);
         return None;
     };
-    let value = if SubscriptionConfig::is_secret(known) {
+    let is_valid = key.name == known && SubscriptionConfig::default().set(known, &typed).is_ok();
+    let value = if is_valid || SubscriptionConfig::is_secret(known) {
         // It can be a word that resembles a number.
-        Ok(written)
+        Ok(typed)
     } else if key.name == known {
         Ok(whole_number(&written).map_or(written, |number| number.to_string()))
     } else {

@@ -231,7 +231,8 @@ fn read_schema(
             let path = expand_home(&path, context.variables).map_err(|error| error.to_string());
             let read = path.and_then(|path| {
                 let read = source::read_file(&context.directory.join(path));
-                read.map_err(|error| error.message())
+                read.map(|text| source::plain_json(&text))
+                    .map_err(|error| error.message())
             });
             (read, position)
         }

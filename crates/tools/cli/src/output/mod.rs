@@ -1,4 +1,7 @@
 //! The output of commands. Data goes to one writer, everything else to another.
+//!
+//! Names, errors and records come from other people, and could control the terminal. So text for people is always written
+//! with escapes for control characters. Records, files and JSON are exact, unless they are written to a terminal.
 
 #[cfg(test)]
 mod captured;
@@ -11,6 +14,7 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 
 use clap::ValueEnum;
 use flotilla_client::StaleReads;
+use flotilla_encoding::{visible_bytes, visible_line, visible_text};
 use serde::Serialize;
 
 use crate::error::CommandError;
@@ -79,17 +83,24 @@ impl Output {
     }
 
     pub(crate) fn data(&mut self, bytes: &[u8]) -> Result<(), CommandError> {
-        self.data.write_all(bytes).map_err(CommandError::Write)
+        let written = if self.data_is_terminal {
+            self.data.write_all(visible_bytes(bytes).as_bytes())
+        } else {
+            self.data.write_all(bytes)
+        };
+        written.map_err(CommandError::Write)
     }
 
+    /// Line feeds in the text are kept. Pass text of other people through [`one_line`], or put it into a [`Table`].
     pub(crate) fn line(&mut self, text: impl Display) -> Result<(), CommandError> {
-        writeln!(self.data, "{text}").map_err(CommandError::Write)
+        writeln!(self.data, "{}", visible_text(&text.to_string())).map_err(CommandError::Write)
     }
 
     pub(crate) fn json(&mut self, value: &impl Serialize) -> Result<(), CommandError> {
-        serde_json::to_writer(&mut self.data, value)
-            .map_err(|error| CommandError::Write(error.into()))?;
-        self.data(b"\n")
+        let mut json =
+            serde_json::to_vec(value).map_err(|error| CommandError::Write(error.into()))?;
+        json.push(b'\n');
+        self.data(&json)
     }
 
     /// The result of an operation on one thing, as in `subscription billing: paused`.
@@ -117,7 +128,7 @@ impl Output {
             let _ = writeln!(self.notes);
         }
         // An error cannot be reported if stderr is closed.
-        let _ = writeln!(self.notes, "{text}");
+        let _ = writeln!(self.notes, "{}", visible_text(&text.to_string()));
     }
 
     /// Warns once if the command has read a copy without a majority.
@@ -133,7 +144,7 @@ impl Output {
     /// Writes a question. The user enters the reply on the same line.
     pub(crate) fn question(&mut self, text: impl Display) {
         self.clear_progress();
-        let _ = write!(self.notes, "{text}");
+        let _ = write!(self.notes, "{}", visible_text(&text.to_string()));
         let _ = self.notes.flush();
         self.question_is_open = true;
     }
@@ -150,7 +161,7 @@ impl Output {
 
     /// Replaces the progress line. Call it only where [`Self::can_show_progress`].
     pub(crate) fn progress(&mut self, text: impl Display) {
-        let _ = write!(self.notes, "\r\x1b[2K{text}");
+        let _ = write!(self.notes, "\r\x1b[2K{}", visible_line(&text.to_string()));
         let _ = self.notes.flush();
         self.progress_is_shown = true;
     }
@@ -159,5 +170,31 @@ impl Output {
         if std::mem::take(&mut self.progress_is_shown) {
             let _ = write!(self.notes, "\r\x1b[2K");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_are_exact_unless_they_are_written_to_a_terminal() {
+        let (mut output, captured) = Captured::new();
+        output.data(b"\x1b\n").unwrap();
+        output.data_is_terminal = true;
+        output.data(b"\x1b\xff\n").unwrap();
+        output.json(&"\u{202e}").unwrap();
+        assert_eq!(captured.data(), "\x1b\n\\u001b\\xff\n\"\\u202e\"\n");
+    }
+
+    #[test]
+    fn text_for_people_is_always_escaped() {
+        let (mut output, captured) = Captured::new();
+        let mut table = Table::new(["A", "B"]);
+        table.row(["a\nb".into(), "\u{202e}".into()]);
+        output.line(table).unwrap();
+        output.note("\x1b[2J");
+        assert_eq!(captured.data(), "A     B\na\\nb  \\u202e\n");
+        assert_eq!(captured.notes(), "\\u001b[2J\n");
     }
 }

@@ -29,11 +29,12 @@ impl Output {
     pub(crate) fn report_without_hint(&mut self, error: &CommandError, format: OutputFormat) {
         match format {
             OutputFormat::Table => {
-                self.note(format_args!(
-                    "error: {} [{}]",
-                    error.message(),
-                    error.code()
-                ));
+                let message = match error {
+                    CommandError::Check { message } => message.clone(),
+                    // A line end in a quoted value must not look like the start of another message.
+                    error => error.message().replace('\n', "\n  "),
+                };
+                self.note(format_args!("error: {message} [{}]", error.code()));
             }
             OutputFormat::Json => {
                 let body = ErrorJson {

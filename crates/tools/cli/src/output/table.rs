@@ -7,9 +7,9 @@ pub(crate) fn or_dash(value: Option<impl fmt::Display>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
-/// Text from outside, without characters that could change the terminal.
+/// Text from outside, with escapes for line ends and for characters that could change the terminal.
 pub(crate) fn one_line(text: &str) -> String {
-    text.replace(char::is_control, " ")
+    flotilla_encoding::visible_line(text)
 }
 
 /// Rows with a heading. Numeric columns are aligned right, others left.
@@ -25,7 +25,7 @@ impl<const COLUMNS: usize> Table<COLUMNS> {
     }
 
     pub fn row(&mut self, cells: [String; COLUMNS]) {
-        self.rows.push(cells);
+        self.rows.push(cells.map(|cell| one_line(&cell)));
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -32,13 +32,21 @@ pub(crate) struct RecordReader {
 }
 
 impl RecordReader {
-    /// The record in `line`; `None` for an empty line between JSON objects.
+    /// The record in `line`; `None` for a blank line where it cannot be a record.
     pub(super) fn read(&self, line: Bytes) -> Result<Option<ProducerRecord>, InputError> {
         match self.format {
+            InputFormat::Lines if self.lacks_key_and_value(&line) => Ok(None),
             InputFormat::Lines => self.read_plain(line).map(Some),
             InputFormat::Jsonl if line.trim_ascii().is_empty() => Ok(None),
             InputFormat::Jsonl => self.read_json(&line).map(Some),
         }
+    }
+
+    /// A blank line can contain the separator, if that is a tab or a space.
+    fn lacks_key_and_value(&self, line: &[u8]) -> bool {
+        let separator = self.key_separator.as_deref();
+        line.trim_ascii().is_empty()
+            && separator.is_some_and(|separator| find(line, separator.as_bytes()).is_none())
     }
 
     fn read_plain(&self, mut line: Bytes) -> Result<ProducerRecord, InputError> {
@@ -129,6 +137,7 @@ mod tests {
             (record.key, record.value),
             (Some("".into()), Some("".into()))
         );
+        assert_eq!(reader.read(" ".into()).unwrap(), None);
         let error = reader.read("k:v".into()).unwrap_err();
         assert!(matches!(error, InputError::NoSeparator { .. }));
     }

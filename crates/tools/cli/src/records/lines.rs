@@ -27,6 +27,7 @@ pub(super) struct Lines {
     scanned: usize,
     lines_read: u64,
     has_ended: bool,
+    skips_blank_lines: bool,
 }
 
 /// A line and its number, from 1.
@@ -56,13 +57,21 @@ impl Lines {
             scanned: 0,
             lines_read: 0,
             has_ended: false,
+            skips_blank_lines: false,
         })
+    }
+
+    pub(super) fn skip_blank_lines(&mut self) {
+        self.skips_blank_lines = true;
     }
 
     /// The next line, `None` at the end. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<Option<Line>, CommandError> {
         loop {
             if let Some(line) = self.take_line() {
+                if self.skips_blank_lines && line.bytes.trim_ascii().is_empty() {
+                    continue;
+                }
                 return Ok(Some(line));
             }
             if self.rest.len() > LINE_BYTES_MAX {

@@ -43,8 +43,12 @@ pub(crate) async fn produce(
             "--key-separator requires --format lines",
         ));
     }
-    let input = open(&args, io)?;
-    let producer = io.interrupt.unless_raised(prepare(&args, global)).await?;
+    let mut input = open(&args, io)?;
+    let (producer, has_schema) = io.interrupt.unless_raised(prepare(&args, global)).await?;
+    if has_schema {
+        // Such a topic accepts only JSON, so a blank line cannot be meant as a record.
+        input.skip_blank_lines();
+    }
     let started = Instant::now();
     let tally = pump(&args, input, producer, global.output, io).await;
     summarize(&tally, started.elapsed(), global.output, &mut io.output)?;
@@ -68,8 +72,12 @@ fn open(args: &ProduceArgs, io: &mut Io) -> Result<Lines, CommandError> {
     Lines::start(input, &name)
 }
 
-/// Reads the description of the topic, so that a wrong name is an error before the first line is read.
-async fn prepare(args: &ProduceArgs, global: &GlobalOptions) -> Result<Producer, CommandError> {
+/// Reads the description of the topic, so that a wrong name is an error before the first line is read. Also returns
+/// whether the topic has a schema.
+async fn prepare(
+    args: &ProduceArgs,
+    global: &GlobalOptions,
+) -> Result<(Producer, bool), CommandError> {
     let client = match args.batching.delivery_timeout {
         Some(_) => global.connect_patiently().await?,
         None => global.connect().await?,
@@ -77,8 +85,13 @@ async fn prepare(args: &ProduceArgs, global: &GlobalOptions) -> Result<Producer,
     let operation = format!("write to topic {}", args.topic);
     let described = client.admin().describe_topic(&args.topic).await;
     described.map_err(CommandError::cluster(operation.clone()))?;
+    let has_schema = client.has_schema(&args.topic).await;
+    let has_schema = has_schema.map_err(CommandError::cluster(operation.clone()))?;
     let producer = client.producer(args.batching.to_config());
-    producer.map_err(CommandError::cluster(operation))
+    Ok((
+        producer.map_err(CommandError::cluster(operation))?,
+        has_schema,
+    ))
 }
 
 /// Sends all lines and waits for the results.

@@ -63,7 +63,7 @@ async fn complete(
     let question = "File with the JSON Schema";
     let file = prompt.required(given.file, "--file <FILE>", question, existing_file);
     let file = file.await?;
-    let text = file.read(input).await?;
+    let text = crate::source::plain_json(&file.read(input).await?);
     let schema =
         Schema::parse(&text).map_err(|error| CommandError::file(format!("{file}: {error}")))?;
     for warning in schema.warnings() {

@@ -75,7 +75,7 @@ pub(super) fn subscription(
     output.line("")?;
     output.line(lag_table(subscription))?;
     if !state.detail.is_empty() {
-        output.line(&state.detail)?;
+        output.line(one_line(&state.detail))?;
     }
     if state.held_dead_letters > 0 {
         output.line(held(state.held_dead_letters))?;

@@ -4,7 +4,7 @@ use flotilla_cli::GlobalOptions;
 
 use super::error::ConfigError;
 use super::settings;
-use super::written::{Origin, Value, Written, nearest};
+use super::written::{Origin, Value, Written};
 
 const PREFIX: &str = "FLOTILLA_";
 /// The path of the settings file.
@@ -44,20 +44,37 @@ pub(crate) fn read(
             Some(setting) => written.set(setting.key(), Value::Text(value.to_owned()), origin)?,
             None if is_service_link(name) => {}
             None => {
-                let names: Vec<_> = settings::ALL
-                    .iter()
-                    .map(|setting| setting.variable())
-                    .collect();
-                let nearest = nearest(name, names.iter().map(String::as_str)).map(str::to_owned);
-                return Err(ConfigError::UnknownKey {
-                    key: name.clone(),
-                    origin,
-                    nearest,
-                });
+                if let Some(nearest) = misspelt(name) {
+                    return Err(ConfigError::UnknownKey {
+                        key: name.clone(),
+                        origin,
+                        nearest: Some(nearest),
+                    });
+                }
+                written.warn(format!(
+                    "the environment variable {name} is not a setting and has no effect; --print-config shows the settings"
+                ));
             }
         }
     }
     Ok(())
+}
+
+/// The variable of the setting that was probably meant: one with few other letters, or with a section that the name lacks.
+///
+/// Other names belong to scripts and tools, and must not stop a node.
+fn misspelt(name: &str) -> Option<String> {
+    let rest = name.trim_start_matches(PREFIX).to_ascii_uppercase();
+    let distance_max = (1 + rest.len() / 8).min(3);
+    let close = settings::ALL.iter().filter_map(|setting| {
+        let variable = setting.variable();
+        let known = variable.trim_start_matches(PREFIX);
+        let distance = strsim::osa_distance(&rest, known);
+        let lacks_section =
+            rest.contains('_') && known.split_once('_').is_some_and(|(_, key)| key == rest);
+        (distance <= distance_max || lacks_section).then_some((distance, variable))
+    });
+    close.min().map(|(_, variable)| variable)
 }
 
 /// Kubernetes sets variables with the addresses of all services in each container. For a service named `flotilla`, they
@@ -88,6 +105,30 @@ mod tests {
             message.contains("did you mean FLOTILLA_NODE_ID?"),
             "{message}"
         );
+    }
+
+    #[test]
+    fn an_unknown_variable_is_a_warning_unless_it_is_close_to_a_setting() {
+        for name in [
+            "FLOTILLA_BIN",
+            "FLOTILLA_VERSION",
+            "FLOTILLA_IMAGE_TAG",
+            "FLOTILLA_HOME",
+        ] {
+            let mut written = Written::default();
+            read(&variables(&[name]), &mut written).unwrap();
+            assert!(written.take_notes().1[0].contains(name));
+        }
+        for name in [
+            "FLOTILLA_AUTH_ENABLE",
+            "FLOTILLA_DATA_DIR",
+            "FLOTILLA_node_id",
+        ] {
+            assert!(
+                read(&variables(&[name]), &mut Written::default()).is_err(),
+                "{name}"
+            );
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use flotilla_cli::notation::ExpansionError;
-use flotilla_encoding::NotText;
+use flotilla_encoding::{NotText, without_credentials};
 use flotilla_secrets::SecretKeysError;
 
 use super::Origin;
@@ -47,7 +47,10 @@ pub(crate) enum ConfigError {
         origin: Origin,
         nearest: Option<String>,
     },
-    #[error("{key} cannot be {found} ({origin}): {expected}")]
+    #[error(
+        "{key} cannot be {} ({origin}): {expected}",
+        without_credentials(found)
+    )]
     Value {
         key: &'static str,
         found: String,

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use flotilla_encoding::read_text;
+use flotilla_encoding::{read_text, without_fence};
 use flotilla_types::ErrorChain;
 
 use super::error::ConfigError;
@@ -65,5 +65,5 @@ fn read(file: &Path) -> Result<String, ConfigError> {
         file: file.to_path_buf(),
         source,
     })?;
-    Ok(text.into_owned())
+    Ok(without_fence(&text).into_owned())
 }

@@ -9,6 +9,7 @@
 //!
 //! [`settings`] is the table of all settings with name, range, default and description. Files, variables, flags,
 //! `--print-config` and the reference page use it. An unknown name is an error that suggests the most similar one.
+//! For a variable, it is only a warning, unless the name is close to that of a setting.
 //!
 //! In files, `${NAME}` is replaced by the environment variable, and `~` at the beginning of a path by the home
 //! directory.
@@ -22,6 +23,7 @@ mod environment;
 mod error;
 mod files;
 mod foreign_files;
+mod hosts;
 mod kafka;
 mod kind;
 mod listen;

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use flotilla_cli::notation::whole;
 use flotilla_cli::read_yaml;
-use flotilla_json::parse_strict;
+use flotilla_json::{parse_strict, without_comments};
 use serde_json::Value as Tree;
 
 use super::error::ConfigError;
@@ -23,7 +23,7 @@ impl Language {
         let (language, parsed) = match self {
             Self::Json => (
                 "JSON",
-                parse_strict(text).map_err(|error| error.to_string()),
+                parse_strict(&without_comments(text)).map_err(|error| error.to_string()),
             ),
             Self::Yaml => ("YAML", read_yaml(text)),
         };

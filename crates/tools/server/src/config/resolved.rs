@@ -154,6 +154,7 @@ impl ServerConfig {
                 nodes,
                 join,
             },
+            http: http(checked, &listen, &addresses, &memory),
             listen,
             addresses: NodeAddresses {
                 client: addresses.client.to_string(),
@@ -168,7 +169,6 @@ impl ServerConfig {
             auth: written_auth.resolve(&tls)?,
             written_auth,
             tls,
-            http: http(checked, &memory),
             memory,
             text,
             kafka,
@@ -409,7 +409,17 @@ impl StopConfig {
     }
 }
 
-fn http(checked: &Checked, memory: &MemoryConfig) -> HttpConfig {
+fn http(
+    checked: &Checked,
+    listen: &ListenConfig,
+    addresses: &ClusterAddresses,
+    memory: &MemoryConfig,
+) -> HttpConfig {
+    let hosts = |port: &HostPort| {
+        let own = [&addresses.client, &addresses.peer];
+        let listed = checked.get(&settings::HTTP_ALLOWED_HOSTS);
+        listed.for_port(port, &own, checked.get(&settings::AUTH_ENABLED))
+    };
     let header_timeout = duration(checked, &settings::HTTP_HEADER_TIMEOUT_MS);
     let idle_limit = checked.optional(&settings::HTTP_IDLE_LIMIT_MS);
     // In earlier releases, the header timeout also limited idle connections. A configured value still does.
@@ -420,6 +430,8 @@ fn http(checked: &Checked, memory: &MemoryConfig) -> HttpConfig {
     };
     HttpConfig {
         allowed_origins: checked.get(&settings::HTTP_ALLOWED_ORIGINS),
+        allowed_hosts: hosts(&listen.http),
+        connect_allowed_hosts: hosts(listen.connect.as_ref().unwrap_or(&listen.http)),
         console: super::console::resolve(checked),
         body_bytes_max: to_usize(checked.get(&settings::HTTP_BODY_BYTES_MAX)),
         bodies_bytes_max: to_usize(memory.http_bodies_bytes),

@@ -5,6 +5,7 @@
 
 use super::auth::Issuers;
 use super::console;
+use super::hosts::HostsOrOff;
 use super::kind::{
     Address, AddressOrOff, Choice, FilePath, FilePathOrOff, HostPortsOrOff, LogFilter,
     NODE_ID as NODE_ID_KIND, NetworksOrOff, Nodes, Number, NumberOrOff, OriginsOrOff, Switch, Text,
@@ -404,6 +405,10 @@ settings! {
         "Time after which an HTTP connection without a request is closed. It must be longer than the idle timeout \
          of a load balancer in front of the node, which is often 60 seconds. By default 75000, or \
          http.header_timeout_ms if that was changed.";
+    HTTP_ALLOWED_HOSTS: HostsOrOff = HostsOrOff, "http.allowed_hosts", default Some(&"off"),
+        "Further names in the Host header that the HTTP ports accept, for example of a proxy, or * for all. IP addresses, \
+         localhost and the advertised names are always accepted. Other names are refused if the port listens on loopback \
+         without authentication, or if this setting lists names.";
     HTTP_ALLOWED_ORIGINS: OriginsOrOff = OriginsOrOff, "http.allowed_origins", default Some(&"off"),
         "Origins of web pages that can call this node from a browser, separated by commas, for example \
          `https://shop.example.com,http://localhost:3000`, or * for all. Pages from the address of the node itself, \

@@ -55,5 +55,5 @@ fn start(args: DevArgs) -> Result<(), DevError> {
 fn say(text: &str) {
     use io::Write;
     // An error cannot be reported if stderr is closed.
-    let _ = writeln!(io::stderr(), "{text}");
+    let _ = writeln!(io::stderr(), "{}", flotilla_encoding::visible_text(text));
 }

@@ -160,6 +160,7 @@ fn print(report: &Report, format: OutputFormat) -> Result<(), CommandError> {
         OutputFormat::Table => format!("{}\n{}", text::findings(report), text::next_step(report)),
         OutputFormat::Json => json::report(report),
     };
+    let text = flotilla_encoding::visible_text(&text);
     match writeln!(io::stdout().lock(), "{text}") {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         written => Ok(written.context("cannot write to stdout")?),

@@ -7,6 +7,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use flotilla_client::TopicName;
 use flotilla_ingress::{CallerClient, Rate, Submitted};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -41,7 +42,8 @@ pub(crate) struct OutcomesBody {
 /// Publish many records.
 ///
 /// The body is a JSON array of records, or one record per line (NDJSON, `application/x-ndjson`), with at most 10,000
-/// records. The response of a read request is also accepted. The response contains a result for each record, in the
+/// records. The response of a read request and the output of `flotilla consume -o json` are also accepted.
+/// The response contains a result for each record, in the
 /// order and format of the request. The status is 200 if all records are stored, and 207 if some are not. Records for
 /// the same partition are stored in the order of the request.
 #[utoipa::path(
@@ -105,14 +107,28 @@ struct FetchedRecordsOf<'a> {
     records: AtMost<&'a RawValue, RECORDS_MAX>,
 }
 
-/// Splits an array, or the response of a read request, into the JSON texts of its records.
+/// The field that shows that an object is a record that was read.
+#[derive(Deserialize)]
+struct WithOffset {
+    #[serde(rename = "offset")]
+    _offset: IgnoredAny,
+}
+
+/// Splits an array, the response of a read request, or the output of `consume` into the JSON texts of its records.
 pub(crate) fn split_array(body: &[u8]) -> Result<Vec<&[u8]>, Problem> {
+    let values = || serde_json::Deserializer::from_slice(body);
     let records = match body.trim_ascii_start().first() {
+        Some(b'{') if WithOffset::deserialize(&mut values()).is_ok() => {
+            // `curl -d` removes the line ends between the records.
+            let records = values().into_iter::<&RawValue>().take(RECORDS_MAX + 1);
+            records.collect::<Result<_, _>>().map(AtMost)
+        }
         Some(b'{') => serde_json::from_slice(body).map(|read: FetchedRecordsOf<'_>| read.records),
         _ => serde_json::from_slice(body),
     };
     let AtMost::<&RawValue, RECORDS_MAX>(records) = records.map_err(|error| {
-        Problem::invalid(format!("body: {error}; expected an array of records"))
+        let reason = flotilla_json::with_cause(body, &error);
+        Problem::invalid(format!("body: {reason}; expected an array of records, or one record per line with Content-Type: {NDJSON}"))
     })?;
     let records = records.into_iter().map(|text| text.get().as_bytes());
     check_count(records.collect())

@@ -18,7 +18,7 @@ use crate::extract::{AtMost, FromObject, read_time};
 use crate::problem::Problem;
 
 /// A record to publish. `value` and `value_base64` cannot be combined, nor can `key` and `key_base64`. A record from a
-/// read response can be published again without changes: it keeps its partition, timestamp and headers, and gets a new
+/// read response or from `flotilla consume -o json` can be published again without changes: it keeps its partition, timestamp and headers, and gets a new
 /// offset.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -53,6 +53,9 @@ pub(crate) struct NewRecord {
     /// Timestamp in milliseconds since 1970-01-01T00:00:00Z. By default the value of `time`, or else the current time.
     #[serde(default)]
     timestamp_ms: Option<i64>,
+    /// Another name of `timestamp_ms`, which `flotilla consume -o json` prints.
+    #[serde(default)]
+    timestamp: Option<i64>,
     /// Timestamp in the format of RFC 3339.
     #[serde(default)]
     time: Option<String>,
@@ -60,6 +63,9 @@ pub(crate) struct NewRecord {
     #[serde(default)]
     #[schema(minimum = 0)]
     offset: Option<u64>,
+    /// Topic of a record that was read. The path names the topic to publish to. Only a record with an `offset` can name another one.
+    #[serde(default)]
+    topic: Option<String>,
 }
 
 /// A header of a record. Several headers can have the same key.
@@ -108,6 +114,8 @@ impl NewRecord {
         self,
         topic: TopicName,
     ) -> Result<(String, Publication), Problem> {
+        self.refuse_other_topic(&topic)?;
+        let timestamp = self.read_timestamp()?;
         let value = match (self.value, self.value_base64) {
             (Some(_), Some(_)) => {
                 return Err(Problem::invalid(
@@ -134,11 +142,6 @@ impl NewRecord {
                 "a record without a value is a tombstone and needs a key",
             ));
         }
-        let timestamp = match (self.timestamp_ms, self.time) {
-            (Some(millis), _) => Some(Timestamp::from_millis(millis)),
-            (None, Some(text)) => Some(read_time(&text)?),
-            (None, None) => None,
-        };
         let headers = self
             .headers
             .unwrap_or_default()
@@ -158,6 +161,37 @@ impl NewRecord {
         let mut publication = Publication::new(record);
         publication.message_id = self.message_id;
         Ok((id, publication))
+    }
+
+    /// A record without an offset is not a copy, so its sender expects it in the topic that it names.
+    fn refuse_other_topic(&self, topic: &TopicName) -> Result<(), Problem> {
+        let is_other = self
+            .topic
+            .as_deref()
+            .is_some_and(|named| named != topic.as_str());
+        if is_other && self.offset.is_none() {
+            return Err(Problem::invalid(format!(
+                "the record names another topic than {topic}, which is in the path: remove the field topic"
+            )));
+        }
+        Ok(())
+    }
+
+    fn read_timestamp(&self) -> Result<Option<Timestamp>, Problem> {
+        /// The years 2001 to 2286 in seconds. As milliseconds, retention would delete the record immediately.
+        const SECONDS: std::ops::Range<i64> = 1_000_000_000..10_000_000_000;
+        match (self.timestamp_ms, self.timestamp) {
+            (Some(_), Some(_)) => Err(Problem::invalid(
+                "timestamp and timestamp_ms cannot be combined",
+            )),
+            (None, Some(found)) if SECONDS.contains(&found) && self.offset.is_none() => {
+                Err(Problem::invalid(format!(
+                    "timestamp must be milliseconds since 1970, but {found} looks like seconds"
+                )))
+            }
+            (Some(millis), None) | (None, Some(millis)) => Ok(Some(Timestamp::from_millis(millis))),
+            (None, None) => self.time.as_deref().map(read_time).transpose(),
+        }
     }
 }
 
