@@ -15,7 +15,8 @@ A node works without any configuration. These are the sources of settings. A lat
 
 `--config FILE` or the variable `FLOTILLA_CONFIG` names the settings file, in TOML, YAML or JSON. Without it, a node reads
 `flotilla.toml` in its working directory if the file exists. `${NAME}` in the file is replaced by the environment
-variable `NAME`. An unknown setting is an error.
+variable `NAME`. An unknown setting is an error. An unknown `FLOTILLA_*` variable is only a warning, unless its name is close
+to that of a setting.
 
 ```toml
 [node]
