@@ -29,6 +29,11 @@ impl Case {
         }
     }
 
+    /// A node whose defaults are not lowered to fit its memory, on any machine.
+    fn large() -> Self {
+        Self::new().set("node.memory_bytes_max", "8589934592")
+    }
+
     /// With a file in the working directory.
     fn with(self, name: &str, text: &str) -> Self {
         fs::write(self.directory.path().join(name), text).unwrap();
@@ -74,7 +79,8 @@ impl Case {
 fn a_node_needs_no_settings_at_all() {
     let config = Case::new().config();
     assert_eq!(config.node.get(), 1);
-    assert_eq!(config.storage, StorageConfig::for_directory("./data"));
+    let storage = Case::large().config().storage;
+    assert_eq!(storage, StorageConfig::for_directory("./data"));
     assert_eq!(
         format!("{:?}", config.raft),
         format!("{:?}", RaftConfig::default())
@@ -92,7 +98,7 @@ fn a_node_needs_no_settings_at_all() {
 
 #[test]
 fn broker_defaults_are_those_of_the_broker() {
-    let ours = Case::new().config();
+    let ours = Case::large().config();
     let theirs = flotilla_broker::BrokerConfig::new(ours.cluster.id, ours.addresses.clone());
     assert_eq!(
         ours.broker.produce_bytes_in_flight_max,
@@ -114,7 +120,7 @@ fn broker_defaults_are_those_of_the_broker() {
 
 #[test]
 fn connection_defaults_equal_the_documented_limits() {
-    let ours = Case::new().config().connections;
+    let ours = Case::large().config().connections;
     assert_eq!(ours.connections_max, GRPC_CONNECTIONS_MAX);
     assert_eq!(
         ours.handshake_limit,
