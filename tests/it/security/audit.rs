@@ -16,7 +16,7 @@ use crate::support::topics::{create, name};
 const AUDIT: &str = "_flotilla.audit";
 
 /// The harness turns the audit log off.
-async fn turn_on(cluster: &mut Cluster) {
+pub(super) async fn turn_on(cluster: &mut Cluster) {
     cluster.kill_all();
     for id in 1..=cluster.nodes().len() as u64 {
         let node = cluster.node_mut(NodeId::new(id));

@@ -18,6 +18,7 @@ use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasReq
 use tempfile::TempDir;
 
 use super::access::Guarded;
+use super::audit;
 use crate::kafka::protocol::{batch, describe, fetch, produce, text};
 use crate::kafka::security::plain;
 use crate::support::interfaces::{assert_problem, value, values};
@@ -25,6 +26,7 @@ use crate::support::topics::{FIRST, name};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const INVALID_REQUEST: i16 = 42;
+const KAFKA_PORT: [(&str, &str); 1] = [("listen.kafka", "")];
 
 /// A node with authentication, and its administrator.
 pub(super) struct Site {
@@ -41,7 +43,10 @@ pub(super) struct Team {
 
 impl Site {
     pub(super) async fn start(node_count: u64) -> Self {
-        let guarded = Guarded::start_with(node_count, &[("listen.kafka", "")]).await;
+        Self::of(Guarded::start_with(node_count, &KAFKA_PORT).await).await
+    }
+
+    async fn of(guarded: Guarded) -> Self {
         let root = guarded.client(&guarded.administrator).await.unwrap();
         Self { guarded, root }
     }
@@ -76,7 +81,7 @@ impl Site {
     async fn command(&self, key: &str, line: &str, input: &str) -> CommandOutcome {
         let bootstrap = self.guarded.cluster.bootstrap_argument();
         let mut arguments: Vec<_> = line.split(' ').collect();
-        arguments.extend(["--bootstrap", &bootstrap, "--token", key]);
+        arguments.extend([bootstrap.as_str(), "--token", key]);
         flotilla(&arguments, input).await
     }
 
@@ -127,7 +132,9 @@ fn assert_throttled(response: &HttpResponse, kind: QuotaKind) {
 /// Goal: every interface sets and shows the same quotas, and bad input changes nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn quotas_are_set_and_shown_through_all_interfaces() {
-    let site = Site::start(1).await;
+    let mut guarded = Guarded::start_with(1, &KAFKA_PORT).await;
+    audit::turn_on(&mut guarded.cluster).await;
+    let site = Site::of(guarded).await;
     let (shop, root) = (site.team("shop").await, &site.guarded.administrator);
     let list = async || site.root.admin().list_quotas().await.unwrap();
 
@@ -276,7 +283,7 @@ async fn topics_count_against_their_principals() {
         partitions
     );
     assert_eq!(
-        exceeded(bank.client.admin().add_partitions(&name("orders"), 2).await),
+        exceeded(bank.client.admin().add_partitions(&name("orders"), 3).await),
         partitions
     );
     bank.create("bank.accounts", 3).await.unwrap();
