@@ -10,6 +10,10 @@ export interface components {
             reason: string;
             rule?: string | null;
         };
+        AccessPreviewBody: {
+            stops: components["schemas"]["StoppedWorkBody"][];
+            warnings: string[];
+        };
         AccessTestBody: {
             action: string;
             principal?: string | null;
@@ -43,6 +47,8 @@ export interface components {
             granted: number;
             /** Format: int32 */
             revoked: number;
+            stops?: components["schemas"]["StoppedWorkBody"][];
+            warnings?: string[];
         };
         ChangesBody: {
             /** Format: int64 */
@@ -100,6 +106,7 @@ export interface components {
             /** Format: int64 */
             node?: number | null;
             open_requests: number[];
+            owner: string;
             publication?: string | null;
             /** Format: int64 */
             retained_wal_bytes?: number | null;
@@ -327,6 +334,16 @@ export interface components {
             registration_id?: string | null;
             version: string;
         };
+        NewOwnerBody: {
+            /** @default {} */
+            claims?: {
+                [key: string]: string;
+            };
+            /** @default null */
+            owner?: string | null;
+            /** @default [] */
+            scopes?: string[];
+        };
         NewRecord: {
             headers?: components["schemas"]["HeaderBody"][] | null;
             key?: string | null;
@@ -402,6 +419,9 @@ export interface components {
             outcomes: components["schemas"]["OutcomeBody"][];
             published: number;
         };
+        OwnerBody: {
+            owner: string;
+        };
         PartitionBody: {
             /** Format: int64 */
             leader?: number | null;
@@ -455,6 +475,8 @@ export interface components {
             code: string;
             definite: boolean;
             detail: string;
+            quota?: string | null;
+            reason?: string | null;
             retryable: boolean;
             /** Format: int32 */
             status: number;
@@ -473,6 +495,37 @@ export interface components {
             /** Format: int32 */
             partition: number;
             topic: string;
+        };
+        QuotaBody: {
+            limits: {
+                [key: string]: number;
+            };
+            principal: string;
+            warning?: string | null;
+        };
+        QuotaChangeBody: {
+            force?: boolean;
+            limits: {
+                [key: string]: number | null;
+            };
+        };
+        QuotaUsageBody: {
+            administrator: boolean;
+            missing_nodes: number[];
+            principal: string;
+            uses: components["schemas"]["QuotaUseBody"][];
+        };
+        QuotaUseBody: {
+            /** Format: int64 */
+            limit?: number | null;
+            per_node: boolean;
+            quota: string;
+            set_by?: string | null;
+            /** Format: int64 */
+            used: number;
+        };
+        QuotasBody: {
+            quotas: components["schemas"]["QuotaBody"][];
         };
         ReassignmentBody: {
             cancel?: boolean;
@@ -653,6 +706,12 @@ export interface components {
             lasting: boolean;
             reason: string;
         };
+        StoppedWorkBody: {
+            kind: string;
+            name: string;
+            owner: string;
+            reason: string;
+        };
         SubjectBody: {
             kind: string;
             name: string;
@@ -683,6 +742,7 @@ export interface components {
             /** Format: int64 */
             node?: number | null;
             open_requests: number[];
+            owner: string;
             /** Format: int64 */
             refused?: number | null;
             state: string;

@@ -14,6 +14,7 @@ import { Page } from '../../ui/Page';
 import { Tabs } from '../../ui/Tabs';
 import { AccessTest } from './AccessTest';
 import { grant, revocation } from './changes';
+import { Quotas } from './Quotas';
 
 const word = (index: number) => (rule: string) => rule.split(' ')[index];
 
@@ -45,6 +46,7 @@ export function AccessPage({ name: tab }: Route) {
           { id: '', title: 'Rules', content: <Rules /> },
           { id: 'test', title: 'Test', content: <AccessTest /> },
           { id: 'keys', title: 'API keys', content: <Keys /> },
+          { id: 'quotas', title: 'Quotas', content: <Quotas /> },
         ]}
       />
     </Page>
