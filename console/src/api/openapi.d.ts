@@ -355,7 +355,10 @@ export interface components {
             partition?: number | null;
             time?: string | null;
             /** Format: int64 */
+            timestamp?: number | null;
+            /** Format: int64 */
             timestamp_ms?: number | null;
+            topic?: string | null;
             value?: unknown;
             value_base64?: string | null;
         };

@@ -18,7 +18,6 @@ import { Facts } from '../../ui/Facts';
 import { CheckField, Field, TextField } from '../../ui/Field';
 import { Notice } from '../../ui/Notice';
 
-/** Access rules name a connector as a job. */
 const right = (action: Right['action'], name: string): Right => ({ action, resource: `connector:${name}` });
 
 const CONTROLS = {
