@@ -11,9 +11,19 @@ use crate::support::interfaces::assert_problem;
 #[tokio::test(flavor = "multi_thread")]
 async fn input_is_read_as_typed_and_output_is_safe() {
     let connect = format!("127.0.0.1:{}", next_port());
+    let files = tempfile::tempdir().unwrap();
+    let key = files.path().join("key");
+    std::fs::write(&key, "a key that is long enough for the tests").unwrap();
     let options = ClusterOptions {
         node_count: 1,
-        settings: vec![("listen.connect", format!("{connect:?}"))],
+        settings: vec![
+            (
+                "secrets.key_file",
+                format!("{:?}", key.display().to_string()),
+            ),
+            ("listen.connect", format!("{connect:?}")),
+            ("outbound.allowed_networks", "\"127.0.0.0/8\"".to_owned()),
+        ],
     };
     let cluster = Cluster::start_in(options, &[("FLOTILLA_BIN", "flotilla")]).await;
     let (node, bootstrap) = (&cluster.nodes()[0], cluster.bootstrap_argument());
@@ -54,7 +64,7 @@ topics: [{name: orders}, {name: copy}]
 subscriptions:
   - name: hook
     topic: orders
-    endpoint: http://127.0.0.1:1/hook
+    endpoint: http://127.0.0.1:PORT/hook
     paused: true
     oauth_client_id: 012345
     filter: "key != '''\e[2J\n\u202e'''"
@@ -62,14 +72,15 @@ connectors:
   - name: shop
     paused: true
     config:
-      database.url: postgres://app@127.0.0.1:1/shop?sslPassword=hunter2
+      database.url: postgres://app@127.0.0.1:PORT/shop?sslPassword=hunter2
       database.pasword: hunter2
       converter.url: https://app:hunter2@registry
       topic.prefix: 007
       unavailable.value.placeholder: 1.10
 ```
 "#;
-    output("apply -f -", file).await;
+    let file = file.replace("PORT", &next_port().to_string());
+    output("apply -f -", &file).await;
     let exported = output("export", "").await;
     for typed in ["\"012345\"", "\"007\"", "\"1.10\""] {
         assert!(exported.contains(typed), "{typed}: {exported}");

@@ -171,7 +171,11 @@ impl Reader {
         let Some(value) = self.known(name) else {
             return default;
         };
-        let digits = value.replace([' ', '_'], "");
+        // Programs write whole numbers as `10000.0`. More zeros could be thousands.
+        let digits = value
+            .strip_suffix(".0")
+            .unwrap_or(value)
+            .replace([' ', '_'], "");
         let message = format!("`{value}` is not a whole number from {min}");
         match digits.parse() {
             Ok(number) if number >= min => Some(number),

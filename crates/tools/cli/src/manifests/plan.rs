@@ -7,6 +7,7 @@ use flotilla_client::{AppliedManifest, FieldChange, TopicChange, TopicChangeKind
 use serde_json::{Value, json};
 
 use crate::error::CommandError;
+use crate::output::one_line;
 use crate::{Output, factor_warning};
 
 /// The response of the cluster to a topics file.
@@ -123,7 +124,7 @@ fn print_change(
     output.line(format_args!("{mark} {verb} {name}"))?;
     if kind != TopicChangeKind::Delete {
         for field in fields {
-            output.line(format_args!("    {}", Field(field)))?;
+            output.line(one_line(&format!("    {}", Field(field))))?;
         }
     }
     Ok(())
