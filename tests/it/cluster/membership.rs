@@ -264,8 +264,11 @@ async fn replica_moves_finish_despite_killed_leaders() {
         let _ = change(&client, PlacementGoal::AddNode(fourth))
             .await
             .unwrap();
-        let leader = client.admin().describe_cluster().await.unwrap();
-        let leader = leader.metadata_leader.unwrap().node;
+        let leader = until("the metadata has a leader", VISIBLE_TIMEOUT, async || {
+            let described = client.admin().describe_cluster().await.ok()?;
+            Some(described.metadata_leader?.node)
+        })
+        .await;
         for victim in [leader, fourth] {
             phase(format_args!("kill node {victim}, and start it again"));
             cluster.node_mut(victim).kill();

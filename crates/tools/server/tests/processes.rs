@@ -384,13 +384,6 @@ fn a_node_whose_journal_cannot_be_written_ends_with_70() {
     let mut node = Supervised::node_with_errors_for_large_files(directory.path(), &ports);
     node.wait_ready();
 
-    // From now on the disk takes only the first pages of each file.
-    let few = Rlimit {
-        current: Some(100_000),
-        maximum: Some(100_000),
-    };
-    let pid = Pid::from_raw(i32::try_from(node.process.id()).unwrap());
-    prlimit(pid, Resource::Fsize, few).unwrap();
     fs::write(
         directory.path().join("input"),
         "a line of text\n".repeat(20_000),
@@ -410,6 +403,14 @@ fn a_node_whose_journal_cannot_be_written_ends_with_70() {
     ];
     let (created, _, refusal) = outcome(directory.path(), &create);
     assert_eq!(created, Some(0), "{refusal}");
+
+    // From now on the disk takes only the first pages of each file.
+    let few = Rlimit {
+        current: Some(100_000),
+        maximum: Some(100_000),
+    };
+    let pid = Pid::from_raw(i32::try_from(node.process.id()).unwrap());
+    prlimit(pid, Resource::Fsize, few).unwrap();
     assert_ne!(
         outcome(directory.path(), &produce).0,
         Some(0),

@@ -762,12 +762,8 @@ fn node_lists_tolerate_spaces_and_trailing_commas() {
         .map(ToString::to_string)
         .collect();
     assert_eq!(join, ["node1:7401", "node2:7411"]);
-    assert!(
-        Case::new()
-            .set("cluster.join", ",")
-            .refusal()
-            .contains("cluster.join")
-    );
+    let refusal = Case::new().set("cluster.join", ",").refusal();
+    assert!(refusal.contains("cluster.join"), "{refusal}");
 }
 
 #[test]
@@ -793,10 +789,8 @@ fn a_profile_decides_what_tokens_must_contain_unless_it_is_set() {
 
 #[test]
 fn settings_of_earlier_releases_keep_their_names() {
-    let config = Case::new()
-        .given("[doors]\npublish_limit_ms = 1234\n")
-        .config();
-    assert_eq!(config.publish_limit.as_millis(), 1_234);
+    let case = Case::new().given("[doors]\npublish_limit_ms = 1234\n");
+    assert_eq!(case.config().publish_limit.as_millis(), 1_234);
 }
 
 #[test]
