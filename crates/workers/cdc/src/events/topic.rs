@@ -42,7 +42,8 @@ mod tests {
 
     fn rename(expression: &str, replacement: &str, topic: &str) -> String {
         let renaming = Renaming {
-            expression: Regex::new(expression).unwrap(),
+            // As the settings compile it.
+            expression: Regex::new(&format!("^(?:{expression})$")).unwrap(),
             replacement: replacement.to_owned(),
         };
         renamed(&[renaming], topic)
