@@ -19,11 +19,11 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::NodeChannel;
 use crate::channels::{is_unconnected, read_status};
 use crate::cluster_view::ClusterView;
 use crate::core::Core;
 use crate::metadata::RequestTarget;
+use crate::{NodeChannel, Routing};
 
 /// Maximum number of requests that wait for HTTP/2 flow control. Their total size is limited by the producers'
 /// buffers.
@@ -162,6 +162,7 @@ impl Link {
         let reader = tokio::spawn({
             let pending = Arc::clone(&pending);
             async move {
+                let is_detour = !route.no_forward && core.config.routing == Routing::ToLeaders;
                 let address = route.address;
                 let error = tokio::select! {
                     error = serve(&address, &core, channel, queue, &pending) => error,
@@ -172,6 +173,10 @@ impl Link {
                     () = superseded(&address, &core, &pending), if route.no_forward => ApiError::new(
                         ErrorCode::ResultUnknown,
                         format!("node {address} does not answer, and another node leads now"),
+                    ),
+                    () = unresponsive(&address, &core, &pending), if is_detour => ApiError::new(
+                        ErrorCode::ResultUnknown,
+                        format!("node {address} does not answer"),
                     ),
                 };
                 pending.lock().break_with(&error);
@@ -374,6 +379,20 @@ async fn superseded(address: &str, core: &Core, pending: &Mutex<Pending>) {
             pause = (2 * pause).min(DOUBT_INTERVAL_MAX);
         }
         sleep(pause).await;
+    }
+}
+
+/// Returns when a node that forwards requests does not respond to a probe either. No change of a leader would show that it hangs.
+async fn unresponsive(address: &str, core: &Core, pending: &Mutex<Pending>) {
+    loop {
+        let silence = pending.lock().silence();
+        if silence < DOUBT {
+            sleep(DOUBT.saturating_sub(silence)).await;
+        } else if Box::pin(core.metadata.responds(address)).await {
+            sleep(DOUBT).await;
+        } else if pending.lock().silence() >= DOUBT {
+            return;
+        }
     }
 }
 
