@@ -7,7 +7,7 @@ use crate::{connector_topics, subscription_topics};
 
 /// The use of a reserved name. It follows from the name alone, so a node needs no metadata to protect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
+#[non_exhaustive]
 pub enum InternalUse<'a> {
     AuditLog,
     /// The inbox, the dead letters or a consumer group of this service. Its instances use them as clients.

@@ -41,7 +41,6 @@ pub use connector_question::ConnectorQuestion;
 pub use connector_topics::connector_progress_topic;
 pub use grpc_timeout::{read_timeout, write_timeout};
 pub use history::{HISTORY_PERIOD, history_topic};
-#[doc(hidden)]
 pub use internal_use::InternalUse;
 pub use methods::public_method;
 pub use offset_spec::OffsetSpec;

@@ -56,6 +56,7 @@ pub(crate) fn is_shown_with_cluster(
             InternalUse::Service(name) => sees(Resource::Service(name)),
             InternalUse::Subscription(name) => sees(Resource::Group(name)),
             InternalUse::Connector(name) => sees(Resource::Connector(name)),
+            _ => false,
         }
 }
 
