@@ -9,6 +9,7 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use chrono::DateTime;
+use percent_encoding::percent_decode;
 use serde::de::DeserializeOwned;
 
 use crate::{Refusal, signature};
@@ -51,7 +52,7 @@ pub struct Message {
     pub published_at: SystemTime,
     /// Whether this is the message of `flotilla subscription test`, which no publisher has sent.
     pub is_test: bool,
-    /// The headers of the record, such as `content-type` and `traceparent`.
+    /// The headers of the record, such as `content-type` and `traceparent`. Those that HTTP cannot carry are percent-encoded.
     pub headers: HeaderMap,
     /// The value of the record, byte for byte.
     pub body: Bytes,
@@ -72,16 +73,14 @@ impl Message {
         let published_at = text("x-kb-publishtime")?;
         let published_at = DateTime::parse_from_rfc3339(published_at);
         let published_at = published_at.map_err(|error| invalid("x-kb-publishtime", error))?;
-        let id = headers.get("x-kb-messageid").map(|id| id.as_bytes());
+        let id = decoded(headers, "x-kb-messageid");
         let id = id.ok_or_else(|| invalid("x-kb-messageid", "missing"))?;
         Ok(Self {
-            id: String::from_utf8_lossy(id).into_owned(),
+            id: String::from_utf8_lossy(&id).into_owned(),
             topic: text("x-kb-topic")?.to_owned(),
             partition: number("x-kb-partition", text("x-kb-partition")?)?,
             offset: number("x-kb-offset", text("x-kb-offset")?)?,
-            key: headers
-                .get("x-kb-key")
-                .map(|key| Bytes::copy_from_slice(key.as_bytes())),
+            key: decoded(headers, "x-kb-key"),
             attempt: number("x-kb-attempt", text("x-kb-attempt")?)?,
             published_at: system_time(published_at.timestamp_millis()),
             is_test: headers
@@ -102,6 +101,19 @@ impl<S: Sync> FromRequestParts<S> for Message {
             Refusal::retry("the route has no receiver: add `.layer(receiver)` to its router")
         })
     }
+}
+
+/// The broker percent-encodes a value that HTTP cannot carry, and lists its header in `X-KB-Encoded`.
+fn decoded(headers: &HeaderMap, name: &str) -> Option<Bytes> {
+    let value = headers.get(name)?.as_bytes();
+    let listed = headers
+        .get("x-kb-encoded")
+        .and_then(|list| list.to_str().ok());
+    let mut listed = listed.unwrap_or_default().split(',');
+    Some(match listed.any(|one| one.trim() == name) {
+        true => percent_decode(value).collect(),
+        false => Bytes::copy_from_slice(value),
+    })
 }
 
 fn invalid(name: &str, problem: impl Display) -> Refusal {

@@ -83,7 +83,8 @@ async fn handler_receives_the_delivered_message() {
         .route("/events", post(handle))
         .layer(open().build().unwrap());
     let request = delivery(&[
-        ("x-kb-key", "customer-4"),
+        ("x-kb-key", "customer%004"),
+        ("x-kb-encoded", "other, x-kb-key"),
         ("tenant", "blue"),
         ("authorization", "Bearer secret"),
         ("webhook-id", "orders_3_7"),
@@ -100,7 +101,7 @@ async fn handler_receives_the_delivered_message() {
     );
     assert_eq!(
         (message.key.as_deref(), message.attempt),
-        (Some(&b"customer-4"[..]), 2)
+        (Some(&b"customer\x004"[..]), 2)
     );
     assert_eq!(
         message.published_at,

@@ -3,6 +3,7 @@
 mod access_token;
 mod attributes;
 mod cloud_event;
+mod header_encoding;
 mod outcome;
 mod recipient;
 mod recipients;

@@ -13,10 +13,10 @@ use flotilla_net::{OutboundClient, OutboundError, OutboundRequest, OutboundRespo
 
 use super::access_token::{AccessTokens, TokenError, TokenSource};
 use super::attributes::{message_id, place_of, rfc_3339};
-use super::cloud_event;
 use super::outcome::{Ended, Health, Verdict};
 use super::secret::Secret;
 use super::signature::sign;
+use super::{cloud_event, header_encoding};
 use crate::limits::RESPONSE_EXCERPT_BYTES_MAX;
 
 /// The response header that says what happens to the message next.
@@ -214,6 +214,7 @@ impl Recipient {
             let signature = sign(&self.signing_secrets, &webhook_id, now.timestamp(), body);
             headers.push(text("webhook-signature", signature));
         }
+        header_encoding::encode(&mut headers);
         headers
     }
 }
