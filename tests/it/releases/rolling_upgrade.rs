@@ -11,11 +11,13 @@ use std::time::Duration;
 use flotilla_client::{Client, GroupId, NodeId, OffsetSpec, ProducerConfig, TopicName};
 use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla, flotilla_binary};
 use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::Endpoint;
 use flotilla_harness::group_worker::{Processed, Worker};
 use flotilla_harness::history::History;
 use flotilla_harness::phase::phase;
 use flotilla_harness::replicas::{wait_for_leader, wait_until_caught_up};
 use flotilla_harness::workload::{Writing, read_whole, write};
+use tempfile::TempDir;
 
 use crate::kafka::protocol::connect_to_leader;
 use crate::log::forgotten_producers::{numbered, send};
@@ -278,4 +280,71 @@ async fn forgotten_producer_continues_only_after_the_upgrade() {
         })
         .await;
     }
+}
+
+/// Goal: a subscription that reads an internal topic through a wildcard goes on after the upgrade, until that rule is revoked.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the binary of the last release: make test-upgrade"]
+async fn subscription_keeps_the_reach_of_its_wildcard() {
+    let directory = TempDir::with_prefix("flotilla-key-").unwrap();
+    let file = directory.path().join("bootstrap.key");
+    let root = flotilla(&["key", "generate"], "").await.stdout;
+    std::fs::write(&file, &root).unwrap();
+    let mut cluster = start_released_with(vec![
+        ("auth.enabled", "true".to_owned()),
+        ("auth.bootstrap_key_file", format!("{file:?}")),
+        ("outbound.allowed_networks", "\"127.0.0.0/8\"".to_owned()),
+    ])
+    .await;
+    let bootstrap = cluster.bootstrap_argument();
+    let run = async |key: &str, line: &str| {
+        let words = line.split(' ').chain([&bootstrap, "--token", key.trim()]);
+        flotilla(&words.collect::<Vec<_>>(), "").await
+    };
+    let key = run(&root, "key create audit").await.stdout;
+    run(&root, "acl grant key:audit consume topic:_*").await;
+    run(&root, "acl grant key:audit all group:audit").await;
+    let endpoint = Endpoint::accepting().await;
+    let line = format!(
+        "subscription create audit --topic _flotilla.audit --endpoint {}",
+        endpoint.url()
+    );
+    until("the subscription is created", TIMEOUT, async || {
+        (run(&key, &line).await.code == Some(0)).then_some(())
+    })
+    .await;
+
+    phase("all nodes are upgraded");
+    for id in [1, 2, 3].map(NodeId::new) {
+        cluster.node_mut(id).stop().await;
+        cluster.node_mut(id).use_binary(flotilla_binary());
+    }
+    cluster.start_all().await;
+    wait_until_level_is_raised(&cluster).await;
+    run(&root, "key create after-the-upgrade").await;
+    until("the new entry is delivered", TIMEOUT, async || {
+        let mut entries = endpoint.accepted().into_keys();
+        entries.find(|entry| entry.contains("after-the-upgrade"))
+    })
+    .await;
+    let doctor = run(&root, "doctor").await.stdout;
+    assert!(
+        doctor.contains("key:audit consume topic:_flotilla.audit"),
+        "{doctor}"
+    );
+
+    phase("the rule is revoked");
+    let revoked = run(&root, "acl revoke key:audit consume topic:_*").await;
+    assert!(
+        revoked.stderr.contains("subscription audit will stop"),
+        "{}",
+        revoked.stderr
+    );
+    until("the subscription has stopped", TIMEOUT, async || {
+        let doctor = run(&root, "doctor").await.stdout;
+        doctor
+            .contains("subscription audit is stopped")
+            .then_some(())
+    })
+    .await;
 }

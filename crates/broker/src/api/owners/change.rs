@@ -14,7 +14,6 @@ use flotilla_types::{ErrorCode, Principal};
 
 use super::needs::{Need, needs};
 use super::rights::Rights;
-use super::status::stops;
 use crate::api::stored_work::PAUSED;
 use crate::core::errors;
 use crate::core::metadata::OWNERS_LEVEL;
@@ -252,7 +251,7 @@ fn require_rights_by_name(
     );
     let rights = Rights::of(node, &by_name);
     let mut needs = needs(node, state, id, &stored).into_iter();
-    let Some(need) = needs.find(|need| stops(&stored, need) && !rights.cover(need)) else {
+    let Some(need) = needs.find(|need| !rights.let_run(&stored, need)) else {
         return Ok(());
     };
     let message = format!(

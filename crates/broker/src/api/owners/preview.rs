@@ -8,7 +8,7 @@ use flotilla_types::{KeyName, Principal, PrincipalKind};
 
 use super::needs::{needs, target_prefixes};
 use super::rights::Rights;
-use super::status::{has_lost_key, owner_of, stops};
+use super::status::{has_lost_key, owner_of};
 use crate::core::node::Node;
 
 pub(super) struct AccessChange {
@@ -102,12 +102,11 @@ fn lost_right(
     }
     let before = Rights::of(node, owner);
     let after = before.remaining(rules);
-    let mut needs = needs(node, state, id, work);
-    needs.retain(|need| stops(work, need));
-    if !needs.iter().all(|need| before.cover(need)) {
+    let needs = needs(node, state, id, work);
+    if !needs.iter().all(|need| before.let_run(work, need)) {
         return None;
     }
-    if let Some(need) = needs.iter().find(|need| !after.cover(need)) {
+    if let Some(need) = needs.iter().find(|need| !after.let_run(work, need)) {
         return Some(format!("needs the right to {need}"));
     }
     let prefixes = match id.kind {

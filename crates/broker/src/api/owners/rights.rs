@@ -1,7 +1,8 @@
 //! Compares the rights of a principal with the needs of work.
 
-use flotilla_protocol::ApiError;
+use flotilla_protocol::{ApiError, InternalUse};
 use flotilla_state::access::{AccessAction, AccessRules, Resource};
+use flotilla_state::metadata::Work;
 use flotilla_types::{ErrorCode, Principal};
 
 use super::needs::Need;
@@ -47,6 +48,28 @@ impl<'a> Rights<'a> {
         prefixes.any(|prefix| {
             rules.allows_topic_with_prefix(self.principal, AccessAction::Publish, prefix)
         })
+    }
+
+    /// Whether the work runs as far as this need goes. Work without a stored owner needs only what earlier releases have checked.
+    pub(super) fn let_run(self, work: &Work, need: &Need) -> bool {
+        let is_excused = || !matches!(need, Need::Source(_)) || self.cover_by_wildcard(need);
+        self.cover(need) || (work.owner.is_none() && is_excused())
+    }
+
+    /// In earlier releases, wildcards matched internal topics. This keeps those that a rule can still name.
+    pub(super) fn cover_by_wildcard(self, need: &Need) -> bool {
+        let Need::Source(topic) = need else {
+            return false;
+        };
+        let state = self.node.state();
+        let rules = self.revised.unwrap_or_else(|| state.access_rules());
+        let used = InternalUse::of(topic);
+        matches!(used, Some(InternalUse::AuditLog | InternalUse::Service(_)))
+            && rules.iter().any(|rule| {
+                rule.action().covers(AccessAction::Consume)
+                    && rule.principal().matches(self.principal)
+                    && rule.resource().spells_topic(topic, self.principal)
+            })
     }
 
     /// Fails with the first need that the rights do not cover.

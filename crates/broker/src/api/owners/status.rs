@@ -59,7 +59,7 @@ pub(crate) fn owner_message(
             &format!("the API key of its owner {owner} was deleted: create it again"),
         ))
     } else {
-        let stopping = missing.iter().find(|need| stops(work, need));
+        let stopping = missing.iter().find(|need| !rights.let_run(work, need));
         stopping.map(|need| {
             refusal(
                 id,
@@ -82,6 +82,10 @@ pub(crate) fn owner_message(
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .collect();
         message.is_restricted = is_limited && work.owner.is_some();
+        // The owner itself would be refused.
+        if message.refusal.is_none() && missing.iter().any(|need| rights.cover_by_wildcard(need)) {
+            message.name = owner_name(&Principal::node());
+        }
         // Only a connector tests rights itself.
         if is_limited && id.kind == WorkKind::Connector {
             message.access_version = state.access_version();
@@ -103,11 +107,6 @@ pub(crate) fn watched_version(node: &Node, state: &MetadataState, kind: WorkKind
     };
     work.saturating_add(state.access_version())
         .saturating_add(topics)
-}
-
-/// Work without a stored owner stops only for the rights that earlier releases have checked.
-pub(super) fn stops(work: &Work, missing: &Need) -> bool {
-    work.owner.is_some() || matches!(missing, Need::Source(_))
 }
 
 pub(super) fn has_lost_key(node: &Node, owner: &Principal) -> bool {

@@ -248,6 +248,12 @@ impl ResourcePattern {
         self.kind == ResourceKind::Topic && self.name.as_ref().is_some_and(matches)
     }
 
+    /// Whether the pattern would match this topic if wildcards matched internal names.
+    pub fn spells_topic(&self, topic: &str, principal: &Principal) -> bool {
+        let matches = |name: &NamePattern| name.matches(topic, principal);
+        self.kind == ResourceKind::Topic && self.name.as_ref().is_some_and(matches)
+    }
+
     /// Whether the pattern matches this resource for this principal.
     pub fn matches(&self, resource: Resource<'_>, principal: &Principal) -> bool {
         let matches = |name: &NamePattern| {
