@@ -196,6 +196,14 @@ groups:
           summary: 'Node {{ $labels.instance }} is short of memory'
           description: 'Requests wait for memory, or the node is near its limit. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#memory'
+      - alert: FlotillaQuotaNearlyUsed
+        expr: max without (instance) (flotilla_quota_used{quota="stored_bytes"} / (flotilla_quota_limit > 0)) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.principal }} has used {{ $value | humanizePercentage }} of its quota of stored bytes'
+          description: 'At the quota, writes to its topics are refused. Delete records, or raise the quota. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#quotas'
       - alert: FlotillaCertificateExpires
         expr: flotilla_tls_certificate_expires_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

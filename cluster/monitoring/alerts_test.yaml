@@ -114,6 +114,17 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaDiskFilling"}', value: 1}]
+  - name: QuotaNearlyUsed
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_quota_used{principal="key:shop",quota="stored_bytes"}', values: '95x60'}
+      - {series: 'flotilla_quota_limit{principal="key:shop",quota="stored_bytes"}', values: '100x60'}
+      - {series: 'flotilla_quota_used{principal="key:bank",quota="stored_bytes"}', values: '95x60'}
+      - {series: 'flotilla_quota_limit{principal="key:bank",quota="stored_bytes"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaQuotaNearlyUsed"}', value: 1}]
   - name: DiskSlow
     interval: 1m
     input_series:

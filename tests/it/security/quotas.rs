@@ -85,7 +85,7 @@ impl Site {
         flotilla(&arguments, input).await
     }
 
-    async fn http(&self, key: &str, request: HttpRequest) -> HttpResponse {
+    pub(super) async fn http(&self, key: &str, request: HttpRequest) -> HttpResponse {
         let request = request.header("authorization", format!("Bearer {key}"));
         let address = self.guarded.cluster.nodes()[0].http_address();
         ask(&address, &request).await.unwrap()
@@ -302,6 +302,11 @@ async fn topics_count_against_their_principals() {
             (ErrorCode::DiskFull, Some(QuotaKind::StoredBytes))
         );
     }
+    let doctor = site
+        .command(&site.guarded.administrator, "doctor", "")
+        .await;
+    let finding = "key:shop has reached its quota stored_bytes";
+    assert!(doctor.stdout.contains(finding), "{}", doctor.stdout);
     bank.publish("bank.accounts", 30_000).await.unwrap();
     shop.client
         .admin()

@@ -134,8 +134,7 @@ impl Node {
             return true;
         };
         let mut administrators = authenticator.config.administrators.iter();
-        caller.kind() == PrincipalKind::Node
-            || administrators.any(|one| one.kind() == caller.kind() && one.name() == caller.name())
+        caller.kind() == PrincipalKind::Node || administrators.any(|one| is_same(one, caller))
     }
 
     pub(crate) fn denial_reason(
@@ -168,6 +167,11 @@ impl Node {
         let is_asked = caller.kind() == PrincipalKind::Token && action == AccessAction::Publish;
         (is_asked && !caller.has_scope(scope)).then_some(scope)
     }
+}
+
+/// Compares without scopes and claims.
+pub(crate) fn is_same(one: &Principal, other: &Principal) -> bool {
+    one.kind() == other.kind() && one.name() == other.name()
 }
 
 /// The service whose instances need this access to receive their messages.

@@ -34,6 +34,12 @@ const KINDS: &[Kind] = &[
         command: "",
     },
     Kind {
+        code: "quota-exhausted",
+        severity: Severity::Warning,
+        advice: "delete records or topics of that principal, shorten their retention, or raise its quota",
+        command: "flotilla quota list",
+    },
+    Kind {
         code: "peer-refused",
         severity: Severity::Critical,
         advice: "correct the address or the cluster name, or decide which data to keep: see \"Two clusters\" in the runbooks",

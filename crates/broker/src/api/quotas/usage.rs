@@ -7,11 +7,12 @@ use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::Principal;
 
 use super::QuotaService;
+use crate::core::access::is_same;
 use crate::core::call::{Access, Audit, Call, Local, LocalCall};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::quotas::reports::{Reports, own_report};
-use crate::core::quotas::{is_exempt, is_same, limits_of, partitions, storage};
+use crate::core::quotas::{is_exempt, limits_of, partitions, storage};
 use crate::core::{errors, majority};
 
 impl Call for v1::DescribeQuotaUsageRequest {

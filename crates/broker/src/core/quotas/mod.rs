@@ -20,6 +20,7 @@ use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataState, Topic};
 use flotilla_types::{Principal, PrincipalKind};
 
+use crate::core::access::is_same;
 use crate::core::node::Node;
 
 /// Whether no quota applies. Such a principal could remove its quota anyway. Without authentication, only nodes are exempt.
@@ -67,9 +68,4 @@ fn topics_of<'a>(
             None => actions.iter().any(may),
         }
     })
-}
-
-/// Compares without scopes and claims.
-pub(crate) fn is_same(one: &Principal, other: &Principal) -> bool {
-    one.kind() == other.kind() && one.name() == other.name()
 }

@@ -1,17 +1,23 @@
 //! The quota on stored bytes.
 
+use std::time::Duration;
+
 use flotilla_config::QuotaKind;
 use flotilla_protocol::ApiError;
 use flotilla_state::access::AccessAction;
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::{ErrorCode, Principal, TopicName};
 
-use super::{is_exempt, is_same, topics_of};
+use super::{is_exempt, topics_of};
+use crate::core::access::is_same;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::usage::Sizes;
 
 const KIND: QuotaKind = QuotaKind::StoredBytes;
+const EXHAUSTED: &str = "quota-exhausted";
+/// The condition is shown for this long after the last refusal.
+const EXHAUSTED_PERIOD: Duration = Duration::from_secs(60);
 
 /// Fails if the topic counts against a principal that has reached its quota.
 pub(crate) fn admit(
@@ -44,6 +50,13 @@ pub(crate) fn admit(
         return Ok(());
     };
     payer.account.on_refused(KIND);
+    let condition = format!("writes are refused, because {principal} has reached its quota {KIND}");
+    (node.raft.conditions()).raise_for(
+        EXHAUSTED,
+        &principal.to_string(),
+        condition,
+        EXHAUSTED_PERIOD,
+    );
     let message = match other_owner {
         Some(_) => {
             format!("the owner of topic {name} has reached its quota {KIND}: ask an administrator")
