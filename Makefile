@@ -237,6 +237,10 @@ test-memory: dev ## Load a node of 512 MiB with 300 readers, 32 producers and 10
 bench-quotas: dev $(NODE_TARGET) ## Flood a node through each interface under a quota, and measure the rate and the latency of others, in 7 minutes (SECONDS=)
 	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_QUOTA_SECONDS=$(or $(SECONDS),60) $(INTEGRATION) --ignored --nocapture floods_stay_within
 
+.PHONY: bench-cost
+bench-cost: dev $(NODE_TARGET) ## Send a node the costliest filters, payloads and expressions, and measure the latency of others, in 3 minutes
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(INTEGRATION) --ignored --nocapture costly_input_does_not
+
 .PHONY: test-clients
 test-clients: dev ## Build the examples in Go, Java, Node.js and Python, and run them with a node
 	@examples/languages/test $(BINARY)

@@ -3,6 +3,7 @@
 pub(crate) mod access;
 mod audit;
 mod cost;
+mod costly_input;
 mod owners;
 mod quota_floods;
 mod quotas;

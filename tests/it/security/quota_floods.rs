@@ -100,7 +100,7 @@ async fn floods_stay_within_their_quota() {
 }
 
 /// The 99th percentile of the latency of small writes.
-async fn probe_p99(client: &Client, period: Duration) -> Duration {
+pub(super) async fn probe_p99(client: &Client, period: Duration) -> Duration {
     let (end, mut ticks, mut latencies) = (
         Instant::now() + period,
         interval(PROBE_INTERVAL),
