@@ -56,7 +56,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     // interfaces
     ("api-json", &["client", "doctor"]),
     ("doctor", &["client", "types"]),
-    ("http", &["api-json", "cdc-config", "client", "compute", "doctor", "filter", "ingress", "json", "net", "types"]),
+    ("http", &["api-json", "cdc-config", "client", "compute", "doctor", "filter", "identity", "ingress", "json", "net", "types"]),
     ("ingress", &["client", "identity", "net", "quota", "types"]),
     ("kafka", &["batch", "client", "config", "identity", "ingress", "net", "types"]),
     ("text", &["client", "ingress", "net", "types"]),

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use flotilla_identity::ApiKeyHash;
+
 use crate::console::ConsoleConfig;
 use crate::middleware::hosts::AllowedHosts;
 use crate::middleware::origins::AllowedOrigins;
@@ -15,6 +17,8 @@ pub struct HttpConfig {
     pub allowed_hosts: AllowedHosts,
     /// The same for the port of Kafka Connect's REST interface, which can listen on another address.
     pub connect_allowed_hosts: AllowedHosts,
+    /// The key that `/metrics` requires, if any.
+    pub metrics_key: Option<ApiKeyHash>,
     pub console: ConsoleConfig,
     /// Maximum size of a request body in bytes. Larger requests are refused with 413.
     pub body_bytes_max: usize,

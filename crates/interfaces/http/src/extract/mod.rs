@@ -46,7 +46,7 @@ pub(crate) struct InBody<T>(pub(crate) T);
 pub(crate) struct InBodyIfAny<T>(pub(crate) T);
 
 /// The token in `Authorization: Bearer …`.
-fn token(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
+pub(crate) fn token(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
     let Some(value) = headers.get(header::AUTHORIZATION) else {
         return Ok(None);
     };

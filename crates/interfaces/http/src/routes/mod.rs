@@ -90,7 +90,7 @@ pub(crate) fn router(state: &HttpState, status: Arc<dyn NodeStatus>, text: Metri
     Router::new()
         .route("/livez", get(livez))
         .route("/metrics", get(metrics))
-        .with_state(text)
+        .with_state((text, state.config.metrics_key))
         .merge(node_routes)
         .merge(console::routes(&state.config.console))
         .route("/openapi.json", get(move || ready(openapi(&document))))

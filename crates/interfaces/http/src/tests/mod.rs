@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use flotilla_identity::ApiKey;
 use port::{CONFIG, Port, TIMEOUT, client_of_the_empty_cluster, read_response, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -29,6 +30,27 @@ async fn starting_node_is_live_but_not_ready() {
     let response = port.get("/readyz").await;
     assert_eq!(response.status, 200);
     assert_eq!(response.json()["status"], "ready");
+}
+
+#[tokio::test]
+async fn metrics_can_require_a_key() {
+    let ((key, hash), (other, _)) = (ApiKey::generate(), ApiKey::generate());
+    let port = Port::open(HttpConfig {
+        metrics_key: Some(hash),
+        ..CONFIG
+    })
+    .await;
+    port.get("/metrics")
+        .await
+        .assert_problem(401, "UNAUTHENTICATED");
+    for (shown, status) in [(other, 401), (key, 200)] {
+        let header = format!("authorization: Bearer {}\r\n", shown.reveal());
+        assert_eq!(
+            port.request("GET", "/metrics", &header).await.status,
+            status
+        );
+    }
+    assert_eq!(port.get("/readyz").await.status, 200);
 }
 
 #[tokio::test]

@@ -207,7 +207,8 @@ impl WrittenAuth {
             .map(|issuer| issuer.resolve(&self.audience));
         let issuers: Vec<_> = issuers.collect::<Result<_, _>>()?;
         let file = self.bootstrap_key_file.as_deref();
-        let bootstrap_key = file.map(read_key).transpose()?;
+        let bootstrap_key = file.map(|file| read_key(settings::AUTH_BOOTSTRAP_KEY_FILE.key, file));
+        let bootstrap_key = bootstrap_key.transpose()?.as_ref().map(BootstrapKey::of);
         if issuers.is_empty() && bootstrap_key.is_none() && !tls.asks_clients() {
             let detail = "is on, but no credentials are configured: set auth.issuers, \
                           auth.bootstrap_key_file (`flotilla key generate` creates a key), or \
@@ -230,8 +231,8 @@ impl WrittenAuth {
     }
 }
 
-fn read_key(file: &Path) -> Result<BootstrapKey, ConfigError> {
-    let key = settings::AUTH_BOOTSTRAP_KEY_FILE.key;
+/// Reads the API key in the file that the setting `key` names.
+pub(super) fn read_key(key: &'static str, file: &Path) -> Result<ApiKey, ConfigError> {
     if ApiKey::parse(&file.to_string_lossy()).is_ok() {
         let detail =
             "contains the key itself: write the key to a file and set the path of this file";
@@ -245,14 +246,13 @@ fn read_key(file: &Path) -> Result<BootstrapKey, ConfigError> {
             format!("names an empty file: {}", file.display()),
         ));
     }
-    let parsed = ApiKey::parse(text.trim()).map_err(|_| {
+    ApiKey::parse(text.trim()).map_err(|_| {
         let detail = format!(
             "names a file without a valid key: {}; `flotilla key generate` creates a key",
             file.display()
         );
         invalid(key, detail)
-    })?;
-    Ok(BootstrapKey::of(&parsed))
+    })
 }
 
 fn administrators(text: &str) -> Result<Vec<Principal>, ConfigError> {

@@ -17,7 +17,7 @@ use flotilla_text::TextConfig;
 use flotilla_types::{ClusterId, NodeAddresses, NodeId};
 
 use super::address::{HostPort, PartialAddress};
-use super::auth::WrittenAuth;
+use super::auth::{WrittenAuth, read_key};
 use super::broker_limits::BrokerLimits;
 use super::checked::Checked;
 use super::error::ConfigError;
@@ -154,7 +154,7 @@ impl ServerConfig {
                 nodes,
                 join,
             },
-            http: http(checked, &listen, &addresses, &memory),
+            http: http(checked, &listen, &addresses, &memory)?,
             listen,
             addresses: NodeAddresses {
                 client: addresses.client.to_string(),
@@ -414,7 +414,7 @@ fn http(
     listen: &ListenConfig,
     addresses: &ClusterAddresses,
     memory: &MemoryConfig,
-) -> HttpConfig {
+) -> Result<HttpConfig, ConfigError> {
     let hosts = |port: &HostPort| {
         let own = [&addresses.client, &addresses.peer];
         let listed = checked.get(&settings::HTTP_ALLOWED_HOSTS);
@@ -428,7 +428,10 @@ fn http(
     } else {
         header_timeout
     };
-    HttpConfig {
+    let key_file = checked.get(&settings::HTTP_METRICS_KEY_FILE);
+    let metrics_key = key_file.map(|file| read_key(settings::HTTP_METRICS_KEY_FILE.key, &file));
+    Ok(HttpConfig {
+        metrics_key: metrics_key.transpose()?.map(|key| key.hash()),
         allowed_origins: checked.get(&settings::HTTP_ALLOWED_ORIGINS),
         allowed_hosts: hosts(&listen.http),
         connect_allowed_hosts: hosts(listen.connect.as_ref().unwrap_or(&listen.http)),
@@ -446,7 +449,7 @@ fn http(
             HTTP_CONNECTIONS_MAX,
         ),
         drain_limit: duration(checked, &settings::NODE_DRAIN_LIMIT_MS),
-    }
+    })
 }
 
 fn text(checked: &Checked, listen: &ListenConfig, memory: &MemoryConfig) -> TextConfig {

@@ -409,6 +409,8 @@ settings! {
         "Further names in the Host header that the HTTP ports accept, for example of a proxy, or * for all. IP addresses, \
          localhost and the advertised names are always accepted. Other names are refused if the port listens on loopback \
          without authentication, or if this setting lists names.";
+    HTTP_METRICS_KEY_FILE: FilePathOrOff = FilePathOrOff, "http.metrics_key_file", default Some(&"off"),
+        "File with a key from `flotilla key generate`, which /metrics then requires as a bearer token. It allows nothing else.";
     HTTP_ALLOWED_ORIGINS: OriginsOrOff = OriginsOrOff, "http.allowed_origins", default Some(&"off"),
         "Origins of web pages that can call this node from a browser, separated by commas, for example \
          `https://shop.example.com,http://localhost:3000`, or * for all. Pages from the address of the node itself, \
