@@ -8,7 +8,7 @@ use flotilla_client::{
 };
 use flotilla_harness::cluster::{Cluster, ClusterOptions, Node, flotilla};
 use flotilla_harness::condition::until;
-use flotilla_harness::http::{HttpConnection, HttpRequest, ask, get};
+use flotilla_harness::http::{EventStream, HttpConnection, HttpRequest, ask, get};
 use flotilla_harness::phase::phase;
 use flotilla_harness::text::TextConnection;
 use flotilla_protocol::v1::fetch_client::FetchClient;
@@ -122,13 +122,52 @@ async fn stalled_readers_give_their_memory_to_others() {
     .await;
 }
 
+/// Goal: HTTP readers take turns if their records do not fit into memory together, and each gets every record once.
+#[tokio::test(flavor = "multi_thread")]
+async fn http_readers_wait_for_memory() {
+    const WAITING: &str = r#"flotilla_memory_pool_waiting_requests{pool="http_records"}"#;
+    let cluster = start_filled(128, 2).await;
+    let node = &cluster.nodes()[0];
+    let address = node.http_address();
+    let tail = HttpRequest::get("/v1/topics/orders/tail?from=earliest");
+    let mut stalled = Vec::new();
+    for _ in 0..8 {
+        let mut connection = HttpConnection::open(&address).await.unwrap();
+        let request = b"GET /v1/topics/orders/records HTTP/1.1\r\nhost: localhost\r\n\r\n";
+        connection.write(request).await.unwrap();
+        stalled.push(connection);
+    }
+    until("readers wait", TIMEOUT, async || {
+        (metric(node, WAITING).await > 0.0).then_some(())
+    })
+    .await;
+    let follow = async {
+        let mut events = EventStream::open(&address, &tail).await.unwrap();
+        drop(stalled);
+        let mut ids: Vec<String> = Vec::new();
+        while ids.last().is_none_or(|id| id != "0-2") {
+            let event = events.next().await.unwrap();
+            ids.extend((event.kind == "record").then_some(event.id));
+        }
+        ids
+    };
+    let read = get(&address, "/v1/topics/orders/records?offset=0-1");
+    let (ids, read) = tokio::join!(follow, read);
+    assert_eq!(ids, ["0-1", "0-2"]);
+    let read = read.unwrap().json();
+    assert_eq!(
+        (&read["records"][0]["offset"], &read["next"]),
+        (&1.into(), &"0-2".into())
+    );
+}
+
 #[tokio::test]
 async fn a_node_with_too_little_memory_does_not_start() {
     let arguments = [
         "server",
         "--check-config",
         "--set",
-        "node.memory_bytes_max=8388608",
+        "node.memory_bytes_max=8MiB",
     ];
     let refused = flotilla(&arguments, "").await;
     assert_eq!(refused.code, Some(2), "{refused:?}");

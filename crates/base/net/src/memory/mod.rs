@@ -5,7 +5,7 @@
 //!
 //! ```text
 //!   requests ──► produce requests in progress (the broker) ──► decompression
-//!   responses, relays ──► unpacked ──► decompression
+//!   http_records ──► responses, relays ──► unpacked ──► decompression
 //! ```
 //!
 //! Like the allocator, the budget belongs to the process. It has no limit until the server sets one.
@@ -34,6 +34,8 @@ pub struct Budget {
     pub requests: Pool,
     /// Records that were read for a client, and other large responses, until they are written to the socket.
     pub responses: Pool,
+    /// Decompressed records, until a client of the HTTP port has received them.
+    pub http_records: Pool,
     /// Fetch responses that pass through this node.
     pub relays: Pool,
     /// Decoded records that wait for a client that cannot decode batches.
@@ -61,6 +63,7 @@ impl Budget {
         Self {
             requests: Pool::new("requests"),
             responses: Pool::new("responses"),
+            http_records: Pool::new("http_records"),
             relays: Pool::new("relays"),
             unpacked: Pool::new("unpacked"),
             decompression: Pool::new("decompression"),
@@ -104,10 +107,11 @@ impl Budget {
     }
 
     /// Each pool with its share, and the size above which more memory makes little difference.
-    const fn shares(&self) -> [(&Pool, usize, usize); 8] {
+    const fn shares(&self) -> [(&Pool, usize, usize); 9] {
         [
             (&self.requests, 4, 256 * MIB),
             (&self.responses, 12, 384 * MIB),
+            (&self.http_records, 3, 256 * MIB),
             (&self.relays, 2, 256 * MIB),
             (&self.unpacked, 2, 256 * MIB),
             (&self.decompression, 4, 512 * MIB),

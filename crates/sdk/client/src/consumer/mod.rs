@@ -195,6 +195,16 @@ impl Consumer {
         Ok(records)
     }
 
+    /// Like [`poll`](Self::poll), but returns the rest of one batch, so that the consumer keeps no decoded records.
+    #[doc(hidden)]
+    pub async fn poll_batch(&mut self) -> Result<Vec<ConsumerRecord>, ClientError> {
+        let mut records = Vec::new();
+        if self.wait_for_records().await? {
+            self.take_from_current(usize::MAX, &mut records);
+        }
+        Ok(records)
+    }
+
     /// Returns the records as a stream. No records are lost if the stream is dropped: the consumer continues at
     /// the same position.
     pub fn stream(&mut self) -> impl Stream<Item = Result<ConsumerRecord, ClientError>> + '_ {

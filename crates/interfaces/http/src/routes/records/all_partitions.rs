@@ -140,7 +140,7 @@ impl Reading<'_> {
         self.records_left = self.records_left.saturating_sub(records.len());
         let bytes: usize = records.iter().map(record_bytes).sum();
         self.bytes_left = self.bytes_left.saturating_sub(bytes);
-        self.records.extend(records);
+        self.records.extend(records.into_iter().map(detached));
         Ok(fetched)
     }
 
@@ -159,6 +159,18 @@ impl Reading<'_> {
             Err(_) => Ok(()),
         }
     }
+}
+
+/// A record is a slice of its decompressed batch, and would keep all of it in memory.
+fn detached(mut record: ConsumerRecord) -> ConsumerRecord {
+    let headers = record.headers.iter_mut().map(|header| &mut header.value);
+    for bytes in headers
+        .chain([&mut record.key, &mut record.value])
+        .flatten()
+    {
+        *bytes = bytes::Bytes::copy_from_slice(bytes);
+    }
+    record
 }
 
 pub(crate) fn record_bytes(record: &ConsumerRecord) -> usize {

@@ -2,18 +2,22 @@
 
 use std::time::Duration;
 
-use axum::Json;
+use axum::body::Bytes;
 use axum::extract::State;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
 use flotilla_client::{
     ClientError, FetchOptions, FetchedRecords, Offset, OffsetSpec, PartitionIndex, TopicName,
 };
 use flotilla_ingress::CallerClient;
+use flotilla_net::ConnectionHandle;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 use utoipa::{IntoParams, ToSchema};
 
 use super::all_partitions;
 use super::all_partitions::FIRST;
+use super::memory::Room;
 use super::positions::Positions;
 use super::record::RecordBody;
 use crate::extract::{Caller, InPath, InQuery, read_number, read_time, topic_name};
@@ -101,21 +105,54 @@ pub(crate) async fn fetch(
     Caller(caller): Caller,
     InPath(topic): InPath<String>,
     InQuery(mut query): InQuery<FetchQuery>,
-) -> Result<Json<FetchedBody>, Problem> {
+) -> Result<Response, Problem> {
     let topic = topic_name(&topic)?;
     let closing = state.callers.closing();
     let positions = query.take_positions();
     let is_of_one = query.partition.is_some() || query.offset.as_deref().is_some_and(is_offset);
     // Invalid parameters are refused before any request to the cluster.
     let options = query.options(topic.clone())?;
-    if positions.is_some() || (!is_of_one && caller.client.partition_count(&topic).await? > 1) {
-        let fetched = all_partitions::fetch(closing, &caller, options, positions);
-        let (fetched, next) = fetched.await?;
-        return Ok(Json(FetchedBody::new(&topic, FIRST, fetched, Some(next))));
+    let is_of_all =
+        positions.is_some() || (!is_of_one && caller.client.partition_count(&topic).await? > 1);
+    let partition = if is_of_all { FIRST } else { options.partition };
+    let read = async |options, positions| match is_of_all {
+        true => {
+            let (fetched, next) =
+                all_partitions::fetch(closing, &caller, options, positions).await?;
+            Ok::<_, Problem>((fetched, Some(next)))
+        }
+        false => Ok((fetch_until(closing, &caller, options).await?, None)),
+    };
+    let (mut fetched, mut next) = read(options.clone(), positions).await?;
+    let connection = ConnectionHandle::current();
+    let lease = match Room::for_records(&fetched.records, connection.as_ref()).await {
+        Room::Granted(lease) => lease,
+        Room::Queued(wait) => {
+            let starts = next.map(|next| next.before(&fetched.records));
+            fetched.records = Vec::new();
+            let lease = wait.lease().await?;
+            // `latest` and times are resolved already.
+            let start = if is_of_all {
+                options.start
+            } else {
+                OffsetSpec::Offset(fetched.start)
+            };
+            let again = FetchOptions {
+                start,
+                wait: Duration::ZERO,
+                ..options
+            };
+            (fetched, next) = read(again, starts).await?;
+            Some(lease)
+        }
+    };
+    let body = serde_json::to_vec(&FetchedBody::new(&topic, partition, fetched, next));
+    let mut body = Bytes::from(body.expect("invariant: records can be written as JSON"));
+    if let Some(mut lease) = lease {
+        lease.settle(body.len());
+        body = lease.attach(body);
     }
-    let partition = options.partition;
-    let fetched = fetch_until(closing, &caller, options).await?;
-    Ok(Json(FetchedBody::new(&topic, partition, fetched, None)))
+    Ok(([(header::CONTENT_TYPE, "application/json")], body).into_response())
 }
 
 fn is_offset(text: &str) -> bool {

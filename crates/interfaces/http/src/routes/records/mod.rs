@@ -3,6 +3,7 @@
 mod all_partitions;
 pub(crate) mod fetch;
 mod json_payload;
+mod memory;
 pub(crate) mod positions;
 pub(crate) mod publish;
 pub(crate) mod publish_many;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_client::{Offset, PartitionIndex};
+use flotilla_client::{ConsumerRecord, Offset, PartitionIndex};
 
 use crate::extract::read_number;
 
@@ -12,6 +12,14 @@ use crate::extract::read_number;
 pub(crate) struct Positions(pub(crate) BTreeMap<PartitionIndex, Offset>);
 
 impl Positions {
+    /// The position from which these records, which were the last ones read, are read again.
+    pub(crate) fn before(mut self, records: &[ConsumerRecord]) -> Self {
+        let last_to_first = records.iter().rev();
+        self.0
+            .extend(last_to_first.map(|record| (record.partition, record.offset)));
+        self
+    }
+
     pub(crate) fn to_text(&self) -> String {
         let positions = self.0.iter();
         let positions: Vec<_> = positions

@@ -13,12 +13,15 @@ use flotilla_client::{
     OutOfRange, PartitionIndex, StaleReads, TopicName,
 };
 use flotilla_ingress::{Callers, OwnedCredentials, Rate, Seat};
+use flotilla_net::ConnectionHandle;
+use flotilla_net::memory::{Lease, budget};
 use futures::{Stream, StreamExt, stream};
 use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
 use utoipa::IntoParams;
 
 use super::fetch::read_offset_spec;
+use super::memory::{Room, bytes_of};
 use super::positions::Positions;
 use super::reachable;
 use super::record::RecordBody;
@@ -31,8 +34,9 @@ const LAST_EVENT_ID: &str = "last-event-id";
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// Delay before a browser reconnects.
 const RETRY: Duration = Duration::from_secs(1);
-/// Prefetch limit for all partitions together.
+/// Prefetch limit for all partitions together. A small node has less.
 const PREFETCH_BYTES: usize = 1 << 20;
+const PREFETCH_DIVISOR: usize = 4_096;
 const FETCH_BYTES: usize = 256 << 10;
 
 /// Does not implement `Debug`, because it can contain a token.
@@ -109,7 +113,13 @@ fn is_event_source(headers: &HeaderMap) -> bool {
 }
 
 struct Tail {
-    consumer: Consumer,
+    client: Client,
+    topic: TopicName,
+    /// `None` while the tail waits for memory.
+    consumer: Option<Consumer>,
+    /// The rest of a batch, and its memory.
+    records: (std::vec::IntoIter<ConsumerRecord>, Option<Lease>),
+    connection: Option<ConnectionHandle>,
     positions: Positions,
     tail_caller: TailCaller,
 }
@@ -145,17 +155,12 @@ impl Tail {
             Problem::of_code(ErrorCode::Overloaded, detail)
         })?;
         let positions = begin(&caller.client, &topic, &query, headers).await?;
-        let mut consumer = caller.client.consumer(ConsumerConfig {
-            out_of_range: OutOfRange::Earliest,
-            prefetch_bytes: PREFETCH_BYTES,
-            fetch_bytes: FETCH_BYTES,
-            ..ConsumerConfig::default()
-        })?;
-        for (partition, offset) in &positions.0 {
-            consumer.assign(&topic, *partition, OffsetSpec::Offset(*offset));
-        }
         Ok(Self {
-            consumer,
+            client: caller.client.clone(),
+            topic,
+            consumer: None,
+            records: Default::default(),
+            connection: ConnectionHandle::current(),
             positions,
             tail_caller: TailCaller {
                 callers: state.callers.clone(),
@@ -191,15 +196,57 @@ impl Tail {
     /// The next record. Authenticates the caller again, because its credentials can expire. `None` when the node stops.
     async fn next_record(&mut self) -> Result<Option<ConsumerRecord>, Problem> {
         let closing = self.tail_caller.callers.closing().clone();
-        let Some(records) = closing.run_until_cancelled(self.consumer.poll(1)).await else {
-            return Ok(None);
+        if self.records.0.len() == 0 {
+            let Some(read) = closing.run_until_cancelled(self.read_batch()).await else {
+                return Ok(None);
+            };
+            read?;
+        }
+        let TailCaller {
+            callers,
+            credentials,
+            ..
+        } = &self.tail_caller;
+        callers.enter(credentials.borrowed()).await?;
+        Ok(self.records.0.next())
+    }
+
+    async fn read_batch(&mut self) -> Result<(), Problem> {
+        self.records = Default::default();
+        let mut records = self.consumer()?.poll_batch().await?;
+        let lease = match Room::for_records(&records, self.connection.as_ref()).await {
+            Room::Granted(lease) => lease,
+            Room::Queued(wait) => {
+                drop((records, self.consumer.take()));
+                let mut lease = wait.lease().await?;
+                records = self.consumer()?.poll_batch().await?;
+                lease.settle(bytes_of(&records));
+                Some(lease)
+            }
         };
-        let mut records = records?;
-        self.tail_caller
-            .callers
-            .enter(self.tail_caller.credentials.borrowed())
-            .await?;
-        Ok(records.pop())
+        self.records = (records.into_iter(), lease);
+        Ok(())
+    }
+
+    /// A new one starts after the last event.
+    fn consumer(&mut self) -> Result<&mut Consumer, ClientError> {
+        let consumer = match self.consumer.take() {
+            Some(consumer) => consumer,
+            None => {
+                let prefetch_bytes = budget().buffer_bytes(PREFETCH_DIVISOR, PREFETCH_BYTES);
+                let mut consumer = self.client.consumer(ConsumerConfig {
+                    out_of_range: OutOfRange::Earliest,
+                    prefetch_bytes,
+                    fetch_bytes: FETCH_BYTES.min(prefetch_bytes),
+                    ..ConsumerConfig::default()
+                })?;
+                for (partition, offset) in &self.positions.0 {
+                    consumer.assign(&self.topic, *partition, OffsetSpec::Offset(*offset));
+                }
+                consumer
+            }
+        };
+        Ok(self.consumer.insert(consumer))
     }
 
     fn on_record(&mut self, record: ConsumerRecord) -> Result<Event, axum::Error> {
