@@ -66,7 +66,10 @@ impl Broker {
         tasks.spawn(leader_balance::run(node.clone()));
         tasks.spawn(crate::controllers::lagging::run(node.clone()));
         tasks.spawn(moves::run(node.clone()));
-        tasks.spawn(crate::controllers::quotas::run(node.clone()));
+        tasks.spawn(crate::controllers::quotas::run(
+            node.clone(),
+            api.jobs.clone(),
+        ));
         tasks.spawn(upkeep::run(node.clone()));
         tasks.spawn(zone::run(node.clone()));
         tasks.spawn(metadata_members::run(node.clone()));

@@ -4,8 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_config::QuotaKind;
+use flotilla_protocol::scheduled_topic;
 use tokio::time::sleep;
 
+use crate::api::jobs::JobService;
+use crate::api::scheduled::waiting_bytes;
 use crate::core::node::Node;
 use crate::core::quotas::reports::Reports;
 use crate::core::quotas::{partitions, storage, update_limits};
@@ -16,12 +19,12 @@ const SIZES_INTERVAL: Duration = Duration::from_secs(2);
 const TOPIC_METRICS_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Runs until the node stops.
-pub(crate) async fn run(node: Arc<Node>) {
+pub(crate) async fn run(node: Arc<Node>, jobs: Arc<JobService>) {
     let all = async {
         tokio::join!(
             follow_limits(&node),
             sample(&node),
-            collect_sizes(&node),
+            collect_sizes(&node, &jobs),
             report_topics(&node)
         )
     };
@@ -48,7 +51,7 @@ async fn sample(node: &Node) {
 }
 
 /// The nodes exchange sizes only while a quota needs them.
-async fn collect_sizes(node: &Node) {
+async fn collect_sizes(node: &Node, jobs: &JobService) {
     let mut state = node.watch_state();
     loop {
         let needed = state.wait_for(|state| {
@@ -57,6 +60,12 @@ async fn collect_sizes(node: &Node) {
         });
         if needed.await.is_err() {
             return;
+        }
+        if node.state().topic_named(&scheduled_topic()).is_some() {
+            match waiting_bytes(jobs).await {
+                Ok(bytes) => node.usage.storage.set_scheduled(bytes),
+                Err(error) => tracing::debug!(%error, "cannot measure the scheduled messages"),
+            }
         }
         let reports = Reports::collect(node, None).await;
         node.usage.storage.update(&node.state(), reports.sizes);

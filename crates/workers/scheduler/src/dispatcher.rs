@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::context::Context;
 use crate::copies;
-use crate::index::{Added, Event, Id, Index, Round};
+use crate::index::{Added, Event, Id, Index, Round, Size};
 use crate::questions::{self, Reaction, Replies};
 use crate::report::Meters;
 use crate::rounds::{self, MESSAGES_MAX, Prepared, Publishing, Records};
@@ -308,6 +308,7 @@ impl Dispatcher {
                     id: record.offset,
                     topic,
                     due_ms: message.due_ms,
+                    size: Size::of(record.value.as_deref()),
                 }),
                 _ => {
                     let offset = record.offset;

@@ -27,6 +27,24 @@ pub(crate) struct Added {
     pub(crate) id: Id,
     pub(crate) topic: TopicName,
     pub(crate) due_ms: i64,
+    pub(crate) size: Size,
+}
+
+/// The size of a message in blocks, rounded up, so that it takes one byte. 0 if an earlier release has read the message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Size(pub(crate) u8);
+
+impl Size {
+    const BLOCK_BYTES: usize = 512;
+
+    pub(crate) fn of(stored: Option<&[u8]>) -> Self {
+        let blocks = stored.unwrap_or_default().len().div_ceil(Self::BLOCK_BYTES);
+        Self(blocks.try_into().unwrap_or(u8::MAX))
+    }
+
+    const fn bytes(self) -> u64 {
+        self.0 as u64 * Self::BLOCK_BYTES as u64
+    }
 }
 
 /// A persistent change of the index.
@@ -61,6 +79,7 @@ struct Waiting {
     due_ms: i64,
     offset: Offset,
     topic: u32,
+    size: Size,
 }
 
 /// The waiting messages by topic. Topics are numbered, because there can be many messages and only a few topics.
@@ -68,6 +87,8 @@ struct Waiting {
 struct Topics {
     numbers: HashMap<TopicName, u32>,
     queues: Vec<(TopicName, BTreeSet<(i64, Id)>)>,
+    /// The size of each queue.
+    bytes: Vec<u64>,
 }
 
 impl Topics {
@@ -78,6 +99,7 @@ impl Topics {
         let number = self.queues.len() as u32;
         self.numbers.insert(topic.clone(), number);
         self.queues.push((topic.clone(), BTreeSet::new()));
+        self.bytes.push(0);
         number
     }
 
@@ -137,8 +159,12 @@ impl Index {
             due_ms: message.due_ms,
             offset,
             topic,
+            size: message.size,
         };
+        // A message can be found twice, if it was copied twice.
+        self.remove(message.id);
         self.waiting.insert(message.id, waiting);
+        self.topics.bytes[topic as usize] += message.size.bytes();
         if let Some(queue) = self.topics.queue(topic) {
             queue.insert((message.due_ms, message.id));
         }
@@ -149,6 +175,7 @@ impl Index {
             && let Some(queue) = self.topics.queue(waiting.topic)
         {
             queue.remove(&(waiting.due_ms, id));
+            self.topics.bytes[waiting.topic as usize] -= waiting.size.bytes();
         }
     }
 
@@ -163,6 +190,7 @@ impl Index {
             id,
             topic: topic.clone(),
             due_ms: waiting.due_ms,
+            size: waiting.size,
         })
     }
 
@@ -176,6 +204,12 @@ impl Index {
         let queues = self.topics.queues.iter();
         let counts = queues.map(|(topic, queue)| (topic, queue.len()));
         counts.filter(|(_, count)| *count > 0)
+    }
+
+    /// The size of the waiting messages of one topic.
+    pub(crate) fn bytes(&self, topic: &TopicName) -> u64 {
+        let number = self.topics.numbers.get(topic);
+        number.map_or(0, |number| self.topics.bytes[*number as usize])
     }
 
     /// The waiting messages of one topic, the next ones first.
@@ -230,6 +264,7 @@ mod tests {
             id: Offset::new(id),
             topic: topic(topic_name),
             due_ms,
+            size: Size(1),
         }
     }
 

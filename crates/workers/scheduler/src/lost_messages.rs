@@ -10,7 +10,7 @@ use flotilla_protocol::internal::v1::WaitingMessage;
 use flotilla_protocol::scheduled_topic;
 use flotilla_worker::MissedRecoveries;
 
-use crate::index::{Added, Event, Index};
+use crate::index::{Added, Event, Index, Size};
 
 /// The numbers of rounds after a recovery begin at a multiple of this.
 const ROUNDS_PER_RECOVERY: u64 = 1 << 40;
@@ -84,12 +84,21 @@ async fn add_copies(
         let options = FetchOptions::new(scheduled_topic(), partition, OffsetSpec::Offset(next));
         let fetched = client.fetch(options).await?;
         for record in fetched.records {
+            let size = Size::of(record.value.as_deref());
             if let Some(message) = record.value.and_then(WaitingMessage::from_bytes)
                 && let Some(id) = message.copy_of.map(Offset::new).filter(|id| *id < start)
                 && let Ok(topic) = TopicName::parse(&message.topic)
             {
                 let due_ms = message.due_ms;
-                index.insert(&Added { id, topic, due_ms }, record.offset);
+                index.insert(
+                    &Added {
+                        id,
+                        topic,
+                        due_ms,
+                        size,
+                    },
+                    record.offset,
+                );
             }
         }
         next = fetched.next.max(next.advance(1));
@@ -109,6 +118,7 @@ mod tests {
             id: at(id),
             topic: topic.clone(),
             due_ms: 5,
+            size: Size(1),
         });
         let mut index = Index::default();
         index.apply(&Event::Read {

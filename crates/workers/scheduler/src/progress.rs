@@ -9,7 +9,7 @@ use flotilla_worker::{Entry, Incarnation, Progress};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
-use crate::index::{Added, Event, Index, Round};
+use crate::index::{Added, Event, Index, Round, Size};
 
 #[derive(Encode, Decode)]
 struct SnapshotBody {
@@ -53,6 +53,9 @@ struct MessagesBody {
     /// the previous message. The numbers are small, because the whole index must fit into one record.
     #[n(1)]
     messages: ByteVec,
+    /// One byte for each message. Earlier releases leave it out, and ignore it.
+    #[n(2)]
+    sizes: Option<ByteVec>,
 }
 
 #[derive(Encode, Decode)]
@@ -89,7 +92,8 @@ fn incarnation(created_ms: i64) -> Incarnation {
 fn snapshot_body(incarnation: Incarnation, index: &Index) -> SnapshotBody {
     let waiting = index.counts().map(|(topic, _)| {
         let messages = index.of_topic(topic);
-        let messages = messages.filter_map(|(due_ms, id)| Some((id, index.offset(id)?, due_ms)));
+        let messages = messages
+            .filter_map(|(due_ms, id)| Some((id, index.offset(id)?, due_ms, index.find(id)?.size)));
         messages_body(topic, messages.collect())
     });
     let rounds = index.rounds.iter();
@@ -131,7 +135,7 @@ fn event_body(event: Event) -> EventBody {
             let mut topics: BTreeMap<TopicName, Vec<_>> = BTreeMap::new();
             for message in added {
                 let messages = topics.entry(message.topic).or_default();
-                messages.push((message.id, message.id, message.due_ms));
+                messages.push((message.id, message.id, message.due_ms, message.size));
             }
             let topics = topics.into_iter();
             EventBody::Read {
@@ -171,12 +175,16 @@ fn read_event(event: EventBody) -> Option<Event> {
     })
 }
 
-/// Each message has its id, its offset and its time.
-fn messages_body(topic: &TopicName, mut messages: Vec<(Offset, Offset, i64)>) -> MessagesBody {
-    messages.sort_unstable();
+/// Each message has its id, its offset, its time and its size.
+fn messages_body(
+    topic: &TopicName,
+    mut messages: Vec<(Offset, Offset, i64, Size)>,
+) -> MessagesBody {
+    messages.sort_unstable_by_key(|(id, ..)| *id);
+    let sizes: Vec<_> = messages.iter().map(|(.., size)| size.0).collect();
     let mut last = [0_i64; 3];
     let mut bytes = Vec::new();
-    for (id, offset, due_ms) in messages {
+    for (id, offset, due_ms, _) in messages {
         let id = id.get().cast_signed();
         let distance = offset.get().cast_signed().wrapping_sub(id);
         for (number, last) in [id, distance, due_ms].into_iter().zip(&mut last) {
@@ -187,6 +195,7 @@ fn messages_body(topic: &TopicName, mut messages: Vec<(Offset, Offset, i64)>) ->
     MessagesBody {
         topic: topic.to_string(),
         messages: bytes.into(),
+        sizes: Some(sizes.into()),
     }
 }
 
@@ -194,6 +203,7 @@ fn read_messages(body: &MessagesBody, mut take: impl FnMut(Added, Offset)) -> Op
     let topic = TopicName::parse(&body.topic).ok()?;
     let mut last = [0_i64; 3];
     let mut bytes = &body.messages[..];
+    let mut sizes = body.sizes.iter().flat_map(|sizes| sizes.iter().copied());
     while !bytes.is_empty() {
         for last in &mut last {
             *last = last.wrapping_add(varint::take(&mut bytes)?);
@@ -203,6 +213,7 @@ fn read_messages(body: &MessagesBody, mut take: impl FnMut(Added, Offset)) -> Op
             id: Offset::new(id.cast_unsigned()),
             topic: topic.clone(),
             due_ms,
+            size: sizes.next().map(Size).unwrap_or_default(),
         };
         take(
             message,
@@ -251,6 +262,7 @@ mod tests {
             id: Offset::new(id),
             topic: TopicName::parse(topic).unwrap(),
             due_ms,
+            size: Size(id as u8),
         }
     }
 
@@ -287,6 +299,7 @@ mod tests {
                     assert_eq!(read.rounds, written.rounds);
                     assert!(read.offsets().eq(written.offsets()));
                     assert!(read.next_due().eq(written.next_due()));
+                    assert_eq!(read.bytes(&TopicName::parse("a").unwrap()), 3 * 512);
                 }
                 (read, entry) => assert_eq!(read, Some(entry)),
             }

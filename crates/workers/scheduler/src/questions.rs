@@ -74,8 +74,8 @@ impl Replies {
 /// The number of all waiting messages, without a topic.
 pub(crate) fn total(index: &Index) -> ScheduleAnswer {
     ScheduleAnswer {
-        messages: Vec::new(),
         waiting: BTreeMap::from([(String::new(), index.len() as u64)]),
+        ..ScheduleAnswer::default()
     }
 }
 
@@ -86,7 +86,7 @@ fn list(index: &Index, partition: PartitionIndex, list: &ListWaiting) -> Schedul
             && (list.among.is_empty() || among.any(|name| name == topic.as_str()))
     };
     let limit = list.limit as usize;
-    let (mut next, mut waiting) = (Vec::new(), BTreeMap::new());
+    let (mut next, mut waiting, mut waiting_bytes) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
     let topics = index.counts().filter(|(topic, _)| is_wanted(topic));
     for (number, (topic, count)) in topics.enumerate() {
         next.extend(index.of_topic(topic).take(limit));
@@ -97,6 +97,7 @@ fn list(index: &Index, partition: PartitionIndex, list: &ListWaiting) -> Schedul
             ""
         };
         *waiting.entry(name.to_owned()).or_insert(0) += count as u64;
+        *waiting_bytes.entry(name.to_owned()).or_insert(0) += index.bytes(topic);
     }
     next.sort_unstable();
     let found = next.into_iter().take(limit);
@@ -104,6 +105,7 @@ fn list(index: &Index, partition: PartitionIndex, list: &ListWaiting) -> Schedul
     ScheduleAnswer {
         messages: found.map(|found| message(partition, &found)).collect(),
         waiting,
+        waiting_bytes,
     }
 }
 

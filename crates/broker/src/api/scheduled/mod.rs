@@ -12,6 +12,8 @@ mod load;
 mod place;
 mod questions;
 mod service;
+mod sizes;
 mod topics;
 
 pub(crate) use service::ScheduledService;
+pub(crate) use sizes::waiting_bytes;

@@ -69,7 +69,7 @@ pub(crate) fn admit(
     Err(ApiError::new(ErrorCode::DiskFull, message).with_exceeded_quota(KIND, None))
 }
 
-/// The size of the topics that count against a principal.
+/// The size of the topics that count against a principal, with the scheduled messages that wait for them.
 pub(crate) fn used_by(
     node: &Node,
     state: &MetadataState,
@@ -77,6 +77,10 @@ pub(crate) fn used_by(
     sizes: &Sizes,
 ) -> u64 {
     let topics = topics_of(node, state, principal, &[AccessAction::Publish]);
-    let groups = topics.flat_map(|topic| topic.raft_groups());
-    groups.filter_map(|group| sizes.get(&group)).sum()
+    let scheduled = node.usage.storage.scheduled();
+    let parts = topics.flat_map(|topic| {
+        let partitions = topic.raft_groups().filter_map(|group| sizes.get(&group));
+        partitions.chain(scheduled.get(topic.name.as_str()))
+    });
+    parts.sum()
 }

@@ -16,6 +16,8 @@ pub(crate) type Sizes = HashMap<RaftGroupId, u64>;
 #[derive(Default)]
 pub(crate) struct Storage {
     sizes: Mutex<Arc<Sizes>>,
+    /// The size of the scheduled messages that wait for each topic.
+    scheduled: Mutex<Arc<HashMap<String, u64>>>,
     /// The use of the principals that have written since the sizes were updated.
     used: Mutex<HashMap<Principal, u64>>,
 }
@@ -37,6 +39,14 @@ impl Storage {
 
     pub(crate) fn sizes(&self) -> Arc<Sizes> {
         Arc::clone(&self.sizes.lock())
+    }
+
+    pub(crate) fn set_scheduled(&self, bytes: HashMap<String, u64>) {
+        *self.scheduled.lock() = Arc::new(bytes);
+    }
+
+    pub(crate) fn scheduled(&self) -> Arc<HashMap<String, u64>> {
+        Arc::clone(&self.scheduled.lock())
     }
 
     /// Counts a write, unless the limit is reached. The error is the current use.
