@@ -1,5 +1,6 @@
 //! Quotas through all interfaces. The rates are so low that one request causes a long debt, so no test depends on timing.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flotilla_client::admin::{QuotaOptions, QuotaUpdate};
@@ -317,6 +318,50 @@ async fn topics_count_against_their_principals() {
         shop.publish("orders", 1).await.ok()
     })
     .await;
+
+    phase("waiting messages count, too");
+    let large = Publication::new(ProducerRecord::new(name("orders"), "x".repeat(30_000)));
+    let scheduled = shop.client.publish_after(large, Duration::from_secs(3_600));
+    scheduled.await.unwrap();
+    until("the message is measured", TIMEOUT, async || {
+        let usage = site.command(&shop.key, "quota describe", "").await.stdout;
+        let mut lines = usage.lines();
+        lines
+            .any(|line| line.starts_with("stored_bytes") && line.contains("29."))
+            .then_some(())
+    })
+    .await;
+    assert_eq!(
+        exceeded(shop.publish("orders", 1).await),
+        Some(QuotaKind::StoredBytes)
+    );
+}
+
+/// The team must be in debt. It has no quota on writes afterwards.
+async fn write_without_idempotence(site: &Site, team: &Team) {
+    phase("a Kafka producer that could retry out of order waits, however long it takes");
+    let delayed = async || {
+        let metrics = site
+            .http(&team.key, HttpRequest::get("/metrics"))
+            .await
+            .text();
+        let lines = metrics
+            .lines()
+            .filter(|line| line.starts_with("flotilla_quota_delayed"));
+        lines.map(str::to_owned).collect::<BTreeSet<_>>()
+    };
+    let mut kafka = plain(&site.guarded.cluster, &team.key).await.unwrap();
+    let request = produce(&describe(&mut kafka, 12).await, 9, batch("x"));
+    let before = delayed().await;
+    let lift = async {
+        until("it is delayed", TIMEOUT, async || {
+            (delayed().await != before).then_some(())
+        })
+        .await;
+        site.limit("key:shop", QuotaKind::Partitions, 100).await;
+    };
+    let (produced, ()) = tokio::join!(kafka.ask(9, &request), lift);
+    assert_eq!(produced.responses[0].partition_responses[0].error_code, 0);
 }
 
 /// Goal: each protocol slows its clients down, they lose and reorder nothing, and others are not affected.
@@ -380,6 +425,8 @@ async fn clients_are_slowed_down_in_each_protocol() {
         .await;
     assert_eq!(exceeded(scheduled), Some(QuotaKind::WriteRate));
     bank.publish("orders", 5_000).await.unwrap();
+
+    write_without_idempotence(&site, &shop).await;
 
     phase("reads");
     site.limit("key:shop", QuotaKind::ReadRate, 10).await;

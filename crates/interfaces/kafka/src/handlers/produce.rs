@@ -71,11 +71,13 @@ pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, Fata
         call.client().await?;
     }
     let batches = topics.iter().flat_map(|(_, batches)| batches);
-    let bytes = batches
-        .filter_map(|(_, batch)| batch.as_ref())
-        .map(Bytes::len)
-        .sum();
-    let over_quota = await_turn(call, bytes, (acks != 0).then_some(timeout)).await?;
+    let batches = batches.filter_map(|(_, batch)| batch.as_ref());
+    let bytes = batches.clone().map(Bytes::len).sum();
+    // Other producers send refused batches again in any order.
+    let is_idempotent =
+        |batch: &Bytes| BatchFormat::peek(batch).is_some_and(BatchFormat::has_producer);
+    let can_retry = acks != 0 && batches.clone().all(is_idempotent);
+    let over_quota = await_turn(call, bytes, can_retry.then_some(timeout)).await?;
     let request_error = match acks {
         _ if transactional_id.is_some() => Some((
             KafkaError::INVALID_REQUEST,

@@ -14,7 +14,7 @@ use crate::codec::apis::Api;
 
 /// Maximum time for which a connection is not read, because heartbeats can share it. The debt remains.
 const MUTE_MAX: Duration = Duration::from_secs(5);
-/// Maximum time that a produce request waits. After 30 s, a client would send it again, and it could be stored twice.
+/// Maximum time that the request of an idempotent producer waits. After 30 s, it would be sent again, and be paid for twice.
 const PRODUCE_WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// The state of one connection.
@@ -33,7 +33,7 @@ impl Throttle {
         }
     }
 
-    /// Waits for the turn of a produce request. `timeout` is `None` if the client gets no response, and so cannot retry.
+    /// Waits for the turn of a produce request. `timeout` is `None` if a refusal could lose or reorder records.
     pub(crate) async fn admit_produce(
         &self,
         allowance: &Allowance<'_>,
