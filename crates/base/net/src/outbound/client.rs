@@ -200,7 +200,7 @@ pub fn check_url(text: &str) -> Result<(), OutboundError> {
 fn parse(text: &str) -> Result<Url, OutboundError> {
     let url = Url::parse(text).ok().filter(is_http);
     url.ok_or_else(|| OutboundError::Url {
-        url: text.to_owned(),
+        url: flotilla_encoding::without_credentials(text),
     })
 }
 
