@@ -20,6 +20,15 @@ pub(super) fn parse(text: &str) -> Result<Map<String, Value>, SyntaxError> {
         let what = "a .properties file";
         return Err(SyntaxError::NoLineEnds { what });
     }
+    // As properties, the quotes of YAML would become parts of the values.
+    let has_equals_sign = |line: &str| {
+        line.split(':')
+            .next()
+            .is_some_and(|start| start.contains('='))
+    };
+    if !text.lines().any(has_equals_sign) {
+        return Err(SyntaxError::Yaml);
+    }
     let mut properties = Map::new();
     let mut lines = text.lines().map(str::trim_start).zip(1..);
     while let Some((first, line)) = lines.find(|(text, _)| !is_comment(text)) {
@@ -45,7 +54,7 @@ fn is_comment(line: &str) -> bool {
 }
 
 fn split(line: &str) -> Option<(&str, &str)> {
-    let (name, value) = line.split_once('=')?;
+    let (name, value) = line.split_once(['=', ':'])?;
     let name = name.trim_end();
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     (!name.is_empty() && name.bytes().all(is_allowed)).then(|| (name, value.trim_start()))
@@ -88,12 +97,17 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn yaml_is_not_taken_for_properties() {
+        assert_eq!(parse("name: a\nurl: \"b?c=d\"\n"), Err(SyntaxError::Yaml));
+    }
+
     proptest! {
         #[test]
         fn escaped_values_round_trip(value in r"[a=#\\ä😀\n]{0,12}") {
             let plain = value.replace('\\', r"\\").replace('\n', r"\n");
             let units: Vec<_> = value.encode_utf16().map(|unit| format!("\\u{unit:04x}")).collect();
-            let file = format!("! note\na = {plain}\r\nb={}\n", units.join("\\\n  "));
+            let file = format!("! note\na : {plain}\r\nb={}\n", units.join("\\\n  "));
             let properties = parse(&file).unwrap();
             prop_assert_eq!(properties["a"].as_str(), Some(value.as_str()));
             prop_assert_eq!(properties["b"].as_str(), Some(value.as_str()));

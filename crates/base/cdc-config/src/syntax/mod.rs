@@ -21,6 +21,8 @@ pub enum SyntaxError {
     NoLineEnds { what: &'static str },
     #[error("line {line} has a code fence (```): remove it, and the text around the configuration")]
     Fence { line: usize },
+    #[error("the file looks like YAML: write JSON, or NAME=VALUE on each line")]
+    Yaml,
 }
 
 /// Parses a file. Numbers become strings, as they are written.

@@ -223,7 +223,10 @@ fn explain(error: &serde_saphyr::Error) -> String {
             // The message may contain the position, which is already reported.
             let message = error.render_with_formatter(&UserMessageFormatter);
             let message = message.split(" at line ").next().unwrap_or(&message);
-            message.to_owned()
+            match message.contains("anchor or alias") {
+                true => "YAML reads * and & at the beginning of a value as an alias or an anchor: put the value in quotes".to_owned(),
+                false => message.to_owned(),
+            }
         }
     }
 }

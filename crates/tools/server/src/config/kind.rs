@@ -91,6 +91,20 @@ pub(crate) struct WrittenNode {
 }
 
 impl Number {
+    /// The digits of a number, and the factor of its unit. Only bytes have units.
+    fn split_unit<'a>(&self, text: &'a str) -> (&'a str, u64) {
+        let units = [
+            ("KiB", 1 << 10),
+            ("MiB", 1 << 20),
+            ("GiB", 1 << 30),
+            ("TiB", 1 << 40),
+        ];
+        let mut units = units.into_iter().filter(|_| self.unit == "bytes");
+        let found =
+            units.find_map(|(unit, factor)| Some((text.strip_suffix(unit)?.trim_end(), factor)));
+        found.unwrap_or((text, 1))
+    }
+
     pub(crate) const fn bytes(min: u64, max: u64) -> Self {
         Self {
             unit: "bytes",
@@ -122,7 +136,12 @@ impl Kind for Number {
     fn read(&self, value: &Value) -> Option<u64> {
         let number = match value {
             Value::Integer(number) => u64::try_from(*number).ok()?,
-            Value::Text(text) => u64::try_from(whole_number(text)?).ok()?,
+            Value::Text(text) => {
+                let (count, factor) = self.split_unit(text);
+                u64::try_from(whole_number(count)?)
+                    .ok()?
+                    .checked_mul(factor)?
+            }
             Value::Tables(_) | Value::Other(_) => return None,
         };
         (self.min..=self.max).contains(&number).then_some(number)
