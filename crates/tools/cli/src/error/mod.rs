@@ -5,7 +5,7 @@ mod input;
 use std::io;
 use std::path::Path;
 
-use flotilla_client::ClientError;
+use flotilla_client::{ClientError, QuotaKind};
 use flotilla_types::{ErrorChain, ErrorCode};
 
 use crate::Exit;
@@ -167,6 +167,12 @@ impl CommandError {
         match self {
             Self::Cluster { source, .. } if source.missing_majority().is_some() => {
                 Some(hint::MISSING_MAJORITY)
+            }
+            // That command would need a connection, too.
+            Self::Cluster { source, .. }
+                if source.exceeded_quota() == Some(QuotaKind::Connections) =>
+            {
+                None
             }
             Self::Cluster { source, .. } if source.exceeded_quota().is_some() => {
                 Some("`quota describe` shows your quotas and their use")

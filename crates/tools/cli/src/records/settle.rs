@@ -1,5 +1,7 @@
 //! The second half of `produce`: waits for acknowledgements and counts them.
 
+use std::time::Duration;
+
 use flotilla_client::{ClientError, Delivered};
 use futures::FutureExt;
 use tokio::sync::mpsc;
@@ -16,6 +18,11 @@ use crate::{Exit, Io, Output};
 const ERRORS_REPORTED_MAX: u64 = 10;
 /// Maximum number of records that are processed between two checks for interruptions.
 const BURST_MAX: usize = 1_024;
+
+/// Time without a result after which the command says what it waits for.
+const SILENCE_MAX: Duration = Duration::from_secs(10);
+const SILENCE: &str = "no record was acknowledged for 10 s, and the command keeps trying: `flotilla doctor` and \
+                       `flotilla quota describe` may say why";
 
 /// The results of all lines of the input.
 #[derive(Debug, Default)]
@@ -94,6 +101,8 @@ where
         let mut progress = interval(Output::PROGRESS_INTERVAL);
         progress.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let shows_progress = output.can_show_progress(self.print_offsets);
+        let mut has_noted_silence = false;
+        let mut last_result = started;
         loop {
             tokio::select! {
                 biased;
@@ -106,14 +115,23 @@ where
                     }
                     output.note("interrupted: waiting for acknowledgements; interrupt again to exit immediately");
                 }
-                _ = progress.tick(), if shows_progress => {
-                    let seconds = started.elapsed().as_secs();
-                    output.progress(format_args!(
-                        "{} records acknowledged, {seconds} s", self.tally.acknowledged
-                    ));
+                _ = progress.tick() => {
+                    if self.waiting.is_none() {
+                        last_result = Instant::now();
+                    } else if !has_noted_silence && last_result.elapsed() > SILENCE_MAX {
+                        has_noted_silence = true;
+                        output.note(SILENCE);
+                    }
+                    if shows_progress {
+                        let seconds = started.elapsed().as_secs();
+                        output.progress(format_args!(
+                            "{} records acknowledged, {seconds} s", self.tally.acknowledged
+                        ));
+                    }
                 }
                 settled = self.next_settled() => match settled {
                     Some(settled) => {
+                        last_result = Instant::now();
                         self.on_settled(settled, output);
                         self.settle_burst(output);
                     }
