@@ -114,7 +114,9 @@ async fn send(input: Input, site: &Site, team: &Team) {
             let properties = [
                 ("database.url", "postgres://shop@127.0.0.1/shop".to_owned()),
                 ("topic.prefix", "shop".to_owned()),
-                ("table.include.list", [r"\w{90}"; 5].join(",")),
+                ("table.include.list", r"\w{150}".to_owned()),
+                ("column.exclude.list", r"\w{150}".to_owned()),
+                ("schema.include.list", r"\w{150}".to_owned()),
             ];
             let properties = BTreeMap::from(properties.map(|(key, value)| (key.to_owned(), value)));
             let (admin, connector) = (team.client.admin(), WorkName::parse("shop.costly").unwrap());
