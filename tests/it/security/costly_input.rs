@@ -113,7 +113,7 @@ async fn send(input: Input, site: &Site, team: &Team) {
         Input::Expressions => {
             let properties = [
                 ("database.url", "postgres://shop@127.0.0.1/shop".to_owned()),
-                ("topic.prefix", "shop".to_owned()),
+                ("topic.name.template", "shop.changes".to_owned()),
                 ("table.include.list", r"\w{150}".to_owned()),
                 ("column.exclude.list", r"\w{150}".to_owned()),
                 ("schema.include.list", r"\w{150}".to_owned()),
