@@ -169,6 +169,7 @@ async fn read_responses(
 ) -> Result<FetchedRecords, Status> {
     let mut fetched: Option<FetchedRecords> = None;
     let mut room = options.bytes_max;
+    let is_in_node = core.channels.principal_share().is_some();
     'responses: while let Some(response) = responses.message().await? {
         let fetched = fetched.get_or_insert_with(|| FetchedRecords {
             records: Vec::new(),
@@ -180,7 +181,13 @@ async fn read_responses(
         fetched.high_watermark = Offset::new(response.high_watermark);
         let response_end = Offset::new(response.next_offset);
         for batch in read_batches(response.batches).map_err(invalid_batch)? {
-            for record in decode(core, batch).await? {
+            let records = match batch.records_briefly() {
+                Some(records) => records.map_err(invalid_batch)?,
+                // Many readers of a node can wait for their turn to decode, and the records that they hold are not counted.
+                None if is_in_node && !fetched.records.is_empty() => break 'responses,
+                None => decode_large(core, batch).await?,
+            };
+            for record in records {
                 if record.offset < fetched.next {
                     continue;
                 }
@@ -202,10 +209,7 @@ async fn read_responses(
 }
 
 /// A batch of a kilobyte can contain megabytes, which must not delay the other tasks of the thread.
-async fn decode(core: &Core, batch: RecordBatch) -> Result<Vec<Record>, Status> {
-    if let Some(records) = batch.records_briefly() {
-        return records.map_err(invalid_batch);
-    }
+async fn decode_large(core: &Core, batch: RecordBatch) -> Result<Vec<Record>, Status> {
     let share = core.channels.compute_share();
     let decoded = flotilla_compute::run(&share, move || batch.records()).await;
     let records = decoded.map_err(|error| Status::internal(error.to_string()))?;

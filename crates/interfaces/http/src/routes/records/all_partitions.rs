@@ -7,10 +7,10 @@ use flotilla_client::{
     PartitionIndex, StaleReads, TopicName,
 };
 use flotilla_ingress::CallerClient;
-use flotilla_net::memory::budget;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::memory::spare_room;
 use super::positions::Positions;
 use super::reachable;
 use crate::problem::Problem;
@@ -111,10 +111,13 @@ impl Reading<'_> {
             let (partition, end) = (listed.partition, listed.offset?);
             while self.records_left > 0
                 && self.bytes_left > 0
-                // Records that wait here are not counted, so the request does not wait for more.
-                && (self.records.is_empty() || !budget().responses.is_short())
                 && self.positions.0.get(&partition) < Some(&end)
             {
+                // The request ends with what it has, instead of waiting for memory.
+                let held = spare_room(&self.records);
+                if held.is_none() && !self.records.is_empty() {
+                    return Ok(());
+                }
                 let count = self.records.len();
                 self.read_some(partition).await?;
                 if self.records.len() == count {

@@ -53,6 +53,16 @@ impl Wait {
     }
 }
 
+/// Memory for records that are kept while further ones are read. `None` if memory is short.
+pub(super) fn spare_room(records: &[ConsumerRecord]) -> Option<Lease> {
+    let (budget, bytes) = (budget(), bytes_of(records));
+    match bytes {
+        _ if budget.responses.is_short() => None,
+        ..COUNTED_BYTES_MIN => Some(budget.http_records.charge(bytes, None)),
+        _ => budget.http_records.reserve_spare(bytes, None),
+    }
+}
+
 pub(super) fn bytes_of(records: &[ConsumerRecord]) -> usize {
     size_of_val(records) + records.iter().map(record_bytes).sum::<usize>()
 }
