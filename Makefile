@@ -229,8 +229,8 @@ test-overload: dev ## Restart nodes that have 1,200 partitions and one core toge
 	@FLOTILLA_OVERLOAD_PARTITIONS=$(or $(PARTITIONS),1200) $(INTEGRATION) --ignored --nocapture overloaded_nodes
 
 .PHONY: test-memory
-test-memory: dev ## Load a node of 512 MiB with 300 readers, 32 producers and 10 searches for 10 minutes (SECONDS=, MIB=)
-	@ulimit -n 4096 && FLOTILLA_TEST_MEMORY_SECONDS=$(or $(SECONDS),600) FLOTILLA_TEST_MEMORY_MIB=$(or $(MIB),512) \
+test-memory: dev $(NODE_TARGET) ## Load a node of 512 MiB with 300 readers, 32 producers and 10 searches for 10 minutes (SECONDS=, MIB=)
+	@ulimit -n 4096 && FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_TEST_MEMORY_SECONDS=$(or $(SECONDS),600) FLOTILLA_TEST_MEMORY_MIB=$(or $(MIB),512) \
 		$(INTEGRATION) --ignored --nocapture small_node_serves
 
 .PHONY: bench-quotas
