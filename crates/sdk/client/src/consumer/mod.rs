@@ -110,8 +110,7 @@ impl Consumer {
         })
     }
 
-    /// Adds a partition, which is read from `start`. If it is already assigned, this is equivalent to
-    /// [`seek`](Self::seek).
+    /// Adds a partition, which is read from `start`. If it is already assigned, this is equivalent to [`seek`](Self::seek).
     pub fn assign(&mut self, topic: &TopicName, partition: PartitionIndex, start: OffsetSpec) {
         let source = PartitionName {
             topic: topic.clone(),
@@ -120,8 +119,7 @@ impl Consumer {
         self.assign_source(source, None, start);
     }
 
-    /// Like [`assign`](Self::assign), but only for the topic with this id. Another topic with the same name is
-    /// not read.
+    /// Like [`assign`](Self::assign), but only for the topic with this id. Another topic with the same name is not read.
     pub(crate) fn assign_in(
         &mut self,
         topic: (&TopicName, TopicId),
@@ -205,8 +203,7 @@ impl Consumer {
         Ok(records)
     }
 
-    /// Returns the records as a stream. No records are lost if the stream is dropped: the consumer continues at
-    /// the same position.
+    /// Returns the records as a stream. No records are lost if the stream is dropped: the consumer continues at the same position.
     pub fn stream(&mut self) -> impl Stream<Item = Result<ConsumerRecord, ClientError>> + '_ {
         futures::stream::unfold(self, |consumer| async move {
             match consumer.poll(1).await {
