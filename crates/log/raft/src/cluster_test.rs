@@ -353,16 +353,15 @@ async fn node_with_a_full_disk_transfers_its_leaderships() {
     timeout(TIMEOUT, connected).await.unwrap();
     let leading = watching.partition(GROUP).unwrap();
     assert!(leading.transfer_leader(to, TIMEOUT).await);
+    let is_able = || watching.able_peers().contains(&to);
     let handed_over = async {
         let mut numbers = 1..;
-        while cluster.leader().await == full {
+        while cluster.leader().await == full || is_able() {
             let number = numbers.next().unwrap();
             assert_eq!(cluster.append(&batch(number)).await, Offset::new(number));
         }
     };
     timeout(TIMEOUT, handed_over).await.unwrap();
-    let leader = cluster.leader().await;
-    assert!(!cluster.node(leader).able_peers().contains(&to));
 }
 
 /// After all founding nodes were replaced, no node has the address of another one in its configuration.

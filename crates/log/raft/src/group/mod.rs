@@ -31,6 +31,7 @@ pub(crate) use self::progress::CAUGHT_UP_ENTRIES;
 pub use self::progress::{Lag, ReplicaProgress};
 use self::quiescence::Quiescence;
 pub(crate) use self::quiescence::{QuietClaim, UNCONFIRMED_MAX};
+use crate::codec::from_log_id;
 use crate::limits::GROUP_COMMAND_BYTES_MAX;
 use crate::log_store::AppendTimes;
 use crate::machine::Raft;
@@ -274,6 +275,19 @@ impl Group {
             };
             matches!(tokio::time::timeout(timeout, moving).await, Ok(Some(_)))
         })
+    }
+
+    /// Handles the announcement of a transfer by the leader. Returns false if the group has stopped.
+    pub(crate) async fn follow_transfer(&self, request: TransferLeaderRequest<TypeConfig>) -> bool {
+        // The successor waits for the last entry of the leader. Openraft counts only the entries that were written
+        // since the start, so a restarted replica of an idle group would wait in vain for one that it has.
+        let last = self.log.bounds().last.map(from_log_id);
+        let missing = request
+            .last_log_id()
+            .filter(|wanted| last.as_ref() < Some(wanted));
+        let (from, to) = (*request.from_leader(), *request.to_node_id());
+        let request = TransferLeaderRequest::new(from, to, missing.copied());
+        self.raft.handle_transfer_leader(request).await.is_ok()
     }
 
     /// Restricts the votes of a replica that is still empty: see [`Exclusion`].

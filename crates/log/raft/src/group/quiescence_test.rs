@@ -124,6 +124,27 @@ async fn leadership_of_a_quiet_group_can_be_handed_over() {
     }
 }
 
+/// This happens in a rolling restart. The successor has the whole log, but has written nothing since its start.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leadership_of_a_quiet_group_can_be_handed_to_a_restarted_follower() {
+    let mut cluster = start().await;
+    cluster.append(&batch(0)).await;
+    wait_quiet(&cluster).await;
+    let leader = cluster.leader().await;
+    let successor = (leader + 1) % 3;
+    cluster.stop(successor).await;
+    cluster.restart(successor).await;
+    let heir_id = cluster.node(successor).id();
+    let connected = async {
+        while !cluster.node(leader).connected_peers().contains(&heir_id) {
+            tokio::task::yield_now().await;
+        }
+    };
+    timeout(TIMEOUT, connected).await.unwrap();
+    let partition = cluster.partition(leader);
+    assert!(partition.transfer_leader(heir_id, TIMEOUT).await);
+}
+
 /// A leader that was asked to transfer its leadership accepts no more proposals, even if the transfer fails. It
 /// must therefore stop claiming that the group is idle. Otherwise no new leader would ever be elected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

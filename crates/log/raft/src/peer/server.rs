@@ -366,14 +366,18 @@ impl Connection {
         let request = decode_transfer(frame.body.clone())?;
         self.spawn_response(frame, async move {
             let is_successor = *request.to_node_id() == group.node.get();
-            let verdict = group.raft.handle_transfer_leader(request).await;
+            let is_running = group.follow_transfer(request).await;
             if is_successor {
                 group.wake();
             } else {
                 // The new leader is about to ask for the vote of this replica, unless it has failed.
                 group.assume_silence(UNCONFIRMED_MAX.saturating_sub(SUCCESSOR_GRACE));
             }
-            verdict.map_or(Reply::Refused(RequestError::Stopped), |_| Reply::Here)
+            if is_running {
+                Reply::Here
+            } else {
+                Reply::Refused(RequestError::Stopped)
+            }
         });
         Ok(())
     }
