@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::scope;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use flotilla_types::{LogIndex, RaftGroupId};
 
@@ -40,6 +40,15 @@ fn confirmed(results: &Receiver<bool>) {
             .recv_timeout(TIMEOUT)
             .expect("every change is answered")
     );
+}
+
+/// The writers do not wait for the sealer, so it may not have had its turn yet.
+fn await_sealing(storage: &Storage, written_before: u64) {
+    let deadline = Instant::now() + TIMEOUT;
+    while storage.usage().sealed_bytes_written == written_before {
+        assert!(Instant::now() < deadline, "{:?}", storage.usage());
+        std::thread::yield_now();
+    }
 }
 
 /// Writes a log in batches, applies it, ends intervals, and purges old entries.
@@ -113,9 +122,7 @@ fn readers_see_every_entry_while_it_moves_and_a_reopen_finds_them_all() {
             scope.spawn(move || read(&reader));
         }
     });
-    let usage = storage.usage();
-    // Sealed entries may have been purged in the meantime.
-    assert!(usage.sealed_bytes_written > 0, "{usage:?}");
+    await_sealing(&storage, 0);
     storage.close();
     let storage = Storage::open(config(dir.path()), Seams::real()).unwrap();
     for id in GROUPS {
@@ -144,6 +151,7 @@ const LIFE_END: u64 = 301;
 fn live(storage: &Storage, log: &GroupLog) {
     let (sender, results) = channel();
     for life in 1..=LIVES {
+        let written = storage.usage().sealed_bytes_written;
         for first in (1..LIFE_END).step_by(20) {
             let batch = (first..first + 20).map(|index| entry(log.id().get(), index, life, 700));
             let done_sender = sender.clone();
@@ -153,6 +161,10 @@ fn live(storage: &Storage, log: &GroupLog) {
             );
             confirmed(&results);
             log.allow_sealing(LogIndex::new(first + 19), &[]);
+        }
+        // Some resets end a life with sealed entries, and the others race with the sealer.
+        if life.is_multiple_of(5) {
+            await_sealing(storage, written);
         }
         if life < LIVES {
             let done_sender = sender.clone();
@@ -202,8 +214,6 @@ fn readers_never_mix_logs_across_a_reset_or_report_it_as_damage() {
         }
     });
     assert_eq!(storage.damaged_groups(), []);
-    let usage = storage.usage();
-    assert!(usage.sealed_bytes_written > 0, "{usage:?}");
     storage.close();
     let storage = Storage::open(config(dir.path()), Seams::real()).unwrap();
     for id in GROUPS {
