@@ -262,7 +262,9 @@ groups:
           description: 'Its endpoint is slow or refuses messages. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#subscriptions'
       - alert: FlotillaConnectorFailing
-        expr: max by (cluster, connector) (flotilla_connector_phase{phase=~"failing|stopped|unassigned"}) == 1
+        expr: >-
+          max by (cluster, connector) (flotilla_connector_phase{phase=~"failing|stopped|unassigned"}) == 1
+          unless max by (cluster, connector) (flotilla_connector_finished) == 1
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -236,6 +236,9 @@ services! {
         fn create_connector(v1::CreateConnectorRequest) -> v1::CreateConnectorResponse;
         fn alter_connector(v1::AlterConnectorRequest) -> v1::AlterConnectorResponse;
         fn delete_connector(v1::DeleteConnectorRequest) -> v1::DeleteConnectorResponse;
+        fn drop_kept_slot(v1::DropKeptSlotRequest) -> v1::DropKeptSlotResponse;
+        fn describe_connector_offset(v1::DescribeConnectorOffsetRequest) -> v1::DescribeConnectorOffsetResponse;
+        fn set_connector_offset(v1::SetConnectorOffsetRequest) -> v1::SetConnectorOffsetResponse;
         fn list_connectors(v1::ListConnectorsRequest) -> v1::ListConnectorsResponse;
         fn request_connector(v1::RequestConnectorRequest) -> v1::RequestConnectorResponse;
         fn finish_connector_request(v1::FinishConnectorRequestRequest) -> v1::FinishConnectorRequestResponse;

@@ -4,11 +4,14 @@ use crate::limits::MASK_CHARACTERS_MAX;
 use crate::reader::Reader;
 use crate::{ColumnMask, ColumnRule, KeyColumns};
 
+/// A mask that the earlier release has stored may be as long as a record is by default.
+const STORED_MASK_CHARACTERS_MAX: usize = 1 << 20;
+
 /// Properties whose names begin with `column.mask.` or `column.truncate.`.
 pub(crate) fn read_rules(reader: &mut Reader) -> Vec<ColumnRule> {
     let mut rules = Vec::new();
     for name in reader.names() {
-        let mask = match read_mask(&name) {
+        let mask = match read_mask(&name, reader.is_lenient()) {
             Some(Ok(mask)) => mask,
             Some(Err(message)) => {
                 reader.error(name, message);
@@ -24,7 +27,7 @@ pub(crate) fn read_rules(reader: &mut Reader) -> Vec<ColumnRule> {
 }
 
 /// Parses the name of a property. `None` if it is another kind of property.
-fn read_mask(name: &str) -> Option<Result<ColumnMask, String>> {
+fn read_mask(name: &str, is_lenient: bool) -> Option<Result<ColumnMask, String>> {
     let length = |text: &str| {
         let length = text
             .strip_suffix(".chars")
@@ -37,6 +40,9 @@ fn read_mask(name: &str) -> Option<Result<ColumnMask, String>> {
     if let Some(rest) = name.strip_prefix("column.mask.with.") {
         return Some(length(rest).and_then(|count| match count {
             ..=MASK_CHARACTERS_MAX => Ok(ColumnMask::Asterisks(count)),
+            _ if is_lenient && count <= STORED_MASK_CHARACTERS_MAX => {
+                Ok(ColumnMask::Asterisks(count))
+            }
             _ => Err(format!(
                 "masks with {count} characters, but the limit is {MASK_CHARACTERS_MAX}"
             )),

@@ -28,6 +28,8 @@ pub(crate) struct Compiler {
     bytes_left: u64,
     /// Without it, expressions are only checked, and the results match nothing but the empty text.
     compiles: bool,
+    /// See [`Self::lenient`].
+    is_lenient: bool,
 }
 
 impl Compiler {
@@ -35,6 +37,7 @@ impl Compiler {
         Self {
             bytes_left: CONNECTOR_PROGRAMS_BYTES_MAX,
             compiles: true,
+            is_lenient: false,
         }
     }
 
@@ -45,12 +48,27 @@ impl Compiler {
         }
     }
 
+    /// For expressions that were stored before there were limits. The library still limits the size of each program, and a
+    /// search may need no more memory than one within the limits.
+    pub(crate) const fn lenient(self) -> Self {
+        Self {
+            bytes_left: u64::MAX,
+            is_lenient: true,
+            ..self
+        }
+    }
+
     /// An expression that has to match a whole text, with its groups.
     pub(crate) fn whole(&mut self, expression: &str, case: Case) -> Result<Regex, String> {
         refuse_long(expression)?;
         let translated = translate(expression)?;
         let estimate = self.pay(expression, &translated, case)?;
-        if estimate.group_count() > RENAMING_GROUPS_MAX {
+        let memory = estimate
+            .bytes()
+            .saturating_mul(estimate.group_count() as u64);
+        let is_exempt =
+            self.is_lenient && memory <= CONNECTOR_PROGRAMS_BYTES_MAX * RENAMING_GROUPS_MAX as u64;
+        if estimate.group_count() > RENAMING_GROUPS_MAX && !is_exempt {
             return Err(format!(
                 "has {} groups, but the limit is {RENAMING_GROUPS_MAX}: write `(?:` for those that the replacement does not use",
                 estimate.group_count()
@@ -63,6 +81,12 @@ impl Compiler {
     /// Translates the text that replaces a match of an expression from [`Self::whole`]. An expression that was not compiled
     /// has no groups, so the references to them stay as they are.
     pub(crate) fn replacement(&self, text: &str, expression: &Regex) -> Result<String, String> {
+        if text.len() > RENAMING_BYTES_MAX && !self.is_lenient {
+            return Err(format!(
+                "has {} bytes, but the limit is {RENAMING_BYTES_MAX}",
+                text.len()
+            ));
+        }
         if self.compiles {
             replacement(text, expression)
         } else {
@@ -174,12 +198,6 @@ pub(crate) fn split_list(list: &str) -> Vec<String> {
 
 /// The text with which Java replaces a match, in the form of [`Regex::replace`]: `$1` is a group, and `\$` a dollar.
 fn replacement(text: &str, expression: &Regex) -> Result<String, String> {
-    if text.len() > RENAMING_BYTES_MAX {
-        return Err(format!(
-            "has {} bytes, but the limit is {RENAMING_BYTES_MAX}",
-            text.len()
-        ));
-    }
     let mut translated = String::with_capacity(text.len());
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {

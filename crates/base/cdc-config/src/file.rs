@@ -15,9 +15,10 @@ use crate::{Properties, PropertyErrors, PropertyMessage};
 
 const UTF_16_MARKS: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
 /// The keys that can be beside `config`. Kafka Connect adds `tasks` and `type` when it shows a connector.
-const OUTER_KEYS: [&str; 6] = [
+const OUTER_KEYS: [&str; 7] = [
     "comment",
     "description",
+    syntax::INITIAL_OFFSETS,
     "initial_state",
     "name",
     "tasks",
@@ -29,10 +30,19 @@ const OUTER_KEYS: [&str; 6] = [
 pub struct ConnectorFile {
     /// From `name` beside the properties, or among them.
     pub name: Option<String>,
-    /// From `initial_state`.
-    pub is_paused: bool,
+    pub initial_state: InitialState,
+    /// `initial_offsets` as it is written, in JSON.
+    pub initial_offsets: Option<String>,
     /// Without `name`.
     pub properties: PropertyChanges,
+}
+
+/// `initial_state`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InitialState {
+    Running,
+    Paused,
+    Stopped,
 }
 
 /// Properties with their new values.
@@ -101,9 +111,14 @@ impl ConnectorFile {
         };
         Ok(Self {
             name,
-            is_paused: match outside.get("initial_state") {
-                None | Some(Value::Null) => false,
-                Some(state) => is_paused_state(state)?,
+            initial_state: match outside.get("initial_state") {
+                None | Some(Value::Null) => InitialState::Running,
+                Some(state) => read_state(state)?,
+            },
+            initial_offsets: match outside.get(syntax::INITIAL_OFFSETS) {
+                None | Some(Value::Null) => None,
+                Some(Value::String(json)) => Some(json.clone()),
+                Some(other) => Some(other.to_string()),
             },
             properties: PropertyChanges::read(config)?,
         })
@@ -180,11 +195,12 @@ fn read_name(name: Option<Value>) -> Result<Option<String>, ConnectorFileError> 
     }
 }
 
-fn is_paused_state(state: &Value) -> Result<bool, ConnectorFileError> {
+fn read_state(state: &Value) -> Result<InitialState, ConnectorFileError> {
     let state = state.as_str().unwrap_or_default().to_ascii_uppercase();
     match state.as_str() {
-        "RUNNING" => Ok(false),
-        "PAUSED" | "STOPPED" => Ok(true),
+        "RUNNING" => Ok(InitialState::Running),
+        "PAUSED" => Ok(InitialState::Paused),
+        "STOPPED" => Ok(InitialState::Stopped),
         _ => Err(ConnectorFileError::InvalidState),
     }
 }

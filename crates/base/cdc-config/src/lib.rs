@@ -10,6 +10,7 @@ mod columns;
 mod converters;
 mod expressions;
 mod file;
+mod lifecycle;
 pub mod limits;
 mod message;
 mod names;
@@ -26,6 +27,7 @@ mod renaming;
 mod rows;
 mod secrets;
 mod settings;
+mod stored;
 mod syntax;
 mod topic_patterns;
 mod topics;
@@ -35,12 +37,13 @@ mod url;
 use std::collections::BTreeMap;
 
 pub use check::{PropertyReport, check, documentation};
-pub use file::{ConnectorFile, ConnectorFileError, PropertyChanges};
+pub use file::{ConnectorFile, ConnectorFileError, InitialState, PropertyChanges};
 pub use message::{PropertyErrors, PropertyMessage};
 pub use parse::Parsed;
 pub use placeholders::{Placeholder, PlaceholderSource, placeholders, substitute};
-pub use property::{Importance, Property, PropertyGroup, PropertyKind, Support};
+pub use property::{Generation, Importance, Property, PropertyGroup, PropertyKind, Support};
 pub use secrets::{HIDDEN, holds_secret, is_secret, shown};
+pub use settings::Lifecycle;
 pub use settings::{
     BinaryMode, ColumnMask, ColumnRule, ConnectorSettings, CopyMode, Database, DecimalMode,
     DeletedRows, EventField, EventFormat, HstoreMode, IntervalMode, KeyColumns, MessageSelection,

@@ -16,3 +16,5 @@ pub const RENAMING_GROUPS_MAX: usize = 32;
 pub const RENAMING_BYTES_MAX: usize = 1 << 10;
 /// Maximum number of asterisks that mask a column.
 pub const MASK_CHARACTERS_MAX: usize = 65_536;
+/// Maximum length of the data of a row in the signal table, in bytes.
+pub const SIGNAL_BYTES_MAX: usize = 64 << 10;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::expressions::Compiler;
+use crate::lifecycle;
 use crate::limits::{CONNECTOR_PROPERTIES_MAX, CONNECTOR_TRANSFORMS_MAX};
 use crate::placeholders::unreplaced;
-use crate::property::{Defaults, Support};
+use crate::property::{Defaults, Generation, Support};
 use crate::reader::Reader;
 use crate::{
     BinaryMode, ConnectorSettings, CopyMode, Database, DecimalMode, EventFormat, HstoreMode,
@@ -48,55 +48,54 @@ impl ConnectorSettings {
     ///
     /// Regular expressions can take a second to compile, so this must not run on a thread that serves requests.
     pub fn parse(connector_name: &str, properties: &Properties) -> Result<Parsed, PropertyErrors> {
-        let mut reader = Reader::new(properties);
-        let settings = match refuse_many(&reader).and_then(|()| read_class(&mut reader)) {
-            Ok(()) => read(connector_name, &mut reader),
-            // The other properties belong to something else.
-            Err(error) => return Err(PropertyErrors(vec![error])),
-        };
-        let Reader {
-            mut errors,
-            mut warnings,
-            ..
-        } = reader;
-        errors.sort();
-        errors.dedup();
-        warnings.sort();
-        warnings.dedup();
-        if errors.is_empty() {
-            Ok(Parsed { settings, warnings })
-        } else {
-            Err(PropertyErrors(errors))
-        }
+        Generation::Current.parse(connector_name, properties)
     }
 
     /// The settings of valid properties, for the names of their files and topics. Expressions are not compiled and must not be
     /// used, so any thread can run it.
     pub fn outline(connector_name: &str, properties: &Properties) -> Option<Self> {
-        let mut reader = Reader::new(properties);
-        reader.compiler = Compiler::only_checking();
-        refuse_many(&reader).ok()?;
-        read_class(&mut reader).ok()?;
-        Some(read(connector_name, &mut reader))
+        Generation::Current.outline(connector_name, properties)
     }
 
     /// The warnings of [`parse`](Self::parse) about valid properties. It compiles no expressions, so any thread can run it.
     pub fn warnings(connector_name: &str, properties: &Properties) -> Vec<PropertyMessage> {
-        let mut reader = Reader::new(properties);
-        reader.compiler = Compiler::only_checking();
-        if refuse_many(&reader)
-            .and_then(|()| read_class(&mut reader))
-            .is_ok()
-        {
-            read(connector_name, &mut reader);
-        }
-        reader.warnings.sort();
-        reader.warnings.dedup();
-        reader.warnings
+        Generation::Current.warnings(connector_name, properties)
     }
 }
 
+pub(crate) fn read_checked(connector: &str, mut reader: Reader) -> Result<Parsed, PropertyErrors> {
+    let settings = match refuse_many(&reader).and_then(|()| read_class(&mut reader)) {
+        Ok(()) => read(connector, &mut reader),
+        // The other properties belong to something else.
+        Err(error) => return Err(PropertyErrors(vec![error])),
+    };
+    let Reader {
+        mut errors,
+        mut warnings,
+        ..
+    } = reader;
+    errors.sort();
+    errors.dedup();
+    warnings.sort();
+    warnings.dedup();
+    if errors.is_empty() {
+        Ok(Parsed { settings, warnings })
+    } else {
+        Err(PropertyErrors(errors))
+    }
+}
+
+/// Leaves the errors and warnings in the reader.
+pub(crate) fn read_unchecked(connector: &str, reader: &mut Reader) -> Option<ConnectorSettings> {
+    refuse_many(reader).ok()?;
+    read_class(reader).ok()?;
+    Some(read(connector, reader))
+}
+
 fn refuse_many(reader: &Reader) -> Result<(), PropertyMessage> {
+    if reader.is_lenient() {
+        return Ok(());
+    }
     let refusal = |property: &str, message| {
         Err(PropertyMessage {
             property: property.to_owned(),
@@ -195,7 +194,7 @@ fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
         outbox,
         rows: rows::read(reader),
         has_tombstones: reader.flag("tombstones.on.delete"),
-        skipped: read_skipped_operations(reader),
+        skipped: read_skipped_operations(reader, is_debezium),
         has_transaction_events: reader.flag("provide.transaction.metadata"),
         heartbeat: heartbeat.map(Duration::from_millis),
         on_error: match reader.choice("errors.tolerance") {
@@ -205,6 +204,7 @@ fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
             },
         },
         retained_log: read_retained_log(reader),
+        lifecycle: lifecycle::read(reader),
         database,
     };
     read_rest(reader, &settings);
@@ -348,9 +348,9 @@ fn read_value_modes(reader: &mut Reader) -> ValueModes {
     }
 }
 
-fn read_skipped_operations(reader: &mut Reader) -> BTreeSet<Operation> {
+fn read_skipped_operations(reader: &mut Reader, is_debezium: bool) -> BTreeSet<Operation> {
     let mut operations = reader.list("skipped.operations");
-    if operations.is_empty() {
+    if operations.is_empty() && (is_debezium || reader.generation != Generation::Current) {
         operations.push("t".to_owned());
     }
     let mut skipped = BTreeSet::new();

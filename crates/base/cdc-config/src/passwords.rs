@@ -55,7 +55,7 @@ impl<'a> UrlParts<'a> {
             || (self.database.contains('@') && self.user.is_empty() && !self.port.is_empty())
     }
 
-    fn has_valid_port(&self) -> bool {
+    pub(crate) fn has_valid_port(&self) -> bool {
         self.port.is_empty() || decoded(self.port).parse::<u16>().is_ok_and(|port| port > 0)
     }
 

@@ -67,6 +67,42 @@ pub(crate) enum Defaults {
     Debezium,
 }
 
+/// When a connector was created and configured.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Generation {
+    /// Its properties were stored by the earlier release, or while a node ran it. It has the defaults of that release, and
+    /// is exempt from later limits.
+    Earlier,
+    /// It was created then, and its properties have changed since. It keeps only the defaults.
+    Changed,
+    #[default]
+    Current,
+}
+
+impl Generation {
+    /// The numbers are stored, and permanent.
+    pub const fn number(self) -> u32 {
+        match self {
+            Self::Earlier => 0,
+            Self::Changed => 1,
+            Self::Current => 2,
+        }
+    }
+
+    pub const fn from_number(number: u32) -> Self {
+        match number {
+            0 => Self::Earlier,
+            1 => Self::Changed,
+            _ => Self::Current,
+        }
+    }
+
+    /// The default of a property, if it is not that of new connectors.
+    pub(crate) fn former_default(self, name: &str) -> Option<&'static str> {
+        (self != Self::Current && name == "errors.tolerance").then_some("all")
+    }
+}
+
 impl Property {
     pub(crate) const fn new(
         group: PropertyGroup,

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use crate::expressions::Compiler;
-use crate::property::{Defaults, Property};
+use crate::property::{Defaults, Generation, Property};
 use crate::{NamePattern, Properties, PropertyMessage, expressions, placeholders, properties};
 
 /// Finding a similar name is slow, so it is done for only this many unknown ones.
@@ -15,6 +15,7 @@ pub(crate) struct Reader {
     /// Without spaces around the values, and without empty ones.
     values: BTreeMap<String, String>,
     pub(crate) defaults: Defaults,
+    pub(crate) generation: Generation,
     pub(crate) compiler: Compiler,
     suggestions_left: usize,
     pub(crate) errors: Vec<PropertyMessage>,
@@ -29,6 +30,7 @@ impl Reader {
         let mut reader = Self {
             values: values.filter(|(_, value)| !value.is_empty()).collect(),
             defaults: Defaults::Flotilla,
+            generation: Generation::Current,
             compiler: Compiler::new(),
             suggestions_left: SUGGESTIONS_MAX,
             errors: Vec::new(),
@@ -54,6 +56,11 @@ impl Reader {
                 self.values.insert(new.to_owned(), value);
             }
         }
+    }
+
+    /// Whether to accept all that the earlier release has accepted.
+    pub(crate) fn is_lenient(&self) -> bool {
+        self.generation == Generation::Earlier
     }
 
     pub(crate) fn error(&mut self, property: impl Into<String>, message: impl Into<String>) {
@@ -219,6 +226,7 @@ impl Reader {
             Some(("outbox", _)) => Defaults::Flotilla,
             _ => self.defaults,
         };
-        properties::find(name)?.default_of(defaults)
+        let former = self.generation.former_default(name);
+        former.or_else(|| properties::find(name)?.default_of(defaults))
     }
 }

@@ -53,6 +53,20 @@ pub struct ConnectorSettings {
     pub on_error: OnError,
     /// `retained.wal.max.bytes` and `retained.wal.action`.
     pub retained_log: RetainedLog,
+    pub lifecycle: Lifecycle,
+}
+
+/// How a connector begins, and how it is controlled from its database.
+#[derive(Clone, Debug, Default)]
+pub struct Lifecycle {
+    /// `slot.adopt`.
+    pub adopts_slot: bool,
+    /// `signal.data.collection`, as in `public.signals`.
+    pub signal_table: Option<String>,
+    /// The tables with `FULL` in `replica.identity.autoset.values`.
+    pub full_identity: Option<NamePattern>,
+    /// The topics of tables are created before they have an event.
+    pub creates_topics: bool,
 }
 
 /// A default name that several connectors can have, such as `a-b` and `a_b`.

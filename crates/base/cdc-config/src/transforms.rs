@@ -32,7 +32,11 @@ impl Transform {
 pub(crate) fn list(reader: &Reader) -> Vec<Transform> {
     let names = reader.list("transforms").into_iter();
     // More are refused.
-    let transforms = names.take(CONNECTOR_TRANSFORMS_MAX).map(|name| {
+    let count_max = match reader.is_lenient() {
+        true => usize::MAX,
+        false => CONNECTOR_TRANSFORMS_MAX,
+    };
+    let transforms = names.take(count_max).map(|name| {
         let class = reader
             .given(&format!("transforms.{name}.type"))
             .unwrap_or_default();

@@ -43,12 +43,20 @@ pub(crate) fn read(reader: &mut Reader) {
         return;
     };
     let parts = UrlParts::split(rest);
-    if let Some(message) = parts.error() {
-        reader.error(NAME, message);
-        set_unknown_parts(reader);
-        return;
+    let warning_count = reader.warnings.len();
+    match parts.error() {
+        // The earlier release has read it in this way. Warnings could show a part of the password.
+        Some(_) if reader.is_lenient() && parts.has_valid_port() => {
+            read_parameters(reader, parts.parameters);
+            reader.warnings.truncate(warning_count);
+        }
+        Some(message) => {
+            reader.error(NAME, message);
+            set_unknown_parts(reader);
+            return;
+        }
+        None => read_parameters(reader, parts.parameters),
     }
-    read_parameters(reader, parts.parameters);
     for (name, value) in [
         ("database.hostname", parts.host),
         ("database.port", parts.port),
@@ -63,7 +71,7 @@ pub(crate) fn read(reader: &mut Reader) {
 /// These properties are stored and shown as they are.
 fn refuse_url_as_host(reader: &mut Reader) {
     for name in ["database.hostname", "database.dbname"] {
-        if reader.known(name).is_some_and(contains_password) {
+        if reader.known(name).is_some_and(contains_password) && !reader.is_lenient() {
             reader.error(
                 name,
                 "must not contain a password: set database.url or database.password",

@@ -2,6 +2,10 @@
 
 use bytes::Bytes;
 
+use crate::v1;
+
+const OFFSET_PREFIX: &[u8] = b"offset ";
+
 /// A question to the owner of a connector's job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectorQuestion {
@@ -24,5 +28,70 @@ impl ConnectorQuestion {
         [Self::Diagnose, Self::Drop]
             .into_iter()
             .find(|question| question.to_bytes() == bytes)
+    }
+}
+
+/// A question about the offset of a paused connector. The node replies when it knows the configuration with this version, and has stopped capturing.
+#[derive(Clone, Debug, PartialEq)]
+pub struct OffsetQuestion {
+    pub version: u64,
+    /// Asks whether the connector could continue there. `None` asks for the present offset.
+    pub proposal: Option<v1::ConnectorOffset>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OffsetReply {
+    /// The connector has no replication slot.
+    NoSlot,
+    /// The position of the connector, or that of an accepted proposal.
+    At(u64),
+    /// Why the proposal is refused, or the position is unknown.
+    Failed(String),
+}
+
+impl OffsetQuestion {
+    pub fn to_bytes(&self) -> Bytes {
+        let proposal = self.proposal.as_ref().map(v1::ConnectorOffset::to_bytes);
+        let header = [u8::from(proposal.is_some())];
+        let version = self.version.to_be_bytes();
+        let parts: [&[u8]; 4] = [
+            OFFSET_PREFIX,
+            &version,
+            &header,
+            &proposal.unwrap_or_default(),
+        ];
+        parts.concat().into()
+    }
+
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (version, rest) = bytes.strip_prefix(OFFSET_PREFIX)?.split_first_chunk()?;
+        let proposal = match rest.split_first()? {
+            (0, _) => None,
+            (_, offset) => Some(v1::ConnectorOffset::from_bytes(offset)?),
+        };
+        Some(Self {
+            version: u64::from_be_bytes(*version),
+            proposal,
+        })
+    }
+}
+
+impl OffsetReply {
+    pub fn to_bytes(&self) -> Bytes {
+        Bytes::from(match self {
+            Self::NoSlot => "none ".to_owned(),
+            Self::At(lsn) => format!("at {lsn}"),
+            Self::Failed(reason) => format!("failed {reason}"),
+        })
+    }
+
+    /// `None` for the empty reply of an earlier release.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        match str::from_utf8(bytes).ok()?.split_once(' ')? {
+            ("none", _) => Some(Self::NoSlot),
+            ("at", lsn) => lsn.parse().ok().map(Self::At),
+            ("failed", reason) => Some(Self::Failed(reason.to_owned())),
+            _ => None,
+        }
     }
 }

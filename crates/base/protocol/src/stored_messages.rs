@@ -22,6 +22,7 @@ macro_rules! as_bytes {
 
 as_bytes!(
     crate::internal::v1::HistoryPoint,
+    v1::ConnectorOffset,
     v1::ConnectorState,
     v1::DiagnoseConnectorResponse,
     v1::GetServiceGraphResponse,

@@ -2,6 +2,7 @@
 //! nodes that run them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::ApiError;
@@ -19,7 +20,7 @@ use crate::core::origin::Origin;
 /// Timeout for a decision of the metadata group.
 pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Creates or deletes a subscription or a connector, and its topics, atomically. The caller becomes the owner of new work.
+/// Creates or deletes a subscription and its topics, atomically. The caller becomes the owner of new work.
 pub(crate) async fn change_with_topics(
     node: &Node,
     origin: &Origin,
@@ -52,6 +53,36 @@ pub(crate) async fn change_with_topics(
             Err(error) if error.code == ErrorCode::VersionConflict && Instant::now() < deadline => {
             }
             proposed => return proposed,
+        }
+    }
+}
+
+/// Proposes the commands atomically, and waits until this node has applied them. They are computed again if the metadata has
+/// changed meanwhile. Returns the state from which they were computed.
+pub(crate) async fn change_together(
+    node: &Node,
+    commands: impl Fn(&MetadataState) -> Result<Vec<MetadataCommand>, ApiError>,
+) -> Result<Arc<MetadataState>, ApiError> {
+    node.refuse_when_stopping()?;
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
+    loop {
+        node.catch_up().await?;
+        let state = node.state();
+        let commands = commands(&state)?;
+        if commands.is_empty() {
+            return Ok(state);
+        }
+        let command = MetadataCommand::Together {
+            topics_version: state.topics_version(),
+            commands,
+        };
+        match node.propose(&command, deadline).await {
+            Err(error) if error.code == ErrorCode::VersionConflict && Instant::now() < deadline => {
+            }
+            proposed => {
+                wait_until_applied(node, &proposed?).await;
+                return Ok(state);
+            }
         }
     }
 }

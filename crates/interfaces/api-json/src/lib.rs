@@ -13,6 +13,7 @@
 
 mod access;
 mod cluster;
+mod connector_offsets;
 mod connectors;
 mod groups;
 mod quotas;
@@ -24,6 +25,7 @@ mod traces;
 
 pub use access::{AccessAnswerBody, AccessPreviewBody, ChangedRulesBody, KeysBody};
 pub use cluster::{ClusterFindingBody, ReplicaBody, StopCheckBody};
+pub use connector_offsets::{OffsetsBody, read_offsets};
 pub use connectors::{ConnectorBody, DiagnosisBody, connector_phase, finding_level};
 pub use groups::GroupLine;
 pub use quotas::{QuotaBody, QuotaUsageBody, QuotasBody};

@@ -76,6 +76,7 @@ impl Examination {
         crate::replication::examine(&mut findings, &survey.replication);
         placement::examine(&mut findings, survey);
         work::examine(&mut findings, survey);
+        crate::kept_connectors::examine(&mut findings, survey);
         let recoveries = survey.recoveries.as_deref();
         recoveries::examine(&mut findings, survey, recoveries.unwrap_or_default());
         let has_services = survey.services.iter().any(|list| !list.services.is_empty());

@@ -8,6 +8,7 @@ mod conditions;
 mod duration;
 mod examination;
 mod findings;
+mod kept_connectors;
 mod nodes;
 mod owners;
 mod placement;

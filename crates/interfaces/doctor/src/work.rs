@@ -29,7 +29,9 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
             let owner = survey.connector_owners.get(&one.name);
             let waiting = (one.state.as_ref())
                 .map(|state| format!("it is {} behind its database", roughly(state.lag)));
-            if !owners::examine(findings, "connector", &one.name, owner, waiting) {
+            let details = survey.connector_details.get(&one.name);
+            let is_finished = details.is_some_and(|details| details.is_finished);
+            if !owners::examine(findings, "connector", &one.name, owner, waiting) && !is_finished {
                 examine_connector(findings, one);
             }
             examine_refused_changes(findings, one);

@@ -25,6 +25,10 @@ pub use crate::administration::{
     ReplicaChange, ReplicaGoal,
 };
 pub use crate::administration::{
+    ConnectorActivity, ConnectorDetails, ConnectorOffset, KeptSlot, NewConnector, OffsetChange,
+    PartialTransaction,
+};
+pub use crate::administration::{
     Export, FirstRecord, GroupReplication, NodeCondition, ReplicaLag, ReplicaState,
     ReplicatedGroup, Replication, StopCheck, StopObstacle, StopObstacleKind,
 };

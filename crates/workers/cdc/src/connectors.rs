@@ -5,14 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::admin::{ConnectorDescription, ConnectorPhase, ConnectorRequest};
-use flotilla_client::{Client, ClientError, JobName, NodeId, PartitionIndex};
+use flotilla_client::{Client, ClientError, JobName, NodeId};
 use flotilla_net::OutboundClient;
 use flotilla_protocol::connector_progress_topic;
 use flotilla_secrets::SecretKeys;
 use flotilla_types::WorkName;
-use flotilla_worker::{
-    Assignment, Clock, Configured, Incarnation, Journal, JournalPlace, Supervisor, Work,
-};
+use flotilla_worker::{Assignment, Clock, Configured, Journal, Supervisor, Work};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -27,7 +25,7 @@ use crate::paused;
 use crate::progress::Progress;
 use crate::questions::Questions;
 use crate::report::{self, Report};
-use crate::{resolve, setup};
+use crate::{lifecycle, resolve, setup};
 
 /// Timeout of one call that waits for a change of the configuration.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(30);
@@ -116,17 +114,14 @@ impl Connectors {
         let mut config = assignment.config.clone();
         let connector = config.borrow_and_update().clone();
         self.finish_restarts(&connector.work).await?;
-        let place = JournalPlace {
-            topic: connector_progress_topic(&connector.work.name),
-            partition: PartitionIndex::new(0),
-            incarnation: Incarnation(connector.work.created_at),
-        };
+        let place = lifecycle::journal_place(&connector.work);
         let owner = assignment.ownership.producer_owner();
         let (mut journal, mut progress) =
             Journal::<Progress>::take_over(self.client.clone(), place, owner.clone()).await?;
         note_lost_changes(&self.client, &mut journal, &mut progress).await?;
         report.note_slot(progress.own_slot());
         if connector.work.is_paused {
+            report.note_paused(connector.work.version);
             let watching = paused::watch_log(&connector, context, report);
             return tokio::select! {
                 ended = wait(&mut config, &stop) => Ok(ended),
@@ -259,7 +254,7 @@ impl Work for Connectors {
     type Config = OwnedConnector;
 
     async fn run(self: Arc<Self>, assignment: Assignment<OwnedConnector>) {
-        self.serve(assignment, None).await;
+        Box::pin(self.serve(assignment, None)).await;
     }
 
     fn progress_topic(connector: &OwnedConnector) -> Option<flotilla_client::TopicName> {
@@ -267,7 +262,7 @@ impl Work for Connectors {
     }
 
     async fn show_parked(&self, assignment: Assignment<OwnedConnector>, reason: String) {
-        self.serve(assignment, Some(reason)).await;
+        Box::pin(self.serve(assignment, Some(reason))).await;
     }
 }
 
@@ -304,6 +299,7 @@ impl Connectors {
         tokio::select! {
             () = report.clone().repeat() => {}
             () = questions.serve() => {}
+            () = lifecycle::finish_deletion(assignment.config.clone(), &context, &report) => {}
             () = working => {}
         }
     }
@@ -320,11 +316,7 @@ impl Connectors {
         );
         report.set_phase(ConnectorPhase::Stopped, &detail);
         let connector = assignment.config.borrow().work.clone();
-        let place = JournalPlace {
-            topic: connector_progress_topic(&connector.name),
-            partition: PartitionIndex::new(0),
-            incarnation: Incarnation(connector.created_at),
-        };
+        let place = lifecycle::journal_place(&connector);
         loop {
             let (client, owner) = (self.client.clone(), assignment.ownership.producer_owner());
             match Journal::<Progress>::take_over(client, place.clone(), owner).await {

@@ -24,6 +24,7 @@ mod event;
 mod events;
 mod json;
 mod lanes;
+mod lifecycle;
 mod outbox;
 mod own_thread;
 mod paused;

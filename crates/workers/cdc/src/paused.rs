@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flotilla_client::TopicName;
 use flotilla_client::admin::{ConnectorDescription, ConnectorPhase};
-use flotilla_postgres::Lsn;
+use flotilla_postgres::{Lsn, Session};
 use tokio::sync::watch;
 
 use crate::access::{OwnedConnector, TopicAccess};
@@ -115,7 +115,9 @@ async fn check(
     if !own.exists {
         return Ok(None);
     }
-    let (session, settings) = resolve::connect(connector, context, &own).await?;
+    let (settings, source) = resolve::resolve(connector, context, &own).await?;
+    report.set_names(resolve::own_name(&settings, &own), &settings.publication);
+    let session = Session::connect(&source).await?;
     if !setup::is_here(&session, &own).await? {
         return Ok(None);
     }

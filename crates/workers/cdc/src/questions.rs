@@ -7,7 +7,7 @@ use bytes::Bytes;
 use flotilla_client::JobOwnership;
 use flotilla_client::admin::ConnectorFinding;
 use flotilla_postgres::quote_identifier;
-use flotilla_protocol::ConnectorQuestion;
+use flotilla_protocol::{ConnectorQuestion, OffsetQuestion};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -15,7 +15,7 @@ use crate::access::OwnedConnector;
 use crate::context::Context;
 use crate::error::CaptureError;
 use crate::report::Report;
-use crate::{doctor, resolve, setup};
+use crate::{doctor, lifecycle, resolve, setup};
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Publications with other names may have been created by other programs.
@@ -46,13 +46,22 @@ impl Questions {
                 let reply = match ConnectorQuestion::from_bytes(&question.question) {
                     Some(ConnectorQuestion::Diagnose) => self.diagnose().await,
                     Some(ConnectorQuestion::Drop) => self.drop_slot().await.into(),
-                    None => Bytes::new(),
+                    None => self.reply_about_offset(&question.question).await,
                 };
                 if let Err(error) = self.ownership.answer(&question, reply).await {
                     tracing::debug!(%error, "a question about a connector was not answered");
                 }
             }
         }
+    }
+
+    /// The reply to an unknown question is empty.
+    async fn reply_about_offset(&self, question: &[u8]) -> Bytes {
+        let Some(question) = OffsetQuestion::from_bytes(question) else {
+            return Bytes::new();
+        };
+        let reply = lifecycle::reply(question, &self.config, &self.context, &self.report);
+        Box::pin(reply).await.to_bytes()
     }
 
     async fn diagnose(&self) -> Bytes {
@@ -86,9 +95,15 @@ impl Questions {
                     resolve::own_name(&settings, &slot)
                 ));
             }
+            let name = resolve::own_name(&settings, &slot);
+            if lifecycle::is_used_by_other_program(&session, name).await? {
+                return Ok(format!(
+                    "dropped nothing, because another program uses replication slot {name} now"
+                ));
+            }
             // The capture uses the slot. If it is not dropped, the capture starts again.
             self.captures.borrow().cancel();
-            let (name, mut parts) = (resolve::own_name(&settings, &slot), Vec::new());
+            let mut parts = Vec::new();
             if setup::drop_slot(&session, name).await? {
                 parts.push(format!("replication slot {name}"));
             }

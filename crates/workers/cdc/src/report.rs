@@ -19,6 +19,7 @@ const CHANGES: &str = "flotilla_connector_changes_total";
 const DEAD_LETTERS: &str = "flotilla_connector_dead_letters_total";
 const COPIED_ROWS: &str = "flotilla_connector_copied_rows";
 const ESTIMATED_ROWS: &str = "flotilla_connector_copy_rows_estimated";
+const FINISHED: &str = "flotilla_connector_finished";
 const LAG_BYTES: &str = "flotilla_connector_lag_bytes";
 const LAG_SECONDS: &str = "flotilla_connector_lag_seconds";
 const RETAINED: &str = "flotilla_connector_retained_wal_bytes";
@@ -47,6 +48,10 @@ pub(crate) fn describe_metrics() {
     describe_gauge!(
         ESTIMATED_ROWS,
         "Approximate number of rows of a table that a connector copies"
+    );
+    describe_gauge!(
+        FINISHED,
+        "1 when a connector with snapshot.mode=initial_only has copied all rows"
     );
     describe_gauge!(
         LAG_BYTES,
@@ -80,6 +85,10 @@ struct Inner {
     name: String,
     /// `None` until the progress of the previous node is read.
     slot: watch::Sender<Option<OwnSlot>>,
+    /// The latest version of the configuration with which the connector has paused.
+    paused_version: watch::Sender<u64>,
+    /// It has stopped because it has nothing more to do.
+    is_finished: AtomicBool,
     /// The connector has dropped its slot on request.
     is_slot_dropped: AtomicBool,
     /// The publication did not exist for some time.
@@ -103,6 +112,7 @@ impl Drop for Inner {
         for name in [LAG_BYTES, LAG_SECONDS, RETAINED, ACCESS_LOST, RUNNING] {
             gauge!(name, "connector" => self.name.clone()).set(0.0);
         }
+        gauge!(FINISHED, "connector" => self.name.clone()).set(0.0);
         for copy in &self.state.lock().copies {
             self.show_copy(&copy.table, 0, 0);
         }
@@ -135,6 +145,8 @@ impl Report {
             clock,
             name,
             slot: watch::Sender::default(),
+            paused_version: watch::Sender::default(),
+            is_finished: AtomicBool::new(false),
             is_slot_dropped: AtomicBool::new(false),
             had_no_publication: AtomicBool::new(false),
             state: Mutex::new(state),
@@ -154,6 +166,17 @@ impl Report {
         let mut slot = self.0.slot.subscribe();
         let known = timeout(SLOT_TIMEOUT, slot.wait_for(Option::is_some)).await;
         known.ok()?.ok()?.clone()
+    }
+
+    pub(crate) fn note_paused(&self, version: u64) {
+        self.0.paused_version.send_replace(version);
+    }
+
+    /// Waits until the capture has ended because of this or a later version of the configuration.
+    pub(crate) async fn is_paused_since(&self, version: u64) -> bool {
+        let mut paused = self.0.paused_version.subscribe();
+        let waiting = timeout(SLOT_TIMEOUT, paused.wait_for(|paused| *paused >= version));
+        waiting.await.is_ok()
     }
 
     /// Earlier errors do not concern a new slot.
@@ -192,12 +215,24 @@ impl Report {
 
     pub(crate) fn set_phase(&self, phase: ConnectorPhase, detail: &str) {
         gauge!(ACCESS_LOST, "connector" => self.0.name.clone()).set(0);
+        self.0.is_finished.store(false, Ordering::Release);
         self.change_phase(phase, detail);
+    }
+
+    /// The connector is stopped, and has not failed.
+    pub(crate) fn set_finished(&self, detail: &str) {
+        self.0.is_finished.store(true, Ordering::Release);
+        self.change_phase(ConnectorPhase::Stopped, detail);
+    }
+
+    fn is_finished(&self) -> bool {
+        self.0.is_finished.load(Ordering::Acquire)
     }
 
     /// The connector is stopped, because its owner lacks a right.
     pub(crate) fn set_denied(&self, detail: &str) {
         gauge!(ACCESS_LOST, "connector" => self.0.name.clone()).set(1);
+        self.0.is_finished.store(false, Ordering::Release);
         self.change_phase(ConnectorPhase::Stopped, detail);
     }
 
@@ -215,7 +250,9 @@ impl Report {
                 "failing" => {
                     tracing::warn!(connector, detail, "the connector fails and tries again")
                 }
-                "stopped" => tracing::error!(connector, detail, "the connector has stopped"),
+                "stopped" if !self.is_finished() => {
+                    tracing::error!(connector, detail, "the connector has stopped")
+                }
                 _ => tracing::info!(connector, detail, phase, "the connector has another state"),
             }
             self.publish();
@@ -304,7 +341,10 @@ impl Report {
             state.phase,
             ConnectorPhase::Copying | ConnectorPhase::Streaming
         );
-        gauge!(RUNNING, "connector" => label).set(u8::from(is_running));
-        self.0.ownership.report(state.to_report());
+        gauge!(RUNNING, "connector" => label.clone()).set(u8::from(is_running));
+        let mut message = state.to_message();
+        message.finished = self.is_finished();
+        gauge!(FINISHED, "connector" => label).set(u8::from(message.finished));
+        self.0.ownership.report(message.to_bytes());
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flotilla_cdc_config::{
-    ConnectorSettings, Placeholder, PlaceholderSource, Properties, TlsMode, substitute,
+    ConnectorSettings, Generation, Placeholder, PlaceholderSource, Properties, TlsMode, substitute,
 };
 use flotilla_client::Principal;
 use flotilla_compute::Share;
@@ -35,10 +35,9 @@ pub(crate) async fn resolve(
         .clone()
         .unwrap_or_else(Principal::node);
     let (share, own_name) = (Share::of(&owner), name.to_owned());
-    let parsed = flotilla_compute::run(&share, move || {
-        ConnectorSettings::parse(&own_name, &resolved)
-    })
-    .await;
+    let generation = Generation::from_number(connector.details.generation);
+    let parse = move || generation.parse(&own_name, &resolved);
+    let parsed = flotilla_compute::run(&share, parse).await;
     let parsed = parsed.map_err(|error| CaptureError::Transient(error.to_string()))?;
     let parsed = parsed.map_err(|error| CaptureError::Permanent(error.to_string()))?;
     let mut settings = parsed.settings;

@@ -148,6 +148,13 @@ impl<P: Progress> Journal<P> {
         Ok((journal, state))
     }
 
+    /// Reads the saved state of a job without taking it over.
+    pub async fn peek(client: &Client, place: &JournalPlace) -> Result<P, ClientError> {
+        let latest = FetchOptions::new(place.topic.clone(), place.partition, OffsetSpec::Latest);
+        let end = client.fetch(latest).await?.start;
+        Ok(read(client, place, end).await?.0)
+    }
+
     /// If the cluster was recovered from a lost majority after the restored state was saved, returns which recoveries the
     /// state does not know. It may then be ahead of the surviving records, or behind its own effects. The caller must correct
     /// it before the first event. The next append is a snapshot, so that a successor does not correct it again.

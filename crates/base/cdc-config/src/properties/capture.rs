@@ -75,9 +75,11 @@ pub(super) const PROPERTIES: &[Property] = &[
     capture(
         PropertyKind::List,
         "skipped.operations",
-        "Operations without events: `c` (insert), `u` (update), `d` (delete), `t` (truncate), `r` (copied rows), `m` (messages) or `none`.",
+        "Operations without events: `c` (insert), `u` (update), `d` (delete), `t` (truncate), `r` (copied rows), `m` (messages) or `none`. \
+         The default follows `event.format`.",
     )
-    .or("t"),
+    .or("none")
+    .or_in_debezium("t"),
     capture(
         PropertyKind::List,
         "message.prefix.include.list",
@@ -139,6 +141,7 @@ pub(super) const PROPERTIES: &[Property] = &[
         "`all` writes changes that cannot become events to the dead-letter topic and continues. `none` stops the connector.",
     )
     .or("all")
+    .or_in_debezium("none")
     .one_of(&["all", "none"]),
     error(
         PropertyKind::String,

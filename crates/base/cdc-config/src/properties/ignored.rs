@@ -14,7 +14,8 @@ const CONNECTION: &str = "The connector checks its connection by itself.";
 const COPY: &str =
     "The connector copies tables in parts, without locks, and continues after an interruption.";
 const ERRORS: &str = "`errors.tolerance` says what happens to changes that cannot become events.";
-const INCREMENTAL: &str = "Copy tables again with the commands for connectors.";
+const INCREMENTAL: &str =
+    "Signals are read from the stream of changes, and copies need no settings.";
 const METRICS: &str = "The metrics of the cluster include those of connectors.";
 const POSITION: &str =
     "The position is stored with the events, and the database is told of it afterwards.";
@@ -162,11 +163,6 @@ pub(super) const PROPERTIES: &[Property] = &[
         "false",
         "The connector writes only heartbeats, and the publication if it has to create it.",
     ),
-    ignored(
-        "replica.identity.autoset.values",
-        "",
-        "Set the replica identity with `ALTER TABLE … REPLICA IDENTITY`.",
-    ),
     ignored("retriable.restart.connector.wait.ms", "10000", RETRIES),
     ignored("schema.name.adjustment.mode", "none", SCHEMAS),
     ignored(
@@ -174,20 +170,13 @@ pub(super) const PROPERTIES: &[Property] = &[
         "columns_diff",
         "Events have the columns that the table had at the time of the change.",
     ),
-    ignored("signal.data.collection", "", INCREMENTAL),
     ignored("signal.emit.failure.backoff.ms", "10000", INCREMENTAL),
     ignored("signal.emit.failure.max.retries", "0", INCREMENTAL),
-    ignored("signal.enabled.channels", "source", INCREMENTAL),
     ignored("signal.poll.interval.ms", "5000", INCREMENTAL),
     ignored(
         "skip.messages.without.change",
         "false",
         "Each change of a row has an event, even if the selected columns are the same.",
-    ),
-    ignored(
-        "slot.drop.on.stop",
-        "false",
-        "The slot is dropped when the connector is deleted.",
     ),
     ignored(
         "slot.failover",

@@ -4,6 +4,7 @@ mod capture;
 mod connection;
 mod events;
 mod ignored;
+mod lifecycle;
 mod outbox;
 mod refused;
 mod renamed;
@@ -59,7 +60,7 @@ const IGNORED_FAMILIES: [(&str, &str); 16] = [
     ),
     (
         "signal.",
-        "copy tables again with the commands for connectors",
+        "signals are read only from signal.data.collection",
     ),
     ("table.mapping.storage.", "internal settings of Debezium"),
     (
@@ -74,6 +75,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Property> + Clone {
     [
         connection::PROPERTIES,
         capture::PROPERTIES,
+        lifecycle::PROPERTIES,
         events::PROPERTIES,
         outbox::PROPERTIES,
         refused::PROPERTIES,

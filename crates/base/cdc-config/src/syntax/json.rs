@@ -3,7 +3,7 @@
 use flotilla_json::{Node, NodeKind, check_readable, unquoted, without_comments};
 use serde_json::{Map, Value};
 
-use super::{SyntaxError, is_note};
+use super::{INITIAL_OFFSETS, SyntaxError, is_note};
 
 /// The file and its `config`. Properties have no deeper values.
 const DEPTH: usize = 2;
@@ -35,7 +35,13 @@ fn to_value(node: &Node<'_>) -> Result<Value, SyntaxError> {
                 if object.contains_key(&property) && !is_note(&property) {
                     return Err(SyntaxError::Duplicate { property });
                 }
-                object.insert(property, to_value(value)?);
+                let value = match value.kind {
+                    NodeKind::Array(_) | NodeKind::Object(_) if property == INITIAL_OFFSETS => {
+                        value.text.into()
+                    }
+                    _ => to_value(value)?,
+                };
+                object.insert(property, value);
             }
             Value::Object(object)
         }

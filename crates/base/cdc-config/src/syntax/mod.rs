@@ -25,6 +25,9 @@ pub enum SyntaxError {
     Yaml,
 }
 
+/// The only key with nested values. They are returned as JSON in a string.
+pub(crate) const INITIAL_OFFSETS: &str = "initial_offsets";
+
 /// Parses a file. Numbers become strings, as they are written.
 pub(crate) fn parse(text: &str) -> Result<Value, SyntaxError> {
     let parsed = if java::is_properties(text) {

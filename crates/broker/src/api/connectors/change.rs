@@ -1,47 +1,20 @@
-//! Creates, changes and deletes connectors.
+//! Changes connectors.
 
-use flotilla_cdc_config::Properties;
+use flotilla_cdc_config::{Properties, PropertyMessage};
 use flotilla_protocol::{ApiError, v1};
-use flotilla_state::metadata::{MetadataCommand, MetadataState, WorkCommand};
+use flotilla_state::metadata::{MetadataCommand, MetadataState, Work};
 use flotilla_types::{ErrorCode, WorkName};
 use tokio::time::Instant;
 
-use super::messages::{Config, check_for};
+use super::config::{Activity, Config, check, check_change};
 use super::secrets::seal;
-use super::service::ConnectorService;
-use super::{questions, topics, work_id};
-use crate::api::jobs::JobService;
+use super::work_id;
 use crate::api::owners::{WrittenSecrets, authorize};
-use crate::api::work::{CHANGE_TIMEOUT, change_with_topics, wait_until_applied};
+use crate::api::stored_work::is_deleted;
+use crate::api::work::{CHANGE_TIMEOUT, change_together, wait_until_applied};
+use crate::core::compute::compute;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
-
-pub(super) async fn create_connector(
-    node: &Node,
-    name: &WorkName,
-    properties: Properties,
-    origin: &Origin,
-) -> Result<(), ApiError> {
-    check_for(origin, name, &properties).await?;
-    let keys = node.config.secret_keys.as_ref();
-    let config = Config {
-        properties: seal(keys, name, properties, &Properties::new())?,
-        is_paused: false,
-    };
-    let create = WorkCommand::Create {
-        id: work_id(name.clone()),
-        config: config.into_entries(),
-        creator: origin.caller().to_string(),
-        now: node.now(),
-        owner: None,
-    };
-    let replication_factor = node.default_replication_factor();
-    let topics = |state: &MetadataState| topics::to_create(state, name, replication_factor);
-    let proposed = change_with_topics(node, origin, &create, topics).await?;
-    wait_until_applied(node, &proposed).await;
-    tracing::info!(connector = %name, by = %origin.caller(), "connector created");
-    Ok(())
-}
 
 pub(super) async fn alter_connector(
     node: &Node,
@@ -51,8 +24,7 @@ pub(super) async fn alter_connector(
 ) -> Result<(), ApiError> {
     node.catch_up().await?;
     let state = node.state();
-    let id = work_id(name.clone());
-    let work = state.work().get(&id).ok_or_else(|| unknown(name))?;
+    let work = existing(&state, name)?;
     let present = Config::read(work);
     let mut properties = if request.replace {
         Properties::new()
@@ -63,23 +35,26 @@ pub(super) async fn alter_connector(
         properties.remove(key);
     }
     properties.extend(request.set);
-    check_for(origin, name, &properties).await?;
     let written = WrittenSecrets::of_connector(&properties, Some(work));
     let keys = node.config.secret_keys.as_ref();
-    let config = Config {
-        properties: seal(keys, name, properties, &present.properties)?,
-        is_paused: request.paused.unwrap_or(present.is_paused),
-    };
+    let sealed = seal(keys, name, properties.clone(), &present.properties);
+    // What the earlier release has accepted can be paused, and sent again.
+    if !sealed.as_ref().is_ok_and(|new| *new == present.properties) {
+        check_for(origin, name, &properties).await?;
+        if let Ok(sealed) = &sealed {
+            check_change(name, &present, sealed, keys)?;
+        }
+    }
+    let level = state.format_level();
+    let mut config = present.with_properties(sealed?, level);
+    if let Some(paused) = request.paused {
+        config.activity = Activity::of_request(paused, paused && request.stopped, level);
+    }
     if config == present {
         // Programs repeat the same configuration. The capture must not start again each time.
         return Ok(());
     }
-    let mut command = WorkCommand::Configure {
-        id,
-        version: work.version,
-        config: config.into_entries(),
-        owner: None,
-    };
+    let mut command = config.replacing(name, work);
     authorize(node, &state, origin, &mut command, &written)?;
     let command = MetadataCommand::Work(command);
     let proposed = node
@@ -90,45 +65,37 @@ pub(super) async fn alter_connector(
     Ok(())
 }
 
-pub(super) async fn delete_connector(
-    service: &ConnectorService,
+pub(super) async fn set_activity(
+    node: &Node,
     name: &WorkName,
-    force: bool,
+    activity: Activity,
+) -> Result<(), ApiError> {
+    let changing = change_together(node, |state| {
+        let present = existing(state, name)?;
+        let config = Config::read(present).with_activity(activity);
+        Ok(vec![MetadataCommand::Work(config.replacing(name, present))])
+    });
+    changing.await.map(drop)
+}
+
+/// Like [`check`], in the background.
+pub(super) async fn check_for(
     origin: &Origin,
-) -> Result<String, ApiError> {
-    let node = &service.node;
-    node.catch_up().await?;
-    if node.state().work().get(&work_id(name.clone())).is_none() {
-        return Err(unknown(name));
-    }
-    let detail = match drop_slot(&service.jobs, name).await {
-        Err(error) if force => {
-            format!("the replication slot may be left: {}", error.message)
-        }
-        dropped => dropped?,
-    };
-    let topics = |state: &MetadataState| Ok(topics::to_delete(state, name));
-    let id = work_id(name.clone());
-    let proposed = change_with_topics(node, origin, &WorkCommand::Delete { id }, topics).await?;
-    wait_until_applied(node, &proposed).await;
-    Ok(detail)
+    name: &WorkName,
+    properties: &Properties,
+) -> Result<Vec<PropertyMessage>, ApiError> {
+    let (name, properties) = (name.clone(), properties.clone());
+    compute(&origin.share(), move || check(&name, &properties)).await
 }
 
-/// Drops the replication slot of a connector that will be deleted. Returns what happened.
-pub(crate) async fn drop_slot(jobs: &JobService, name: &WorkName) -> Result<String, ApiError> {
-    questions::drop_slot(jobs, name).await.map_err(|error| {
-        let message = format!(
-            "connector {name} is not deleted, because its replication slot could not be dropped: {}. Delete it \
-             with force to leave the slot in the database",
-            error.message
-        );
-        ApiError::new(error.code, message)
+/// A connector that is not deleted.
+pub(super) fn existing<'a>(
+    state: &'a MetadataState,
+    name: &WorkName,
+) -> Result<&'a Work, ApiError> {
+    let work = state.work().get(&work_id(name.clone()));
+    work.filter(|work| !is_deleted(work)).ok_or_else(|| {
+        let message = format!("there is no connector {name}");
+        ApiError::new(ErrorCode::UnknownConnector, message)
     })
-}
-
-pub(super) fn unknown(name: &WorkName) -> ApiError {
-    ApiError::new(
-        ErrorCode::UnknownConnector,
-        format!("there is no connector {name}"),
-    )
 }

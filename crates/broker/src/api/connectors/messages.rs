@@ -1,80 +1,19 @@
 //! Converts connectors between API messages and metadata.
 
-use std::collections::BTreeMap;
-
-use flotilla_cdc_config::{ConnectorSettings, Properties, PropertyMessage, shown};
+use flotilla_cdc_config::{PropertyMessage, shown};
+use flotilla_protocol::v1::connector::Deletion;
 use flotilla_protocol::v1::connector_request::{CopyAgain, Kind, Restart};
 use flotilla_protocol::{ApiError, v1};
-use flotilla_state::limits::WORK_CONFIG_BYTES_MAX;
-use flotilla_state::metadata::{MetadataRejection, MetadataState, Work, WorkId};
-use flotilla_types::{ErrorCode, WorkName};
+use flotilla_state::metadata::{MetadataState, Work, WorkId};
+use flotilla_types::WorkName;
 
+use super::config::{Activity, Config};
+use super::offsets;
 use crate::api::owners::{owner_message, owner_of};
-use crate::api::stored_work::PAUSED;
-use crate::core::compute::{compute, refuse_when_abandoned};
 use crate::core::errors;
 use crate::core::node::Node;
-use crate::core::origin::Origin;
 
-/// The configuration of a connector.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Config {
-    /// Secrets are encrypted.
-    pub(crate) properties: Properties,
-    pub(crate) is_paused: bool,
-}
-
-impl Config {
-    pub(crate) fn read(work: &Work) -> Self {
-        let properties = work.config.iter().filter(|(key, _)| *key != PAUSED);
-        Self {
-            properties: properties
-                .map(|(key, value)| (key.clone(), value.clone()))
-                .collect(),
-            is_paused: work.config.contains_key(PAUSED),
-        }
-    }
-
-    pub(crate) fn into_entries(self) -> BTreeMap<String, String> {
-        let mut entries = self.properties;
-        if self.is_paused {
-            entries.insert(PAUSED.to_owned(), String::new());
-        }
-        entries
-    }
-}
-
-/// Like [`check`], in the background.
-pub(super) async fn check_for(
-    origin: &Origin,
-    name: &WorkName,
-    properties: &Properties,
-) -> Result<Vec<v1::PropertyWarning>, ApiError> {
-    let (name, properties) = (name.clone(), properties.clone());
-    compute(&origin.share(), move || check(&name, &properties)).await
-}
-
-/// Refuses invalid properties, with a message about each. It can take a second.
-pub(crate) fn check(
-    name: &WorkName,
-    properties: &Properties,
-) -> Result<Vec<v1::PropertyWarning>, ApiError> {
-    // A topics file has many connectors.
-    refuse_when_abandoned()?;
-    let bytes = properties
-        .iter()
-        .map(|(key, value)| key.len() + value.len());
-    let bytes = bytes.sum();
-    if bytes > WORK_CONFIG_BYTES_MAX {
-        let rejection = MetadataRejection::WorkConfigTooLarge { bytes };
-        return Err(errors::from_metadata_rejection(&rejection));
-    }
-    let parsed = ConnectorSettings::parse(name.as_str(), properties)
-        .map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.to_string()))?;
-    Ok(warning_messages(parsed.warnings))
-}
-
-fn warning_messages(warnings: Vec<PropertyMessage>) -> Vec<v1::PropertyWarning> {
+pub(super) fn warning_messages(warnings: Vec<PropertyMessage>) -> Vec<v1::PropertyWarning> {
     let messages = warnings.into_iter().map(|warning| v1::PropertyWarning {
         property: warning.property,
         message: warning.message,
@@ -99,11 +38,25 @@ pub(super) fn connector(
         };
         (key.clone(), value.to_owned())
     });
+    let deletion = match config.activity {
+        Activity::Running | Activity::Paused | Activity::Stopped => Deletion::Unspecified,
+        Activity::SlotKept => Deletion::SlotKept,
+        Activity::SlotToDrop => Deletion::SlotToDrop,
+    };
+    let exemptions = match sealed {
+        true => Vec::new(),
+        false => config.exemptions(&id.name, node.config.secret_keys.as_ref()),
+    };
     let requests = work.requests.iter();
     v1::Connector {
         name: id.name.to_string(),
         properties: properties.collect(),
-        paused: config.is_paused,
+        paused: config.activity.is_paused(),
+        stopped: config.activity == Activity::Stopped,
+        deletion: deletion.into(),
+        exemptions: warning_messages(exemptions),
+        generation: config.generation.number(),
+        offset_change: offsets::pending(work),
         version: work.version,
         creator: owner_of(node, work).to_string(),
         owner: Some(owner_message(node, state, id, work, sealed)),
@@ -112,10 +65,11 @@ pub(super) fn connector(
             .filter_map(|(number, text)| Some((*number, read_request(text)?)))
             .collect(),
         state: None,
-        warnings: warning_messages(ConnectorSettings::warnings(
-            id.name.as_str(),
-            &config.properties,
-        )),
+        warnings: warning_messages(
+            config
+                .generation
+                .warnings(id.name.as_str(), &config.properties),
+        ),
     }
 }
 

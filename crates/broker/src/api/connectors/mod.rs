@@ -5,10 +5,17 @@
 //!   list ◄── state ◄── coordinator of the job ◄── report ──────────────┘
 //! ```
 //!
+//! A deleted connector whose replication slot still exists stays in the metadata. It is paused, and only nodes and the doctor
+//! see it. So its progress and its owner are kept, and the log that its database retains is still watched.
+//!
 //! The capture itself is not in this crate: it uses the public API, as any client does.
 
 mod change;
+mod config;
+mod creation;
+mod deletion;
 mod messages;
+mod offsets;
 mod questions;
 mod secrets;
 mod service;
@@ -17,8 +24,9 @@ pub(crate) mod topics;
 use flotilla_state::metadata::{WorkId, WorkKind};
 use flotilla_types::WorkName;
 
-pub(crate) use change::drop_slot;
-pub(crate) use messages::{Config, check};
+pub(crate) use config::{Activity, Config, check, check_change};
+pub(crate) use creation::{NewConnector, creation};
+pub(crate) use deletion::{drop_slot, keeping};
 pub(crate) use secrets::seal;
 pub(crate) use service::ConnectorService;
 

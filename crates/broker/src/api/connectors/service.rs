@@ -8,13 +8,16 @@ use std::sync::Arc;
 use flotilla_protocol::v1::connector_request::Kind;
 use flotilla_protocol::{ApiError, connector_progress_topic, v1};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::{WorkCommand, WorkKind};
-use flotilla_types::{ErrorCode, PrincipalKind, Timestamp, WorkName};
+use flotilla_state::metadata::WorkKind;
+use flotilla_types::{ErrorCode, PrincipalKind, WorkName};
 
-use super::change::{alter_connector, create_connector, delete_connector, unknown};
-use super::{messages, questions, topics, work_id};
+use super::change::{alter_connector, existing};
+use super::creation::create_connector;
+use super::deletion::delete_connector;
+use super::{messages, questions, work_id};
 use crate::api::jobs::JobService;
-use crate::api::owners::{WrittenSecrets, allow_secrets, authorize};
+use crate::api::owners::allow_secrets;
+use crate::api::stored_work::is_deleted;
 use crate::api::work::{
     finish_request, refuse_unconfirmed, request_as_owner, request_work, wait_for_work, work_states,
 };
@@ -35,59 +38,36 @@ impl ConnectorService {
     }
 
     /// Returns a connector from the metadata, without its state.
-    fn find(&self, name: &WorkName) -> Result<v1::Connector, ApiError> {
+    pub(super) fn find(&self, name: &WorkName) -> Result<v1::Connector, ApiError> {
         let (id, state) = (work_id(name.clone()), self.node.state());
-        let work = state.work().get(&id).ok_or_else(|| unknown(name))?;
+        let work = existing(&state, name)?;
         Ok(messages::connector(&self.node, &state, &id, work, false))
     }
 
     /// Returns the connectors that the caller may see, without their state.
-    fn list(&self, origin: &Origin, names: &[String], sealed: bool) -> Vec<v1::Connector> {
+    fn list(&self, origin: &Origin, names: &[String], listing: Listing) -> Vec<v1::Connector> {
         let state = self.node.state();
         let names: HashSet<_> = names.iter().map(String::as_str).collect();
-        let listed = state.work().of_kind(WorkKind::Connector).filter(|(id, _)| {
+        let all = state.work().of_kind(WorkKind::Connector);
+        let listed = all.filter(|(id, work)| {
             let name = id.name.as_str();
             let is_named = names.is_empty() || names.contains(name);
-            is_named && self.node.sees(origin, Resource::Connector(name))
+            let is_hidden = listing == Listing::Existing && is_deleted(work);
+            is_named && !is_hidden && self.node.sees(origin, Resource::Connector(name))
         });
+        let sealed = listing == Listing::ForNodes;
         listed
             .map(|(id, work)| messages::connector(&self.node, &state, id, work, sealed))
             .collect()
     }
+}
 
-    /// What a connector would be after its creation.
-    async fn rehearse(
-        &self,
-        name: &WorkName,
-        request: v1::CreateConnectorRequest,
-        origin: &Origin,
-    ) -> Result<v1::Connector, ApiError> {
-        let state = self.node.state();
-        topics::refuse_existing(&state, name)?;
-        let warnings = messages::check_for(origin, name, &request.properties).await?;
-        let mut create = WorkCommand::Create {
-            id: work_id(name.clone()),
-            config: request.properties.clone(),
-            creator: origin.caller().to_string(),
-            now: self.node.now(),
-            owner: None,
-        };
-        authorize(
-            &self.node,
-            &state,
-            origin,
-            &mut create,
-            &WrittenSecrets::default(),
-        )?;
-        Ok(v1::Connector {
-            name: name.to_string(),
-            warnings,
-            properties: request.properties,
-            creator: origin.caller().to_string(),
-            created_at_ms: Timestamp::as_millis(self.node.now()),
-            ..v1::Connector::default()
-        })
-    }
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Listing {
+    Existing,
+    WithDeleted,
+    /// With deleted connectors, and with secrets as they are stored.
+    ForNodes,
 }
 
 impl ApiService for ConnectorService {
@@ -110,6 +90,7 @@ impl Call for v1::CreateConnectorRequest {
         let change = (!self.dry_run).then(|| {
             Change::new("CreateConnector", Resource::Job(&self.name))
                 .with_list("set", self.properties.keys())
+                .with_some("lsn", self.offset.as_ref().map(|offset| offset.lsn))
         });
         change.into()
     }
@@ -122,14 +103,11 @@ impl LocalCall for v1::CreateConnectorRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         let name = messages::read_name(&self.name)?;
-        let connector = if self.dry_run {
-            service.rehearse(&name, self, &origin).await?
-        } else {
-            create_connector(&service.node, &name, self.properties, &origin).await?;
-            service.find(&name)?
-        };
+        let is_offset_set = self.offset.is_some() && !self.dry_run;
+        let connector = create_connector(service, &name, self, &origin).await?;
         Ok(v1::CreateConnectorResponse {
             connector: Some(connector),
+            is_offset_set,
         })
     }
 }
@@ -191,7 +169,7 @@ impl LocalCall for v1::DeleteConnectorRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         let name = messages::read_name(&self.name)?;
-        let detail = delete_connector(service, &name, self.force, &origin).await?;
+        let detail = delete_connector(service, &name, &self).await?;
         tracing::info!(connector = %name, by = %origin.caller(), detail, "connector deleted");
         Ok(v1::DeleteConnectorResponse { detail })
     }
@@ -220,7 +198,11 @@ impl LocalCall for v1::ListConnectorsRequest {
     ) -> Result<Self::Response, ApiError> {
         service.node.refuse_when_stopping()?;
         majority::catch_up_to_read(&service.node, &origin).await?;
-        let mut connectors = service.list(&origin, &self.names, false);
+        let listing = match self.with_deleted {
+            true => Listing::WithDeleted,
+            false => Listing::Existing,
+        };
+        let mut connectors = service.list(&origin, &self.names, listing);
         let listed = connectors.iter().map(|one| &one.name);
         refuse_unconfirmed("connector", &self.names, listed, &origin)?;
         if !connectors.is_empty() {
@@ -258,6 +240,8 @@ impl LocalCall for v1::RequestConnectorRequest {
         let name = messages::read_name(&self.name)?;
         let request = self.request.unwrap_or_default();
         let text = messages::write_request(&request)?;
+        service.node.catch_up().await?;
+        existing(&service.node.state(), &name)?;
         let id = work_id(name);
         let number = if matches!(request.kind, Some(Kind::Restart(_))) {
             request_work(&service.node, id, &text, &origin).await?
@@ -329,9 +313,13 @@ impl LocalCall for v1::WatchConnectorsRequest {
             self.max_wait_ms,
         )
         .await;
+        let listing = match for_node {
+            true => Listing::ForNodes,
+            false => Listing::Existing,
+        };
         Ok(v1::WatchConnectorsResponse {
             version,
-            connectors: service.list(&origin, &[], self.sealed_secrets),
+            connectors: service.list(&origin, &[], listing),
         })
     }
 }

@@ -2,8 +2,8 @@
 
 use flotilla_protocol::{ApiError, connector_progress_topic};
 use flotilla_state::metadata::{MetadataCommand, MetadataState};
+use flotilla_types::WorkName;
 use flotilla_types::limits::RECORD_BYTES_MAX;
-use flotilla_types::{ErrorCode, WorkName};
 
 use super::work_id;
 use crate::core::errors;
@@ -13,7 +13,10 @@ pub(crate) fn to_create(
     name: &WorkName,
     replication_factor: u32,
 ) -> Result<Vec<MetadataCommand>, ApiError> {
-    refuse_existing(state, name)?;
+    if state.work().get(&work_id(name.clone())).is_some() {
+        // That of a deleted connector is used again.
+        return Ok(Vec::new());
+    }
     let progress = connector_progress_topic(name);
     if state.topic_named(&progress).is_some() {
         return Err(errors::invalid(format!(
@@ -39,12 +42,4 @@ pub(crate) fn to_delete(state: &MetadataState, name: &WorkName) -> Vec<MetadataC
         name: topic.name.clone(),
     });
     delete.into_iter().collect()
-}
-
-pub(super) fn refuse_existing(state: &MetadataState, name: &WorkName) -> Result<(), ApiError> {
-    if state.work().get(&work_id(name.clone())).is_none() {
-        return Ok(());
-    }
-    let message = format!("connector {name} exists: alter it, or choose another name");
-    Err(ApiError::new(ErrorCode::ConnectorExists, message))
 }

@@ -2,15 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_cdc_config::{ConnectorSettings, Properties, TopicPatterns, shown};
+use flotilla_cdc_config::{Generation, Properties, TopicPatterns, shown};
 use flotilla_protocol::ApiError;
-use flotilla_state::metadata::{MetadataCommand, MetadataState, Work, WorkCommand, WorkKind};
+use flotilla_state::metadata::{MetadataCommand, MetadataState, Work, WorkKind};
 use flotilla_types::WorkName;
 
 use super::plan::{ChangeKind, Field, Plan, Rules, field};
 use super::wanted::{Wanted, WantedConnector};
 use super::work::{WorkStep, about};
-use crate::api::connectors::{Config, seal, topics, work_id};
+use crate::api::connectors::{
+    Activity, Config, NewConnector, check_change, creation, seal, topics, work_id,
+};
+use crate::api::stored_work::{generation_of, is_deleted};
 
 impl Plan {
     /// Creates and changes connectors.
@@ -22,7 +25,7 @@ impl Plan {
     ) -> Result<(), ApiError> {
         for (name, connector) in wanted.connectors.iter().flatten() {
             let id = work_id(name.clone());
-            let step = match rehearsal.work().get(&id) {
+            let step = match rehearsal.work().get(&id).filter(|work| !is_deleted(work)) {
                 None => create(name, connector, rules, rehearsal).map(Some),
                 Some(present) => update(name, present, connector, rules),
             };
@@ -41,21 +44,21 @@ fn create(
     rules: &Rules<'_>,
     state: &MetadataState,
 ) -> Result<WorkStep, ApiError> {
+    wanted.refusal.clone().map_or(Ok(()), Err)?;
     let properties = wanted.properties.clone();
-    let config = Config {
-        properties: seal(rules.secret_keys, name, properties, &Properties::new())?,
-        is_paused: wanted.is_paused.unwrap_or(false),
-    };
-    let mut fields = changed_fields(&Properties::new(), &config.properties);
+    let properties = seal(rules.secret_keys, name, properties, &Properties::new())?;
+    let mut fields = changed_fields(&Properties::new(), &properties);
     let paused = wanted.is_paused.map(|is_paused| is_paused.to_string());
     fields.extend(paused.map(|paused| field("paused", None, Some(paused))));
-    let mut commands = vec![MetadataCommand::Work(WorkCommand::Create {
-        id: work_id(name.clone()),
-        config: config.into_entries(),
-        creator: rules.creator.to_owned(),
+    let new = NewConnector {
+        properties,
+        activity: with_pause(Activity::Running, wanted),
+        creator: rules.creator,
         now: rules.now,
-        owner: None,
-    })];
+        level: rules.format_level,
+    };
+    let commands = creation(state, name, new)?.into_iter();
+    let mut commands: Vec<_> = commands.map(MetadataCommand::Work).collect();
     commands.extend(topics::to_create(
         state,
         name,
@@ -77,29 +80,35 @@ fn update(
 ) -> Result<Option<WorkStep>, ApiError> {
     let before = Config::read(present);
     let properties = wanted.properties.clone();
-    let after = Config {
-        properties: seal(rules.secret_keys, name, properties, &before.properties)?,
-        is_paused: wanted.is_paused.unwrap_or(before.is_paused),
-    };
+    let properties = seal(rules.secret_keys, name, properties, &before.properties)?;
+    if properties != before.properties {
+        wanted.refusal.clone().map_or(Ok(()), Err)?;
+        check_change(name, &before, &properties, rules.secret_keys)?;
+    }
+    let mut after = before.with_properties(properties, rules.format_level);
+    after.activity = with_pause(before.activity, wanted);
     if before == after {
         return Ok(None);
     }
     let mut fields = changed_fields(&before.properties, &after.properties);
-    if before.is_paused != after.is_paused {
-        let (before, after) = (before.is_paused.to_string(), after.is_paused.to_string());
+    if before.activity != after.activity {
+        let [before, after] = [&before, &after].map(|one| one.activity.is_paused().to_string());
         fields.push(field("paused", Some(before), Some(after)));
     }
-    let command = MetadataCommand::Work(WorkCommand::Configure {
-        id: work_id(name.clone()),
-        version: present.version,
-        config: after.into_entries(),
-        owner: None,
-    });
     Ok(Some(WorkStep {
         kind: ChangeKind::Update,
         fields,
-        commands: vec![command],
+        commands: vec![MetadataCommand::Work(after.replacing(name, present))],
     }))
+}
+
+/// A stopped connector counts as paused.
+fn with_pause(present: Activity, wanted: &WantedConnector) -> Activity {
+    match wanted.is_paused {
+        Some(false) => Activity::Running,
+        Some(true) if present == Activity::Running => Activity::Paused,
+        Some(true) | None => present,
+    }
 }
 
 /// The properties with other values than before. Secrets are hidden.
@@ -124,10 +133,14 @@ pub(super) fn kept_topics(wanted: &Wanted, rehearsal: &MetadataState) -> Vec<Top
     let mut connectors: BTreeMap<_, _> = present.collect();
     let named = wanted.connectors.iter().flatten();
     connectors.extend(named.map(|(name, connector)| (name, connector.properties.clone())));
+    let generation = |name: &WorkName| {
+        let present = rehearsal.work().get(&work_id(name.clone()));
+        present.map_or(Generation::Current, generation_of)
+    };
     let parsed = connectors
         .iter()
         .take_while(|_| !flotilla_compute::is_abandoned())
-        .filter_map(|(name, properties)| ConnectorSettings::parse(name.as_str(), properties).ok());
+        .filter_map(|(name, properties)| generation(name).parse(name.as_str(), properties).ok());
     parsed
         .map(|parsed| TopicPatterns::with_dead_letters(&parsed.settings))
         .collect()

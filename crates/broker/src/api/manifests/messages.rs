@@ -11,6 +11,7 @@ use super::plan::{Change, ChangeKind, Field, Plan};
 use super::quotas::QuotaChange;
 use super::work::WorkChange;
 use crate::api::connectors::Config;
+use crate::api::stored_work::is_deleted;
 use crate::api::subscriptions::{hide, read_work};
 
 /// Identifies a state of the topics, subscriptions and connectors.
@@ -82,6 +83,7 @@ pub(super) fn write_manifest(state: &MetadataState) -> Result<v1::Manifest, ApiE
         }),
         connectors: Some(v1::ConnectorSpecs {
             connectors: connectors
+                .filter(|(_, work)| !is_deleted(work))
                 .map(|(id, work)| write_connector(id, work))
                 .collect(),
         }),
@@ -109,7 +111,7 @@ fn write_connector(id: &WorkId, work: &Work) -> v1::ConnectorSpec {
         properties: properties
             .map(|(property, value)| (property.clone(), shown(property, value).to_owned()))
             .collect(),
-        paused: config.is_paused.then_some(true),
+        paused: config.activity.is_paused().then_some(true),
     }
 }
 

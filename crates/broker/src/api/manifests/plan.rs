@@ -125,7 +125,7 @@ impl Plan {
         };
         let mut rehearsal = state.clone();
         if rules.prune {
-            plan.prune_work(wanted, rules.spared, &mut rehearsal)?;
+            plan.prune_work(wanted, rules, &mut rehearsal)?;
             let is_named = |topic: &&Topic| wanted.topics.contains_key(&topic.name);
             let of_subscriptions = kept_dead_letter_topics(wanted, &rehearsal);
             let of_connectors = kept_topics(wanted, &rehearsal);

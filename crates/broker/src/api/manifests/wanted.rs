@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flotilla_cdc_config::Properties;
+use flotilla_cdc_config::{Generation, Properties};
 use flotilla_config::{QuotaLimits, QuotaSubject, SubscriptionConfig, TopicConfig};
 use flotilla_protocol::topics::parse_config;
 use flotilla_protocol::{ApiError, v1};
+use flotilla_state::limits::WORK_CONFIG_BYTES_MAX;
 use flotilla_state::metadata::{WorkId, WorkKind};
 use flotilla_types::limits::MANIFEST_TOPICS_MAX;
 use flotilla_types::{ErrorCode, TopicName, WorkName};
@@ -55,6 +56,8 @@ pub(super) struct WantedConnector {
     pub(super) properties: Properties,
     /// `None`: unchanged for an existing connector.
     pub(super) is_paused: Option<bool>,
+    /// Why the properties are refused, unless the connector has them already.
+    pub(super) refusal: Option<ApiError>,
 }
 
 impl Wanted {
@@ -137,8 +140,22 @@ impl WantedSubscription {
 
 impl WantedConnector {
     fn read(name: &WorkName, spec: v1::ConnectorSpec) -> Result<Self, ApiError> {
-        connectors::check(name, &spec.properties)?;
+        let refusal = connectors::check(name, &spec.properties).err();
+        let is_too_large = || {
+            let sizes = spec
+                .properties
+                .iter()
+                .map(|(key, value)| key.len() + value.len());
+            sizes.sum::<usize>() > WORK_CONFIG_BYTES_MAX
+        };
+        let exemptions = || Generation::Earlier.exemptions(name.as_str(), &spec.properties);
+        if let Some(refusal) = &refusal
+            && (is_too_large() || flotilla_compute::is_abandoned() || exemptions().is_empty())
+        {
+            return Err(refusal.clone());
+        }
         Ok(Self {
+            refusal,
             properties: spec.properties,
             is_paused: spec.paused,
         })

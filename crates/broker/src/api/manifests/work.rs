@@ -6,9 +6,10 @@ use flotilla_protocol::ApiError;
 use flotilla_state::metadata::{MetadataCommand, MetadataState, WorkCommand, WorkId, WorkKind};
 use flotilla_types::WorkName;
 
-use super::plan::{ChangeKind, Field, Plan, Spared, rehearse};
+use super::plan::{ChangeKind, Field, Plan, Rules, rehearse};
 use super::wanted::Wanted;
 use crate::api::owners::{WrittenSecrets, authorize};
+use crate::api::stored_work::is_deleted;
 use crate::api::{connectors, subscriptions};
 use crate::core::errors;
 use crate::core::node::Node;
@@ -36,21 +37,32 @@ impl Plan {
     pub(super) fn prune_work(
         &mut self,
         wanted: &Wanted,
-        spared: &Spared,
+        rules: &Rules<'_>,
         rehearsal: &mut MetadataState,
     ) -> Result<(), ApiError> {
         for kind in [WorkKind::Subscription, WorkKind::Connector] {
             let Some(named) = wanted.names_of(kind) else {
                 continue;
             };
-            let present = rehearsal.work().of_kind(kind).map(|(id, _)| id);
-            let gone = present.filter(|id| !named.contains(&id.name) && !spared.work.contains(id));
-            for id in gone.cloned().collect::<Vec<_>>() {
-                let topics = match kind {
-                    WorkKind::Subscription => subscriptions::topics::to_delete(rehearsal, &id.name),
-                    WorkKind::Connector => connectors::topics::to_delete(rehearsal, &id.name),
+            let gone = rehearsal.work().of_kind(kind).filter(|(id, work)| {
+                !named.contains(&id.name) && !rules.spared.work.contains(id) && !is_deleted(work)
+            });
+            let gone: Vec<_> = gone.map(|(id, work)| (id.clone(), work.clone())).collect();
+            for (id, work) in gone {
+                let delete = WorkCommand::Delete { id: id.clone() };
+                let (delete, topics) = match kind {
+                    WorkKind::Subscription => (
+                        delete,
+                        subscriptions::topics::to_delete(rehearsal, &id.name),
+                    ),
+                    WorkKind::Connector => {
+                        match connectors::keeping(&id.name, &work, rules.format_level)? {
+                            Some(keeping) => (keeping, Vec::new()),
+                            None => (delete, connectors::topics::to_delete(rehearsal, &id.name)),
+                        }
+                    }
                 };
-                let delete = MetadataCommand::Work(WorkCommand::Delete { id: id.clone() });
+                let delete = MetadataCommand::Work(delete);
                 let step = WorkStep {
                     kind: ChangeKind::Delete,
                     fields: Vec::new(),
@@ -103,13 +115,14 @@ impl Plan {
         Ok(())
     }
 
-    /// The connectors that the plan deletes.
+    /// The connectors that the plan deletes together with their slots.
     pub(super) fn deleted_connectors(&self) -> impl Iterator<Item = &WorkName> {
-        let changes = self.work_changes.iter();
-        let deleted = changes.filter(|change| {
-            (change.id.kind, change.kind) == (WorkKind::Connector, ChangeKind::Delete)
-        });
-        deleted.map(|change| &change.id.name)
+        self.commands.iter().filter_map(|command| match command {
+            MetadataCommand::Work(WorkCommand::Delete { id }) if id.kind == WorkKind::Connector => {
+                Some(&id.name)
+            }
+            _ => None,
+        })
     }
 }
 

@@ -14,7 +14,8 @@ use flotilla_types::{ErrorCode, Principal};
 
 use super::needs::{Need, needs};
 use super::rights::Rights;
-use crate::api::stored_work::PAUSED;
+use super::status::owner_of;
+use crate::api::stored_work::{is_deleted, is_property};
 use crate::core::errors;
 use crate::core::metadata::OWNERS_LEVEL;
 use crate::core::node::Node;
@@ -103,6 +104,9 @@ pub(crate) fn authorize(
             id, config, owner, ..
         } => {
             let present = find(state, id)?;
+            if is_deleted(present) {
+                require_same_owner(node, id, present, &caller)?;
+            }
             let Some(draft) = redirected(node, id.kind, present, config, &caller, written)? else {
                 return Ok(());
             };
@@ -183,6 +187,23 @@ pub(super) fn find<'a>(state: &'a MetadataState, id: &WorkId) -> Result<&'a Work
     state.work().get(id).ok_or_else(unknown)
 }
 
+/// A new connector continues with the slot of a deleted one. The changes that wait in it belong to the owner of that one.
+fn require_same_owner(
+    node: &Node,
+    WorkId { name, .. }: &WorkId,
+    deleted: &Work,
+    caller: &Principal,
+) -> Result<(), ApiError> {
+    if owner_of(node, deleted).to_string() == caller.to_string() || node.may_everything(caller) {
+        return Ok(());
+    }
+    let message = format!(
+        "a deleted connector {name} of another owner has left its replication slot: choose another name, or ask its owner \
+         to run `flotilla connector drop-slot {name}`, or `flotilla connector set-owner {name}` to hand it over"
+    );
+    Err(ApiError::new(ErrorCode::ConnectorExists, message))
+}
+
 /// The work with the new configuration and the caller as its owner. `None` if the change redirects nothing.
 fn redirected(
     node: &Node,
@@ -204,7 +225,7 @@ fn redirected(
         }
         // Most properties decide what is read with the password, or where that is written.
         WorkKind::Connector => {
-            let is_changed = changed.any(|key| key != PAUSED);
+            let is_changed = is_deleted(present) || changed.any(is_property);
             (is_changed, is_changed)
         }
     };

@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use flotilla_cdc_config::{
-    ConnectorSettings, OnError, PlaceholderSource, Properties, TopicPatterns, placeholders,
-};
+use flotilla_cdc_config::{OnError, PlaceholderSource, Properties, TopicPatterns, placeholders};
 use flotilla_config::{SubscriptionConfig, SubscriptionSecret};
 use flotilla_protocol::{dead_letter_topic, progress_topic, schedule_dead_letter_topic};
 use flotilla_secrets::{connector_place, file_secret_name, is_sealed, variable_secret_name};
@@ -13,7 +11,7 @@ use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataState, Work, WorkId, WorkKind};
 use flotilla_types::WorkName;
 
-use crate::api::stored_work::{PAUSED, START, TOPIC, is_redrive};
+use crate::api::stored_work::{START, TOPIC, generation_of, is_property, is_redrive};
 use crate::core::node::Node;
 
 /// In the order in which missing rights are reported.
@@ -150,7 +148,7 @@ fn connector_needs(node: &Node, name: &WorkName, work: &Work) -> BTreeSet<Need> 
             PlaceholderSource::File { path, .. } => file(node, &path),
         })
         .collect();
-    let Some(settings) = ConnectorSettings::outline(name.as_str(), &properties) else {
+    let Some(settings) = generation_of(work).outline(name.as_str(), &properties) else {
         return needs;
     };
     // The node that runs the connector checks the values that have placeholders.
@@ -171,7 +169,7 @@ fn connector_needs(node: &Node, name: &WorkName, work: &Work) -> BTreeSet<Need> 
 /// The beginnings of the names of a connector's topics.
 pub(super) fn target_prefixes(node: &Node, name: &WorkName, work: &Work) -> Vec<String> {
     let settings =
-        ConnectorSettings::outline(name.as_str(), &decrypted_properties(node, name, work));
+        generation_of(work).outline(name.as_str(), &decrypted_properties(node, name, work));
     settings
         .map(|settings| TopicPatterns::prefixes(&settings))
         .unwrap_or_default()
@@ -180,7 +178,7 @@ pub(super) fn target_prefixes(node: &Node, name: &WorkName, work: &Work) -> Vec<
 /// An encrypted value can refer to further secrets.
 fn decrypted_properties(node: &Node, name: &WorkName, work: &Work) -> Properties {
     let mut properties = Properties::clone(&work.config);
-    properties.remove(PAUSED);
+    properties.retain(|key, _| is_property(key));
     let Some(keys) = &node.config.secret_keys else {
         return properties;
     };

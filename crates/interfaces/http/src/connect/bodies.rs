@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_client::admin::{ConnectorDescription, ConnectorPhase};
+use flotilla_client::admin::{
+    ConnectorActivity, ConnectorDescription, ConnectorDetails, ConnectorPhase,
+};
 use serde::Serialize;
 
 use super::TASK;
 
 const SOURCE: &str = "source";
+const STOPPED: &str = "STOPPED";
 
 /// A connector with its configuration.
 #[derive(Debug, Serialize)]
@@ -58,12 +61,13 @@ pub(super) struct TaskStateBody {
     state: StateBody,
 }
 
-impl From<&ConnectorDescription> for InfoBody {
-    fn from(connector: &ConnectorDescription) -> Self {
+impl InfoBody {
+    pub(super) fn new(connector: &ConnectorDescription, activity: ConnectorActivity) -> Self {
+        let has_task = activity != ConnectorActivity::Stopped;
         Self {
             name: connector.name.to_string(),
             config: config(connector),
-            tasks: vec![TaskId::of(connector)],
+            tasks: Vec::from_iter(has_task.then(|| TaskId::of(connector))),
             kind: SOURCE,
         }
     }
@@ -87,38 +91,41 @@ impl From<&ConnectorDescription> for TaskBody {
     }
 }
 
-impl From<&ConnectorDescription> for StatusBody {
-    fn from(connector: &ConnectorDescription) -> Self {
-        let state = StateBody::from(connector);
+impl StatusBody {
+    pub(super) fn new(connector: &ConnectorDescription, details: &ConnectorDetails) -> Self {
+        let state = StateBody::new(connector, details);
+        let task = (state.state != STOPPED).then(|| TaskStateBody {
+            id: TASK,
+            state: state.clone(),
+        });
         Self {
             name: connector.name.to_string(),
-            connector: state.clone(),
-            tasks: vec![TaskStateBody { id: TASK, state }],
+            connector: state,
+            tasks: Vec::from_iter(task),
             kind: SOURCE,
         }
     }
-}
 
-impl StatusBody {
     pub(super) fn has_failed(&self) -> bool {
         self.connector.trace.is_some()
     }
 
-    /// The state of the only task.
-    pub(super) fn into_task(self) -> TaskStateBody {
-        TaskStateBody {
-            id: TASK,
-            state: self.connector,
-        }
+    /// The state of the only task. A stopped connector has none.
+    pub(super) fn into_task(mut self) -> Option<TaskStateBody> {
+        self.tasks.pop()
     }
 }
 
-impl From<&ConnectorDescription> for StateBody {
-    fn from(connector: &ConnectorDescription) -> Self {
+impl StateBody {
+    fn new(connector: &ConnectorDescription, details: &ConnectorDetails) -> Self {
+        let idle = match details.activity {
+            ConnectorActivity::Stopped => STOPPED,
+            _ => "PAUSED",
+        };
         let Some(state) = &connector.state else {
             return Self {
                 state: if connector.is_paused {
-                    "PAUSED"
+                    idle
                 } else {
                     "UNASSIGNED"
                 },
@@ -127,9 +134,13 @@ impl From<&ConnectorDescription> for StateBody {
             };
         };
         let name = match state.phase {
+            // It captures nothing, and will report that within a second.
+            ConnectorPhase::Starting if connector.is_paused => idle,
+            // The task of Debezium also stays in this state after its snapshot.
+            ConnectorPhase::Stopped if details.is_finished => "RUNNING",
             ConnectorPhase::Starting => "UNASSIGNED",
             ConnectorPhase::Copying | ConnectorPhase::Streaming => "RUNNING",
-            ConnectorPhase::Paused => "PAUSED",
+            ConnectorPhase::Paused => idle,
             ConnectorPhase::Failing | ConnectorPhase::Stopped => "FAILED",
         };
         Self {

@@ -6,15 +6,17 @@ use axum::Json;
 use axum::extract::RawQuery;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use flotilla_cdc_config::{ConnectorFile, PropertyChanges};
-use flotilla_client::admin::{ConnectorChange, ConnectorDescription};
+use flotilla_cdc_config::{ConnectorFile, InitialState, PropertyChanges};
+use flotilla_client::admin::{
+    ConnectorActivity, ConnectorChange, ConnectorDescription, NewConnector,
+};
 use flotilla_client::{Client, ClientError, ErrorCode, WorkName};
 use serde::{Deserialize, Serialize};
 
 use super::bodies::{self, InfoBody, StatusBody};
 use super::errors::invalid_config;
 use super::file::{name_in, refuse_other_name};
-use super::{known_name, warnings};
+use super::{known_name, offsets, warnings};
 use crate::extract::{Caller, InPath, InQuery, work_name};
 use crate::problem::Problem;
 
@@ -44,7 +46,7 @@ pub(super) async fn list(
     Caller(caller): Caller,
     RawQuery(query): RawQuery,
 ) -> Result<Json<ListBody>, Problem> {
-    let connectors = caller.client.admin().list_connectors().await?;
+    let connectors = caller.client.admin().list_connector_details(false).await?;
     let query = query.unwrap_or_default();
     // The parameter can be repeated.
     let expansions = query
@@ -54,13 +56,17 @@ pub(super) async fn list(
     if expansions.is_empty() {
         let names = connectors
             .iter()
-            .map(|connector| connector.name.to_string());
+            .map(|(connector, _)| connector.name.to_string());
         return Ok(Json(ListBody::Names(names.collect())));
     }
-    let expanded = connectors.iter().map(|connector| {
+    let expanded = connectors.iter().map(|(connector, details)| {
         let body = ExpandedBody {
-            status: expansions.contains(&"status").then(|| connector.into()),
-            info: expansions.contains(&"info").then(|| connector.into()),
+            status: expansions
+                .contains(&"status")
+                .then(|| StatusBody::new(connector, details)),
+            info: expansions
+                .contains(&"info")
+                .then(|| InfoBody::new(connector, details.activity)),
         };
         (connector.name.to_string(), body)
     });
@@ -72,32 +78,29 @@ pub(super) async fn create(
     file: ConnectorFile,
 ) -> Result<Response, Problem> {
     let name = name_in(&file)?;
-    let created = create_from(&caller.client, &name, &file).await?;
-    Ok(respond(StatusCode::CREATED, &created))
+    create_from(&caller.client, &name, &file).await
 }
 
 async fn create_from(
     client: &Client,
     name: &WorkName,
     file: &ConnectorFile,
-) -> Result<ConnectorDescription, Problem> {
-    let (admin, properties) = (client.admin(), &file.properties.set);
-    let created = admin
-        .create_connector(name, properties.clone(), false)
-        .await;
-    let created = match created {
-        Ok(created) => created,
-        Err(error) => return Err(invalid_config(client, error, name, properties).await),
+) -> Result<Response, Problem> {
+    let properties = &file.properties.set;
+    let mut new = NewConnector::new(name.clone(), properties.clone());
+    let activity = match file.initial_state {
+        InitialState::Running => ConnectorActivity::Running,
+        InitialState::Paused => ConnectorActivity::Paused,
+        InitialState::Stopped => ConnectorActivity::Stopped,
     };
-    if !file.is_paused {
-        return Ok(created);
+    new.activity = activity;
+    if let Some(json) = &file.initial_offsets {
+        new.offset = offsets::read(json.as_bytes())?;
     }
-    let pause = ConnectorChange {
-        paused: Some(true),
-        ..ConnectorChange::default()
-    };
-    let paused = admin.alter_connector(name, pause).await;
-    paused.map_err(|error| Problem::from(error).partly_applied())
+    match client.admin().create_connector_with(new).await {
+        Ok(created) => Ok(respond(StatusCode::CREATED, &created, activity)),
+        Err(error) => Err(invalid_config(client, error, name, properties).await),
+    }
 }
 
 pub(super) async fn describe(
@@ -105,8 +108,9 @@ pub(super) async fn describe(
     InPath(name): InPath<String>,
 ) -> Result<Json<InfoBody>, Problem> {
     let name = known_name(&name)?;
-    let connector = caller.client.admin().describe_connector(&name).await?;
-    Ok(Json(InfoBody::from(&connector)))
+    let admin = caller.client.admin();
+    let (connector, details) = admin.describe_connector_details(&name).await?;
+    Ok(Json(InfoBody::new(&connector, details.activity)))
 }
 
 pub(super) async fn config(
@@ -133,10 +137,9 @@ pub(super) async fn replace(
         ..ConnectorChange::default()
     };
     match admin.alter_connector(&name, change).await {
-        Ok(changed) => Ok(respond(StatusCode::OK, &changed)),
+        Ok(changed) => Ok(respond_to_change(&caller.client, &changed).await),
         Err(error) if error.code() == ErrorCode::UnknownConnector => {
-            let created = create_from(&caller.client, &name, &file).await?;
-            Ok(respond(StatusCode::CREATED, &created))
+            create_from(&caller.client, &name, &file).await
         }
         Err(error) => Err(invalid_config(&caller.client, error, &name, &file.properties.set).await),
     }
@@ -157,7 +160,7 @@ pub(super) async fn change(
         ..ConnectorChange::default()
     };
     match admin.alter_connector(&name, change.clone()).await {
-        Ok(changed) => Ok(respond(StatusCode::OK, &changed)),
+        Ok(changed) => Ok(respond_to_change(&caller.client, &changed).await),
         Err(error) => Err(invalid_change(&caller.client, &name, change, error).await),
     }
 }
@@ -186,12 +189,30 @@ pub(super) async fn delete(
 ) -> Result<StatusCode, Problem> {
     let name = known_name(&name)?;
     let admin = caller.client.admin();
-    admin.delete_connector(&name, query.force).await?;
+    // Kafka Connect does not need the database for this.
+    match query.force {
+        true => admin.delete_connector(&name, true).await?,
+        false => admin.delete_connector_now(&name).await?,
+    };
     Ok(StatusCode::NO_CONTENT)
 }
 
-fn respond(status: StatusCode, connector: &ConnectorDescription) -> Response {
-    let mut response = (status, Json(InfoBody::from(connector))).into_response();
+async fn respond_to_change(client: &Client, changed: &ConnectorDescription) -> Response {
+    let mut activity = ConnectorActivity::Running;
+    if changed.is_paused {
+        let admin = client.admin();
+        let described = admin.describe_connector_details(&changed.name).await;
+        activity = described.map_or(ConnectorActivity::Paused, |(_, details)| details.activity);
+    }
+    respond(StatusCode::OK, changed, activity)
+}
+
+fn respond(
+    status: StatusCode,
+    connector: &ConnectorDescription,
+    activity: ConnectorActivity,
+) -> Response {
+    let mut response = (status, Json(InfoBody::new(connector, activity))).into_response();
     let headers = response.headers_mut();
     if status == StatusCode::CREATED {
         let location = HeaderValue::try_from(format!("/connectors/{}", connector.name))

@@ -4,7 +4,9 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use flotilla_client::ErrorCode;
-use flotilla_client::admin::{ConnectorChange, ConnectorDescription, ConnectorRequest};
+use flotilla_client::admin::{
+    ConnectorActivity, ConnectorChange, ConnectorDescription, ConnectorDetails, ConnectorRequest,
+};
 use serde::Deserialize;
 
 use super::bodies::{StatusBody, TaskBody, TaskStateBody};
@@ -23,25 +25,31 @@ pub(super) async fn status(
     caller: Caller,
     InPath(name): InPath<String>,
 ) -> Result<Json<StatusBody>, Problem> {
-    let connector = find(&caller, &name).await?;
-    Ok(Json(StatusBody::from(&connector)))
+    let (connector, details) = find(&caller, &name).await?;
+    Ok(Json(StatusBody::new(&connector, &details)))
 }
 
 pub(super) async fn tasks(
     caller: Caller,
     InPath(name): InPath<String>,
-) -> Result<Json<[TaskBody; 1]>, Problem> {
-    let connector = find(&caller, &name).await?;
-    Ok(Json([TaskBody::from(&connector)]))
+) -> Result<Json<Vec<TaskBody>>, Problem> {
+    let (connector, details) = find(&caller, &name).await?;
+    let has_task = details.activity != ConnectorActivity::Stopped;
+    let task = has_task.then(|| TaskBody::from(&connector));
+    Ok(Json(Vec::from_iter(task)))
 }
 
 pub(super) async fn task_status(
     caller: Caller,
     InPath((name, task)): InPath<(String, String)>,
 ) -> Result<Json<TaskStateBody>, Problem> {
-    let connector = find(&caller, &name).await?;
+    let (connector, details) = find(&caller, &name).await?;
     refuse_other_task(&name, &task)?;
-    Ok(Json(StatusBody::from(&connector).into_task()))
+    let task = StatusBody::new(&connector, &details).into_task();
+    task.map(Json).ok_or_else(|| {
+        let detail = format!("connector {name} has no task, because it is stopped");
+        Problem::of_code(ErrorCode::UnknownConnector, detail)
+    })
 }
 
 pub(super) async fn pause(
@@ -52,12 +60,13 @@ pub(super) async fn pause(
     Ok(StatusCode::ACCEPTED)
 }
 
-/// In Kafka Connect, a stopped connector has no tasks. Here it is the same as a paused one, which uses no resources.
+/// A stopped connector is a paused one that shows no task, and whose offsets can be changed.
 pub(super) async fn stop(
-    caller: Caller,
+    Caller(caller): Caller,
     InPath(name): InPath<String>,
 ) -> Result<StatusCode, Problem> {
-    set_paused(&caller, &name, true).await?;
+    let name = known_name(&name)?;
+    caller.client.admin().stop_connector(&name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -75,8 +84,8 @@ pub(super) async fn restart(
     InPath(name): InPath<String>,
     InQuery(query): InQuery<RestartQuery>,
 ) -> Result<Response, Problem> {
-    let connector = find(&caller, &name).await?;
-    let status = StatusBody::from(&connector);
+    let (connector, details) = find(&caller, &name).await?;
+    let status = StatusBody::new(&connector, &details);
     if status.has_failed() || !query.only_failed {
         request_restart(&caller, &connector).await?;
     }
@@ -91,7 +100,7 @@ pub(super) async fn restart_task(
     caller: Caller,
     InPath((name, task)): InPath<(String, String)>,
 ) -> Result<StatusCode, Problem> {
-    let connector = find(&caller, &name).await?;
+    let (connector, _) = find(&caller, &name).await?;
     refuse_other_task(&name, &task)?;
     request_restart(&caller, &connector).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -117,9 +126,16 @@ async fn set_paused(Caller(caller): &Caller, name: &str, is_paused: bool) -> Res
     Ok(())
 }
 
-async fn find(Caller(caller): &Caller, name: &str) -> Result<ConnectorDescription, Problem> {
+async fn find(
+    Caller(caller): &Caller,
+    name: &str,
+) -> Result<(ConnectorDescription, ConnectorDetails), Problem> {
     let name = known_name(name)?;
-    Ok(caller.client.admin().describe_connector(&name).await?)
+    Ok(caller
+        .client
+        .admin()
+        .describe_connector_details(&name)
+        .await?)
 }
 
 fn refuse_other_task(name: &str, task: &str) -> Result<(), Problem> {

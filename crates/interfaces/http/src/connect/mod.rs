@@ -104,8 +104,8 @@ fn connector_paths() -> Vec<Path> {
         (
             "/connectors/{name}/offsets",
             get(offsets::describe)
-                .patch(offsets::refuse)
-                .delete(offsets::refuse),
+                .patch(offsets::alter)
+                .delete(offsets::reset),
         ),
     ]
 }

@@ -1,35 +1,23 @@
 //! `/connectors/{name}/offsets`: the position in the database's log.
 
 use axum::Json;
-use flotilla_client::admin::ConnectorDescription;
+use axum::extract::{Request, State};
+use flotilla_api_json::{OffsetsBody, read_offsets};
+use flotilla_client::admin::{ConnectorActivity, ConnectorOffset};
+use flotilla_client::{Admin, WorkName};
 use serde::Serialize;
 
 use super::known_name;
-use crate::extract::{Caller, InPath};
-use crate::problem::Problem;
+use crate::extract::{Caller, InPath, read_json};
+use crate::problem::{Problem, ProblemCode};
+use crate::state::HttpState;
+
+/// An offset in an incremental snapshot lists its tables.
+const BODY_BYTES_MAX: usize = 256 << 10;
 
 #[derive(Serialize)]
-pub(super) struct OffsetsBody {
-    /// Empty while no node captures.
-    offsets: Vec<OffsetBody>,
-}
-
-#[derive(Serialize)]
-struct OffsetBody {
-    partition: Partition,
-    offset: Position,
-}
-
-/// Debezium's name for the database.
-#[derive(Serialize)]
-struct Partition {
-    server: String,
-}
-
-#[derive(Serialize)]
-struct Position {
-    /// All changes before it are stored.
-    lsn: u64,
+pub(super) struct MessageBody {
+    message: &'static str,
 }
 
 pub(super) async fn describe(
@@ -37,45 +25,52 @@ pub(super) async fn describe(
     InPath(name): InPath<String>,
 ) -> Result<Json<OffsetsBody>, Problem> {
     let name = known_name(&name)?;
-    let connector = caller.client.admin().describe_connector(&name).await?;
-    let offsets = position(&connector).into_iter().collect();
-    Ok(Json(OffsetsBody { offsets }))
+    let offset = caller.client.admin().connector_offset(&name).await?;
+    Ok(Json(OffsetsBody::new(offset.as_ref())))
 }
 
-/// The position is part of the records, and the database removes its log up to there. So it cannot be set.
-pub(super) async fn refuse(_: Caller, InPath(name): InPath<String>) -> Result<(), Problem> {
-    let name = known_name(&name)?;
-    Err(Problem::invalid(format!(
-        "the offsets of a connector cannot be changed: to copy the rows of all tables again, send POST \
-         /v1/connectors/{name}/copy-again to the HTTP port"
-    )))
-}
-
-fn position(connector: &ConnectorDescription) -> Option<OffsetBody> {
-    let lsn = parse_lsn(&connector.state.as_ref()?.confirmed_lsn)?;
-    let prefix = connector.properties.get("topic.prefix").cloned();
-    Some(OffsetBody {
-        partition: Partition {
-            server: prefix.unwrap_or_else(|| connector.name.to_string()),
-        },
-        offset: Position { lsn },
-    })
-}
-
-/// Reads `16/B374D848`, which are the two halves of a number in hexadecimal digits.
-fn parse_lsn(text: &str) -> Option<u64> {
-    let (high, low) = text.split_once('/')?;
-    let half = |text| u32::from_str_radix(text, 16).ok().map(u64::from);
-    Some(half(high)? << 32 | half(low)?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn positions_are_numbers_as_in_debezium() {
-        assert_eq!(parse_lsn("16/B374D848"), Some(0x16_B374_D848));
-        assert_eq!(parse_lsn(""), None);
+pub(super) async fn alter(
+    Caller(caller): Caller,
+    InPath(name): InPath<String>,
+    State(state): State<HttpState>,
+    request: Request,
+) -> Result<Json<MessageBody>, Problem> {
+    let (admin, name) = (caller.client.admin(), known_name(&name)?);
+    let body = read_json(request, &state).await?;
+    if body.bytes.len() > BODY_BYTES_MAX {
+        let detail = format!("the offsets have more than {BODY_BYTES_MAX} bytes");
+        return Err(Problem::new(ProblemCode::BodyTooLarge, detail));
     }
+    require_stopped(&admin, &name).await?;
+    let offset = read(&body.bytes)?;
+    admin.set_connector_offset(&name, offset.as_ref()).await?;
+    let message = "The offsets for this connector have been altered successfully";
+    Ok(Json(MessageBody { message }))
+}
+
+pub(super) async fn reset(
+    Caller(caller): Caller,
+    InPath(name): InPath<String>,
+) -> Result<Json<MessageBody>, Problem> {
+    let (admin, name) = (caller.client.admin(), known_name(&name)?);
+    require_stopped(&admin, &name).await?;
+    admin.set_connector_offset(&name, None).await?;
+    let message = "The offsets for this connector have been reset successfully";
+    Ok(Json(MessageBody { message }))
+}
+
+pub(super) fn read(json: &[u8]) -> Result<Option<ConnectorOffset>, Problem> {
+    read_offsets(json).map_err(Problem::invalid)
+}
+
+/// In Kafka Connect, a pause is not enough.
+async fn require_stopped(admin: &Admin, name: &WorkName) -> Result<(), Problem> {
+    let (_, details) = admin.describe_connector_details(name).await?;
+    if details.activity == ConnectorActivity::Stopped {
+        return Ok(());
+    }
+    Err(Problem::invalid(format!(
+        "Connectors must be in the STOPPED state before their offsets can be modified: send PUT /connectors/{name}/stop. \
+         During an upgrade, that state needs the new release on all nodes"
+    )))
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use axum::Json;
-use flotilla_cdc_config::{ConnectorSettings, TopicPatterns};
+use flotilla_cdc_config::{Generation, TopicPatterns};
 use flotilla_client::ErrorCode;
 use serde::Serialize;
 
@@ -24,8 +24,9 @@ pub(super) async fn list(
 ) -> Result<Json<BTreeMap<String, TopicsBody>>, Problem> {
     let name = known_name(&name)?;
     let admin = caller.client.admin();
-    let connector = admin.describe_connector(&name).await?;
-    let parse = move || ConnectorSettings::parse(connector.name.as_str(), &connector.properties);
+    let (connector, details) = admin.describe_connector_details(&name).await?;
+    let generation = Generation::from_number(details.generation);
+    let parse = move || generation.parse(connector.name.as_str(), &connector.properties);
     let parsed = flotilla_compute::run(&caller.client.compute_share(), parse).await?;
     let patterns = parsed.map(|parsed| TopicPatterns::of(&parsed.settings));
     let topics = admin.list_topics().await?.into_iter();

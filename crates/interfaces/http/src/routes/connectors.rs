@@ -206,7 +206,7 @@ pub(crate) async fn change(
 
 /// Delete a connector.
 ///
-/// Its replication slot and its publication are dropped. Its topics are kept.
+/// Its replication slot and its publication are dropped, unless `slot.drop.on.stop` is `false`. Its topics are kept.
 #[utoipa::path(
     delete,
     operation_id = "delete_connector",

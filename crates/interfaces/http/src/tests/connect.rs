@@ -78,12 +78,6 @@ async fn errors_have_the_format_of_kafka_connect() {
             403,
             "cannot be reset",
         ),
-        (
-            "DELETE",
-            "/connectors/shop/offsets",
-            400,
-            "/v1/connectors/shop/copy-again",
-        ),
         ("GET", "/admin/loggers", 403, "log.level"),
         ("PUT", "/admin/loggers/root", 403, "log.level"),
         (

@@ -3,7 +3,6 @@
 mod access;
 mod cluster;
 mod compaction;
-mod connector_state;
 mod connectors;
 mod first_record;
 mod group_lag;
@@ -38,7 +37,11 @@ pub use cluster::{
     ReplicaDescription,
 };
 pub use compaction::CompactionDescription;
-pub use connector_state::{ChangeCounts, ConnectorPhase, ConnectorState, TableCopy};
+pub use connectors::{ChangeCounts, ConnectorPhase, ConnectorState, TableCopy};
+pub use connectors::{
+    ConnectorActivity, ConnectorDetails, ConnectorOffset, KeptSlot, NewConnector, OffsetChange,
+    PartialTransaction,
+};
 pub use connectors::{
     ConnectorChange, ConnectorDescription, ConnectorFinding, ConnectorRequest, ConnectorsView,
     FindingLevel,

@@ -40,8 +40,10 @@ pub struct WorkOwner {
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
-pub struct Owned<T> {
+pub struct Owned<T, D = ()> {
     pub work: T,
+    /// What the released type of `work` has no fields for.
+    pub details: D,
     pub owner: WorkOwner,
 }
 
@@ -196,7 +198,7 @@ impl StoppedWork {
     }
 }
 
-pub(crate) fn without_owners<T>(all: Vec<Owned<T>>) -> Vec<T> {
+pub(crate) fn without_owners<T, D>(all: Vec<Owned<T, D>>) -> Vec<T> {
     all.into_iter().map(|owned| owned.work).collect()
 }
 

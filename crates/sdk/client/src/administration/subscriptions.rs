@@ -324,6 +324,7 @@ fn read_owned(
     Ok(Owned {
         owner: WorkOwner::read(subscription.owner.take(), &subscription.creator),
         work: read_subscription(subscription)?,
+        details: (),
     })
 }
 

@@ -14,9 +14,9 @@ use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{sleep, timeout};
 
 use crate::administration::{
-    Admin, ClusterDescription, ConnectorDescription, FirstRecord, GroupDescription, NodeCondition,
-    Owned, PartitionDescription, PlacementRisks, Recovery, Replication, Scope,
-    SubscriptionDescription, WorkOwner, without_owners,
+    Admin, ClusterDescription, ConnectorDescription, ConnectorDetails, FirstRecord,
+    GroupDescription, NodeCondition, Owned, PartitionDescription, PlacementRisks, Recovery,
+    Replication, Scope, SubscriptionDescription, WorkOwner, without_owners,
 };
 use crate::{ApiError, ClientError, ServiceList, ServiceQuery, ServiceRegistry};
 
@@ -50,6 +50,10 @@ pub struct ClusterSurvey {
     pub connectors: Result<Vec<ConnectorDescription>, ClientError>,
     pub subscription_owners: BTreeMap<WorkName, WorkOwner>,
     pub connector_owners: BTreeMap<WorkName, WorkOwner>,
+    /// Deleted connectors whose replication slots still exist.
+    pub deleted_connectors: Vec<ConnectorDescription>,
+    /// Of both kinds of connectors.
+    pub connector_details: BTreeMap<WorkName, ConnectorDetails>,
     pub services: Result<ServiceList, ClientError>,
     /// Of the nodes that respond.
     pub conditions: Result<Vec<NodeCondition>, ClientError>,
@@ -135,11 +139,11 @@ impl Surveyor {
     pub async fn survey(&mut self, now: Timestamp) -> Result<ClusterSurvey, ClientError> {
         let (admin, all) = (&self.admin, ServiceQuery::default());
         let registry = ServiceRegistry::new(Arc::clone(admin.core()));
-        let (placement, groups, subscriptions, connectors, services, conditions, recoveries) = tokio::join!(
+        let (placement, groups, subscriptions, mut connectors, services, conditions, recoveries) = tokio::join!(
             self.of_cluster("replicas", admin.list_placement_risks()),
             in_time("consumer groups", groups(admin)),
             in_time("subscriptions", admin.find_subscriptions(Vec::new())),
-            in_time("connectors", admin.find_connectors(Vec::new())),
+            in_time("connectors", admin.find_connectors(Vec::new(), true)),
             in_time("services", registry.list(&all)),
             self.of_cluster("conditions", admin.list_node_conditions()),
             self.of_cluster("recoveries", admin.list_recoveries()),
@@ -188,6 +192,8 @@ impl Surveyor {
             )
         });
         Ok(ClusterSurvey {
+            connector_details: details(&connectors),
+            deleted_connectors: take_deleted(&mut connectors),
             taken_at: now,
             topics: topics.collect(),
             placement,
@@ -329,8 +335,22 @@ impl GroupLag {
     }
 }
 
-fn owners<T>(
-    listed: &Result<Vec<Owned<T>>, ClientError>,
+type Connectors = Result<Vec<Owned<ConnectorDescription, ConnectorDetails>>, ClientError>;
+
+fn details(connectors: &Connectors) -> BTreeMap<WorkName, ConnectorDetails> {
+    let all = connectors.iter().flatten();
+    all.map(|one| (one.work.name.clone(), one.details.clone()))
+        .collect()
+}
+
+fn take_deleted(connectors: &mut Connectors) -> Vec<ConnectorDescription> {
+    let lists = connectors.iter_mut();
+    let deleted = lists.flat_map(|all| all.extract_if(.., |one| one.details.kept_slot().is_some()));
+    without_owners(deleted.collect())
+}
+
+fn owners<T, D>(
+    listed: &Result<Vec<Owned<T, D>>, ClientError>,
     name: fn(&T) -> &WorkName,
 ) -> BTreeMap<WorkName, WorkOwner> {
     let all = listed.iter().flatten();

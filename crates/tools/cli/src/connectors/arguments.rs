@@ -38,10 +38,25 @@ pub enum ConnectorCommand {
     Doctor(NameArgs),
     /// Copy the rows of tables again, while changes are captured
     Resnapshot(ResnapshotArgs),
-    /// Drop the replication slot of a connector and delete it; its topics stay
+    /// Print the position of a connector in the log of its database, as Kafka Connect does
+    Offsets(NameArgs),
+    /// Set the position at which a paused connector continues
+    ///
+    /// A connector without a replication slot takes over the existing slot `slot.name`. No table is copied.
+    SetOffsets(SetOffsetsArgs),
+    /// Let a paused connector start as a new one: with a new replication slot, and a copy as `snapshot.mode` says
     ///
     /// On a terminal, the command asks for confirmation.
+    ResetOffsets(ResetOffsetsArgs),
+    /// Drop the replication slot of a connector and delete it; its topics stay
+    ///
+    /// With slot.drop.on.stop=false, the slot is kept, and a new connector with the same name continues there. On a terminal,
+    /// the command asks for confirmation.
     Delete(DeleteArgs),
+    /// Drop the replication slot that a deleted connector has left; `flotilla doctor` lists these
+    ///
+    /// On a terminal, the command asks for confirmation.
+    DropSlot(DropSlotArgs),
 }
 
 #[derive(Args, Clone, Debug)]
@@ -61,6 +76,15 @@ pub struct CreateArgs {
     /// Publish the rows of tables named outbox as events
     #[arg(long)]
     pub(super) outbox: bool,
+    /// Give the tables REPLICA IDENTITY FULL, so that `before` has the whole old row
+    #[arg(long)]
+    pub(super) replica_identity_full: bool,
+    /// Take over the slot of Debezium and continue at these offsets, as Kafka Connect prints them; - is stdin
+    #[arg(long, value_name = "FILE", value_parser = Source::parse)]
+    pub(super) offsets: Option<Source>,
+    /// Do not start the capture before `connector resume`
+    #[arg(long)]
+    pub(super) paused: bool,
     /// A property, as in snapshot.mode=never; can be repeated
     #[arg(long = "config", value_name = "KEY=VALUE", value_parser = parse_key_value)]
     pub(super) config: Vec<KeyValue>,
@@ -105,6 +129,40 @@ pub struct DeleteArgs {
     #[arg(value_parser = WorkName::parse)]
     pub(super) name: WorkName,
     /// Also delete the connector if its replication slot cannot be dropped
+    #[arg(long)]
+    pub(super) force: bool,
+    #[command(flatten)]
+    pub(super) confirmation: Confirmation,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct SetOffsetsArgs {
+    /// Name of the connector
+    #[arg(value_parser = WorkName::parse)]
+    pub(super) name: WorkName,
+    /// Offsets in JSON, as Kafka Connect prints them; - is stdin
+    #[arg(short, long, value_name = "FILE", value_parser = Source::parse, required_unless_present = "lsn")]
+    pub(super) file: Option<Source>,
+    /// A position between two transactions, as in 16/B374D848 or as a number
+    #[arg(long, conflicts_with = "file")]
+    pub(super) lsn: Option<String>,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct ResetOffsetsArgs {
+    /// Name of the connector
+    #[arg(value_parser = WorkName::parse)]
+    pub(super) name: WorkName,
+    #[command(flatten)]
+    pub(super) confirmation: Confirmation,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct DropSlotArgs {
+    /// Name of the deleted connector
+    #[arg(value_parser = WorkName::parse)]
+    pub(super) name: WorkName,
+    /// Forget the slot if it cannot be dropped
     #[arg(long)]
     pub(super) force: bool,
     #[command(flatten)]

@@ -1,11 +1,15 @@
 //! The new connector of `connector create`, from a file, from options or from replies at the terminal.
 
 use std::io::Read;
+use std::time::Duration;
 
-use flotilla_cdc_config::{ConnectorFile, ConnectorSettings, Properties};
-use flotilla_client::WorkName;
+use flotilla_api_json::read_offsets;
+use flotilla_cdc_config::{ConnectorFile, ConnectorSettings, InitialState, Properties};
+use flotilla_client::admin::{ConnectorActivity, ConnectorPhase, NewConnector};
+use flotilla_client::{Admin, WorkName};
 
 use super::arguments::CreateArgs;
+use super::offsets;
 use super::variables::with_variables;
 use crate::error::CommandError;
 use crate::prompt::Prompt;
@@ -15,25 +19,22 @@ use crate::topics::pairs;
 const URL: &str = "database.url";
 const TABLES: &str = "table.include.list";
 const OUTBOX: &str = "outbox";
-
-/// The connector to create.
-pub(super) struct NewConnector {
-    pub(super) name: WorkName,
-    pub(super) properties: Properties,
-    pub(super) is_paused: bool,
-}
+const IDENTITY: &str = "replica.identity.autoset.values";
+/// It applies only to captured tables.
+const FULL_FOR_ALL: &str = ".*:FULL";
+const START_TIMEOUT: Duration = Duration::from_secs(15);
+const START_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) async fn complete(
     args: CreateArgs,
     input: &mut Box<dyn Read + Send>,
     mut prompt: Prompt<'_>,
 ) -> Result<NewConnector, CommandError> {
-    let (name_in_file, is_paused, mut properties) = match &args.file {
+    let (name_in_file, file) = match &args.file {
         Some(file) => {
-            let (name, read) = read(file, &file.read(input).await?)?;
-            (name, read.is_paused, read.properties.set)
+            read(file, &file.read(input).await?).map(|(name, read)| (name, Some(read)))?
         }
-        None => (None, false, Properties::new()),
+        None => (None, None),
     };
     if args.file.is_none() && args.name.is_none() && prompt.has_user() {
         let parse = |reply: &str| match reply.to_lowercase().as_str() {
@@ -46,12 +47,70 @@ pub(super) async fn complete(
     let question = "Name of the connector";
     let name = prompt
         .required(
-            args.name.or(name_in_file),
+            args.name.clone().or(name_in_file),
             "<NAME>",
             question,
             WorkName::parse,
         )
         .await?;
+    let mut new = NewConnector::new(name, Properties::new());
+    new.dry_run = args.dry_run;
+    if let Some(file) = file {
+        new.properties = file.properties.set;
+        new.activity = match file.initial_state {
+            InitialState::Running => ConnectorActivity::Running,
+            InitialState::Paused => ConnectorActivity::Paused,
+            InitialState::Stopped => ConnectorActivity::Stopped,
+        };
+        if let Some(json) = file.initial_offsets {
+            let invalid = |reason| CommandError::file(format!("initial_offsets: {reason}"));
+            new.offset = read_offsets(json.as_bytes()).map_err(invalid)?;
+        }
+    }
+    if let Some(file) = &args.offsets {
+        new.offset = Some(offsets::read(file, input).await?);
+    }
+    if args.paused && new.activity == ConnectorActivity::Running {
+        new.activity = ConnectorActivity::Paused;
+    }
+    new.properties = with_options(&new.name, new.properties, args, &mut prompt).await?;
+    Ok(new)
+}
+
+/// Waits until the topics exist, so that the next command can use them. Returns why they may not.
+pub(super) async fn wait_for_start(admin: &Admin, name: &WorkName) -> Option<String> {
+    let starting = async {
+        loop {
+            let (connector, details) = admin.describe_connector_details(name).await.ok()?;
+            match connector.state {
+                Some(state) if state.phase == ConnectorPhase::Starting => {}
+                Some(state) => {
+                    let is_failure =
+                        [ConnectorPhase::Failing, ConnectorPhase::Stopped].contains(&state.phase);
+                    let (phase, detail) = (state.phase.as_str(), state.detail);
+                    return (!details.is_finished && (is_failure || !detail.is_empty()))
+                        .then(|| format!("connector {name} is {phase}: {detail}"));
+                }
+                None => {}
+            }
+            tokio::time::sleep(START_POLL_INTERVAL).await;
+        }
+    };
+    let started = tokio::time::timeout(START_TIMEOUT, starting).await;
+    started.unwrap_or_else(|_| {
+        Some(format!(
+            "connector {name} is still starting, so its topics may not exist yet: see `flotilla connector status {name}`"
+        ))
+    })
+}
+
+/// Adds the options and the replies of the user to the properties of a file.
+async fn with_options(
+    name: &WorkName,
+    mut properties: Properties,
+    args: CreateArgs,
+    prompt: &mut Prompt<'_>,
+) -> Result<Properties, CommandError> {
     let given = pairs(args.config)?;
     let has_database = |properties: &Properties| {
         properties.contains_key(URL) || properties.contains_key("database.hostname")
@@ -60,12 +119,22 @@ pub(super) async fn complete(
         args.database.is_none() && !has_database(&properties) && !has_database(&given);
     if is_interactive {
         let has_tables = args.tables.is_some() || given.contains_key(TABLES);
-        ask_for_database(&mut prompt, &mut properties, has_tables).await?;
+        ask_for_database(prompt, &mut properties, has_tables).await?;
+        let question = "Give the tables REPLICA IDENTITY FULL, so that events have the whole old row; the database then \
+                        writes more log (y/n)";
+        let is_decided = args.replica_identity_full || args.outbox || given.contains_key(IDENTITY);
+        if !is_decided && prompt.confirm(question).await? {
+            properties.insert(IDENTITY.to_owned(), FULL_FOR_ALL.to_owned());
+        }
     }
     let options = [
         (URL, args.database),
         (TABLES, args.tables),
         (OUTBOX, args.outbox.then(|| "true".to_owned())),
+        (
+            IDENTITY,
+            args.replica_identity_full.then(|| FULL_FOR_ALL.to_owned()),
+        ),
     ];
     for (key, value) in options {
         let Some(value) = value else { continue };
@@ -80,12 +149,12 @@ pub(super) async fn complete(
     let properties = with_variables(properties, &|name| std::env::var(name).ok());
     // The same rules as in the cluster.
     let parsed = ConnectorSettings::parse(name.as_str(), &properties);
-    parsed.map_err(|error| CommandError::usage(error.to_string()))?;
-    Ok(NewConnector {
-        name,
-        properties,
-        is_paused,
-    })
+    let parsed = parsed.map_err(|error| CommandError::usage(error.to_string()))?;
+    if is_interactive {
+        // The user has not seen the URL.
+        prompt.note(format_args!("database: {:?}", parsed.settings.database));
+    }
+    Ok(properties)
 }
 
 async fn ask_for_database(
@@ -93,13 +162,14 @@ async fn ask_for_database(
     properties: &mut Properties,
     has_tables: bool,
 ) -> Result<(), CommandError> {
-    let question = "Database, as in postgres://user:password@host:5432/name";
+    let question =
+        "Database, as in postgres://user:password@host:5432/name (not shown as you type)";
     let parse = |reply: &str| match reply {
         "" => Err("enter the URL of the database"),
         url => Ok(url.to_owned()),
     };
     let url = prompt
-        .required(None, "--database <URL>", question, parse)
+        .required_secret("--database <URL>", question, parse)
         .await?;
     properties.insert(URL.to_owned(), url);
     if has_tables {

@@ -1,7 +1,8 @@
-//! `connector`: create, list, status, alter, set-owner, pause, resume, restart, doctor, resnapshot, delete.
+//! `connector`: create, list, status, alter, set-owner, pause, resume, restart, doctor, resnapshot, offsets, delete.
 
 mod arguments;
 mod create;
+mod offsets;
 mod render;
 mod variables;
 
@@ -15,7 +16,7 @@ use flotilla_client::{Admin, WorkName};
 use crate::access::OwnerArgs;
 use crate::context::Context;
 use crate::error::CommandError;
-use crate::output::OutputFormat;
+use crate::output::{OutputFormat, one_line};
 use crate::prompt::{Ask, prompt};
 use crate::topics::pairs;
 use crate::{Exit, GlobalOptions, Output};
@@ -29,14 +30,14 @@ pub(crate) async fn run(
     command: ConnectorCommand,
     context: Context<'_>,
 ) -> Result<Exit, CommandError> {
-    let Context {
-        global,
-        input,
-        output,
-        user,
-    } = context;
-    let format = global.output;
+    let global = context.global;
+    let (input, user) = (&mut *context.input, &mut *context.user);
+    let (output, format) = (&mut *context.output, global.output);
     match command {
+        ConnectorCommand::Offsets(args) => return offsets::show(&args.name, context).await,
+        ConnectorCommand::SetOffsets(args) => return offsets::set(args, context).await,
+        ConnectorCommand::ResetOffsets(args) => return offsets::reset(args, context).await,
+        ConnectorCommand::DropSlot(args) => return offsets::drop_slot(args, context).await,
         ConnectorCommand::Create(args) => {
             create(*args, global, input, user, output).await?;
         }
@@ -98,7 +99,7 @@ pub(crate) async fn run(
         }
         ConnectorCommand::Delete(args) => {
             let question = format!(
-                "Delete connector {} and its replication slot (y/n)",
+                "Delete connector {}, and its replication slot unless slot.drop.on.stop is false (y/n)",
                 args.name
             );
             let prompt = prompt(user, output, "");
@@ -119,21 +120,23 @@ async fn create(
     output: &mut Output,
 ) -> Result<(), CommandError> {
     let usage = "flotilla connector create <NAME> --database <URL> [OPTIONS]";
-    let (is_dry_run, format) = (args.dry_run, global.output);
     let new = create::complete(args, input, prompt(user, output, usage)).await?;
-    let name = &new.name;
+    let (name, is_dry_run) = (new.name.clone(), new.dry_run);
     let admin = global.admin().await?;
-    let created = admin.create_connector(name, new.properties, is_dry_run);
     let operation = format!("create connector {name}");
-    let mut created = created.await.map_err(CommandError::cluster(operation))?;
+    let created = admin.create_connector_with(new).await;
+    let created = created.map_err(CommandError::cluster(operation))?;
     if is_dry_run {
         render::warnings(&created, output);
-        return render::done(name, "the configuration is valid", format, output);
+        return render::done(&name, "the configuration is valid", global.output, output);
     }
-    if new.is_paused {
-        created = change_paused(name, true, &admin).await?;
+    render::connector(&created, global.output, output)?;
+    if !created.is_paused
+        && let Some(warning) = create::wait_for_start(&admin, &name).await
+    {
+        output.note(one_line(&format!("warning: {warning}")));
     }
-    render::connector(&created, format, output)
+    Ok(())
 }
 
 async fn alter(

@@ -14,7 +14,8 @@
 use std::collections::BTreeMap;
 
 use flotilla_cdc_config::{
-    ConnectorFile, ConnectorFileError, ConnectorSettings, PropertyErrors, PropertyMessage,
+    ConnectorFile, ConnectorFileError, ConnectorSettings, Generation, PropertyErrors,
+    PropertyMessage,
 };
 use flotilla_client::WorkName;
 use flotilla_client::admin::ConnectorSpec;
@@ -88,6 +89,18 @@ fn read_one(
         Ok(parsed) => {
             let found = parsed.warnings.into_iter();
             warnings.extend(found.map(|warning| (position_of(&warning.property), warning)));
+        }
+        // Only the cluster knows whether the connector has these properties already.
+        Err(errors)
+            if Generation::Earlier
+                .check(name.as_str(), &properties)
+                .is_ok() =>
+        {
+            warnings.extend(errors.0.into_iter().map(|mut error| {
+                error.message +=
+                    "; the cluster refuses this unless the connector exists and is unchanged";
+                (position_of(&error.property), error)
+            }));
         }
         Err(errors) => {
             add_errors(errors, &positions, position, diagnostics);

@@ -4,11 +4,27 @@ use std::io::{self, IsTerminal};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
 /// A source of replies, one line at a time.
 pub(crate) trait Ask: Send {
     /// The next line without its line end; `None` at the end of the input.
     fn read_line(&mut self) -> BoxFuture<'_, io::Result<Option<String>>>;
+
+    /// Does not show what is typed until the result is dropped.
+    fn hide_input(&mut self) -> io::Result<Option<HiddenInput>> {
+        Ok(None)
+    }
+}
+
+/// Restores the settings of the terminal, even if the command is interrupted.
+pub(crate) struct HiddenInput(Termios);
+
+impl Drop for HiddenInput {
+    fn drop(&mut self) {
+        // The terminal may be gone.
+        let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
+    }
 }
 
 /// The user at the terminal.
@@ -33,6 +49,15 @@ impl Ask for Terminal {
         reading
             .map(|read| read.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic())))
             .boxed()
+    }
+
+    fn hide_input(&mut self) -> io::Result<Option<HiddenInput>> {
+        let shown = tcgetattr(io::stdin())?;
+        let mut hidden = shown.clone();
+        hidden.local_modes.remove(LocalModes::ECHO);
+        hidden.local_modes.insert(LocalModes::ECHONL);
+        tcsetattr(io::stdin(), OptionalActions::Now, &hidden)?;
+        Ok(Some(HiddenInput(shown)))
     }
 }
 

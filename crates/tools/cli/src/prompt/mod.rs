@@ -79,6 +79,21 @@ impl<'a> Prompt<'a> {
         }
     }
 
+    /// Like [`Self::required`], for a value that the terminal must not show.
+    pub(crate) async fn required_secret<T, E: Display>(
+        &mut self,
+        argument: &str,
+        question: &str,
+        parse: impl Fn(&str) -> Result<T, E>,
+    ) -> Result<T, CommandError> {
+        let hidden = self.user.as_deref_mut().map(Ask::hide_input).transpose();
+        let _hidden = hidden.map_err(|source| CommandError::Read {
+            name: "the answer".to_owned(),
+            source,
+        })?;
+        self.required(None, argument, question, parse).await
+    }
+
     /// The reply of the user. An empty reply means `default`.
     pub(crate) async fn ask<T, E: Display>(
         &mut self,

@@ -97,12 +97,11 @@ fn command(node: &NodePlan) -> io::Result<Command> {
         // Ctrl-C must reach this process only, which then stops the nodes gracefully.
         .process_group(0)
         .kill_on_drop(true);
-    // Environment variables with settings of a single node must not apply to all nodes.
+    // Environment variables with settings of a single node must not apply to all nodes. Secrets are no settings.
     for (name, _) in env::vars_os() {
-        if name
-            .to_str()
-            .is_some_and(|name| name.starts_with("FLOTILLA_"))
-        {
+        if name.to_str().is_some_and(|name| {
+            name.starts_with("FLOTILLA_") && !name.starts_with("FLOTILLA_SECRET_")
+        }) {
             command.env_remove(name);
         }
     }

@@ -5,14 +5,16 @@
 
 mod secrets;
 
-use flotilla_client::admin::{AccessQuestion, ConnectorDescription, Owned, WorkOwner};
+use flotilla_client::admin::{
+    AccessQuestion, ConnectorDescription, ConnectorDetails, Owned, WorkOwner,
+};
 use flotilla_client::{Admin, Client, TopicName};
 use flotilla_types::internal_names;
 
 pub(crate) use self::secrets::Secrets;
 use crate::error::CaptureError;
 
-pub(crate) type OwnedConnector = Owned<ConnectorDescription>;
+pub(crate) type OwnedConnector = Owned<ConnectorDescription, ConnectorDetails>;
 
 /// The access of one owner to topics.
 #[derive(Clone)]

@@ -73,10 +73,12 @@ impl Status {
         let (phase, detail) = match observed.failure {
             Some(failure) => (ConnectorPhase::Failing, failure),
             None if is_copying => (ConnectorPhase::Copying, warning.as_str()),
-            None if settings.copy == CopyMode::InitialOnly => (
-                ConnectorPhase::Stopped,
-                "all rows are copied, and snapshot.mode is initial_only",
-            ),
+            None if settings.copy == CopyMode::InitialOnly => {
+                let done = "all rows are copied, and snapshot.mode is initial_only";
+                let separator = if warning.is_empty() { "" } else { "; " };
+                let detail = format!("{done}{separator}{warning}");
+                return self.report.set_finished(&detail);
+            }
             None => (ConnectorPhase::Streaming, warning.as_str()),
         };
         self.report.set_phase(phase, detail);

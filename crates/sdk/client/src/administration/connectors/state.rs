@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::connector_state::Phase;
 
-use super::millis;
+use crate::administration::millis;
 use crate::{NodeId, Timestamp};
 
 /// The state of a connector. It is about one second old.
@@ -109,13 +109,19 @@ impl ConnectorPhase {
 impl ConnectorState {
     /// Encodes the state for [`JobOwnership::report`](crate::JobOwnership::report) of the connector's job.
     pub fn to_report(&self) -> Bytes {
+        self.to_message().to_bytes()
+    }
+
+    /// For fields that this type does not have.
+    #[doc(hidden)]
+    pub fn to_message(&self) -> v1::ConnectorState {
         let copies = self.copies.iter().map(|copy| v1::TableCopy {
             table: copy.table.clone(),
             rows: copy.rows,
             rows_estimated: copy.rows_estimated,
             done_in_ms: copy.done_in.map(millis),
         });
-        let state = v1::ConnectorState {
+        v1::ConnectorState {
             node: self.node.get(),
             phase: self.phase.write().into(),
             detail: self.detail.clone(),
@@ -134,8 +140,8 @@ impl ConnectorState {
             dead_lettered: self.counts.dead_lettered,
             transactions: self.counts.transactions,
             copies: copies.collect(),
-        };
-        state.to_bytes()
+            ..v1::ConnectorState::default()
+        }
     }
 
     pub(super) fn read(state: v1::ConnectorState) -> Self {

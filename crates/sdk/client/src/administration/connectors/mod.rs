@@ -1,5 +1,10 @@
 //! Connectors: create, change, list, copy again and diagnose.
 
+mod details;
+mod lifecycle;
+mod offsets;
+mod state;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -7,16 +12,21 @@ use flotilla_protocol::v1::connector_request::{CopyAgain, Kind, Restart};
 use flotilla_protocol::v1::connectors_client::ConnectorsClient;
 use flotilla_protocol::v1::diagnose_connector_response::Level;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::{ErrorCode, Timestamp, WorkName};
+use flotilla_types::{Timestamp, WorkName};
 
+pub use self::details::{ConnectorActivity, ConnectorDetails, KeptSlot};
+pub use self::lifecycle::NewConnector;
+pub use self::offsets::{ConnectorOffset, OffsetChange, PartialTransaction};
+pub use self::state::{ChangeCounts, ConnectorPhase, ConnectorState, TableCopy};
 use super::Admin;
-use super::connector_state::ConnectorState;
 use super::owners::{Owned, WorkOwner, without_owners};
 use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel};
 
 /// Time for the node that captures to ask its database.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
+
+type OwnedConnector = Owned<ConnectorDescription, ConnectorDetails>;
 
 /// The configuration and the state of a connector, which writes the changes of PostgreSQL tables to topics.
 #[derive(Clone, Debug, PartialEq)]
@@ -89,17 +99,9 @@ impl Admin {
         properties: BTreeMap<String, String>,
         dry_run: bool,
     ) -> Result<ConnectorDescription, ClientError> {
-        let request = v1::CreateConnectorRequest {
-            name: name.to_string(),
-            properties,
-            dry_run,
-        };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { connectors_client(channel).create_connector(request).await }
-        };
-        let response = self.core.call(Repeat::IfDefinite, send).await?;
-        read_response(response.connector)
+        let mut new = NewConnector::new(name.clone(), properties);
+        new.dry_run = dry_run;
+        self.create_connector_with(new).await
     }
 
     pub async fn alter_connector(
@@ -113,7 +115,15 @@ impl Admin {
             reset: change.reset,
             replace: change.replaces,
             paused: change.paused,
+            stopped: false,
         };
+        self.send_change(request).await
+    }
+
+    async fn send_change(
+        &self,
+        request: v1::AlterConnectorRequest,
+    ) -> Result<ConnectorDescription, ClientError> {
         let send = |channel, timeout| {
             let request = within(timeout, request.clone());
             async move { connectors_client(channel).alter_connector(request).await }
@@ -123,7 +133,7 @@ impl Admin {
     }
 
     /// Drops the replication slot of a connector and deletes it. With `force`, also deletes it if the slot cannot be
-    /// dropped. Returns what was done in the database. The topics are kept.
+    /// dropped. Returns what was done in the database. The topics are kept, and with `slot.drop.on.stop=false` the slot too.
     pub async fn delete_connector(
         &self,
         name: &WorkName,
@@ -132,7 +142,15 @@ impl Admin {
         let request = v1::DeleteConnectorRequest {
             name: name.to_string(),
             force,
+            drop_later: false,
         };
+        self.send_deletion(request).await
+    }
+
+    async fn send_deletion(
+        &self,
+        request: v1::DeleteConnectorRequest,
+    ) -> Result<String, ClientError> {
         let send = |channel, timeout| {
             let request = within(timeout, request.clone());
             async move { connectors_client(channel).delete_connector(request).await }
@@ -144,18 +162,16 @@ impl Admin {
 
     /// Lists all connectors with their last reported state, sorted by name.
     pub async fn list_connectors(&self) -> Result<Vec<ConnectorDescription>, ClientError> {
-        self.find_connectors(Vec::new()).await.map(without_owners)
+        self.find_connectors(Vec::new(), false)
+            .await
+            .map(without_owners)
     }
 
     pub async fn describe_connector(
         &self,
         name: &WorkName,
     ) -> Result<ConnectorDescription, ClientError> {
-        let mut found = self.find_connectors(vec![name.to_string()]).await?;
-        found.pop().map(|owned| owned.work).ok_or_else(|| {
-            let message = format!("there is no connector {name}");
-            ApiError::new(ErrorCode::UnknownConnector, message).into()
-        })
+        Ok(self.describe_connector_details(name).await?.0)
     }
 
     /// Sends a request to the node that captures the changes. Returns the number of the request, which is listed until
@@ -221,7 +237,7 @@ impl Admin {
         known_version: u64,
         wait: Duration,
         sealed_secrets: bool,
-    ) -> Result<(u64, Vec<Owned<ConnectorDescription>>), ClientError> {
+    ) -> Result<(u64, Vec<OwnedConnector>), ClientError> {
         let send = |channel, timeout: Duration| {
             // Leaves time for the response.
             let wait = wait.min(timeout / 2);
@@ -262,10 +278,17 @@ impl Admin {
     pub(crate) async fn find_connectors(
         &self,
         names: Vec<String>,
-    ) -> Result<Vec<Owned<ConnectorDescription>>, ClientError> {
+        with_deleted: bool,
+    ) -> Result<Vec<OwnedConnector>, ClientError> {
         let send = |channel, timeout| {
             let names = names.clone();
-            let request = within(timeout, v1::ListConnectorsRequest { names });
+            let request = within(
+                timeout,
+                v1::ListConnectorsRequest {
+                    names,
+                    with_deleted,
+                },
+            );
             async move { connectors_client(channel).list_connectors(request).await }
         };
         let response = self.core.call(Repeat::Always, send).await?;
@@ -316,9 +339,10 @@ fn read_response(connector: Option<v1::Connector>) -> Result<ConnectorDescriptio
     read_connector(connector.ok_or_else(|| ClientError::missing("the connector"))?)
 }
 
-fn read_owned(mut connector: v1::Connector) -> Result<Owned<ConnectorDescription>, ClientError> {
+fn read_owned(mut connector: v1::Connector) -> Result<OwnedConnector, ClientError> {
     Ok(Owned {
         owner: WorkOwner::read(connector.owner.take(), &connector.creator),
+        details: ConnectorDetails::read(&connector),
         work: read_connector(connector)?,
     })
 }

@@ -1,0 +1,44 @@
+//! Properties that say how a connector begins and ends, and how it is controlled from its database.
+
+use crate::property::{Property, PropertyGroup, PropertyKind};
+
+const fn capture(kind: PropertyKind, name: &'static str, documentation: &'static str) -> Property {
+    Property::new(PropertyGroup::Capture, kind, name, documentation)
+}
+
+pub(super) const PROPERTIES: &[Property] = &[
+    capture(
+        PropertyKind::Boolean,
+        "slot.adopt",
+        "Takes over the existing slot `slot.name`, and continues at the position of the slot. Tables are copied as \
+         `snapshot.mode` says. A connector whose offsets are set does not need this.",
+    )
+    .or("false")
+    .one_of(&["true", "false"]),
+    capture(
+        PropertyKind::Boolean,
+        "slot.drop.on.stop",
+        "With `false`, the slot is kept when the connector is deleted, and a new connector with the same name and owner \
+         continues where it was. Otherwise the slot is dropped then, but never when the connector stops.",
+    )
+    .one_of(&["true", "false"]),
+    capture(
+        PropertyKind::List,
+        "replica.identity.autoset.values",
+        "Captured tables that the connector gives `REPLICA IDENTITY FULL`, so that `before` has all columns: regular \
+         expressions for `schema.table`, each followed by `:FULL`, with commas between.",
+    ),
+    Property::new(
+        PropertyGroup::Copy,
+        PropertyKind::String,
+        "signal.data.collection",
+        "Table whose new rows start and stop copies, as `schema.table`.",
+    ),
+    Property::new(
+        PropertyGroup::Copy,
+        PropertyKind::List,
+        "signal.enabled.channels",
+        "Where signals are read. Only `source`, the table, is supported.",
+    )
+    .or("source"),
+];
