@@ -127,6 +127,10 @@ example-outbox: dev ## Run the outbox example, kill its parts, and compare order
 example-outbox-kafka: dev ## The same with Kafka Connect, Debezium and a Kafka consumer, at the ports 29092 and 8083 (needs Java and Maven)
 	@FLOTILLA_BIN=$(BINARY) FLOTILLA_PORT=27400 WORKER=kafka CAPTURE=debezium examples/outbox/run
 
+.PHONY: move-from-debezium
+move-from-debezium: dev ## Take over from Debezium under load, and count lost and repeated changes (ROWS=; needs Java, Maven and PostgreSQL)
+	@FLOTILLA_BIN=$(BINARY) FLOTILLA_PORT=27400 examples/debezium/move
+
 .PHONY: example-outbox-docker
 example-outbox-docker: image dev ## The same with the databases and Flotilla in containers
 	@.ci/with-docker bash -c 'POSTGRES_IMAGE=$$(cluster/database/make-image) CONTAINERS=1 FLOTILLA_BIN=$(BINARY) \
