@@ -56,6 +56,8 @@ CHAOS = FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(NODE_DIRECTORY)/chaos
 # History, report and log of the last run.
 CHAOS_OUT := $(CACHE)/chaos
 
+CONNECT_CLASSES := $(CACHE)/transformations
+
 CARGO_DENY_VERSION := 0.20.2
 CARGO_DENY_ROOT := $(CACHE)/tools/cargo-deny-$(CARGO_DENY_VERSION)
 CARGO_DENY := $(CARGO_DENY_ROOT)/bin/cargo-deny
@@ -96,6 +98,13 @@ reference: dev ## Write the generated pages in docs/, and the dashboards
 	@WRITE_REFERENCE_PAGES=1 $(INTEGRATION) reference_pages_match_the_code
 	@$(BINARY) generate dashboards --directory cluster/monitoring/grafana >/dev/null
 	@git status --short docs cluster/monitoring
+
+.PHONY: reference-transformations
+reference-transformations: ## Record what Kafka Connect makes of the chains in tests/transformations (needs Java and Maven)
+	@mvn --quiet --batch-mode --file tests/transformations/pom.xml dependency:copy-dependencies -DoutputDirectory=$(CONNECT_CLASSES)
+	@javac -encoding UTF-8 -classpath '$(CONNECT_CLASSES)/*' -d $(CONNECT_CLASSES) tests/transformations/*.java
+	@java -Duser.timezone=UTC -classpath '$(CONNECT_CLASSES):$(CONNECT_CLASSES)/*' Reference tests/transformations
+	@git status --short tests/transformations
 
 .PHONY: clean
 clean: ## Delete the build of the workspace; RocksDB is kept

@@ -4,3 +4,4 @@ pub(crate) mod changes;
 mod connect_rest;
 mod second_decoder;
 mod starts;
+mod transformations;

@@ -61,11 +61,12 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("kafka", &["batch", "client", "config", "identity", "ingress", "net", "types"]),
     ("text", &["client", "ingress", "net", "types"]),
     // workers
-    ("cdc", &["cdc-config", "client", "compute", "json", "net", "postgres", "protocol", "secrets", "types", "worker"]),
+    ("cdc", &["cdc-config", "client", "compute", "json", "net", "postgres", "protocol", "secrets", "transforms", "types", "worker"]),
     ("monitor", &["client"]),
     ("postgres", &["net", "types"]),
     ("push", &["client", "compute", "config", "filter", "net", "otlp", "secrets", "types", "worker"]),
     ("scheduler", &["batch", "client", "protocol", "types", "worker"]),
+    ("transforms", &["cdc-config", "json"]),
     ("worker", &["client", "types"]),
     // tools
     ("cli", &["api-json", "batch", "cdc-config", "client", "config", "doctor", "encoding", "identity", "json", "net", "schema", "types"]),
@@ -135,6 +136,7 @@ const PURE: &[&str] = &[
     "filter",
     "cdc-config",
     "regex-cost",
+    "transforms",
 ];
 const IMPURE: &[&str] = &[
     "crossbeam-channel",

@@ -50,7 +50,7 @@ pub fn check(connector_name: &str, written: &Properties) -> Vec<PropertyReport> 
         let options = match transform.kind {
             TransformKind::EventRouter => properties::OUTBOX_OPTIONS,
             TransformKind::NewRecordState => properties::ROW_OPTIONS,
-            TransformKind::RegexRouter | TransformKind::Other => &[],
+            TransformKind::RegexRouter | TransformKind::Chained(_) | TransformKind::Other => &[],
         };
         known.extend(options.iter().map(|option| {
             (

@@ -4,19 +4,18 @@ pub(crate) use flotilla_regex_cost::Case;
 use flotilla_regex_cost::Estimate;
 use regex::{Regex, RegexBuilder};
 
-use crate::NamePattern;
 use crate::limits::{
-    CONNECTOR_EXPRESSION_BYTES_MAX, CONNECTOR_PROGRAMS_BYTES_MAX, RENAMING_BYTES_MAX,
-    RENAMING_GROUPS_MAX,
+    CONNECTOR_EXPRESSION_BYTES_MAX, CONNECTOR_LOOK_AHEADS_MAX, CONNECTOR_PROGRAMS_BYTES_MAX,
+    RENAMING_BYTES_MAX, RENAMING_GROUPS_MAX,
 };
+use crate::look_ahead;
+use crate::pattern::{Expression, LookAhead, NamePattern};
 
 /// Length at which an expression is cut in an error.
 const EXCERPT_BYTES_MAX: usize = 200;
 
 /// Parts of Java's regular expressions that would need another engine.
-const UNSUPPORTED: [(&str, &str); 6] = [
-    ("(?=", "look-ahead"),
-    ("(?!", "look-ahead"),
+const UNSUPPORTED: [(&str, &str); 4] = [
     ("(?<=", "look-behind"),
     ("(?<!", "look-behind"),
     ("(?>", "atomic groups"),
@@ -26,6 +25,7 @@ const UNSUPPORTED: [(&str, &str); 6] = [
 /// Compiles the expressions of one connector. Each one is paid for before it is compiled.
 pub(crate) struct Compiler {
     bytes_left: u64,
+    look_aheads_left: usize,
     /// Without it, expressions are only checked, and the results match nothing but the empty text.
     compiles: bool,
     /// See [`Self::lenient`].
@@ -36,6 +36,7 @@ impl Compiler {
     pub(crate) const fn new() -> Self {
         Self {
             bytes_left: CONNECTOR_PROGRAMS_BYTES_MAX,
+            look_aheads_left: CONNECTOR_LOOK_AHEADS_MAX,
             compiles: true,
             is_lenient: false,
         }
@@ -59,9 +60,9 @@ impl Compiler {
     }
 
     /// An expression that has to match a whole text, with its groups.
-    pub(crate) fn whole(&mut self, expression: &str, case: Case) -> Result<Regex, String> {
+    pub(crate) fn whole(&mut self, expression: &str, case: Case) -> Result<Expression, String> {
         refuse_long(expression)?;
-        let translated = translate(expression)?;
+        let (translated, look_aheads) = self.translate(expression, case)?;
         let estimate = self.pay(expression, &translated, case)?;
         let memory = estimate
             .bytes()
@@ -75,12 +76,17 @@ impl Compiler {
             ));
         }
         let built = self.build(&translated, case);
-        built.map_err(|reason| invalid(expression, &reason))
+        let regex = built.map_err(|reason| invalid(expression, &reason))?;
+        Ok(Expression { regex, look_aheads })
     }
 
     /// Translates the text that replaces a match of an expression from [`Self::whole`]. An expression that was not compiled
     /// has no groups, so the references to them stay as they are.
-    pub(crate) fn replacement(&self, text: &str, expression: &Regex) -> Result<String, String> {
+    pub(crate) fn replacement(
+        &self,
+        text: &str,
+        expression: &Expression,
+    ) -> Result<String, String> {
         if text.len() > RENAMING_BYTES_MAX && !self.is_lenient {
             return Err(format!(
                 "has {} bytes, but the limit is {RENAMING_BYTES_MAX}",
@@ -88,7 +94,7 @@ impl Compiler {
             ));
         }
         if self.compiles {
-            replacement(text, expression)
+            replacement(text, &expression.regex)
         } else {
             Ok(text.replace('\\', ""))
         }
@@ -97,18 +103,44 @@ impl Compiler {
     /// Expressions with commas between, of which one has to match a whole name. `None` if the list is empty.
     pub(crate) fn names(&mut self, list: &str) -> Result<Option<NamePattern>, String> {
         refuse_long(list)?;
-        let mut alternatives = Vec::new();
+        let (mut alternatives, mut expressions) = (Vec::new(), Vec::new());
         for expression in split_list(list) {
-            let translated = translate(&expression)?;
+            let (translated, look_aheads) = self.translate(&expression, Case::Ignored)?;
             let estimate = self.pay(&expression, &translated, Case::Ignored)?;
-            alternatives.push(format!("(?:{})", estimate.without_groups()));
+            if look_aheads.is_empty() {
+                alternatives.push(format!("(?:{})", estimate.without_groups()));
+            } else {
+                let built = self.build(&estimate.without_groups(), Case::Ignored);
+                let regex = built.map_err(|reason| invalid(&expression, &reason))?;
+                expressions.push(Expression { regex, look_aheads });
+            }
         }
-        if alternatives.is_empty() {
-            return Ok(None);
+        if !alternatives.is_empty() {
+            let built = self.build(&alternatives.join("|"), Case::Ignored);
+            expressions.push(built.map_err(|reason| invalid(list, &reason))?.into());
         }
-        let built = self.build(&alternatives.join("|"), Case::Ignored);
-        let expression = built.map_err(|reason| invalid(list, &reason))?;
-        Ok(Some(NamePattern { expression }))
+        Ok((!expressions.is_empty()).then_some(NamePattern(expressions)))
+    }
+
+    /// The expression for the crate `regex`, and its compiled look-aheads.
+    fn translate(
+        &mut self,
+        written: &str,
+        case: Case,
+    ) -> Result<(String, Vec<LookAhead<Regex>>), String> {
+        let separated = look_ahead::separate(&translate(written)?, self.look_aheads_left);
+        let (translated, look_aheads) =
+            separated.map_err(|reason| format!("`{}`: {reason}", excerpt(written)))?;
+        self.look_aheads_left -= look_aheads.len();
+        let compiled = look_aheads.iter().map(|ahead| {
+            let estimate = self.pay(written, &ahead.expression, case)?;
+            let built = self.build(&estimate.without_groups(), case);
+            Ok(LookAhead {
+                expression: built.map_err(|reason| invalid(written, &reason))?,
+                is_negative: ahead.is_negative,
+            })
+        });
+        Ok((translated, compiled.collect::<Result<_, String>>()?))
     }
 
     /// Also checks the syntax by itself, so that the error does not speak of the anchors, and parentheses cannot end the group
@@ -351,7 +383,7 @@ mod tests {
         Compiler::new().names(list)
     }
 
-    fn whole(expression: &str, case: Case) -> Result<Regex, String> {
+    fn whole(expression: &str, case: Case) -> Result<Expression, String> {
         Compiler::new().whole(expression, case)
     }
 
@@ -399,6 +431,11 @@ mod tests {
             ("public.(?<kind>x)\\_y", "public.x_y", true),
             ("public.a{1\\,2}", "public.aa", true),
             ("a|b", "ab", false),
+            ("public\\.(?!tmp_|x$).*", "public.TMP_1", false),
+            ("public\\.(?!tmp_|x$).*", "public.xy", true),
+            ("^(?!.*_old$)(?=p).*, a_old", "a_old", true),
+            ("^(?!.*_old$)(?=p).*, a_old", "p_old", false),
+            ("^(?!.*_old$)(?=p).*, a_old", "q", false),
             ("[^.]+\\.outbox[+]?", "x.outbox+", true),
         ] {
             let pattern = names(list).unwrap().unwrap();
@@ -412,7 +449,7 @@ mod tests {
         for (expression, message) in [
             ("a*+", "possessive quantifier"),
             ("a{2}+", "possessive quantifier"),
-            ("(?!pg_).*", "look-ahead"),
+            (".*(?!pg_)x", "look-ahead"),
             ("(?<!a)b", "look-behind"),
             ("(a)\\1", "back reference"),
             ("*", "repetition operator missing expression"),
@@ -429,7 +466,7 @@ mod tests {
 
     #[test]
     fn replacements_use_java_group_syntax() {
-        let expression = whole("(a)(?<rest>.*)", Case::Sensitive).unwrap();
+        let expression = whole("(a)(?!x)(?<rest>.*)", Case::Sensitive).unwrap();
         for (text, expected) in [
             ("$1_x", "a_x"),
             ("$12", "a2"),
@@ -437,7 +474,7 @@ mod tests {
             ("\\$1", "$1"),
             ("plain", "plain"),
         ] {
-            let replacement = replacement(text, &expression).unwrap();
+            let replacement = replacement(text, &expression.regex).unwrap();
             assert_eq!(
                 expression.replace("abc", replacement.as_str()),
                 expected,
@@ -445,7 +482,7 @@ mod tests {
             );
         }
         for text in ["$3", "$x", "${other}", "x\\"] {
-            assert!(replacement(text, &expression).is_err(), "{text}");
+            assert!(replacement(text, &expression.regex).is_err(), "{text}");
         }
     }
 }

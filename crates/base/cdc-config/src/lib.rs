@@ -5,6 +5,7 @@
 //!
 //! This crate is deterministic and does not know what a connector does with its settings.
 
+mod chain;
 mod check;
 mod columns;
 mod converters;
@@ -12,6 +13,7 @@ mod expressions;
 mod file;
 mod lifecycle;
 pub mod limits;
+mod look_ahead;
 mod message;
 mod names;
 mod outbox;
@@ -19,12 +21,12 @@ mod parse;
 #[cfg(test)]
 mod parse_test;
 mod passwords;
+mod pattern;
 mod placeholders;
 mod properties;
 mod property;
 mod reader;
 mod renaming;
-mod rows;
 mod secrets;
 mod settings;
 mod stored;
@@ -36,20 +38,27 @@ mod url;
 
 use std::collections::BTreeMap;
 
+pub use chain::{
+    Action, CastType, Casts, Chain, Condition, Converter, Converters, DeletedRows, Edit,
+    EventField, FieldPath, FieldSelection, HeaderFields, Inserted, InsertedField, LogicalTable,
+    Predicate, RowEvents, Side, Step,
+};
 pub use check::{PropertyReport, check, documentation};
 pub use file::{ConnectorFile, ConnectorFileError, InitialState, PropertyChanges};
 pub use message::{PropertyErrors, PropertyMessage};
 pub use parse::Parsed;
+pub use pattern::{Expression, NamePattern};
 pub use placeholders::{Placeholder, PlaceholderSource, placeholders, substitute};
 pub use property::{Generation, Importance, Property, PropertyGroup, PropertyKind, Support};
+pub use renaming::Renaming;
 pub use secrets::{HIDDEN, holds_secret, is_secret, shown};
 pub use settings::Lifecycle;
 pub use settings::{
     BinaryMode, ColumnMask, ColumnRule, ConnectorSettings, CopyMode, Database, DecimalMode,
-    DeletedRows, EventField, EventFormat, HstoreMode, IntervalMode, KeyColumns, MessageSelection,
-    NamePattern, OnError, OnInvalidOperation, Operation, Outbox, OutboxField, OutboxForm,
-    OutboxPlacement, PlainName, PublicationMode, Renaming, RetainedLog, RetainedLogAction,
-    RowEvents, Selection, TimeMode, TlsMode, TopicNames, ValueModes,
+    EventFormat, HashedNames, HstoreMode, IntervalMode, KeyColumns, MessageSelection, OnError,
+    OnInvalidOperation, Operation, Outbox, OutboxField, OutboxForm, OutboxPlacement, PlainName,
+    PublicationMode, RetainedLog, RetainedLogAction, Selection, TimeMode, TlsMode, TopicNames,
+    ValueModes,
 };
 pub use syntax::SyntaxError;
 pub use topic_patterns::TopicPatterns;

@@ -9,6 +9,8 @@ pub const CONNECTOR_EXPRESSION_BYTES_MAX: usize = 64 << 10;
 /// Maximum estimated size of all compiled regular expressions of a connector, in bytes. A character counts 128 bytes, a `\w`
 /// 64 KiB, and a repetition multiplies them.
 pub const CONNECTOR_PROGRAMS_BYTES_MAX: u64 = 32 << 20;
+/// Maximum number of look-aheads in all regular expressions of a connector.
+pub const CONNECTOR_LOOK_AHEADS_MAX: usize = 64;
 /// Maximum number of groups in a regular expression that renames topics.
 pub const RENAMING_GROUPS_MAX: usize = 32;
 /// Maximum length of the replacement that renames topics, in bytes. Names are cut to this length before and after each

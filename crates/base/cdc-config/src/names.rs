@@ -38,8 +38,8 @@ fn with_hash(mut name: String, connector: &str) -> String {
     name
 }
 
-/// FNV-1a. The name must stay the same in all versions, because the slot holds the position.
-fn hash(text: &str) -> u32 {
+/// FNV-1a. It must stay the same in all versions, because it is a part of the names of slots and topics.
+pub(crate) fn hash(text: &str) -> u32 {
     text.bytes().fold(0x811c_9dc5, |hash, byte| {
         (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
     })

@@ -1,14 +1,25 @@
 //! Outboxes: `outbox=true`, or a transformation of the type `EventRouter`.
 
+use crate::expressions::Case;
 use crate::reader::Reader;
+use crate::renaming::replace;
 use crate::transforms::{self, Transform, TransformKind};
 use crate::{
-    NamePattern, OnInvalidOperation, Outbox, OutboxField, OutboxPlacement, Renaming, converters,
-    properties,
+    Expression, NamePattern, OnInvalidOperation, Outbox, OutboxField, OutboxPlacement, Renaming,
+    converters, properties,
 };
 
 /// Tables with `outbox` in their name.
 const ANY_OUTBOX: &str = "[^.]*\\.[^.]*outbox[^.]*";
+const ADVICE: &str = "set `outbox.tables` to the tables instead";
+
+impl Outbox {
+    /// The name of the topic of an event. A value that the regular expression does not match is the name itself.
+    pub fn topic_of(&self, route: &str) -> String {
+        let topic = replace(&self.topic_expression, &self.topic_replacement, route);
+        Renaming::apply_all(&self.renaming, &topic)
+    }
+}
 
 pub(crate) fn read(reader: &mut Reader, topic_prefix: &str) -> Option<Outbox> {
     transforms::check(reader);
@@ -34,6 +45,7 @@ pub(crate) fn read(reader: &mut Reader, topic_prefix: &str) -> Option<Outbox> {
         None => Vec::new(),
     };
     let mut outbox = read_options(reader, &prefix, tables, renaming)?;
+    outbox.other_topics = router.and_then(|router| read_other_topics(reader, &router));
     topic_prefix.clone_into(&mut outbox.prefix);
     Some(outbox)
 }
@@ -72,9 +84,10 @@ fn read_tables(reader: &mut Reader, router: Option<&Transform>) -> Option<NamePa
     }
     let predicate = router.map(|router| format!("{}predicate", router.prefix()));
     if let Some(property) = predicate
+        && !router.is_some_and(|router| is_negated(reader, router))
         && let Some(predicate) = reader.known(&property).map(str::to_owned)
     {
-        let pattern = read_predicate(reader, &predicate, router);
+        let pattern = read_predicate(reader, &predicate);
         let pattern = pattern.and_then(|pattern| reader.compiler.names(&pattern));
         return pattern.unwrap_or_else(|message| {
             reader.error(property, message);
@@ -102,28 +115,53 @@ fn read_tables(reader: &mut Reader, router: Option<&Transform>) -> Option<NamePa
         .flatten()
 }
 
+fn is_negated(reader: &Reader, router: &Transform) -> bool {
+    let negate = reader.given(&format!("{}negate", router.prefix()));
+    negate.is_some_and(|negate| negate.eq_ignore_ascii_case("true"))
+}
+
+/// The topics that a negated predicate keeps from the router, such as that of heartbeats.
+fn read_other_topics(reader: &mut Reader, router: &Transform) -> Option<Expression> {
+    if !is_negated(reader, router) || reader.given("outbox.tables").is_some() {
+        return None;
+    }
+    let property = format!("{}predicate", router.prefix());
+    let prefix = format!("predicates.{}.", reader.known(&property)?);
+    let class = reader.given(&format!("{prefix}type")).unwrap_or_default();
+    let pattern = format!("{prefix}pattern");
+    let (property, message) = match class.rsplit('.').next() {
+        // Tombstones have no event anyway.
+        Some("RecordIsTombstone") => return None,
+        Some("TopicNameMatches") if reader.given(&pattern).is_some() => {
+            let written = reader.known(&pattern)?.to_owned();
+            match reader.compiler.whole(&written, Case::Sensitive) {
+                Ok(expression) => return Some(expression),
+                Err(message) => (pattern, message),
+            }
+        }
+        Some("TopicNameMatches") => (pattern, "is required".to_owned()),
+        _ => (
+            property,
+            format!("only `TopicNameMatches` is supported; {ADVICE}"),
+        ),
+    };
+    reader.error(property, message);
+    None
+}
+
 /// A predicate selects names of topics, which are those of tables after the prefix.
-fn read_predicate(
-    reader: &Reader,
-    predicate: &str,
-    router: Option<&Transform>,
-) -> Result<String, String> {
-    const ADVICE: &str = "set `outbox.tables` to the tables instead";
+fn read_predicate(reader: &Reader, predicate: &str) -> Result<String, String> {
     let class = reader
         .given(&format!("predicates.{predicate}.type"))
         .unwrap_or_default();
     if class.rsplit('.').next() != Some("TopicNameMatches") {
         return Err(format!("only `TopicNameMatches` is supported; {ADVICE}"));
     }
-    let negate = router.map(|router| format!("{}negate", router.prefix()));
-    let is_negated = negate.and_then(|negate| reader.given(&negate));
-    if is_negated.is_some_and(|negated| negated.eq_ignore_ascii_case("true")) {
-        return Err(format!("`negate` is not supported; {ADVICE}"));
-    }
     let property = format!("predicates.{predicate}.pattern");
     let Some(pattern) = reader.given(&property) else {
         return Err(format!("`{property}` is required"));
     };
+    let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
     let prefix = reader.text("topic.prefix").unwrap_or_default();
     let starts = [
         format!("{}\\.", prefix.replace('.', "\\.")),
@@ -165,6 +203,7 @@ fn read_options(
     let column = |reader: &Reader, option: &str| reader.text(&name(option));
     Some(Outbox {
         tables,
+        other_topics: None,
         id: column(reader, "table.field.event.id")?,
         key: column(reader, "table.field.event.key")?,
         payload: column(reader, "table.field.event.payload")?,

@@ -14,7 +14,7 @@ use crate::{
     PropertyMessage, PublicationMode, RetainedLog, RetainedLogAction, Selection, TimeMode, TlsMode,
     ValueModes,
 };
-use crate::{columns, converters, is_secret, names, outbox, properties, rows, topics, url};
+use crate::{columns, converters, is_secret, names, outbox, properties, topics, transforms, url};
 
 /// Settings, with what the user should know about the properties.
 #[derive(Clone, Debug)]
@@ -159,6 +159,7 @@ fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
     let outbox = outbox::read(reader, &topics.prefix);
     let has_outbox = outbox::is_configured(reader);
     let format = read_format(reader, has_outbox);
+    let chain = transforms::read_chain(reader, &format);
     let plugin = reader.choice("plugin.name");
     if plugin != "pgoutput" {
         reader.warn(
@@ -192,7 +193,8 @@ fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
         replication_factor: topics::read_count(reader, "topic.creation.default.replication.factor"),
         cleanup_policy: topics::read_policy(reader),
         outbox,
-        rows: rows::read(reader),
+        rows: transforms::read_rows(reader),
+        chain,
         has_tombstones: reader.flag("tombstones.on.delete"),
         skipped: read_skipped_operations(reader, is_debezium),
         has_transaction_events: reader.flag("provide.transaction.metadata"),
@@ -345,6 +347,7 @@ fn read_value_modes(reader: &mut Reader) -> ValueModes {
             .text("unavailable.value.placeholder")
             .unwrap_or_default(),
         null_is_default: reader.flag("value.converter.replace.null.with.default"),
+        has_unknown_types: reader.flag("include.unknown.datatypes"),
     }
 }
 

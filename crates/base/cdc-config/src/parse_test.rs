@@ -333,12 +333,7 @@ fn the_event_router_has_debeziums_options() {
     ];
     assert_eq!(fields, expected);
     for renaming in [&outbox.renaming[0], &settings.topics.renaming[0]] {
-        assert_eq!(
-            renaming
-                .expression
-                .replace("outbox.event.order", &renaming.replacement),
-            "order_events"
-        );
+        assert_eq!(renaming.apply("outbox.event.order"), "order_events");
     }
 }
 
@@ -460,7 +455,7 @@ fn transformations_that_are_not_supported_are_refused() {
         transforms.unwrap.route.by.field=kind
         transforms.filter.type=io.debezium.transforms.Filter
         transforms.route.type=org.apache.kafka.connect.transforms.RegexRouter
-        transforms.route.regex=(?!x).*
+        transforms.route.regex=.*(?!x)
         transforms.route.replacement=$2
         value.converter=io.confluent.connect.avro.AvroConverter
         value.converter.schema.registry.url=http://registry:8081"

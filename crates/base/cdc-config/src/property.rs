@@ -99,7 +99,12 @@ impl Generation {
 
     /// The default of a property, if it is not that of new connectors.
     pub(crate) fn former_default(self, name: &str) -> Option<&'static str> {
-        (self != Self::Current && name == "errors.tolerance").then_some("all")
+        match name {
+            _ if self == Self::Current => None,
+            "errors.tolerance" => Some("all"),
+            "topic.name.adjustment.mode" => Some("underscore"),
+            _ => None,
+        }
     }
 }
 

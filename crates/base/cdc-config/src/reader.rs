@@ -1,6 +1,6 @@
 //! Reads properties by their definitions, and collects what is wrong with them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::str::FromStr;
 
@@ -14,6 +14,8 @@ const SUGGESTIONS_MAX: usize = 20;
 pub(crate) struct Reader {
     /// Without spaces around the values, and without empty ones.
     values: BTreeMap<String, String>,
+    /// The properties whose values are empty.
+    empty: BTreeSet<String>,
     pub(crate) defaults: Defaults,
     pub(crate) generation: Generation,
     pub(crate) compiler: Compiler,
@@ -27,7 +29,9 @@ impl Reader {
         let values = written
             .iter()
             .map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned()));
+        let empty = values.clone().filter(|(_, value)| value.is_empty());
         let mut reader = Self {
+            empty: empty.map(|(name, _)| name).collect(),
             values: values.filter(|(_, value)| !value.is_empty()).collect(),
             defaults: Defaults::Flotilla,
             generation: Generation::Current,
@@ -91,6 +95,11 @@ impl Reader {
     /// The value as it is written.
     pub(crate) fn given(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(String::as_str)
+    }
+
+    /// Whether the property is written without a value. For most properties, that is the same as leaving it out.
+    pub(crate) fn is_empty(&self, name: &str) -> bool {
+        self.empty.contains(name)
     }
 
     /// The value, unless the node has yet to insert a part of it.

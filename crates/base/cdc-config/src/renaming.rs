@@ -1,28 +1,30 @@
 //! Renames topics. Each renaming can multiply the length of a name, so a few in a row could fill the memory.
 
-use regex::Regex;
-
 use crate::limits::RENAMING_BYTES_MAX;
-use crate::{Outbox, Renaming};
+use crate::pattern::Expression;
+
+/// Renames the topics whose whole name matches.
+#[derive(Clone, Debug)]
+pub struct Renaming {
+    pub expression: Expression,
+    /// For [`regex::Regex::replace`]: `${1}` is the first group.
+    pub replacement: String,
+}
 
 impl Renaming {
-    /// The name after all renamings. It may be invalid or too long.
+    /// The new name. It may be invalid or too long.
+    pub fn apply(&self, name: &str) -> String {
+        replace(&self.expression, &self.replacement, name)
+    }
+
+    /// The name after all renamings.
     pub fn apply_all(renamings: &[Self], name: &str) -> String {
-        renamings.iter().fold(name.to_owned(), |name, renaming| {
-            replace(&renaming.expression, &renaming.replacement, &name)
-        })
+        let renamings = renamings.iter();
+        renamings.fold(name.to_owned(), |name, renaming| renaming.apply(&name))
     }
 }
 
-impl Outbox {
-    /// The name of the topic of an event. A value that the regular expression does not match is the name itself.
-    pub fn topic_of(&self, route: &str) -> String {
-        let topic = replace(&self.topic_expression, &self.topic_replacement, route);
-        Renaming::apply_all(&self.renaming, &topic)
-    }
-}
-
-fn replace(expression: &Regex, replacement: &str, name: &str) -> String {
+pub(crate) fn replace(expression: &Expression, replacement: &str, name: &str) -> String {
     let cut = |name: &str| name[..name.floor_char_boundary(RENAMING_BYTES_MAX)].to_owned();
     cut(&expression.replace(&cut(name), replacement))
 }
@@ -35,7 +37,7 @@ mod tests {
     #[test]
     fn names_do_not_grow_with_each_renaming() {
         let doubling = Renaming {
-            expression: Regex::new("^(?:.*)$").unwrap(),
+            expression: regex::Regex::new("^(?:.*)$").unwrap().into(),
             replacement: "${0}${0}".to_owned(),
         };
         let all = vec![doubling; CONNECTOR_TRANSFORMS_MAX];

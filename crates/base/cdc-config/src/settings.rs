@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use regex::Regex;
+use crate::chain::{Chain, RowEvents};
+use crate::pattern::{Expression, NamePattern};
+use crate::renaming::Renaming;
 
 /// Everything that a connector is configured with.
 #[derive(Clone, Debug)]
@@ -36,6 +38,8 @@ pub struct ConnectorSettings {
     pub outbox: Option<Outbox>,
     /// `transforms` with an `ExtractNewRecordState`: events of tables are rows instead of changes.
     pub rows: Option<RowEvents>,
+    /// All transformations, if there are others than those above and `RegexRouter`. `rows` and the renamings are empty then.
+    pub chain: Option<Chain>,
     /// `tombstones.on.delete`: after a delete, a record with its key and no value.
     pub has_tombstones: bool,
     /// `skipped.operations`.
@@ -146,12 +150,6 @@ pub struct MessageSelection {
     pub excluded_prefixes: Option<NamePattern>,
 }
 
-/// A list of regular expressions, of which one has to match a whole name.
-#[derive(Clone, Debug)]
-pub struct NamePattern {
-    pub expression: Regex,
-}
-
 /// Changes the values of some columns.
 #[derive(Clone, Debug)]
 pub struct ColumnRule {
@@ -207,6 +205,8 @@ pub struct ValueModes {
     pub placeholder: String,
     /// `value.converter.replace.null.with.default`, which Kafka Connect has turned on.
     pub null_is_default: bool,
+    /// `include.unknown.datatypes`.
+    pub has_unknown_types: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -257,20 +257,25 @@ pub struct TopicNames {
     /// `topic.name.template`: a string with `${product}`, `${database}`, `${schema}` and `${table}`. Default:
     /// `cdc_${product}-${database}_${table}`. With Debezium's connector class: `${product}.${schema}.${table}`.
     pub template: String,
+    /// `topic.name.template` is not set.
+    pub has_default_template: bool,
     /// `topic.prefix`. It is also the name of the source in Debezium's events, and `${product}`.
     pub prefix: String,
     /// `topic.transaction`: the topic of transaction events has this name after the prefix.
     pub transaction: String,
     /// Transformations of the type `RegexRouter`, in their order.
     pub renaming: Vec<Renaming>,
+    /// `topic.name.adjustment.mode`.
+    pub hashed: HashedNames,
 }
 
-/// Renames the topics whose whole name matches.
-#[derive(Clone, Debug)]
-pub struct Renaming {
-    pub expression: Regex,
-    /// For [`Regex::replace`]: `${1}` is the first group.
-    pub replacement: String,
+/// The tables whose topics end with a hash of their name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HashedNames {
+    /// Those whose name the topic cannot contain as it is.
+    Altered,
+    NonAscii,
+    None,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -307,44 +312,13 @@ pub enum RetainedLogAction {
     DropSlot,
 }
 
-/// The options of `ExtractNewRecordState`, which leaves only the new row of an event.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RowEvents {
-    /// `delete.tombstone.handling.mode`, or `delete.handling.mode` and `drop.tombstones` of older versions.
-    pub deleted: DeletedRows,
-    /// `add.fields`.
-    pub fields: Vec<EventField>,
-    /// `add.headers`.
-    pub headers: Vec<EventField>,
-}
-
-/// How the deletion of a row is written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DeletedRows {
-    Nothing,
-    /// A record without a value.
-    Tombstone,
-    /// The old row, with `__deleted`. All other rows have that field, too.
-    Marked,
-    /// Both of them. The tombstone depends on `tombstones.on.delete`.
-    MarkedWithTombstone,
-}
-
-/// A field of Debezium's envelope.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EventField {
-    /// `source` or `transaction`. `None` is the envelope itself.
-    pub part: Option<String>,
-    pub field: String,
-    /// The name that it gets.
-    pub name: String,
-}
-
 /// The options of Debezium's outbox event router.
 #[derive(Clone, Debug)]
 pub struct Outbox {
     /// `outbox.tables`: the tables that are outboxes. The others are captured as usual.
     pub tables: NamePattern,
+    /// The negated predicate of the event router: tables with such a topic are no outboxes.
+    pub other_topics: Option<Expression>,
     /// `table.field.event.id`.
     pub id: String,
     /// `table.field.event.key`.
@@ -368,8 +342,8 @@ pub struct Outbox {
     /// `route.by.field`.
     pub route_by: String,
     /// `route.topic.regex`.
-    pub topic_expression: Regex,
-    /// `route.topic.replacement`, for [`Regex::replace`]. `${routedByValue}` is the group of that name.
+    pub topic_expression: Expression,
+    /// `route.topic.replacement`, for [`regex::Regex::replace`]. `${routedByValue}` is the group of that name.
     pub topic_replacement: String,
     /// `route.tombstone.on.empty.payload`.
     pub has_tombstones: bool,
@@ -432,22 +406,10 @@ pub enum OnInvalidOperation {
 }
 
 impl ConnectorSettings {
-    /// Whether the rows of a table, as in `public.outbox`, are events of their own.
-    pub fn is_outbox(&self, table: &str) -> bool {
-        let outbox = self.outbox.as_ref();
-        outbox.is_some_and(|outbox| outbox.tables.matches(table))
-    }
-
     pub fn use_plain_name(&mut self) {
         let PlainName { slot, publication } = std::mem::take(&mut self.plain_name);
         self.slot = slot.unwrap_or_else(|| std::mem::take(&mut self.slot));
         self.publication = publication.unwrap_or_else(|| std::mem::take(&mut self.publication));
-    }
-}
-
-impl NamePattern {
-    pub fn matches(&self, name: &str) -> bool {
-        self.expression.is_match(name)
     }
 }
 

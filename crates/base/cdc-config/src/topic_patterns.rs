@@ -37,7 +37,10 @@ impl TopicPatterns {
             .replace("${connector}", &names.prefix)
             .replace("${product}", &names.prefix)
             .replace("${database}", &settings.database.name);
-        let renamed = names.renaming.iter().map(|renaming| &renaming.replacement);
+        let steps = settings.chain.iter().flat_map(|chain| &chain.steps);
+        let chained = steps.filter_map(|step| step.action.renaming());
+        let renamed = names.renaming.iter().chain(chained);
+        let renamed = renamed.map(|renaming| &renaming.replacement);
         let outbox = settings
             .outbox
             .iter()

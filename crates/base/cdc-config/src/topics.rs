@@ -2,7 +2,9 @@
 
 use crate::property::Defaults;
 use crate::reader::Reader;
-use crate::{TopicNames, placeholders, transforms};
+use crate::{
+    Action, ConnectorSettings, HashedNames, Renaming, TopicNames, names, placeholders, transforms,
+};
 
 const TOPIC_NAME_BYTES_MAX: usize = 249;
 /// Names that a template may contain.
@@ -12,9 +14,90 @@ pub(crate) fn read(reader: &mut Reader, connector: &str) -> TopicNames {
     TopicNames {
         // Only the parser knows the name of the connector.
         template: read_template(reader).replace("${connector}", &valid(connector)),
+        has_default_template: reader.given("topic.name.template").is_none(),
         prefix: read_prefix(reader, connector),
         transaction: reader.text("topic.transaction").unwrap_or_default(),
         renaming: transforms::read_renaming(reader, None),
+        hashed: match reader.choice("topic.name.adjustment.mode") {
+            "hash" => HashedNames::Altered,
+            "hash-non-ascii" => HashedNames::NonAscii,
+            _ => HashedNames::None,
+        },
+    }
+}
+
+impl ConnectorSettings {
+    /// Whether the rows of a table, as in `public.outbox`, are events of their own.
+    pub fn is_outbox(&self, table: &str) -> bool {
+        let Some(outbox) = self
+            .outbox
+            .as_ref()
+            .filter(|outbox| outbox.tables.matches(table))
+        else {
+            return false;
+        };
+        let (schema, name) = table.split_once('.').unwrap_or(("", table));
+        let others = outbox.other_topics.as_ref();
+        !others.is_some_and(|others| others.matches(&self.original_topic(schema, name)))
+    }
+
+    /// The topic of the events of a table that is no outbox. `None` if they are dropped, or if it depends on their headers.
+    pub fn table_topic(&self, schema: &str, table: &str) -> Option<String> {
+        let topic = self.original_topic(schema, table);
+        let Some(chain) = &self.chain else {
+            return Some(valid(&Renaming::apply_all(&self.topics.renaming, &topic)));
+        };
+        let (steps, topic) = chain.trace(&topic)?;
+        let is_dropped = steps
+            .iter()
+            .any(|step| matches!(step.action, Action::Filter));
+        (!is_dropped).then(|| valid(&topic))
+    }
+
+    /// The name that the template gives to the topic of a table, before transformations rename it.
+    pub fn original_topic(&self, schema: &str, table: &str) -> String {
+        let topics = &self.topics;
+        let values = [
+            ("${product}", topics.prefix.as_str()),
+            ("${database}", self.database.name.as_str()),
+            ("${schema}", schema),
+            ("${table}", table),
+        ];
+        let (mut name, mut rest) = (String::new(), topics.template.as_str());
+        let mut is_altered = false;
+        // Names can contain `${` themselves, so the template is read only once.
+        while let Some(place) = rest.find("${") {
+            name.push_str(&rest[..place]);
+            rest = &rest[place..];
+            let mut known = values.iter();
+            let known = known.find(|(variable, _)| rest.starts_with(variable));
+            let (variable, value) = known.copied().unwrap_or(("${", "${"));
+            is_altered |=
+                matches!(variable, "${schema}" | "${table}") && topics.hashed.includes(value);
+            name.push_str(value);
+            rest = &rest[variable.len()..];
+        }
+        name.push_str(rest);
+        let is_cut =
+            topics.hashed != HashedNames::None && name.chars().count() > TOPIC_NAME_BYTES_MAX;
+        let mut name = valid(&name);
+        if is_altered || is_cut {
+            let hash = format!("_{:08x}", names::hash(&format!("{schema}\0{table}")));
+            name.truncate(TOPIC_NAME_BYTES_MAX - hash.len());
+            name.push_str(&hash);
+        }
+        name
+    }
+}
+
+impl HashedNames {
+    fn includes(self, name: &str) -> bool {
+        match self {
+            // With a dot in a name, `a.b`.`c` could not be distinguished from `a`.`b.c`.
+            Self::Altered => name.contains('.') || valid(name) != name,
+            Self::NonAscii => !name.is_ascii(),
+            Self::None => false,
+        }
     }
 }
 

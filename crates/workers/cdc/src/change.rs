@@ -119,20 +119,23 @@ impl Table {
         let place = |name: &String| columns.iter().position(|column| column.name == *name);
         let primary = definition.map(|definition| definition.primary_key.iter().map(place));
         let primary: Option<Vec<_>> = primary.and_then(Iterator::collect);
-        let key = match primary {
-            Some(key) if !key.is_empty() => key,
-            _ => {
-                let identity = relation.columns.iter().enumerate();
-                let identity = identity
-                    .filter(|(_, column)| column.is_key)
-                    .map(|(place, _)| place);
-                let identity: Vec<_> = identity.collect();
-                if relation.replica_identity == ReplicaIdentity::Full {
-                    Vec::new()
-                } else {
-                    identity
-                }
+        let identity = relation.columns.iter().enumerate();
+        let identity = identity.filter(|(_, column)| column.is_key);
+        let identity: Vec<_> = identity.map(|(place, _)| place).collect();
+        let is_identity = |key: &[usize]| {
+            key.len() == identity.len() && key.iter().all(|place| identity.contains(place))
+        };
+        let key = match (
+            primary.filter(|key| !key.is_empty()),
+            relation.replica_identity,
+        ) {
+            // The default identity is the primary key of that time, which has changed since.
+            (Some(key), ReplicaIdentity::Default) if !identity.is_empty() && !is_identity(&key) => {
+                identity
             }
+            (Some(key), _) => key,
+            (None, ReplicaIdentity::Full) => Vec::new(),
+            (None, _) => identity,
         };
         Self {
             schema: relation.schema.clone(),

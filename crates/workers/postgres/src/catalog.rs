@@ -52,6 +52,12 @@ pub enum TypeKind {
     },
     Array {
         element: Arc<TypeDefinition>,
+        /// Between the elements, in the text of an array.
+        delimiter: char,
+    },
+    Money {
+        /// The digits after the point, which depend on `lc_monetary`.
+        scale: u8,
     },
     Range,
     Composite,
@@ -138,7 +144,9 @@ impl Session {
         );
         let types = format!(
             "{needed} SELECT t.oid, n.nspname, t.typname, t.typtype, t.typcategory, t.typelem, t.typbasetype, \
-             t.typtypmod FROM needed JOIN pg_catalog.pg_type t ON t.oid = needed.oid \
+             t.typtypmod, (SELECT e.typdelim FROM pg_catalog.pg_type e WHERE e.oid = t.typelem), \
+             CASE WHEN t.oid = 'pg_catalog.money'::regtype THEN scale(1::money::numeric) END \
+             FROM needed JOIN pg_catalog.pg_type t ON t.oid = needed.oid \
              JOIN pg_catalog.pg_namespace n ON n.oid = t.typnamespace"
         );
         let labels = format!(
@@ -188,10 +196,13 @@ impl Types {
             },
             (_, "A") => TypeKind::Array {
                 element: self.find(part(5)),
+                delimiter: row.text(8).chars().next().unwrap_or(','),
             },
             ("r" | "m", _) => TypeKind::Range,
             ("c", _) => TypeKind::Composite,
-            _ => TypeKind::Base,
+            _ => row
+                .number(9)
+                .map_or(TypeKind::Base, |scale| TypeKind::Money { scale }),
         };
         Arc::new(TypeDefinition {
             id,

@@ -24,7 +24,7 @@ pub(super) const PROPERTIES: &[Property] = &[
     event(
         PropertyKind::String,
         "key.converter",
-        "`JsonConverter`, or `StringConverter` for the keys of an outbox.",
+        "How keys are written: `JsonConverter`, `StringConverter` or `ByteArrayConverter`. See [Converters](transformations.md#converters).",
     ),
     event(
         PropertyKind::Boolean,
@@ -34,9 +34,16 @@ pub(super) const PROPERTIES: &[Property] = &[
     .or("true")
     .one_of(BOOLEANS),
     event(
+        PropertyKind::Boolean,
+        "key.converter.replace.null.with.default",
+        "Whether NULL becomes the default of its column in keys that a transformation makes.",
+    )
+    .or("true")
+    .one_of(BOOLEANS),
+    event(
         PropertyKind::String,
         "value.converter",
-        "`JsonConverter`, or `StringConverter` for the events of an outbox.",
+        "The same for values.",
     ),
     event(
         PropertyKind::Boolean,
@@ -115,6 +122,14 @@ pub(super) const PROPERTIES: &[Property] = &[
     .or("json")
     .one_of(&["json", "map"]),
     event(
+        PropertyKind::Boolean,
+        "include.unknown.datatypes",
+        "Whether Debezium's form has columns whose types Debezium does not know, as the bytes of their text. The other form \
+         always has them.",
+    )
+    .or("false")
+    .one_of(BOOLEANS),
+    event(
         PropertyKind::String,
         "unavailable.value.placeholder",
         "Text in place of large values that an update did not change, in Debezium's form.",
@@ -135,6 +150,15 @@ pub(super) const PROPERTIES: &[Property] = &[
     )
     .or("cdc_${product}-${database}_${table}")
     .or_in_debezium("${product}.${schema}.${table}"),
+    topic(
+        PropertyKind::String,
+        "topic.name.adjustment.mode",
+        "Characters that a topic cannot have become `_`. So that no two tables share a topic, it then ends with a hash of the \
+         table's name: always (`hash`), for names outside ASCII (`hash-non-ascii`), or never, as in Debezium (`underscore`).",
+    )
+    .or("hash")
+    .or_in_debezium("hash-non-ascii")
+    .one_of(&["hash", "hash-non-ascii", "underscore"]),
     topic(
         PropertyKind::String,
         "topic.delimiter",
@@ -162,12 +186,11 @@ pub(super) const PROPERTIES: &[Property] = &[
     topic(
         PropertyKind::List,
         "transforms",
-        "Names of transformations, in their order. Each has its type in `transforms.NAME.type`: `EventRouter` for an outbox, \
-         `RegexRouter` for other names of topics, or `ExtractNewRecordState` for rows instead of changes.",
+        "Names of [transformations](transformations.md), in their order. Each has its class in `transforms.NAME.type`.",
     ),
     topic(
         PropertyKind::List,
         "predicates",
-        "Names of conditions for transformations. `TopicNameMatches` selects the tables of an `EventRouter`.",
+        "Names of conditions for transformations. Each has its class in `predicates.NAME.type`.",
     ),
 ];

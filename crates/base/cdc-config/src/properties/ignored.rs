@@ -111,11 +111,6 @@ pub(super) const PROPERTIES: &[Property] = &[
     ),
     ignored("include.schema.comments", "false", SCHEMAS),
     ignored(
-        "include.unknown.datatypes",
-        "false",
-        "Debezium's form of events leaves out columns of unknown types. The other form has them.",
-    ),
-    ignored(
         "incremental.snapshot.allow.schema.changes",
         "false",
         INCREMENTAL,

@@ -7,6 +7,7 @@ use flotilla_postgres::{Lsn, ReplicationEvent};
 
 use super::Capture;
 use super::ready_chunk::ReadyChunk;
+use super::router::Marker;
 use super::stream::CountedChange;
 use crate::change::{Change, ChangeKind};
 use crate::copy::MESSAGE_PREFIX;
@@ -111,7 +112,12 @@ impl Capture {
     async fn on_begin(&mut self, begin: Begin) -> Result<(), CaptureError> {
         let step = self.writer.begin_step(begin.committed_at_micros);
         let origin = self.stream.begin(begin, step);
-        match self.router.begin_event(&origin) {
+        let counts = self.status.counts();
+        match self
+            .router
+            .route_marker(Marker::Begin(&origin), counts)
+            .await?
+        {
             Some(event) if self.captures_changes() => {
                 self.write_in_transaction(vec![event], 0).await
             }
@@ -123,7 +129,11 @@ impl Capture {
         let Some(committed) = self.stream.commit() else {
             return Ok(());
         };
-        if let Some(event) = self.router.end_event(&committed.origin, &committed.tables)
+        let marker = Marker::End(&committed.origin, &committed.tables);
+        if let Some(event) = self
+            .router
+            .route_marker(marker, self.status.counts())
+            .await?
             && self.captures_changes()
         {
             self.write_in_transaction(vec![event], committed.origin.order + 1)
@@ -199,9 +209,15 @@ impl Capture {
     }
 
     async fn on_own_message(&mut self, message: &LogicalMessage) -> Result<(), CaptureError> {
+        let marker = Marker::Heartbeat {
+            now_ms: (self.clock)().as_millis(),
+        };
         if !self.stream.is_in_transaction()
             && message.content == heartbeat(&self.connector)
-            && let Some(event) = self.router.heartbeat_event((self.clock)().as_millis())
+            && let Some(event) = self
+                .router
+                .route_marker(marker, self.status.counts())
+                .await?
         {
             if self.writer.knows_topic(&event.topic) {
                 return self.write_alone(vec![event], message.lsn).await;

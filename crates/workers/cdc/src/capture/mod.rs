@@ -13,6 +13,7 @@
 //! A single task owns all parts. The database repeats everything after the confirmed position when a successor connects.
 //! The partitions know what they have, so nothing is written twice.
 
+mod cautions;
 mod changes;
 mod copier;
 mod lost_changes;

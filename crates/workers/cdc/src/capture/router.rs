@@ -6,47 +6,65 @@ use bytes::Bytes;
 use flotilla_cdc_config::{ConnectorSettings, valid_topic_name};
 use flotilla_client::admin::ChangeCounts;
 use flotilla_client::{ProducerRecord, TopicName};
+use flotilla_postgres::Session;
 use flotilla_postgres::pgoutput::{LogicalMessage, OldRow};
 
+use super::cautions::Cautions;
 use crate::change::{Change, ChangeKind, Origin};
 use crate::dead_letter::DeadLetters;
 use crate::error::CaptureError;
-use crate::event::Event;
-use crate::events::EventWriter;
-use crate::outbox::OutboxRouter;
-use crate::row_events;
+use crate::event::{Event, EventError};
+use crate::pipeline::{Pipeline, conceals_columns, visible_part};
+use crate::progress::Progress;
 use crate::tables::Captured;
 
 pub(super) struct Router {
     settings: Arc<ConnectorSettings>,
-    events: EventWriter,
-    outbox: Option<OutboxRouter>,
+    pipeline: Pipeline,
+    cautions: Cautions,
     dead_letters: Arc<DeadLetters>,
+}
+
+/// An event that belongs to no table.
+pub(super) enum Marker<'a> {
+    Begin(&'a Origin),
+    /// The end of a transaction, with the number of changes of each table.
+    End(&'a Origin, &'a [(String, u64)]),
+    Heartbeat {
+        now_ms: i64,
+    },
 }
 
 impl Router {
     pub(super) fn new(settings: Arc<ConnectorSettings>, dead_letters: Arc<DeadLetters>) -> Self {
         Self {
-            events: EventWriter::new(ConnectorSettings::clone(&settings)),
-            outbox: settings.outbox.clone().map(OutboxRouter::new),
+            pipeline: Pipeline::new(&settings),
+            cautions: Cautions::new(),
             settings,
             dead_letters,
         }
     }
 
-    /// The event at the beginning of a transaction, if these are configured.
-    pub(super) fn begin_event(&mut self, origin: &Origin) -> Option<Event> {
-        self.events.begin(origin)
-    }
-
-    /// The event at the end of a transaction, if these are configured.
-    pub(super) fn end_event(&mut self, origin: &Origin, tables: &[(String, u64)]) -> Option<Event> {
-        self.events.end(origin, tables)
-    }
-
-    /// The event of a heartbeat, if these are configured.
-    pub(super) fn heartbeat_event(&self, now_ms: i64) -> Option<Event> {
-        self.events.heartbeat(now_ms)
+    /// The event of a marker, if these are configured.
+    pub(super) async fn route_marker(
+        &mut self,
+        marker: Marker<'_>,
+        counts: &mut ChangeCounts,
+    ) -> Result<Option<Event>, CaptureError> {
+        let (place, event) = match marker {
+            Marker::Begin(origin) => ("transaction", self.pipeline.begin(origin)),
+            Marker::End(origin, tables) => ("transaction", self.pipeline.end(origin, tables)),
+            Marker::Heartbeat { now_ms } => ("heartbeat", self.pipeline.heartbeat(now_ms)),
+        };
+        match event {
+            Ok(event) => Ok(event),
+            Err(error) => {
+                let letter = ProducerRecord::new(letter_topic(place), Bytes::from_static(b"{}"));
+                // Every transaction comes here, so the rare case must not enlarge the future.
+                Box::pin(self.reject(letter, &error, counts)).await?;
+                Ok(None)
+            }
+        }
     }
 
     /// The events of a change. A change that cannot be converted goes to the dead-letter topic.
@@ -56,23 +74,17 @@ impl Router {
         change: &Change<'_>,
         counts: &mut ChangeCounts,
     ) -> Result<Vec<Event>, CaptureError> {
-        let events = match (captured, &self.outbox) {
-            (Captured::Outbox(_), Some(outbox)) => outbox.route(change),
-            _ => match (self.events.write(change), &self.settings.rows) {
-                (Ok(events), Some(rows)) => row_events::rows(rows, events),
-                (events, _) => events,
-            },
+        let events = match captured {
+            Captured::Outbox(_) => self.pipeline.outbox_events(change),
+            Captured::Rows(_) => self.pipeline.table_events(change),
         };
         match events {
             Ok(events) => Ok(events),
-            Err(error) => {
-                self.reject(letter(change), &error.to_string(), counts)
-                    .await
-            }
+            Err(error) => self.reject(self.letter(change), &error, counts).await,
         }
     }
 
-    /// The events of a logical message. A message for the outbox that cannot be converted goes to the dead-letter topic.
+    /// The events of a logical message. A message that cannot be converted goes to the dead-letter topic.
     pub(super) async fn route_message(
         &mut self,
         message: LogicalMessage,
@@ -81,32 +93,67 @@ impl Router {
     ) -> Result<Vec<Event>, CaptureError> {
         let outbox = self.settings.outbox.as_ref();
         let prefix = outbox.and_then(|outbox| outbox.message_prefix.as_deref());
-        if prefix != Some(message.prefix.as_str()) {
+        let events = if prefix == Some(message.prefix.as_str()) {
+            self.pipeline
+                .outbox_message_events(&message.content, origin)
+        } else {
             let event = self
-                .events
+                .pipeline
                 .message(&message.prefix, &message.content, origin);
-            return Ok(event.into_iter().collect());
-        }
-        let Some(outbox) = &self.outbox else {
-            return Ok(Vec::new());
+            event.map(Vec::from_iter)
         };
-        match outbox.route_message(&message.content, origin) {
+        match events {
             Ok(events) => Ok(events),
             Err(error) => {
-                let letter = ProducerRecord::new(letter_topic(&message.prefix), message.content);
-                self.reject(letter, &error.to_string(), counts).await
+                let content = match conceals_columns(&self.settings) {
+                    true => Bytes::from_static(b"{}"),
+                    false => message.content,
+                };
+                let letter = ProducerRecord::new(letter_topic(&message.prefix), content);
+                self.reject(letter, &error, counts).await
             }
         }
+    }
+
+    /// Looks for tables whose events have ambiguous topics or keys, if that is due.
+    pub(super) async fn check_tables(
+        &mut self,
+        session: &Session,
+        progress: &Progress,
+    ) -> Result<(), CaptureError> {
+        Ok(self
+            .cautions
+            .refresh(session, &self.settings, progress)
+            .await?)
+    }
+
+    /// What events lack, for the state of the connector. Empty if they lack nothing.
+    pub(super) fn warning(&self) -> String {
+        let cautions = self.cautions.warnings().iter().cloned();
+        let warnings: Vec<_> = cautions.chain(self.pipeline.losses().warnings()).collect();
+        warnings.join("; ")
+    }
+
+    fn letter(&self, change: &Change<'_>) -> ProducerRecord {
+        let Some((table, row)) = visible_part(&self.settings, change) else {
+            return letter(change);
+        };
+        let part = Change {
+            table: &table,
+            kind: ChangeKind::Insert { new: &row },
+            origin: change.origin,
+        };
+        letter(&part)
     }
 
     /// Stores a dead letter in place of the events.
     async fn reject(
         &self,
         letter: ProducerRecord,
-        reason: &str,
+        error: &EventError,
         counts: &mut ChangeCounts,
     ) -> Result<Vec<Event>, CaptureError> {
-        let stored = self.dead_letters.store(&[letter], reason).await;
+        let stored = self.dead_letters.store(&[letter], &error.0).await;
         stored.map_err(CaptureError::Permanent)?;
         counts.dead_lettered += 1;
         Ok(Vec::new())

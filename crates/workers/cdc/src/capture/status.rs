@@ -28,6 +28,8 @@ pub(super) struct Observed<'a> {
     pub(super) failure: Option<&'a str>,
     /// A table whose copy has to wait.
     pub(super) early_table: Option<&'a str>,
+    /// What events lack. Empty if they lack nothing.
+    pub(super) values: String,
     /// A table of a request that is not captured.
     pub(super) unknown_table: Option<&'a str>,
 }
@@ -94,6 +96,7 @@ impl Status {
         let left_out = Some(self.left_out.clone());
         let warnings = [early, self.log_warning.clone(), left_out, unknown];
         let warnings = warnings.into_iter().flatten();
+        let warnings = warnings.chain([observed.values.clone()]);
         let warnings = warnings.filter(|warning| !warning.is_empty());
         warnings.collect::<Vec<_>>().join("; ")
     }

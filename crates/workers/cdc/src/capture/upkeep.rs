@@ -60,6 +60,7 @@ impl Capture {
         self.cleaner
             .on_tick(now, &self.session, progress, confirmed)
             .await?;
+        self.router.check_tables(&self.session, progress).await?;
         self.requests.handle(&self.connector, &mut self.progress);
         self.publish_status();
         Ok(())
@@ -153,6 +154,7 @@ impl Capture {
             copies: self.copier.copies(progress),
             failure: self.progress.failure().or_else(|| self.writer.failure()),
             early_table: self.copier.early_table(progress),
+            values: self.router.warning(),
             unknown_table: self.requests.unknown_table(),
         };
         self.status.publish(&self.settings, observed);

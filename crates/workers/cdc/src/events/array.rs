@@ -21,7 +21,7 @@ pub(super) struct ArrayItems<'a> {
 }
 
 impl<'a> ArrayItems<'a> {
-    /// The delimiter is a comma for all types but `box`.
+    /// The delimiter depends on the type of the elements.
     pub(super) fn new(text: &'a str, delimiter: char) -> Self {
         // Indexes that do not begin with 1 come first, as in `[0:1]={1,2}`.
         let rest = match text.split_once('=') {

@@ -40,8 +40,8 @@ impl ExactType {
             {
                 Self::Text
             }
-            TypeKind::Array { element } => Self::Array {
-                delimiter: if element.name == "box" { ';' } else { ',' },
+            TypeKind::Array { element, delimiter } => Self::Array {
+                delimiter: *delimiter,
                 element: Box::new(Self::of(element)),
             },
             TypeKind::Base if definition.schema == "pg_catalog" => match definition.name.as_str() {
@@ -56,9 +56,11 @@ impl ExactType {
                 _ => Self::Text,
             },
             TypeKind::Base if definition.name == "hstore" => Self::Hstore,
-            TypeKind::Base | TypeKind::Enum { .. } | TypeKind::Range | TypeKind::Composite => {
-                Self::Text
-            }
+            TypeKind::Base
+            | TypeKind::Enum { .. }
+            | TypeKind::Money { .. }
+            | TypeKind::Range
+            | TypeKind::Composite => Self::Text,
         }
     }
 

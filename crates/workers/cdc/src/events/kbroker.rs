@@ -7,10 +7,11 @@ use flotilla_postgres::{Row, Value};
 
 use super::exact::ExactType;
 use super::json::{Separator, take, write_integer, write_text, write_unsigned};
+use super::loss::{Loss, Losses};
 use super::mask::Mask;
 use super::table_cache::{SelectedColumns, TableCache};
-use super::topic::{renamed, table_topic};
-use super::value::{ColumnError, ValueError, latest_value, text_of, value_at};
+use super::topic::renamed;
+use super::value::{ColumnError, ValueError, latest_value, text_of, unknown_key_column, value_at};
 use super::{code, event, failed};
 use crate::change::{Change, ChangeKind, Origin, Table};
 use crate::event::{Event, EventError};
@@ -45,6 +46,7 @@ impl KbrokerForm {
         &mut self,
         settings: &ConnectorSettings,
         change: &Change<'_>,
+        losses: &mut Losses,
     ) -> Result<Vec<Event>, EventError> {
         let (operation, old, new) = match change.kind {
             ChangeKind::Read { row, .. } => (Operation::Read, None, Some(row)),
@@ -75,7 +77,16 @@ impl KbrokerForm {
 
         let key = match (new, old) {
             (Some(new), _) => table.key(new, old, out),
-            (None, Some(old)) => table.key(old.row(), None, out),
+            (None, Some(old)) => {
+                let places = table.key.iter().map(|column| column.place);
+                match unknown_key_column(places, change.table, old) {
+                    Some(place) => {
+                        losses.note(change.table, place, Loss::UnknownKey);
+                        Ok(None)
+                    }
+                    None => table.key(old.row(), None, out),
+                }
+            }
             (None, None) => Ok(None),
         };
         let key = key.map_err(fail)?;
@@ -129,7 +140,10 @@ impl KbrokerTable {
             source.push(b',');
         }
         Self {
-            topic: renamed(&settings.topics.renaming, &table_topic(settings, table)),
+            topic: renamed(
+                &settings.topics.renaming,
+                &settings.original_topic(&table.schema, &table.name),
+            ),
             columns: values.collect(),
             key: selected.key.iter().map(column).collect(),
             source,

@@ -16,6 +16,7 @@ mod hstore;
 mod interval;
 mod json;
 mod kbroker;
+mod loss;
 mod mask;
 #[cfg(test)]
 mod message_test;
@@ -32,8 +33,11 @@ mod writer_test;
 use bytes::Bytes;
 use flotilla_cdc_config::{ConnectorSettings, EventFormat, Operation};
 
+pub(crate) use self::debezium::CONTEXT_HEADERS;
 use self::debezium::{DebeziumForm, Schemas, heartbeat_event, message_event, transaction_event};
 use self::kbroker::KbrokerForm;
+pub(crate) use self::loss::Losses;
+pub(crate) use self::table_cache::{configured_key, key_columns};
 use self::transaction_count::TransactionCount;
 use self::value::ColumnError;
 use crate::change::{Change, Origin, Table};
@@ -45,6 +49,7 @@ pub(crate) struct EventWriter {
     form: Form,
     schemas: Schemas,
     count: TransactionCount,
+    losses: Losses,
 }
 
 enum Form {
@@ -75,16 +80,21 @@ impl EventWriter {
             form,
             schemas,
             count: TransactionCount::default(),
+            losses: Losses::default(),
         }
     }
 
     /// The events of one change, in their order. None if the change is not selected.
     pub(crate) fn write(&mut self, change: &Change<'_>) -> Result<Vec<Event>, EventError> {
         let events = match &mut self.form {
-            Form::Kbroker(form) => form.write(&self.settings, change)?,
+            Form::Kbroker(form) => form.write(&self.settings, change, &mut self.losses)?,
             Form::Debezium(form) => {
                 let origin = self.count.place(change);
-                form.write(&self.settings, &Change { origin, ..*change })?
+                form.write(
+                    &self.settings,
+                    &Change { origin, ..*change },
+                    &mut self.losses,
+                )?
             }
         };
         if self.settings.has_transaction_events {
@@ -92,6 +102,11 @@ impl EventWriter {
             self.count.add(change.table, count);
         }
         Ok(events)
+    }
+
+    /// What the events so far have lacked.
+    pub(crate) fn losses(&self) -> &Losses {
+        &self.losses
     }
 
     /// The event at the beginning of a transaction, if these are configured.

@@ -104,7 +104,10 @@ fn reduced(event: &Event, has_schemas: bool) -> (Value, Value, Value) {
     let is_transaction = event.topic == "shop.transaction";
     let contexts = ["connectorLogicalName", "taskId", "connectorName", "runId"];
     let expected = contexts.map(|name| format!("__debezium.context.{name}"));
-    let headers: Vec<_> = event.headers.iter().map(|(name, _)| name).collect();
+    let headers = event.headers.iter().map(|(name, _)| name);
+    let headers: Vec<_> = headers
+        .filter(|name| *name != "__flotilla.altered")
+        .collect();
     assert_eq!(
         headers,
         if is_transaction {

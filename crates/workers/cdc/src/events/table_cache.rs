@@ -55,23 +55,36 @@ impl SelectedColumns {
                     .selects_column(&table.schema, &table.name, &column.name)
             })
             .map(|(place, _)| place);
-        let name = table.full_name();
-        let rules = settings
-            .keys
-            .iter()
-            .filter(|rule| rule.tables.matches(&name));
-        let places = rules.flat_map(|rule| &rule.columns).filter_map(|name| {
-            let mut columns = table.columns.iter();
-            columns.position(|column| column.name == *name)
-        });
-        let configured: Vec<_> = places.collect();
         Self {
             values: values.collect(),
-            key: if configured.is_empty() {
-                table.key.clone()
-            } else {
-                configured
-            },
+            key: key_columns(settings, table),
         }
     }
+}
+
+/// The places of the columns that the keys of the table's events consist of.
+pub(crate) fn key_columns(settings: &ConnectorSettings, table: &Table) -> Vec<usize> {
+    let full_name = table.full_name();
+    let places = configured_key(settings, &full_name).filter_map(|name| {
+        let mut columns = table.columns.iter();
+        columns.position(|column| column.name == *name)
+    });
+    let configured: Vec<_> = places.collect();
+    if configured.is_empty() {
+        table.key.clone()
+    } else {
+        configured
+    }
+}
+
+/// The columns that `message.key.columns` names for a table.
+pub(crate) fn configured_key<'a>(
+    settings: &'a ConnectorSettings,
+    table: &'a str,
+) -> impl Iterator<Item = &'a String> {
+    let rules = settings
+        .keys
+        .iter()
+        .filter(|rule| rule.tables.matches(table));
+    rules.flat_map(|rule| &rule.columns)
 }

@@ -5,6 +5,8 @@ use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use flotilla_postgres::pgoutput::OldRow;
 use flotilla_postgres::{Row, Value};
 
+use crate::change::Table;
+
 /// Why a value cannot be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ValueError {
@@ -45,6 +47,19 @@ pub(super) fn latest_value<'a>(place: usize, new: &'a Row, old: Option<&'a OldRo
         None | Some((OldRow::Key(_), Value::Null)) => value,
         Some((_, old)) => old,
     }
+}
+
+/// The first column of a key that the old row lacks, because it is not part of the replica identity. The partitions of a table
+/// can have smaller identities than the table itself, so even a whole row can lack the primary key.
+pub(super) fn unknown_key_column(
+    mut key: impl Iterator<Item = usize>,
+    table: &Table,
+    old: &OldRow,
+) -> Option<usize> {
+    key.find(|place| {
+        *value_at(*place, old.row()) == Value::Null
+            && (matches!(old, OldRow::Key(_)) || table.key.contains(place))
+    })
 }
 
 /// `None` is NULL.

@@ -22,6 +22,7 @@ use crate::event::Event;
 pub(super) fn settings(format: EventFormat) -> ConnectorSettings {
     ConnectorSettings {
         rows: None,
+        chain: None,
         database: Database {
             host: "127.0.0.1".to_owned(),
             port: 5432,
@@ -50,12 +51,15 @@ pub(super) fn settings(format: EventFormat) -> ConnectorSettings {
             hstore: HstoreMode::Json,
             placeholder: "__debezium_unavailable_value".to_owned(),
             null_is_default: true,
+            has_unknown_types: false,
         },
         topics: TopicNames {
             template: "shop.${schema}.${table}".to_owned(),
             prefix: "shop".to_owned(),
             transaction: "transaction".to_owned(),
             renaming: Vec::new(),
+            hashed: flotilla_cdc_config::HashedNames::Altered,
+            has_default_template: false,
         },
         partitions: None,
         replication_factor: None,
@@ -275,9 +279,7 @@ fn unknown_values_of_required_columns_have_a_fallback() {
 }
 
 fn pattern(expression: &str) -> NamePattern {
-    NamePattern {
-        expression: Regex::new(&format!("^(?:{expression})$")).unwrap(),
-    }
+    Regex::new(&format!("^(?:{expression})$")).unwrap().into()
 }
 
 #[test]
@@ -325,7 +327,7 @@ fn keys_topics_and_operations_are_configured() {
         settings.skipped = BTreeSet::from([Operation::Truncate]);
         settings.topics.template = "cdc_${product}-${database}_${table}".to_owned();
         settings.topics.renaming = vec![Renaming {
-            expression: expression.clone(),
+            expression: expression.clone().into(),
             replacement: "${1}".to_owned(),
         }];
         let mut writer = EventWriter::new(settings);

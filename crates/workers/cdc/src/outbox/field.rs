@@ -62,7 +62,12 @@ impl<'a> Record<'a> {
             Self::Row { table, row } => {
                 let place = table.columns.iter().position(|column| column.name == name);
                 let place = place.ok_or_else(missing)?;
-                Ok(Field::of_column(&table.columns[place], row.0.get(place)))
+                let value = row.0.get(place);
+                let field = Field::of_column(&table.columns[place], value);
+                if field.text.is_none() && matches!(value, Some(Value::Text(_))) {
+                    return Err(EventError(format!("the column `{name}` is not UTF-8")));
+                }
+                Ok(field)
             }
             Self::Message(fields) => {
                 let field = fields.iter().find(|(known, _)| known == name);
@@ -76,7 +81,8 @@ impl<'a> Field<'a> {
     fn of_column(column: &Column, value: Option<&'a Value>) -> Self {
         Self {
             kind: Kind::of(column),
-            is_required: column.is_required,
+            // The column can have become required after the change.
+            is_required: column.is_required && value != Some(&Value::Null),
             text: value.and_then(Value::text).map(Cow::Borrowed),
         }
     }

@@ -8,6 +8,7 @@ use super::default_value::default_value;
 use super::value_type::{DateForm, ValueType};
 use crate::change::{Column, Table};
 use crate::events::json::write_text;
+use crate::events::loss::{Loss, Losses};
 use crate::events::mask::Mask;
 use crate::events::value::{ColumnError, ValueError, text_of};
 
@@ -38,27 +39,31 @@ impl FieldWriter {
         table: &Table,
         place: usize,
         is_key: bool,
+        losses: &mut Losses,
     ) -> Option<Self> {
         let column = &table.columns[place];
         let modes = &settings.values;
-        let Some(value_type) = ValueType::of(&column.definition, column.type_modifier, modes)
+        let mask = Mask::of(settings, table, column).filter(|_| !is_key);
+        let known = ValueType::of(&column.definition, column.type_modifier, modes);
+        let is_included = modes.has_unknown_types && mask.is_none();
+        let Some(value_type) =
+            known.or_else(|| is_included.then_some(ValueType::Unknown(modes.binary)))
         else {
-            let (table, column, kind) = (&table.name, &column.name, &column.definition.name);
-            tracing::warn!(%table, %column, r#type = %kind, "Debezium's format leaves out columns of this type");
+            if mask.is_none() {
+                losses.note(table, place, Loss::UnknownType);
+            }
             return None;
         };
         let default = default_json(&value_type, column);
         let mut null = null_json(&value_type, column, default.as_deref(), modes);
         let mut unchanged = unchanged_json(&value_type, modes);
-        let mask = Mask::of(settings, table, column).filter(|_| !is_key);
         let mut schema = schema(&value_type, column, default.as_deref());
         if let Some(mask) = &mask {
             let (parameter, value) = mask.parameter();
             schema["parameters"][parameter] = value.into();
         }
         if mask.is_some() && !value_type.is_text() {
-            let table = table.full_name();
-            tracing::warn!(%table, column = %column.name, "Debezium's format masks only texts, so this column is not masked");
+            losses.note(table, place, Loss::NotMasked);
         }
         let mask = mask.filter(|_| value_type.is_text());
         if let Some(constant) = mask.as_ref().and_then(Mask::constant) {
@@ -81,28 +86,37 @@ impl FieldWriter {
         })
     }
 
-    pub(super) fn write(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), ColumnError> {
+    /// Returns what the field lacks of the value.
+    pub(super) fn write(
+        &self,
+        value: &Value,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<Loss>, ColumnError> {
         out.extend_from_slice(&self.label);
         let start = out.len();
         match self.write_value(value, out) {
-            // Debezium takes such a value for NULL. In a required column it is an error there too.
+            // Debezium takes such a value for NULL. In a required column it is an error there too. The default of the column
+            // would look like a real value.
             Err(ValueError::NotFinite) if !self.is_required => {
                 out.truncate(start);
-                out.extend_from_slice(&self.null);
-                Ok(())
+                out.extend_from_slice(b"null");
+                Ok(Some(Loss::NotFinite))
             }
             written => written.map_err(|error| ColumnError::new(&self.name, error)),
         }
     }
 
-    fn write_value(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), ValueError> {
+    fn write_value(&self, value: &Value, out: &mut Vec<u8>) -> Result<Option<Loss>, ValueError> {
         match (text_of(value)?, &self.mask) {
-            (Some(text), None) => return self.value_type.write(text, out),
+            (Some(text), None) => {
+                self.value_type.write(text, out)?;
+                return Ok(self.value_type.loss(text));
+            }
             (Some(text), Some(mask)) => write_text(&mask.apply(text), out),
             (None, _) if *value == Value::Unchanged => out.extend_from_slice(&self.unchanged),
             (None, _) => out.extend_from_slice(&self.null),
         }
-        Ok(())
+        Ok(None)
     }
 }
 
@@ -149,6 +163,7 @@ fn unchanged_json(value_type: &ValueType, modes: &ValueModes) -> Vec<u8> {
             json!(placeholder)
         }
         ValueType::Bytes(_) => bytes_json(value_type, placeholder),
+        ValueType::Unknown(mode) => bytes_json(&ValueType::Bytes(*mode), placeholder),
         ValueType::Hstore(HstoreMode::Map) => json!({ placeholder: placeholder }),
         ValueType::Hstore(HstoreMode::Json) => {
             json!(json!({ placeholder: placeholder }).to_string())

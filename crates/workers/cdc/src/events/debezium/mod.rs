@@ -1,6 +1,6 @@
 //! Debezium's form of events, as Kafka Connect's JSON converter writes them, with schemas or without.
 //!
-//! Events are equal to those of Debezium 3.7, also where these lose information.
+//! Events are equal to those of Debezium 3.7, also where these lose information. Such losses are reported.
 
 mod column;
 mod default_value;
@@ -25,12 +25,18 @@ pub(super) use self::transaction::transaction_event;
 use self::column::FieldWriter;
 use self::source::SourceWriter;
 use super::json::{Separator, take, write_integer, write_unsigned};
+use super::loss::{Loss, Losses};
 use super::table_cache::{SelectedColumns, TableCache};
-use super::topic::{renamed, table_topic};
-use super::value::{ColumnError, latest_value, value_at};
+use super::topic::renamed;
+use super::value::{ColumnError, latest_value, unknown_key_column, value_at};
 use super::{code, failed};
 use crate::change::{Change, ChangeKind, Origin, Table};
 use crate::event::{Event, EventError};
+
+/// The beginning of the names of the headers that say which process has written an event.
+pub(crate) const CONTEXT_HEADERS: &str = "__debezium.context.";
+/// Names a column whose value the event does not have completely.
+const ALTERED_HEADER: &str = "__flotilla.altered";
 
 /// Which parts of a record have a schema beside them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -56,6 +62,10 @@ struct DebeziumTable {
     key_frame: Frame,
     value_frame: Frame,
     source: SourceWriter,
+    /// The places of the columns that are `NOT NULL` today.
+    required: Vec<usize>,
+    /// The table before some of them became so.
+    earlier: Option<Box<DebeziumTable>>,
 }
 
 struct Frame {
@@ -83,7 +93,7 @@ impl DebeziumForm {
             ("runId", run),
         ];
         let headers =
-            headers.map(|(name, value)| (format!("__debezium.context.{name}"), Some(value.into())));
+            headers.map(|(name, value)| (format!("{CONTEXT_HEADERS}{name}"), Some(value.into())));
         Self {
             schemas,
             tables: TableCache::default(),
@@ -96,10 +106,14 @@ impl DebeziumForm {
         &mut self,
         settings: &ConnectorSettings,
         change: &Change<'_>,
+        losses: &mut Losses,
     ) -> Result<Vec<Event>, EventError> {
         let schemas = self.schemas;
         let table = self.tables.get(change.table, || {
-            DebeziumTable::new(settings, schemas, change.table)
+            DebeziumTable::new(settings, schemas, change.table, losses)
+        });
+        let table = table.at(change, |table| {
+            DebeziumTable::new(settings, schemas, table, losses)
         });
         let fail = |error| failed(change.table, error);
         let (old, copied) = match change.kind {
@@ -110,7 +124,7 @@ impl DebeziumForm {
         };
         let mut origin = change.origin;
         let mut events = Vec::new();
-        for part in table.parts(change.kind).map_err(fail)? {
+        for part in table.parts(change, losses).map_err(fail)? {
             if settings.skipped.contains(&part.operation) {
                 continue;
             }
@@ -118,9 +132,14 @@ impl DebeziumForm {
             out.clear();
             out.extend_from_slice(&table.value_frame.start);
             out.extend_from_slice(b"{\"before\":");
-            table.write_row(part.before, None, out).map_err(fail)?;
+            let mut altered = Vec::new();
+            table
+                .write_row(part.before, None, out, &mut altered)
+                .map_err(fail)?;
             out.extend_from_slice(b",\"after\":");
-            table.write_row(part.after, old, out).map_err(fail)?;
+            table
+                .write_row(part.after, old, out, &mut altered)
+                .map_err(fail)?;
             table.source.write(&origin, copied, out);
             let has_transaction = settings.has_transaction_events && copied.is_none();
             write_transaction(&origin, has_transaction, out);
@@ -130,7 +149,7 @@ impl DebeziumForm {
             let header = part
                 .header
                 .map(|(name, key)| (name.to_owned(), Some(key.into())));
-            let event = Event {
+            let mut event = Event {
                 topic: table.topic.clone(),
                 key: part.key.map(|key| table.key_frame.around(&key)),
                 value: Some(take(out)),
@@ -141,11 +160,14 @@ impl DebeziumForm {
                 timestamp_ms: None,
                 partition: None,
             };
-            let tombstone =
-                (settings.has_tombstones && part.operation == Operation::Delete).then(|| Event {
-                    value: None,
-                    ..event.clone()
-                });
+            // A row whose key is unknown must not remove the records of another one.
+            let is_gone = part.operation == Operation::Delete
+                && (event.key.is_some() || table.key.is_empty());
+            let tombstone = (settings.has_tombstones && is_gone).then(|| Event {
+                value: None,
+                ..event.clone()
+            });
+            report(altered, change.table, &mut event, losses);
             events.push(event);
             events.extend(tombstone);
             origin.order += 1;
@@ -156,12 +178,17 @@ impl DebeziumForm {
 }
 
 impl DebeziumTable {
-    fn new(settings: &ConnectorSettings, schemas: Schemas, table: &Table) -> Self {
+    fn new(
+        settings: &ConnectorSettings,
+        schemas: Schemas,
+        table: &Table,
+        losses: &mut Losses,
+    ) -> Self {
         let selected = SelectedColumns::new(settings, table);
-        let fields = |places: &[usize], is_key| -> Vec<_> {
+        let mut fields = |places: &[usize], is_key| -> Vec<_> {
             let fields = places
                 .iter()
-                .filter_map(|place| FieldWriter::new(settings, table, *place, is_key));
+                .filter_map(|place| FieldWriter::new(settings, table, *place, is_key, losses));
             fields.collect()
         };
         let (key, fields) = (fields(&selected.key, true), fields(&selected.values, false));
@@ -172,12 +199,20 @@ impl DebeziumTable {
                 .collect::<Vec<_>>()
         };
         // Transformations rename the topic, but not the schemas.
-        let name = table_topic(settings, table);
+        let name = settings.original_topic(&table.schema, &table.name);
         let key_schema = schemas.key.then(|| schema::key(&name, &schemas_of(&key)));
         let value_schema = schemas
             .value
             .then(|| schema::envelope(&name, &schemas_of(&fields)));
+        let places = fields.iter().chain(&key).map(|field| field.place);
+        let mut required: Vec<_> = places
+            .filter(|place| table.columns[*place].is_required)
+            .collect();
+        required.sort_unstable();
+        required.dedup();
         Self {
+            required,
+            earlier: None,
             topic: renamed(&settings.topics.renaming, &name),
             fields,
             key,
@@ -187,7 +222,42 @@ impl DebeziumTable {
         }
     }
 
-    fn parts<'a>(&self, kind: ChangeKind<'a>) -> Result<Vec<Part<'a>>, ColumnError> {
+    /// The table as it was at a change. The stream does not say which columns were `NOT NULL`, but a NULL proves that the catalog
+    /// is newer. Such a column was optional, and its default is unknown.
+    fn at(&mut self, change: &Change<'_>, new: impl FnOnce(&Table) -> Self) -> &Self {
+        let rows = complete_rows(change.kind);
+        let has_null = |place: &usize| {
+            rows.iter()
+                .flatten()
+                .any(|row| matches!(value_at(*place, row), Value::Null))
+        };
+        if !self.required.iter().any(has_null) {
+            return self;
+        }
+        let required = self
+            .earlier
+            .as_ref()
+            .map_or(&self.required, |earlier| &earlier.required);
+        if required.iter().any(has_null) {
+            let mut table = change.table.clone();
+            for place in self
+                .required
+                .iter()
+                .filter(|place| has_null(place) || !required.contains(place))
+            {
+                let column = &mut table.columns[*place];
+                (column.is_required, column.default) = (false, None);
+            }
+            self.earlier = Some(Box::new(new(&table)));
+        }
+        self.earlier.as_deref().unwrap_or(self)
+    }
+
+    fn parts<'a>(
+        &self,
+        change: &Change<'a>,
+        losses: &mut Losses,
+    ) -> Result<Vec<Part<'a>>, ColumnError> {
         let part = |operation, before, after, key| Part {
             operation,
             before,
@@ -195,7 +265,7 @@ impl DebeziumTable {
             key,
             header: None,
         };
-        Ok(match kind {
+        Ok(match change.kind {
             ChangeKind::Read { row, .. } => {
                 vec![part(
                     Operation::Read,
@@ -243,16 +313,26 @@ impl DebeziumTable {
                 ]
             }
             ChangeKind::Delete { old } => {
-                let old = old.row();
-                vec![part(
-                    Operation::Delete,
-                    Some(old),
-                    None,
-                    self.key(|place| value_at(place, old))?,
-                )]
+                let key = self.deleted_key(change.table, old, losses)?;
+                vec![part(Operation::Delete, Some(old.row()), None, key)]
             }
             ChangeKind::Truncate => vec![part(Operation::Truncate, None, None, None)],
         })
+    }
+
+    /// `None` if the replica identity lacks a part of the key. Debezium makes one up, which can belong to another row.
+    fn deleted_key(
+        &self,
+        table: &Table,
+        old: &OldRow,
+        losses: &mut Losses,
+    ) -> Result<Option<Vec<u8>>, ColumnError> {
+        let places = self.key.iter().map(|field| field.place);
+        let Some(place) = unknown_key_column(places, table, old) else {
+            return self.key(|place| value_at(place, old.row()));
+        };
+        losses.note(table, place, Loss::UnknownKey);
+        Ok(None)
     }
 
     /// The key without its schema.
@@ -276,6 +356,7 @@ impl DebeziumTable {
         row: Option<&Row>,
         old: Option<&OldRow>,
         out: &mut Vec<u8>,
+        altered: &mut Vec<(usize, Loss)>,
     ) -> Result<(), ColumnError> {
         let Some(row) = row else {
             out.extend_from_slice(b"null");
@@ -285,7 +366,9 @@ impl DebeziumTable {
         out.push(b'{');
         for field in &self.fields {
             separator.write(out);
-            field.write(latest_value(field.place, row, old), out)?;
+            if let Some(loss) = field.write(latest_value(field.place, row, old), out)? {
+                altered.push((field.place, loss));
+            }
         }
         out.push(b'}');
         Ok(())
@@ -308,6 +391,34 @@ impl Frame {
 
     fn around(&self, payload: &[u8]) -> Bytes {
         [&self.start, payload, self.end].concat().into()
+    }
+}
+
+/// The rows of a change in which NULL is a value, and does not stand for an unknown one.
+fn complete_rows(kind: ChangeKind<'_>) -> [Option<&Row>; 2] {
+    let (old, new) = match kind {
+        ChangeKind::Read { row, .. } | ChangeKind::Insert { new: row } => (None, Some(row)),
+        ChangeKind::Update { old, new } => (old, Some(new)),
+        ChangeKind::Delete { old } => (Some(old), None),
+        ChangeKind::Truncate => (None, None),
+    };
+    [
+        old.filter(|old| matches!(old, OldRow::Full(_)))
+            .map(OldRow::row),
+        new,
+    ]
+}
+
+/// Names the columns whose values are not complete in the event and in the state of the connector.
+fn report(mut altered: Vec<(usize, Loss)>, table: &Table, event: &mut Event, losses: &mut Losses) {
+    altered.sort_unstable();
+    altered.dedup_by_key(|(place, _)| *place);
+    for (place, loss) in altered {
+        losses.note(table, place, loss);
+        let column = table.columns[place].name.clone();
+        event
+            .headers
+            .push((ALTERED_HEADER.to_owned(), Some(column.into())));
     }
 }
 

@@ -138,8 +138,11 @@ impl ValueType {
                 schema["parameters"] = json!({"allowed": labels});
                 schema
             }
-            Self::Bytes(BinaryMode::Bytes) => json!({"type": "bytes"}),
-            Self::Bytes(_) => json!({"type": "string"}),
+            Self::Money { amount, .. } => amount.schema().into(),
+            Self::Bytes(BinaryMode::Bytes) | Self::Unknown(BinaryMode::Bytes) => {
+                json!({"type": "bytes"})
+            }
+            Self::Bytes(_) | Self::Unknown(_) => json!({"type": "string"}),
             Self::Bits { length } => {
                 let mut schema = semantic("bytes", "io.debezium.data.Bits");
                 schema["parameters"] = json!({"length": length.to_string()});

@@ -1,7 +1,5 @@
 //! Writes values as Debezium does.
 
-use std::borrow::Cow;
-
 use flotilla_cdc_config::{BinaryMode, HstoreMode, IntervalMode};
 
 use super::value_type::{DateForm, Shape, TimeForm, ValueType};
@@ -12,6 +10,7 @@ use crate::events::interval::Interval;
 use crate::events::json::{
     Separator, write_base64, write_boolean, write_float, write_integer, write_text,
 };
+use crate::events::loss::Loss;
 use crate::events::time::{Day, DayTime, MICROS_PER_DAY, Moment};
 use crate::events::value::{ValueError, base64_url, read_bytea, read_hex, write_hex};
 
@@ -33,7 +32,7 @@ impl ValueType {
             }
             Self::Float32 | Self::Float64 => write_float_text(text, out)?,
             Self::Decimal { scale, .. } => {
-                let number = Decimal::parse(&without_currency(text))?.with_scale(*scale)?;
+                let number = Decimal::parse(text)?.with_scale(*scale)?;
                 write_base64(&number.unscaled(), out);
             }
             Self::VariableDecimal => {
@@ -45,7 +44,9 @@ impl ValueType {
                 out.push(b'}');
             }
             Self::DecimalText { scale } => write_decimal_text(text, *scale, out)?,
-            Self::DecimalFloat => write_float(read_float(&without_currency(text))?, out),
+            Self::DecimalFloat => write_float(read_float(text)?, out),
+            Self::Money { scale, amount } => amount.write(&read_money(text, *scale)?, out)?,
+            Self::Unknown(mode) => write_bytes(text.as_bytes(), *mode, out),
             Self::Bytes(mode) => write_bytes(&read_bytea(text)?, *mode, out),
             Self::Bits { .. } => write_base64(&read_bits(text), out),
             Self::Date(form) => write_date(text, *form, out)?,
@@ -72,6 +73,23 @@ impl ValueType {
             Self::Array { element, delimiter } => write_array(text, element, *delimiter, out)?,
         }
         Ok(())
+    }
+
+    /// What [`Self::write`] leaves out of an array.
+    pub(super) fn loss(&self, text: &str) -> Option<Loss> {
+        let Self::Array { element, .. } = self else {
+            return None;
+        };
+        let is_decimal = matches!(**element, Self::Decimal { .. } | Self::VariableDecimal);
+        if text
+            .find('{')
+            .is_some_and(|place| text[place..].starts_with("{{"))
+        {
+            Some(Loss::Dimensions)
+        } else {
+            (is_decimal && (text.contains("NaN") || text.contains("Infinity")))
+                .then_some(Loss::NotFinite)
+        }
     }
 
     fn write_coordinates(&self, text: &str, out: &mut Vec<u8>) -> Result<(), ValueError> {
@@ -220,31 +238,33 @@ fn write_decimal_text(
         write_text(name, out);
         return Ok(());
     }
-    let text = without_currency(text);
     let fraction = text
         .split_once('.')
         .map_or(0, |(_, fraction)| fraction.len());
     match scale.filter(|scale| *scale != fraction) {
         // Only defaults have other digits than their column.
-        Some(scale) => write_text(&Decimal::parse(&text)?.with_scale(scale)?.to_string(), out),
-        None => write_text(&text, out),
+        Some(scale) => write_text(&Decimal::parse(text)?.with_scale(scale)?.to_string(), out),
+        None => write_text(text, out),
     }
     Ok(())
 }
 
-/// Removes the currency and the separators of thousands of a `money`, as in `-$1,234.50`.
-fn without_currency(text: &str) -> Cow<'_, str> {
-    let (sign, amount) = text
-        .strip_prefix('-')
-        .map_or(("", text), |amount| ("-", amount));
-    let mut characters = amount.chars();
-    match characters.next() {
-        Some(first) if !first.is_ascii_alphanumeric() && first != '.' => {
-            let amount = characters.as_str().replace(',', "");
-            Cow::Owned(format!("{sign}{amount}"))
-        }
-        _ => Cow::Borrowed(text),
+/// The amount of a `money`, as in `-1234.50`. Symbols and separators depend on the locale, as in `($1,234.50)` and
+/// `-1.234,50 €`. But PostgreSQL always writes all digits of the fraction, and they are ASCII.
+fn read_money(text: &str, scale: usize) -> Result<String, ValueError> {
+    let digits: String = text.chars().filter(char::is_ascii_digit).collect();
+    if digits.is_empty() {
+        return Err(ValueError::Invalid("amount of money"));
     }
+    let sign = if text.contains(['-', '−', '(']) {
+        "-"
+    } else {
+        ""
+    };
+    let digits = format!("{digits:0>width$}", width = scale + 1);
+    let (whole, fraction) = digits.split_at(digits.len() - scale);
+    let point = if fraction.is_empty() { "" } else { "." };
+    Ok(format!("{sign}{whole}{point}{fraction}"))
 }
 
 fn write_bytes(bytes: &[u8], mode: BinaryMode, out: &mut Vec<u8>) {

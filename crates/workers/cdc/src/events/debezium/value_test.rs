@@ -18,6 +18,7 @@ const MODES: ValueModes = ValueModes {
     hstore: HstoreMode::Json,
     placeholder: String::new(),
     null_is_default: true,
+    has_unknown_types: false,
 };
 
 fn definition(name: &str) -> TypeDefinition {
@@ -26,7 +27,10 @@ fn definition(name: &str) -> TypeDefinition {
         id: 0,
         schema: if is_extension { "public" } else { "pg_catalog" }.to_owned(),
         name: name.to_owned(),
-        kind: TypeKind::Base,
+        kind: match name {
+            "money" => TypeKind::Money { scale: 2 },
+            _ => TypeKind::Base,
+        },
     }
 }
 
@@ -173,6 +177,32 @@ fn numbers_and_bytes_have_the_form_of_the_mode() {
 }
 
 #[test]
+fn money_is_read_in_any_locale() {
+    let modes = ValueModes {
+        decimal: DecimalMode::String,
+        ..MODES
+    };
+    for (scale, text, expected) in [
+        (2, "-1.234,56 €", "-1234.56"),
+        (2, "($0.05)", "-0.05"),
+        (2, "CHF- 1’234.50", "-1234.50"),
+        (2, "1\u{202f}234,56 руб.", "1234.56"),
+        (2, "R$ 92.233.720.368.547.758,07", "92233720368547758.07"),
+        (0, "￥1,234", "1234.00"),
+        (3, "د.ك. 1,234.567-", "-1234.567"),
+    ] {
+        let money = TypeDefinition {
+            kind: TypeKind::Money { scale },
+            ..definition("money")
+        };
+        let mut out = Vec::new();
+        let value_type = ValueType::of(&money, -1, &modes).unwrap();
+        value_type.write(text, &mut out).unwrap();
+        assert_eq!(String::from_utf8(out).unwrap(), format!("\"{expected}\""));
+    }
+}
+
+#[test]
 fn geometric_values_have_coordinates_or_well_known_binary() {
     let shape = |wkb: &str, extensions| json!({"wkb": wkb, "srid": null, "extensions": extensions});
     let point = json!({"x": 1.0, "y": 2.0, "wkb": "AQEAAAAAAAAAAADwPwAAAAAAAABA", "srid": null});
@@ -279,6 +309,7 @@ fn all_types_have_a_fallback_and_a_schema() {
             name: format!("_{name}"),
             kind: TypeKind::Array {
                 element: Arc::new(definition(name)),
+                delimiter: ',',
             },
             ..definition(name)
         };

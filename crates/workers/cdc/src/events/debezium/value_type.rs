@@ -14,7 +14,7 @@ pub(super) enum ValueType {
     Int64,
     Float32,
     Float64,
-    /// `numeric(precision, scale)`, and `money`, which has no precision.
+    /// `numeric(precision, scale)`, and the amount of a `money`, which has no precision.
     Decimal {
         precision: Option<u32>,
         scale: usize,
@@ -25,6 +25,11 @@ pub(super) enum ValueType {
         scale: Option<usize>,
     },
     DecimalFloat,
+    Money {
+        /// The digits after the point in the locale of the database.
+        scale: usize,
+        amount: Box<ValueType>,
+    },
     /// The name is that of a semantic type, as in `io.debezium.data.Json`.
     Text {
         name: Option<&'static str>,
@@ -33,6 +38,8 @@ pub(super) enum ValueType {
         labels: String,
     },
     Bytes(BinaryMode),
+    /// The bytes of the text, for a type that Debezium does not know.
+    Unknown(BinaryMode),
     /// `bit(1)`.
     Bit,
     Bits {
@@ -106,7 +113,8 @@ impl ValueType {
             TypeKind::Enum { labels } => Some(Self::Enum {
                 labels: labels.join(","),
             }),
-            TypeKind::Array { element } => {
+            TypeKind::Money { scale } => Some(Self::of_money(usize::from(*scale), modes.decimal)),
+            TypeKind::Array { element, delimiter } => {
                 let is_left_out = matches!(element.kind, TypeKind::Domain { .. })
                     || matches!(definition.name.as_str(), "int2vector" | "oidvector")
                     || matches!(
@@ -123,7 +131,7 @@ impl ValueType {
                 let value = Self::of(element, modifier, modes).filter(|_| !is_left_out)?;
                 Some(Self::Array {
                     element: Box::new(value),
-                    delimiter: if element.name == "box" { ';' } else { ',' },
+                    delimiter: *delimiter,
                 })
             }
             TypeKind::Range if definition.schema == "pg_catalog" => {
@@ -133,6 +141,8 @@ impl ValueType {
             TypeKind::Base if definition.schema == "pg_catalog" => {
                 Self::of_built_in(&definition.name, modifier, modes)
             }
+            // The type was dropped after the change. Migrations do that with enums.
+            TypeKind::Base if definition.schema.is_empty() => Some(Self::Text { name: None }),
             TypeKind::Base => Self::of_extension(&definition.name, modes),
             TypeKind::Range | TypeKind::Composite => None,
         }
@@ -149,14 +159,6 @@ impl ValueType {
             "float4" => Self::Float32,
             "float8" => Self::Float64,
             "numeric" => Self::of_numeric(modifier, modes.decimal),
-            "money" => match modes.decimal {
-                DecimalMode::Precise => Self::Decimal {
-                    precision: None,
-                    scale: 2,
-                },
-                DecimalMode::Double => Self::DecimalFloat,
-                DecimalMode::String => Self::DecimalText { scale: Some(2) },
-            },
             "text" | "varchar" | "bpchar" | "char" | "name" | "inet" | "cidr" | "macaddr"
             | "macaddr8" => Self::Text { name: None },
             "json" | "jsonb" => Self::Text {
@@ -216,6 +218,23 @@ impl ValueType {
         })
     }
 
+    fn of_money(own_scale: usize, mode: DecimalMode) -> Self {
+        // Debezium has two digits, and would round currencies with more.
+        let scale = own_scale.max(2);
+        let amount = match mode {
+            DecimalMode::Precise => Self::Decimal {
+                precision: None,
+                scale,
+            },
+            DecimalMode::Double => Self::DecimalFloat,
+            DecimalMode::String => Self::DecimalText { scale: Some(scale) },
+        };
+        Self::Money {
+            scale: own_scale,
+            amount: Box::new(amount),
+        }
+    }
+
     fn of_numeric(modifier: i32, mode: DecimalMode) -> Self {
         // PostgreSQL adds 4, and puts the precision into the upper half.
         let limits = u32::try_from(modifier - 4)
@@ -245,8 +264,13 @@ impl ValueType {
             Self::Decimal { .. }
             | Self::VariableDecimal
             | Self::DecimalText { .. }
-            | Self::DecimalFloat => "0",
-            Self::Text { .. } | Self::Enum { .. } | Self::Hstore(_) | Self::Bits { .. } => "",
+            | Self::DecimalFloat
+            | Self::Money { .. } => "0",
+            Self::Text { .. }
+            | Self::Enum { .. }
+            | Self::Hstore(_)
+            | Self::Bits { .. }
+            | Self::Unknown(_) => "",
             Self::Bytes(_) => "\\x",
             Self::Bit => "0",
             Self::Date(_) => "1970-01-01",

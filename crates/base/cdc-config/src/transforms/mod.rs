@@ -1,5 +1,15 @@
 //! `transforms`: the transformations of Kafka Connect that are supported.
 
+mod actions;
+mod class;
+mod options;
+mod rows;
+mod steps;
+
+use self::class::Class;
+pub(crate) use self::rows::read as read_rows;
+use self::steps::needs_chain;
+pub(crate) use self::steps::read_chain;
 use crate::expressions::Case;
 use crate::limits::CONNECTOR_TRANSFORMS_MAX;
 use crate::property::{Property, Support};
@@ -18,6 +28,7 @@ pub(crate) enum TransformKind {
     RegexRouter,
     /// `ExtractNewRecordState`.
     NewRecordState,
+    Chained(Class),
     Other,
 }
 
@@ -44,15 +55,18 @@ pub(crate) fn list(reader: &Reader) -> Vec<Transform> {
             Some("EventRouter") => TransformKind::EventRouter,
             Some("RegexRouter") => TransformKind::RegexRouter,
             Some("ExtractNewRecordState") => TransformKind::NewRecordState,
-            _ => TransformKind::Other,
+            _ => Class::of(class).map_or(TransformKind::Other, TransformKind::Chained),
         };
         Transform { name, kind }
     });
     transforms.collect()
 }
 
-/// The transformations of the type `RegexRouter`, or only those after another one.
+/// The transformations of the type `RegexRouter`, or only those after another one. None if they are steps of a chain.
 pub(crate) fn read_renaming(reader: &mut Reader, after: Option<&Transform>) -> Vec<Renaming> {
+    if needs_chain(reader) {
+        return Vec::new();
+    }
     let transforms = list(reader);
     let start = after.and_then(|after| transforms.iter().position(|transform| transform == after));
     let later = transforms.iter().skip(start.map_or(0, |start| start + 1));
@@ -66,14 +80,12 @@ pub(crate) fn read_renaming(reader: &mut Reader, after: Option<&Transform>) -> V
 }
 
 fn read_router(reader: &mut Reader, transform: &Transform) -> Option<Renaming> {
-    let [regex, replacement] =
-        ["regex", "replacement"].map(|option| format!("{}{option}", transform.prefix()));
-    for name in [&regex, &replacement] {
-        if reader.given(name).is_none() {
-            reader.error(name, "is required");
-        }
-    }
-    read_renaming_of(reader, &regex, &replacement)
+    let prefix = transform.prefix();
+    actions::read_renaming(
+        &mut options::Options { reader, prefix },
+        "regex",
+        "replacement",
+    )
 }
 
 /// Reads a regular expression and the text that replaces what it matches.
@@ -106,10 +118,7 @@ pub(crate) fn check(reader: &mut Reader) {
         let class = reader.given(&name).map(str::to_owned);
         match (class, transform.kind) {
             (None, _) => reader.error(name, "is required"),
-            (Some(class), TransformKind::Other) => {
-                let supported = "EventRouter, RegexRouter and ExtractNewRecordState are";
-                reader.error(name, format!("`{class}` is not supported. {supported}"));
-            }
+            (Some(class), TransformKind::Other) => reader.error(name, Class::refusal(&class)),
             (Some(_), _) => {}
         }
     }
@@ -132,16 +141,23 @@ pub(crate) fn check(reader: &mut Reader) {
 
 fn check_transform_option(reader: &mut Reader, name: &str, option: &str, kind: TransformKind) {
     match (kind, option) {
+        (TransformKind::RegexRouter | TransformKind::NewRecordState, "negate")
+            if !needs_chain(reader) =>
+        {
+            reader.error(name, "needs a `predicate`");
+        }
         (TransformKind::Other, _)
         | (TransformKind::RegexRouter, "regex" | "replacement")
-        | (TransformKind::EventRouter, "predicate" | "negate") => {}
-        (TransformKind::RegexRouter, "predicate" | "negate") => {
-            reader.error(name, "is not supported; select the topics with `regex`");
+        | (_, "predicate" | "negate") => {}
+        (TransformKind::NewRecordState, "route.by.field" | "drop.fields.header.name") => {
+            reader.error(name, "is not supported");
         }
-        (
-            TransformKind::NewRecordState,
-            "predicate" | "negate" | "route.by.field" | "drop.fields.header.name",
-        ) => reader.error(name, "is not supported"),
+        (TransformKind::NewRecordState, "replace.null.with.default") if needs_chain(reader) => {}
+        (TransformKind::Chained(class), _) if class.options().contains(&option) => {}
+        (TransformKind::Chained(class), _) => {
+            let message = unknown(reader, option, class.options().iter().copied());
+            reader.warn(name, message);
+        }
         (TransformKind::RegexRouter, _) => reader.warn(name, "is unknown and has no effect"),
         (TransformKind::EventRouter, _) => {
             check_option(reader, name, option, properties::OUTBOX_OPTIONS)
@@ -166,10 +182,18 @@ pub(crate) fn check_option(
             format!("has no effect. {}", known.documentation)
         }
         Some(_) => return,
-        None => match reader.suggest(option, options.iter().map(|known| known.name)) {
-            Some(nearest) => format!("is unknown and has no effect; did you mean `{nearest}`?"),
-            None => "is unknown and has no effect".to_owned(),
-        },
+        None => unknown(reader, option, options.iter().map(|known| known.name)),
     };
     reader.warn(name, message);
+}
+
+fn unknown(
+    reader: &mut Reader,
+    option: &str,
+    known: impl Iterator<Item = &'static str> + Clone,
+) -> String {
+    match reader.suggest(option, known) {
+        Some(nearest) => format!("is unknown and has no effect; did you mean `{nearest}`?"),
+        None => "is unknown and has no effect".to_owned(),
+    }
 }

@@ -1,14 +1,17 @@
 //! A transformation of the type `ExtractNewRecordState`.
 
+use super::{Transform, TransformKind, list, needs_chain};
 use crate::reader::Reader;
-use crate::transforms::{self, TransformKind};
 use crate::{DeletedRows, EventField, RowEvents};
 
+/// `None` if there is none, or if it is a step of a chain.
 pub(crate) fn read(reader: &mut Reader) -> Option<RowEvents> {
-    let transforms = transforms::list(reader);
-    let transform = transforms
-        .iter()
-        .find(|transform| transform.kind == TransformKind::NewRecordState)?;
+    let mut transforms = list(reader).into_iter();
+    let transform = transforms.find(|transform| transform.kind == TransformKind::NewRecordState)?;
+    (!needs_chain(reader)).then(|| read_of(reader, &transform))
+}
+
+pub(super) fn read_of(reader: &mut Reader, transform: &Transform) -> RowEvents {
     let name = |option: &str| format!("{}{option}", transform.prefix());
     let fields = |reader: &Reader, option: &str| {
         let prefix = reader
@@ -20,11 +23,11 @@ pub(crate) fn read(reader: &mut Reader) -> Option<RowEvents> {
             .map(|field| read_field(field, &prefix))
             .collect()
     };
-    Some(RowEvents {
+    RowEvents {
         deleted: read_deleted(reader, &name),
         fields: fields(reader, "add.fields"),
         headers: fields(reader, "add.headers"),
-    })
+    }
 }
 
 fn read_deleted(reader: &mut Reader, name: &impl Fn(&str) -> String) -> DeletedRows {

@@ -1,0 +1,136 @@
+//! Where the records of a table have the key and the row, so that they can be compared with the table.
+
+use flotilla_cdc_config::{
+    Action, CastType, Casts, ConnectorSettings, Converter, DeletedRows, Edit, RowEvents, Side,
+};
+
+use crate::change::Table;
+use crate::events::key_columns;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Layout {
+    pub(crate) topic: String,
+    pub(crate) key: KeyLayout,
+    pub(crate) row: RowLayout,
+    /// Whether `ExtractNewRecordState` keeps the records of deletes.
+    pub(crate) has_deletes: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KeyLayout {
+    /// An object with the columns of the key by name, and perhaps constant fields.
+    Columns,
+    /// Other bytes, which differ exactly if the columns of the key do.
+    Derived,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum RowLayout {
+    /// In the field `after` of the envelope.
+    After,
+    /// The value is the row, apart from fields that differ between the events of the same row.
+    Whole { ignored: Vec<String> },
+}
+
+/// Returns why the records do not have the keys and the rows of the table.
+pub(crate) fn layout(settings: &ConnectorSettings, table: &Table) -> Result<Layout, String> {
+    let topic = settings.table_topic(&table.schema, &table.name);
+    let mut layout = Layout {
+        topic: topic
+            .ok_or("a transformation drops its events, or selects them by their headers")?,
+        key: KeyLayout::Columns,
+        row: RowLayout::After,
+        has_deletes: true,
+    };
+    let Some(chain) = &settings.chain else {
+        settings.rows.iter().for_each(|rows| layout.extract(rows));
+        return Ok(layout);
+    };
+    if matches!(chain.converters.value, Converter::Text | Converter::Bytes) {
+        return Err("value.converter does not write JSON".to_owned());
+    }
+    if matches!(chain.converters.key, Converter::Text | Converter::Bytes) {
+        layout.key = KeyLayout::Derived;
+    }
+    let has_single_key = key_columns(settings, table).len() == 1;
+    let traced = chain.trace(&settings.original_topic(&table.schema, &table.name));
+    for step in traced.into_iter().flat_map(|(steps, _)| steps) {
+        let lost = |part| {
+            format!(
+                "the transformation `{}` does not keep the {part}",
+                step.name
+            )
+        };
+        let key = layout.key.after(&step.action, has_single_key);
+        layout.key = key.ok_or_else(|| lost("key"))?;
+        match &step.action {
+            Action::Rows(rows) => layout.extract(rows),
+            action => layout.row = layout.row.after(action).ok_or_else(|| lost("row"))?,
+        }
+    }
+    Ok(layout)
+}
+
+impl Layout {
+    fn extract(&mut self, rows: &RowEvents) {
+        if self.row == RowLayout::After {
+            let added = rows.fields.iter().map(|field| field.name.clone());
+            let ignored = added.chain(["__deleted".to_owned()]).collect();
+            self.row = RowLayout::Whole { ignored };
+            self.has_deletes = rows.deleted != DeletedRows::Nothing;
+        }
+    }
+}
+
+impl KeyLayout {
+    /// `None` if different rows can get the same key.
+    fn after(self, action: &Action, has_single_key: bool) -> Option<Self> {
+        let is_exact = |target: &CastType| *target == CastType::String;
+        let is_kept = match action {
+            Action::Edit(Side::Key, Edit::Insert(_)) => return Some(self),
+            Action::Edit(Side::Key, Edit::Extract(_)) => has_single_key,
+            Action::Edit(Side::Key, Edit::Cast(Casts::Whole(target))) => is_exact(target),
+            Action::Edit(Side::Key, Edit::Cast(Casts::Fields(casts))) => {
+                casts.values().all(is_exact)
+            }
+            _ if action.may_hide(Side::Key) => false,
+            Action::Edit(Side::Key, _) => true,
+            _ => return Some(self),
+        };
+        is_kept.then_some(Self::Derived)
+    }
+}
+
+impl RowLayout {
+    /// `None` if the row cannot be found any more.
+    fn after(self, action: &Action) -> Option<Self> {
+        let is_needed = |name: &String| name == "after" || name == "op";
+        let edit = match action {
+            Action::Edit(Side::Value, edit) => edit,
+            Action::HeaderFrom(Side::Value, fields)
+                if fields.removes_fields && self == Self::After =>
+            {
+                return (!fields.pairs.iter().any(|(field, _)| is_needed(field))).then_some(self);
+            }
+            _ => return Some(self),
+        };
+        match (self, edit) {
+            (Self::After, Edit::Extract(path)) if path.names == ["after"] => Some(Self::Whole {
+                ignored: Vec::new(),
+            }),
+            (_, Edit::Extract(_) | Edit::Hoist(_)) | (Self::After, Edit::Flatten { .. }) => None,
+            (Self::After, Edit::Mask { fields, .. }) if fields.iter().any(is_needed) => None,
+            (Self::After, Edit::Replace(fields)) => {
+                let is_kept = |name| fields.name_of(name) == Some(name);
+                (is_kept("after") && is_kept("op")).then_some(Self::After)
+            }
+            (Self::Whole { ignored }, Edit::Replace(fields)) => {
+                let renamed = ignored.iter().filter_map(|name| fields.name_of(name));
+                Some(Self::Whole {
+                    ignored: renamed.map(str::to_owned).collect(),
+                })
+            }
+            (layout, _) => Some(layout),
+        }
+    }
+}
