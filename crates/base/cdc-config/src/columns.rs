@@ -64,6 +64,23 @@ fn read_mask(name: &str, is_lenient: bool) -> Option<Result<ColumnMask, String>>
     }))
 }
 
+/// The earlier release ignored `include.unknown.datatypes`, and an upgrade must not change keys and schemas.
+pub(crate) fn read_unknown_types(reader: &mut Reader) -> bool {
+    const NAME: &str = "include.unknown.datatypes";
+    if !reader.is_lenient() {
+        return reader.flag(NAME);
+    }
+    if reader
+        .given(NAME)
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    {
+        let message = "has no effect, because the configuration was stored before all nodes supported it: change any \
+                       property when all nodes are upgraded";
+        reader.warn(NAME, message);
+    }
+    false
+}
+
 /// `message.key.columns`: tables with their columns, as in `public.orders:customer_id,id;public.items:id`.
 pub(crate) fn read_keys(reader: &mut Reader) -> Vec<KeyColumns> {
     const NAME: &str = "message.key.columns";

@@ -18,11 +18,7 @@ pub(crate) fn read(reader: &mut Reader, connector: &str) -> TopicNames {
         prefix: read_prefix(reader, connector),
         transaction: reader.text("topic.transaction").unwrap_or_default(),
         renaming: transforms::read_renaming(reader, None),
-        hashed: match reader.choice("topic.name.adjustment.mode") {
-            "hash" => HashedNames::Altered,
-            "hash-non-ascii" => HashedNames::NonAscii,
-            _ => HashedNames::None,
-        },
+        hashed: read_hashed(reader),
     }
 }
 
@@ -98,6 +94,18 @@ impl HashedNames {
             Self::NonAscii => !name.is_ascii(),
             Self::None => false,
         }
+    }
+}
+
+fn read_hashed(reader: &mut Reader) -> HashedNames {
+    const NAME: &str = "topic.name.adjustment.mode";
+    let adopts_slot = !reader.is_lenient() && reader.flag("slot.adopt");
+    match reader.choice(NAME) {
+        // The topics of an adopted slot have Debezium's names.
+        _ if adopts_slot && reader.given(NAME).is_none() => HashedNames::None,
+        "hash" => HashedNames::Altered,
+        "hash-non-ascii" => HashedNames::NonAscii,
+        _ => HashedNames::None,
     }
 }
 

@@ -56,7 +56,7 @@ impl Cautions {
         self.warnings = shared_topics(settings, &tables);
         if !settings.skipped.contains(&Operation::Delete) {
             self.warnings
-                .extend(unknown_keys(session, settings, &tables).await?);
+                .extend(Box::pin(unknown_keys(session, settings, &tables)).await?);
         }
         Ok(())
     }
