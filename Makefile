@@ -295,6 +295,11 @@ kills: dev $(NODE_TARGET) ## Write 10,000,000 records while 20 leaders are kille
 	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_KILLS_RECORDS=$(or $(RECORDS),10000000) FLOTILLA_KILLS=$(or $(KILLS),20) \
 		$(INTEGRATION) --nocapture leader_kills_lose_and_duplicate_no_records
 
+.PHONY: capture-gaps
+capture-gaps: dev $(NODE_TARGET) ## Restore and promote a captured database, and check that the connector stops or copies again
+	@.ci/deps postgresql
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(INTEGRATION) --include-ignored capture::continuity
+
 .PHONY: capture-kills
 capture-kills: dev $(NODE_TARGET) ## Capture 1,000,000 changes while 20 nodes and databases are killed, and check that each is stored once (CHANGES=, KILLS=)
 	@.ci/deps postgresql

@@ -271,6 +271,21 @@ groups:
           summary: 'Connector {{ $labels.connector }} captures no changes'
           description: 'Its replication slot keeps the log of the database. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#connectors'
+      - alert: FlotillaConnectorGap
+        expr: max by (cluster, connector) (flotilla_connector_gap) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: 'Connector {{ $labels.connector }} has stopped, because its topics may lack changes'
+          description: 'Run `flotilla connector status {{ $labels.connector }}`. It names the tables and the command that copies them again.'
+          runbook_url: 'docs/runbooks.md#gaps-in-change-capture'
+      - alert: FlotillaConnectorStaleRows
+        expr: max by (cluster, connector) (flotilla_connector_stale_tables) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: 'Topics of connector {{ $labels.connector }} may have rows that were deleted during a gap'
+          description: 'The repair after the copy has not ended. Run `flotilla connector status {{ $labels.connector }}`.'
+          runbook_url: 'docs/runbooks.md#gaps-in-change-capture'
       - alert: FlotillaSlotRetainsLog
         expr: max without (instance) (flotilla_connector_retained_wal_bytes) > 1024^3
         for: 10m

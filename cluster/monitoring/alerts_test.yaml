@@ -273,6 +273,22 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaConnectorFailing"}', value: 1}]
+  - name: ConnectorGap
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_connector_gap', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaConnectorGap"}', value: 1}]
+  - name: ConnectorStaleRows
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_connector_stale_tables', values: '1x420'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 400m
+        exp_samples: [{labels: '{alertname="FlotillaConnectorStaleRows"}', value: 1}]
   - name: SlotRetainsLog
     interval: 1m
     input_series:

@@ -120,6 +120,35 @@ impl Postgres {
         self.restart().await;
     }
 
+    /// Kills the server, copies its files with the replication slots, and starts it again.
+    pub async fn back_up(&mut self) {
+        self.kill();
+        let mut copy = Command::new("cp");
+        let copied = copy
+            .arg("-a")
+            .arg(self.data())
+            .arg(self.backup_directory())
+            .status();
+        assert!(copied.expect("cp can be started").success());
+        self.restart().await;
+    }
+
+    /// Starts the server with the files of [`back_up`](Self::back_up). It keeps its identifier and its timeline.
+    pub async fn restore(&mut self) {
+        self.kill();
+        fs::remove_dir_all(self.data()).expect("the files can be removed");
+        fs::rename(self.backup_directory(), self.data()).expect("there is a backup");
+        self.restart().await;
+    }
+
+    /// Kills the server and starts it on a new timeline, like a standby that has the whole log and the slots.
+    pub async fn restart_on_new_timeline(&mut self) {
+        self.kill();
+        fs::write(self.data().join("recovery.signal"), "").expect("the file can be written");
+        self.settings.push("restore_command=false".to_owned());
+        self.restart().await;
+    }
+
     /// Asks this user for a password from the next start on.
     pub fn ask_for_password(&self, user: &str) {
         let file = self.data().join("pg_hba.conf");
@@ -184,6 +213,10 @@ impl Postgres {
 
     fn data(&self) -> PathBuf {
         self.directory.path().join("data")
+    }
+
+    fn backup_directory(&self) -> PathBuf {
+        self.directory.path().join("backup")
     }
 
     fn log_file(&self) -> PathBuf {

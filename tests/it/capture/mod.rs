@@ -2,6 +2,7 @@
 
 pub(crate) mod changes;
 mod connect_rest;
+mod continuity;
 mod second_decoder;
 mod starts;
 mod transformations;

@@ -11,6 +11,7 @@ mod columns;
 mod converters;
 mod expressions;
 mod file;
+mod gaps;
 mod lifecycle;
 pub mod limits;
 mod look_ahead;
@@ -45,6 +46,7 @@ pub use chain::{
 };
 pub use check::{PropertyReport, check, documentation};
 pub use file::{ConnectorFile, ConnectorFileError, InitialState, PropertyChanges};
+pub use gaps::GapHandling;
 pub use message::{PropertyErrors, PropertyMessage};
 pub use parse::Parsed;
 pub use pattern::{Expression, NamePattern};

@@ -183,6 +183,7 @@ fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
         },
         publication_mode,
         copy: read_copy_mode(reader),
+        gaps: crate::GapHandling::read(|name| reader.choice(name)),
         selection: read_selection(reader),
         columns: columns::read_rules(reader),
         keys: columns::read_keys(reader),

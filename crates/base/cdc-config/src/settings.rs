@@ -21,6 +21,7 @@ pub struct ConnectorSettings {
     pub publication_mode: PublicationMode,
     /// `snapshot.mode`.
     pub copy: CopyMode,
+    pub gaps: crate::GapHandling,
     pub selection: Selection,
     pub columns: Vec<ColumnRule>,
     /// `message.key.columns`.

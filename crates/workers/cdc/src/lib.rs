@@ -16,6 +16,7 @@ mod capture;
 mod change;
 mod connectors;
 mod context;
+mod continuity;
 mod copy;
 mod dead_letter;
 mod doctor;

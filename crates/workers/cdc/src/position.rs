@@ -81,6 +81,13 @@ impl Position {
         part.numbers() <= complete || partial.is_some_and(|partial| part.numbers() < partial.part)
     }
 
+    /// The commit of the latest transaction that the partition has records of, unless a message without one has followed.
+    pub(crate) fn commit(self) -> Option<Lsn> {
+        let partial = self.partial_change.map(|partial| partial.part);
+        let (commit, number) = partial.unwrap_or((self.commit, self.number));
+        (commit > 0 && number != u64::MAX).then(|| Lsn::new(commit))
+    }
+
     /// After all records of a part.
     #[must_use]
     pub(crate) fn after(mut self, part: Part) -> Self {

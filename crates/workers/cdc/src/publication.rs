@@ -4,7 +4,6 @@ use flotilla_cdc_config::{ConnectorSettings, PublicationMode};
 use flotilla_postgres::{PostgresError, Session, quote_identifier, quote_literal, quote_table};
 
 use crate::error::CaptureError;
-use crate::progress::Progress;
 
 pub(crate) const LOCK_NOT_AVAILABLE: &str = "55P03";
 /// Tables that are left out are listed up to this number.
@@ -137,26 +136,9 @@ pub(crate) struct Published {
     /// The selected tables that it has.
     pub(crate) tables: Vec<String>,
     /// Those among them that it did not have before.
-    added: Vec<String>,
-    /// It has all tables, including those that are created later.
-    is_complete: bool,
+    pub(crate) added: Vec<String>,
     /// Selected tables that are not captured, with the reasons. Empty if there are none.
     pub(crate) left_out: String,
-}
-
-impl Published {
-    /// New tables of a publication for all tables.
-    pub(crate) fn complete_tables(&self, progress: &Progress) -> Vec<String> {
-        let new = self.tables.iter().filter(|table| !progress.knows(table));
-        new.filter(|_| self.is_complete).cloned().collect()
-    }
-
-    /// The tables that were published after the slot was created. Their earlier rows have to be copied.
-    pub(crate) fn new_tables(&self, progress: &Progress) -> Vec<String> {
-        let is_new = |table: &&String| self.added.contains(table) || !progress.knows(table);
-        let new = self.tables.iter().filter(is_new);
-        new.filter(|_| !self.is_complete).cloned().collect()
-    }
 }
 
 /// Creates the publication, or adds the selected tables that it lacks. Tables whose writers would suffer are left out.
@@ -172,7 +154,6 @@ pub(crate) async fn publish(
     let (present, missing): (Vec<_>, Vec<_>) = selected.iter().partition(|table| found.has(table));
     let mut published = Published {
         tables: names(&present),
-        is_complete: found.has_all_tables,
         ..Published::default()
     };
     let mut left_out = Vec::new();
@@ -234,7 +215,6 @@ async fn create(
         .collect();
     let published = Published {
         tables: names(&tables),
-        is_complete: mode == PublicationMode::AllTables,
         left_out: describe(&left_out),
         ..Published::default()
     };

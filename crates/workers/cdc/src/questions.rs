@@ -69,10 +69,11 @@ impl Questions {
         if let Some(refusal) = &connector.owner.refusal {
             return ConnectorFinding::to_answer(&[doctor::error(refusal.clone(), "")]);
         }
-        let findings = match resolve::resolve(&connector, &self.context, &slot).await {
+        let mut findings = match resolve::resolve(&connector, &self.context, &slot).await {
             Ok((settings, source)) => doctor::diagnose(&source, &settings, &slot).await,
             Err(error) => vec![doctor::error(error.to_string(), "")],
         };
+        findings.extend(self.report.gap().map(|gap| doctor::error(gap, "")));
         ConnectorFinding::to_answer(&findings)
     }
 

@@ -24,6 +24,8 @@ const LAG_BYTES: &str = "flotilla_connector_lag_bytes";
 const LAG_SECONDS: &str = "flotilla_connector_lag_seconds";
 const RETAINED: &str = "flotilla_connector_retained_wal_bytes";
 const ACCESS_LOST: &str = "flotilla_connector_access_lost";
+const GAP: &str = "flotilla_connector_gap";
+const STALE_TABLES: &str = "flotilla_connector_stale_tables";
 const RUNNING: &str = "flotilla_connector_running";
 /// How long to wait for the progress of the previous node.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -70,6 +72,14 @@ pub(crate) fn describe_metrics() {
         "1 while a connector is stopped because its owner lacks a right"
     );
     describe_gauge!(
+        GAP,
+        "1 while a connector is stopped because its topics may lack changes"
+    );
+    describe_gauge!(
+        STALE_TABLES,
+        "Tables whose topics may have rows that were deleted during a gap"
+    );
+    describe_gauge!(
         RUNNING,
         "1 while a connector captures changes, 0 if it is paused, fails or has stopped"
     );
@@ -93,6 +103,7 @@ struct Inner {
     is_slot_dropped: AtomicBool,
     /// The publication did not exist for some time.
     had_no_publication: AtomicBool,
+    gap: Mutex<Option<String>>,
     state: Mutex<ConnectorState>,
 }
 
@@ -109,7 +120,15 @@ impl Inner {
 impl Drop for Inner {
     /// Another node may capture now.
     fn drop(&mut self) {
-        for name in [LAG_BYTES, LAG_SECONDS, RETAINED, ACCESS_LOST, RUNNING] {
+        for name in [
+            LAG_BYTES,
+            LAG_SECONDS,
+            RETAINED,
+            ACCESS_LOST,
+            GAP,
+            STALE_TABLES,
+            RUNNING,
+        ] {
             gauge!(name, "connector" => self.name.clone()).set(0.0);
         }
         gauge!(FINISHED, "connector" => self.name.clone()).set(0.0);
@@ -149,6 +168,7 @@ impl Report {
             is_finished: AtomicBool::new(false),
             is_slot_dropped: AtomicBool::new(false),
             had_no_publication: AtomicBool::new(false),
+            gap: Mutex::default(),
             state: Mutex::new(state),
         }))
     }
@@ -194,6 +214,20 @@ impl Report {
 
     pub(crate) fn had_no_publication(&self) -> bool {
         self.0.had_no_publication.load(Ordering::Acquire)
+    }
+
+    /// Why the topics may lack changes, if the connector has stopped for that.
+    pub(crate) fn note_gap(&self, gap: Option<String>) {
+        gauge!(GAP, "connector" => self.0.name.clone()).set(u8::from(gap.is_some()));
+        *self.0.gap.lock() = gap;
+    }
+
+    pub(crate) fn gap(&self) -> Option<String> {
+        self.0.gap.lock().clone()
+    }
+
+    pub(crate) fn note_stale_tables(&self, count: usize) {
+        gauge!(STALE_TABLES, "connector" => self.0.name.clone()).set(count as f64);
     }
 
     pub(crate) fn note_dropped_slot(&self) {

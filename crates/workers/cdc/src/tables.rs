@@ -57,6 +57,11 @@ impl Tables {
         Ok(())
     }
 
+    /// Whether the stream has described the table.
+    pub(crate) fn is_known(&self, id: RelationId) -> bool {
+        self.tables.contains_key(&id)
+    }
+
     /// `None` if the table is not captured.
     pub(crate) fn get(&self, id: RelationId) -> Option<&Captured> {
         self.tables.get(&id)?.as_ref()

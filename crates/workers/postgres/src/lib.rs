@@ -11,6 +11,7 @@
 mod catalog;
 mod copy_text;
 mod error;
+mod history;
 mod login;
 mod lsn;
 pub mod pgoutput;
@@ -26,6 +27,7 @@ mod sql;
 pub use catalog::{ColumnDefinition, TableDefinition, TypeDefinition, TypeKind};
 pub use copy_text::{CopyTextError, read_copy_row};
 pub use error::{PostgresError, SqlState};
+pub use history::{ServerHistory, identify};
 pub use lsn::{Lsn, LsnError};
 pub use replication::{Replication, ReplicationEvent, StartReplication, create_slot};
 pub use result_row::ResultRow;

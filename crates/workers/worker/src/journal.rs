@@ -29,6 +29,9 @@ pub trait Progress: Clone + Default + Send + Sync + 'static {
 
     fn apply(&mut self, event: &Self::Event);
 
+    /// A node has taken over, with an entry that has these bytes. They can say what its release saves.
+    fn on_takeover(&mut self, _entry: &[u8]) {}
+
     /// See [`Entry::encode_with`].
     fn encode(entry: Entry<Self>) -> Vec<u8>;
 
@@ -339,7 +342,12 @@ async fn read<P: Progress>(
                         };
                     }
                 }
-                Some(Entry::TakeOver(of)) => is_ours = of == place.incarnation,
+                Some(Entry::TakeOver(of)) => {
+                    is_ours = of == place.incarnation;
+                    if is_ours {
+                        state.on_takeover(value);
+                    }
+                }
                 Some(Entry::Events(_)) => {}
                 None => {
                     let (topic, offset) = (&place.topic, record.offset);

@@ -97,10 +97,18 @@ pub(super) const PROPERTIES: &[Property] = &[
         PropertyKind::String,
         "snapshot.mode",
         "Whether the rows that exist already are copied: once (`initial`), not at all (`no_data`), or without the changes after \
-         them (`initial_only`). `always` and `when_needed` copy once, too.",
+         them (`initial_only`). `always` copies once, too. `when_needed` also copies again after a gap, where the others stop.",
     )
     .or("initial")
     .one_of(&["initial", "no_data", "initial_only", "always", "when_needed", "never", "exported"]),
+    capture(
+        PropertyKind::String,
+        "removed.partitions.action",
+        "PostgreSQL sends no changes for the rows of a partition that is detached, dropped or truncated. `stop` treats that as a \
+         gap. With `ignore`, the rows stay in the topic.",
+    )
+    .or("stop")
+    .one_of(&["stop", "ignore"]),
     capture(
         PropertyKind::Long,
         "heartbeat.interval.ms",

@@ -6,6 +6,7 @@ use flotilla_postgres::pgoutput::{Begin, LogicalMessage, Message, RelationId, de
 use flotilla_postgres::{Lsn, ReplicationEvent};
 
 use super::Capture;
+use super::proof::{HEARTBEAT, TableProof};
 use super::ready_chunk::ReadyChunk;
 use super::router::Marker;
 use super::stream::CountedChange;
@@ -20,7 +21,7 @@ use crate::tables::Captured;
 
 /// Content of the heartbeats of a connector. Other connectors can capture the same database.
 pub(super) fn heartbeat(connector: &ConnectorDescription) -> String {
-    format!("heartbeat {}", connector.name)
+    format!("{HEARTBEAT} {}", connector.name)
 }
 
 impl Capture {
@@ -32,6 +33,7 @@ impl Capture {
                 self.on_message(start, message).await
             }
             ReplicationEvent::Reached(position) => {
+                self.log_proof.on_reached(position, &mut self.progress)?;
                 self.on_reached(position);
                 Ok(())
             }
@@ -41,7 +43,7 @@ impl Capture {
     /// Starts the query for the next chunk of a copy, if that is possible now.
     pub(super) fn read_next_chunk(&mut self) {
         // The window of the chunk would lack the first changes of an open transaction.
-        if !self.stream.is_in_transaction() {
+        if !self.stream.is_in_transaction() && !self.has_copy_request() {
             let recent = self.stream.recent_transactions();
             self.copier.start_read(self.progress.current(), recent);
         }
@@ -75,6 +77,7 @@ impl Capture {
             Message::Begin(begin) => self.on_begin(begin).await?,
             Message::Commit(commit) => self.on_commit(commit.end).await?,
             Message::Relation(relation) => {
+                self.table_proof.on_relation(relation.id);
                 self.stream
                     .learn_table(&relation, &self.settings, &self.session)
                     .await?;
@@ -100,6 +103,7 @@ impl Capture {
             Message::Truncate { relations } => {
                 self.status.counts().truncates += 1;
                 for relation in relations {
+                    TableProof::on_truncate(relation, self.stream.position(), &mut self.progress);
                     self.on_change(relation, lsn, ChangeKind::Truncate).await?;
                 }
             }
@@ -110,6 +114,7 @@ impl Capture {
     }
 
     async fn on_begin(&mut self, begin: Begin) -> Result<(), CaptureError> {
+        self.log_proof.on_begin(begin, &mut self.progress)?;
         let step = self.writer.begin_step(begin.committed_at_micros);
         let origin = self.stream.begin(begin, step);
         let counts = self.status.counts();
@@ -155,17 +160,20 @@ impl Capture {
         lsn: Lsn,
         kind: ChangeKind<'_>,
     ) -> Result<(), CaptureError> {
+        let counted = self.stream.count_change(relation, lsn)?;
+        let counted = counted.filter(|_| self.captures_changes());
+        let routed = counted.as_ref().map(|counted| &**counted.captured.table());
+        let commit = self.stream.position();
+        self.table_proof
+            .on_change(relation, routed, commit, &mut self.progress);
         let Some(CountedChange {
             captured,
             origin,
             begin,
-        }) = self.stream.count_change(relation, lsn)?
+        }) = counted
         else {
             return Ok(());
         };
-        if !self.captures_changes() {
-            return Ok(());
-        }
         let table = captured.table();
         self.copier
             .note_change(table, begin.transaction, begin.commit, &kind);
@@ -183,6 +191,7 @@ impl Capture {
 
     /// Handles a message that an application or a connector has written into the log of the database.
     async fn on_logical_message(&mut self, message: LogicalMessage) -> Result<(), CaptureError> {
+        self.log_proof.on_message(&message, &mut self.progress)?;
         if message.prefix == MESSAGE_PREFIX {
             return self.on_own_message(&message).await;
         }

@@ -7,8 +7,8 @@
 //!     └──────── confirmed position ◄───────┘
 //! ```
 //!
-//! [`Capture`] only coordinates its parts: `changes` moves data between them, and `upkeep` has the periodic work. Each part
-//! owns its state and holds no reference to another part.
+//! [`Capture`] only coordinates its parts: `changes` moves data between them, and `upkeep` has the periodic work. `proof`
+//! checks that nothing is missing. Each part owns its state and holds no reference to another part.
 //!
 //! A single task owns all parts. The database repeats everything after the confirmed position when a successor connects.
 //! The partitions know what they have, so nothing is written twice.
@@ -21,6 +21,7 @@ mod new_tables;
 mod opening;
 mod outbox_cleaner;
 mod progress_log;
+mod proof;
 mod ready_chunk;
 mod requests;
 mod router;
@@ -46,6 +47,7 @@ use self::copier::Copier;
 pub(crate) use self::lost_changes::note_lost_changes;
 use self::outbox_cleaner::OutboxCleaner;
 use self::progress_log::ProgressLog;
+use self::proof::{LogProof, TableProof};
 use self::requests::Requests;
 use self::router::Router;
 pub(crate) use self::start::StartOptions;
@@ -79,6 +81,8 @@ pub(crate) struct Capture {
     /// For the catalog and the state of the slot.
     session: Session,
     stream: Stream,
+    log_proof: LogProof,
+    table_proof: TableProof,
     router: Router,
     writer: Writer,
     copier: Copier,
@@ -98,6 +102,22 @@ pub(crate) enum Ended {
 
 impl Capture {
     pub(crate) async fn run(mut self, stop: &CancellationToken) -> Result<Ended, CaptureError> {
+        let ended = match Box::pin(self.work(stop)).await {
+            // The next start names the tables, or copies them again.
+            Err(CaptureError::Permanent(error)) if self.status.had_no_publication() => {
+                Err(CaptureError::Transient(error))
+            }
+            ended => ended,
+        };
+        if !matches!(ended, Ok(_) | Err(CaptureError::Lost(_))) {
+            // The next server may lack the latest transaction. A gap that was found must not be forgotten either.
+            self.log_proof.note_last_checkpoint(&mut self.progress);
+            let _ = tokio::time::timeout(DRAIN_TIMEOUT, self.progress.save_all()).await;
+        }
+        ended
+    }
+
+    async fn work(&mut self, stop: &CancellationToken) -> Result<Ended, CaptureError> {
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -109,7 +129,12 @@ impl Capture {
                     self.drain().await;
                     return Ok(Ended::Stopped);
                 }
-                saved = self.progress.save_some() => saved?,
+                saved = self.progress.save_some() => {
+                    saved?;
+                    if self.confirm_saved() {
+                        self.stream.send_status().await?;
+                    }
+                }
                 Some(report) = self.writer.next_report() => self.on_lane_report(report)?,
                 event = self.stream.next(), if may_read => {
                     self.on_event(event?).await?;
@@ -145,17 +170,25 @@ impl Capture {
         Ok(())
     }
 
-    /// Confirms the positions and pieces whose records are stored. Nothing else confirms a position.
+    /// Notes the positions and pieces whose records are stored.
     fn finish_steps(&mut self) {
         while let Some(end) = self.writer.next_stored_step() {
             match end {
-                StepEnd::Captured(position) => self.stream.confirm(position),
+                StepEnd::Captured(position) => self.log_proof.on_stored(position),
                 StepEnd::Piece(number) => {
                     self.copier.on_piece_stored(number);
                     self.progress.apply(Event::PieceStored { number });
                 }
             }
         }
+    }
+
+    /// Confirms the position of a checkpoint that has been saved, if there is one. Nothing else confirms a position.
+    fn confirm_saved(&mut self) -> bool {
+        let saved = self.log_proof.take_saved(&self.progress);
+        saved
+            .map(|position| self.stream.confirm(position))
+            .is_some()
     }
 
     /// Waits for the records in flight, so that a successor has less to repeat.
@@ -170,7 +203,9 @@ impl Capture {
                 return;
             }
         }
+        self.log_proof.note_last_checkpoint(&mut self.progress);
         let _ = tokio::time::timeout_at(deadline, self.progress.save_all()).await;
+        self.confirm_saved();
         let _ = tokio::time::timeout_at(deadline, self.stream.send_status()).await;
     }
 }

@@ -7,43 +7,21 @@ use crate::copy::Delivered;
 use crate::error::CaptureError;
 use crate::progress::{Event, Progress, TableProgress};
 
-/// When tables were published.
-pub(super) enum Published {
-    /// Before the slot was created.
-    WithSlot,
-    /// While these transactions were open, as PostgreSQL writes them.
-    At(String),
-}
-
-impl Published {
-    async fn now(session: &Session) -> Result<Self, CaptureError> {
-        // All transactions that are open have lower numbers than this one, so the snapshot covers them.
-        session.value("SELECT pg_current_xact_id()").await?;
-        let snapshot = session.value("SELECT pg_current_snapshot()").await?;
-        Ok(Self::At(snapshot.unwrap_or_default()))
-    }
-}
-
-/// The tables have to be copied, if rows are copied at all.
-pub(super) fn copy_event(
+/// The tables were published before the slot was created. They have to be copied, if rows are copied at all.
+pub(super) fn slot_copy_event(
     settings: &ConnectorSettings,
     tables: Vec<String>,
-    request: u64,
-    published: Published,
+    request: Option<u64>,
 ) -> Event {
-    let (with_slot, published) = match published {
-        Published::WithSlot => (true, String::new()),
-        Published::At(snapshot) => (false, snapshot),
-    };
-    match settings.copy {
-        CopyMode::Never if request == 0 => Event::Skip { tables },
-        CopyMode::Never | CopyMode::Initial | CopyMode::InitialOnly => Event::Copy {
-            outboxes: outboxes_of(settings, &tables),
-            tables,
-            request,
-            with_slot,
-            published,
-        },
+    if settings.copy == CopyMode::Never && request.is_none() {
+        return Event::Skip { tables };
+    }
+    Event::Copy {
+        outboxes: outboxes_of(settings, &tables),
+        tables,
+        request: request.unwrap_or_default(),
+        with_slot: true,
+        published: String::new(),
     }
 }
 
@@ -70,8 +48,21 @@ pub(super) async fn copy_of_new(
     tables: Vec<String>,
 ) -> Result<Event, CaptureError> {
     tables.iter().for_each(|table| delivered.forget(table));
-    let published = Published::now(session).await?;
-    Ok(copy_event(settings, tables, 0, published))
+    Ok(Event::Copy {
+        outboxes: outboxes_of(settings, &tables),
+        tables,
+        request: 0,
+        with_slot: false,
+        published: begun_transactions(session).await?,
+    })
+}
+
+/// The transactions that have begun so far, as PostgreSQL writes them.
+async fn begun_transactions(session: &Session) -> Result<String, CaptureError> {
+    // All transactions that are open have lower numbers than this one, so the snapshot covers them.
+    session.value("SELECT pg_current_xact_id()").await?;
+    let snapshot = session.value("SELECT pg_current_snapshot()").await?;
+    Ok(snapshot.unwrap_or_default())
 }
 
 /// Those of the tables that are outboxes.

@@ -1,15 +1,21 @@
-//! Makes sure that the publication and the replication slot of a connector exist, and finds out which tables have to be copied.
+//! Makes sure that the publication and the replication slot of a connector exist and continue what the topics have, and finds out
+//! which tables have to be copied.
+
+use std::collections::BTreeMap;
 
 use flotilla_cdc_config::{ConnectorSettings, CopyMode};
 use flotilla_client::admin::{ConnectorDescription, ConnectorPhase, ConnectorRequest};
 use flotilla_postgres::{Lsn, Session, Source};
 
-use super::new_tables::{Published, copy_event, copy_of_new};
+use super::new_tables::{full_copy_event, slot_copy_event};
 use super::progress_log::ProgressLog;
+use super::proof::{
+    Alarm, Partitions, SlotProof, TableCheck, TableProof, owes_deletes, read_history,
+};
+use crate::continuity::{Checkpoint, Coverage, Finding, Gap, History, Loss, TableMark, baseline};
 use crate::copy::Delivered;
 use crate::error::CaptureError;
 use crate::progress::{Event, Progress};
-use crate::publication::{self, Publication, publish, selected_tables};
 use crate::report::Report;
 use crate::setup::{self, Slot};
 
@@ -19,72 +25,250 @@ pub(super) struct SlotOpener<'a> {
     pub(super) report: &'a Report,
     pub(super) settings: &'a ConnectorSettings,
     pub(super) delivered: &'a Delivered,
+    pub(super) partitions: Partitions,
+    pub(super) alarm: &'a Alarm,
+    /// The number of a request to start as a new connector would.
+    pub(super) starts_again: Option<u64>,
+}
+
+/// The slot with the configured name belongs to the connector from now on, and is trusted as it is.
+pub(super) struct Adoption {
+    /// Transactions whose commit begins before this position are left out.
+    pub(super) offset: Option<Lsn>,
+    /// The number of the request that asks for it, or 0.
+    pub(super) request: u64,
+}
+
+/// What the database is like at the connect.
+struct Found {
+    system: String,
+    slot: Option<Slot>,
+    history: History,
 }
 
 impl SlotOpener<'_> {
     /// Creates a slot only at the first start, or if all tables are to be copied again: a new slot lacks the changes since the old
-    /// one was lost. Returns which selected tables are not captured.
+    /// one was lost.
     pub(super) async fn open(
         &self,
         connector: &ConnectorDescription,
         progress: &mut ProgressLog,
-    ) -> Result<String, CaptureError> {
-        let (session, settings, report) = (self.session, self.settings, self.report);
+        tables: &mut TableProof,
+        adoption: Option<Adoption>,
+    ) -> Result<(), CaptureError> {
+        let (session, settings) = (self.session, self.settings);
         let system = setup::check_server(session).await?;
-        let found = setup::find_slot(session, &settings.slot).await?;
-        let publication = Publication::find(session, &settings.publication).await?;
-        let has_publication = publication.is_some() && !report.had_no_publication();
-        let before = progress.current();
-        let loss = loss(before, settings, found.as_ref(), has_publication, &system);
-        let copy_request = copy_request(before, connector);
-        if let Some(loss) = &loss
-            && copy_request.is_none()
-        {
-            let name = &connector.name;
-            let advice = format!("`flotilla connector resnapshot {name}` copies all tables again");
-            let message = format!("{loss}, so changes may be missing: {advice}");
-            return Err(CaptureError::Permanent(message));
+        if progress.current().has_slot && progress.current().continuity.server.is_none() {
+            // An owner of an earlier release confirms positions without saving them.
+            setup::free_slot(session, self.source, &settings.slot).await?;
         }
-        check_owner(before, &settings.slot, found.as_ref(), &system)?;
-        // A failure may have interrupted the creation of a slot. Then it is unknown which rows the stream has.
-        let is_new = loss.is_some() || !before.has_slot;
-        if is_new {
-            drop_former_slot(session, before, &settings.slot, &system).await?;
-            if found.is_some() {
-                setup::drop_slot(session, &settings.slot).await?;
-            }
-            progress.apply(Event::NewSlot {
-                system,
-                has_hashed_names: true,
-                name: settings.slot.clone(),
-            });
-        }
-        self.save(progress).await?;
-        let selected = selected_tables(session, settings).await?;
-        let published = publish(session, settings, &selected).await?;
-        if is_new {
-            self.delivered.clear();
-            let detail =
-                "creating the replication slot, which waits until open transactions have ended";
-            report.set_phase(ConnectorPhase::Starting, detail);
-            let earlier = self.create_slot(progress).await?;
-            let request = copy_request.unwrap_or_default();
-            let copy = copy_event(settings, published.tables, request, Published::WithSlot);
-            progress.apply(copy);
-            progress.apply(Event::SlotCreated { earlier });
-            report.note_new_slot(progress.current().own_slot());
-        } else {
-            let confirmed = found.map_or_else(Lsn::default, |slot| slot.confirmed);
-            self.delivered.keep_before(confirmed);
-            let new = new_tables(settings, &published, progress.current());
-            if !new.is_empty() {
-                let copy = copy_of_new(session, settings, self.delivered, new).await?;
-                progress.apply(copy);
+        let found = Found {
+            system,
+            slot: setup::find_slot(session, &settings.slot).await?,
+            history: read_history(session, self.source).await?,
+        };
+        match adoption {
+            Some(adoption) => self.adopt(adoption, &found, progress, tables).await?,
+            None => {
+                self.keep_or_create(connector, &found, progress, tables)
+                    .await?
             }
         }
+        let confirmed = found.slot.map(|slot| slot.confirmed);
+        self.delivered.keep_before(confirmed.unwrap_or_default());
+        let check = TableCheck {
+            session,
+            connector,
+            delivered: self.delivered,
+            stream: None,
+        };
+        let checked = tables.check(check, progress).await;
         forget_former_outboxes(settings, progress);
         self.save(progress).await?;
-        Ok(published.left_out)
+        checked?;
+        self.report.note_gap(None);
+        Ok(())
+    }
+
+    async fn keep_or_create(
+        &self,
+        connector: &ConnectorDescription,
+        found: &Found,
+        progress: &mut ProgressLog,
+        tables: &mut TableProof,
+    ) -> Result<(), CaptureError> {
+        let (settings, slot) = (self.settings, found.slot.as_ref());
+        let loss = self.proof(found).check(slot, progress).await?;
+        let before = progress.current();
+        let request = copy_request(before, connector);
+        if let Some(loss) = &loss {
+            // Somebody has dropped the slot on purpose, or uses it now.
+            let needs_consent = self.report.is_slot_dropped()
+                || (matches!(loss, Loss::SlotAhead { .. })
+                    && slot.is_some_and(|slot| slot.is_active));
+            let copies_again = settings.gaps.copies_again && !needs_consent;
+            let gap = Gap::Slot(loss.clone());
+            if request.is_none() && self.starts_again.is_none() && !copies_again {
+                return Err(self.alarm.raise(&gap, before));
+            }
+            self.alarm.note_copy(&gap, before);
+        }
+        check_owner(before, &settings.slot, slot, &found.system)?;
+        // A failure may have interrupted the creation of a slot. Then it is unknown which rows the stream has.
+        if loss.is_none() && before.has_slot && self.starts_again.is_none() {
+            return self.save(progress).await;
+        }
+        let outboxes = match loss {
+            Some(loss) if self.starts_again.is_none() => delivered_outboxes(before, &loss, found),
+            _ => BTreeMap::new(),
+        };
+        drop_former_slot(self.session, before, &settings.slot, &found.system).await?;
+        if slot.is_some() {
+            setup::drop_slot(self.session, &settings.slot).await?;
+        }
+        let copies = settings.copy != CopyMode::Never || request.is_some();
+        let stale = before
+            .tables()
+            .filter(|table| copies && owes_deletes(settings, table));
+        for table in stale.cloned().collect::<Vec<_>>() {
+            progress.note(Finding::Stale { table });
+        }
+        self.create(found, request, &outboxes, progress, tables)
+            .await
+    }
+
+    /// `outboxes` are the result of [`delivered_outboxes`].
+    async fn create(
+        &self,
+        found: &Found,
+        request: Option<u64>,
+        outboxes: &BTreeMap<String, TableMark>,
+        progress: &mut ProgressLog,
+        tables: &mut TableProof,
+    ) -> Result<(), CaptureError> {
+        let (session, settings) = (self.session, self.settings);
+        let complete = progress.current().complete.clone();
+        progress.apply(self.new_slot_event(found));
+        self.save(progress).await?;
+        // Before the slot exists, so that the next survey finds all that happens to the tables afterwards.
+        let (published, survey) = tables.survey(session, progress.current(), None).await?;
+        self.delivered.clear();
+        let detail =
+            "creating the replication slot, which waits until open transactions have ended";
+        self.report.set_phase(ConnectorPhase::Starting, detail);
+        let earlier = self.create_slot(progress).await?;
+        let slot = setup::find_slot(session, &settings.slot).await?;
+        let origin = slot.unwrap_or_default().confirmed.get();
+        progress.apply(slot_copy_event(settings, published.tables, request));
+        progress.apply(Event::SlotCreated { earlier });
+        note_begin(found, origin, survey.oldest, progress);
+        progress.note(Finding::Begin {
+            origin: Some(origin),
+            start: None,
+        });
+        let current = progress.current();
+        let mut findings = baseline::begin(&current.continuity, &survey, |seen| {
+            let copy = current.copy_of(&seen.name);
+            Some(copy.map_or(Coverage::Complete, |_| Coverage::Copying))
+        });
+        let partly_copied = baseline::keep_delivered(&mut findings, outboxes);
+        for finding in findings {
+            progress.note(finding);
+        }
+        // Rows that have had no events before get none now.
+        let tables = partly_copied.into_iter();
+        let tables = tables.filter(|table| !complete.contains(table)).collect();
+        progress.apply(Event::NoOutboxes { tables });
+        if let Some(request) = self.starts_again {
+            progress.apply(full_copy_event(settings, Vec::new(), request));
+        }
+        self.save(progress).await?;
+        self.report.note_new_slot(progress.current().own_slot());
+        Ok(())
+    }
+
+    async fn adopt(
+        &self,
+        adoption: Adoption,
+        found: &Found,
+        progress: &mut ProgressLog,
+        tables: &mut TableProof,
+    ) -> Result<(), CaptureError> {
+        let (settings, name) = (self.settings, &self.settings.slot);
+        let refuse = |reason: String| {
+            CaptureError::Permanent(format!(
+                "cannot go on from replication slot {name}: {reason}"
+            ))
+        };
+        let unknown = Progress::default();
+        let usable = self
+            .proof(found)
+            .usable(found.slot.as_ref(), &unknown)
+            .await?;
+        let (slot, _) = usable.map_err(|loss| match loss {
+            Loss::NoSlot { .. } => refuse("it does not exist".to_owned()),
+            Loss::NoPublication { publication } => refuse(format!(
+                "it needs publication {publication} since its position"
+            )),
+            loss => refuse(loss.to_string()),
+        })?;
+        if let Some(slot) = found.slot.as_ref().filter(|slot| slot.plugin != "pgoutput") {
+            return Err(refuse(format!(
+                "its plug-in is {}, not pgoutput",
+                slot.plugin
+            )));
+        }
+        let (start, end) = (
+            adoption.offset.filter(|offset| *offset > slot),
+            found.history.end,
+        );
+        if let Some(start) = start.filter(|start| *start > end) {
+            return Err(refuse(format!(
+                "the offset {start} is after the end of the log, {end}"
+            )));
+        }
+        let (published, survey) = tables.survey(self.session, &unknown, None).await?;
+        let unfinished = progress
+            .current()
+            .copies
+            .iter()
+            .map(|copy| copy.table.clone());
+        let unfinished = full_copy_event(settings, unfinished.collect(), adoption.request);
+        self.delivered.clear();
+        progress.apply(self.new_slot_event(found));
+        let earlier = String::new();
+        progress.apply(Event::SlotCreated { earlier });
+        note_begin(found, start.unwrap_or(slot).get(), survey.oldest, progress);
+        progress.note(Finding::Begin {
+            origin: None,
+            start: start.map(Lsn::get),
+        });
+        // The next check takes their state as it finds it.
+        let mut tables = published.tables;
+        tables.retain(|table| !published.added.contains(table));
+        progress.apply(Event::Skip { tables });
+        progress.apply(unfinished);
+        self.save(progress).await?;
+        self.report.note_new_slot(progress.current().own_slot());
+        Ok(())
+    }
+
+    fn proof<'a>(&'a self, found: &'a Found) -> SlotProof<'a> {
+        SlotProof {
+            session: self.session,
+            settings: self.settings,
+            history: &found.history,
+            partitions: &self.partitions,
+            had_no_publication: self.report.had_no_publication(),
+        }
+    }
+
+    fn new_slot_event(&self, found: &Found) -> Event {
+        Event::NewSlot {
+            system: found.system.clone(),
+            has_hashed_names: true,
+            name: self.settings.slot.clone(),
+        }
     }
 
     /// Returns which transactions the slot leaves out. From the moment before the attempt, a slot with this name belongs to the
@@ -109,6 +293,16 @@ impl SlotOpener<'_> {
     }
 }
 
+/// The first evidence about a slot.
+fn note_begin(found: &Found, confirmed: u64, surveyed: u64, progress: &mut ProgressLog) {
+    progress.note(Finding::Server(found.history.server.clone()));
+    progress.note(Finding::Checkpoint(Checkpoint {
+        confirmed,
+        surveyed: Some(surveyed),
+        ..Checkpoint::default()
+    }));
+}
+
 /// Fails if there is a slot with this name that the connector has not created.
 fn check_owner(
     progress: &Progress,
@@ -121,8 +315,9 @@ fn check_owner(
     let is_own = has_own && (own.name.is_empty() || own.name == name);
     match found {
         Some(slot) if !is_own => Err(CaptureError::Permanent(format!(
-            "replication slot {name} exists already (database {}, plug-in {}): set slot.name to another name, or drop \
-             it with SELECT pg_drop_replication_slot('{name}')",
+            "replication slot {name} exists already (database {}, plug-in {}): set slot.name to another name; if \
+             nobody needs its changes, drop it with SELECT pg_drop_replication_slot('{name}'); to take it over from Debezium, \
+             set the connector's offsets or slot.adopt=true",
             slot.database, slot.plugin
         ))),
         _ => Ok(()),
@@ -148,19 +343,6 @@ async fn drop_former_slot(
     Ok(())
 }
 
-/// Tables whose rows the stream does not have.
-fn new_tables(
-    settings: &ConnectorSettings,
-    published: &publication::Published,
-    progress: &Progress,
-) -> Vec<String> {
-    let mut new = published.new_tables(progress);
-    // They can have been created long before they were selected. Of an outbox, only new rows have events then.
-    let selected_later = published.complete_tables(progress).into_iter();
-    new.extend(selected_later.filter(|table| !settings.is_outbox(table)));
-    new
-}
-
 /// The rows of these tables are no longer routed, so they must not count as stored later.
 fn forget_former_outboxes(settings: &ConnectorSettings, progress: &mut ProgressLog) {
     let current = progress.current();
@@ -177,54 +359,35 @@ fn forget_former_outboxes(settings: &ConnectorSettings, progress: &mut ProgressL
     }
 }
 
-/// Why the slot does not have all changes since the latest confirmed one.
-fn loss(
+/// The outboxes whose old rows have events, each with [`TableMark::delivered_before`]. None if the numbers of transactions may
+/// have been given out again.
+fn delivered_outboxes(
     progress: &Progress,
-    settings: &ConnectorSettings,
-    found: Option<&Slot>,
-    has_publication: bool,
-    system: &str,
-) -> Option<String> {
-    if progress.may_lack_changes == Some(true) {
-        return Some(
-            "the cluster was recovered from a lost majority, and the database does not send confirmed changes again"
-                .to_owned(),
+    loss: &Loss,
+    found: &Found,
+) -> BTreeMap<String, TableMark> {
+    let saved = &progress.continuity;
+    let has_same_log = saved.server.as_ref() == Some(&found.history.server)
+        && !saved.has_diverged
+        && !matches!(
+            loss,
+            Loss::Diverged | Loss::LostMajority | Loss::OtherDatabase { .. }
         );
-    }
-    if !progress.has_slot {
-        return None;
-    }
-    let (name, database) = (&settings.slot, &settings.database.name);
-    if !setup::is_same_system(system, &progress.system) {
-        let old = &progress.slot_name;
-        let left = match old.is_empty() {
-            true => "its replication slot is left there".to_owned(),
-            false => format!("its replication slot {old} is left there"),
+    let delivered_before = saved.checkpoint.delivered.filter(|_| has_same_log);
+    let outboxes = saved.tables.iter().filter(|(_, mark)| {
+        mark.is_outbox
+            && mark.coverage == Coverage::Complete
+            && mark.missed.is_none()
+            && !mark.is_away
+    });
+    let outboxes = outboxes.map(|(table, mark)| {
+        let mark = TableMark {
+            delivered_before,
+            ..mark.clone()
         };
-        return Some(format!(
-            "the connector is connected to another database cluster than before ({left}; drop it with \
-             pg_drop_replication_slot)"
-        ));
-    }
-    if !progress.slot_name.is_empty() && progress.slot_name != *name {
-        let old = &progress.slot_name;
-        return Some(format!("slot.name was {old} before"));
-    }
-    match found {
-        None => Some(format!("replication slot {name} does not exist any more")),
-        Some(slot) if slot.wal_status == "lost" => Some(format!(
-            "the database has removed the log that replication slot {name} needs, because of max_slot_wal_keep_size"
-        )),
-        Some(slot) if slot.database != *database => Some(format!(
-            "replication slot {name} has the changes of database {}, not of {database}",
-            slot.database
-        )),
-        Some(_) if !has_publication => Some(format!(
-            "publication {} was dropped, and PostgreSQL cannot read the log of the time without it",
-            settings.publication
-        )),
-        Some(_) => None,
-    }
+        (table.clone(), mark)
+    });
+    outboxes.collect()
 }
 
 /// The new request to copy all tables, if there is one.

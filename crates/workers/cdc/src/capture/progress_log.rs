@@ -3,6 +3,7 @@
 use flotilla_client::ClientError;
 use flotilla_worker::Journal;
 
+use crate::continuity::Finding;
 use crate::progress::{Event, Progress};
 
 /// Every change of the progress is also queued in the journal.
@@ -25,6 +26,11 @@ impl ProgressLog {
     pub(super) fn apply(&mut self, event: Event) -> u64 {
         flotilla_worker::Progress::apply(&mut self.progress, &event);
         self.journal.note(event)
+    }
+
+    /// Like [`Self::apply`].
+    pub(super) fn note(&mut self, finding: Finding) -> u64 {
+        self.apply(Event::Continuity(finding))
     }
 
     /// Returns when one append to the journal has completed. Cancel safe.

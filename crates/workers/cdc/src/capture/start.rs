@@ -14,6 +14,7 @@ use super::copier::Copier;
 use super::opening::SlotOpener;
 use super::outbox_cleaner::OutboxCleaner;
 use super::progress_log::ProgressLog;
+use super::proof::{Alarm, LogProof, Partitions, TableProof};
 use super::requests::Requests;
 use super::router::Router;
 use super::status::Status;
@@ -61,23 +62,28 @@ impl Capture {
         let session = connect(source).await?;
         session.set_statement_timeout(STATEMENT_TIMEOUT).await?;
         let forgets_new_tables = setup::forgets_new_tables(&session).await?;
+        let alarm = Alarm {
+            connector: connector.name.clone(),
+            report: report.clone(),
+            copies_again: settings.gaps.copies_again,
+        };
+        let mut table_proof = TableProof::new(Arc::clone(&settings), alarm.clone());
         let opener = SlotOpener {
             session: &session,
             source,
             report,
             settings: &settings,
             delivered: &options.delivered,
+            partitions: Partitions {
+                client: context.client.clone(),
+                owner: options.owner.clone(),
+                slot: slot_of(&connector, progress.current()),
+            },
+            alarm: &alarm,
+            starts_again: None,
         };
-        let left_out = opener.open(&connector, &mut progress).await?;
-        setup::free_slot(&session, source, &settings.slot).await?;
-        let start = StartReplication {
-            slot: &settings.slot,
-            publication: &settings.publication,
-            // The slot knows the position.
-            start: Lsn::default(),
-            messages: true,
-        };
-        let replication = Replication::start(source, start).await?;
+        Box::pin(opener.open(&connector, &mut progress, &mut table_proof, None)).await?;
+        let (replication, log_proof) = start_stream(&opener, progress.current()).await?;
         let copier = Copier::new(
             connect(source).await?,
             Arc::clone(&settings),
@@ -97,6 +103,8 @@ impl Capture {
             progress,
             session,
             stream: Stream::new(replication, Arc::clone(&context.clock), report.clone()),
+            log_proof,
+            table_proof,
             router: Router::new(Arc::clone(&settings), Arc::clone(&dead_letters)),
             writer: Writer::new(
                 context,
@@ -108,12 +116,43 @@ impl Capture {
             ),
             copier,
             cleaner: OutboxCleaner::new(Arc::clone(&settings)),
-            status: Status::new(report.clone(), left_out),
+            status: Status::new(report.clone()),
             requests: Requests::new(context.client.clone(), Arc::clone(&settings)),
             timers: Timers::new(),
             settings,
         })
     }
+}
+
+async fn start_stream(
+    opener: &SlotOpener<'_>,
+    progress: &Progress,
+) -> Result<(Replication, LogProof), CaptureError> {
+    let (session, source, settings) = (opener.session, opener.source, opener.settings);
+    setup::free_slot(session, source, &settings.slot).await?;
+    let (offset, slot) = (
+        progress.continuity.start(),
+        position_of(session, &settings.slot).await?,
+    );
+    let start = StartReplication {
+        slot: &settings.slot,
+        publication: &settings.publication,
+        // Otherwise from the position of the slot: the records that are sent again show that the log is still the same.
+        start: offset.filter(|offset| *offset > slot).unwrap_or_default(),
+        messages: true,
+    };
+    let replication = Replication::start(source, start).await?;
+    let proof = LogProof::new(
+        position_of(session, &settings.slot).await?,
+        progress,
+        opener.alarm.clone(),
+    )?;
+    Ok((replication, proof))
+}
+
+async fn position_of(session: &Session, slot: &str) -> Result<Lsn, PostgresError> {
+    let slot = setup::find_slot(session, slot).await?;
+    Ok(slot.unwrap_or_default().confirmed)
 }
 
 async fn connect(source: &Source) -> Result<Session, PostgresError> {

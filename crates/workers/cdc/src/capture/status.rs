@@ -14,8 +14,6 @@ pub(super) struct Status {
     counts: ChangeCounts,
     /// The retained log is above its limit.
     log_warning: Option<String>,
-    /// Selected tables that are not captured. Empty if there are none.
-    left_out: String,
 }
 
 /// The state of the other parts of the capture.
@@ -26,6 +24,10 @@ pub(super) struct Observed<'a> {
     pub(super) copies: Vec<TableCopy>,
     /// Why records or the progress cannot be written.
     pub(super) failure: Option<&'a str>,
+    /// Selected tables that are not captured, and other warnings about tables. Empty if there are none.
+    pub(super) tables_warning: String,
+    /// The stream has repeated the latest records that the connector had read.
+    pub(super) is_proven: bool,
     /// A table whose copy has to wait.
     pub(super) early_table: Option<&'a str>,
     /// What events lack. Empty if they lack nothing.
@@ -35,12 +37,11 @@ pub(super) struct Observed<'a> {
 }
 
 impl Status {
-    pub(super) fn new(report: Report, left_out: String) -> Self {
+    pub(super) fn new(report: Report) -> Self {
         Self {
             report,
             counts: ChangeCounts::default(),
             log_warning: None,
-            left_out,
         }
     }
 
@@ -48,8 +49,8 @@ impl Status {
         &mut self.counts
     }
 
-    pub(super) fn set_left_out(&mut self, left_out: String) {
-        self.left_out = left_out;
+    pub(super) fn had_no_publication(&self) -> bool {
+        self.report.had_no_publication()
     }
 
     /// `end` is the end of the database's log, which is kept from `kept_from` on. Fails if the slot has to be dropped.
@@ -74,6 +75,10 @@ impl Status {
         self.report.note_copies(observed.copies);
         let (phase, detail) = match observed.failure {
             Some(failure) => (ConnectorPhase::Failing, failure),
+            None if !observed.is_proven => (
+                ConnectorPhase::Starting,
+                "checking that the log of the database has the changes that were captured last",
+            ),
             None if is_copying => (ConnectorPhase::Copying, warning.as_str()),
             None if settings.copy == CopyMode::InitialOnly => {
                 let done = "all rows are copied, and snapshot.mode is initial_only";
@@ -93,7 +98,7 @@ impl Status {
         let unknown = observed.unknown_table.map(|table| {
             format!("{table} was not copied again: name a captured table with its schema, as in public.orders")
         });
-        let left_out = Some(self.left_out.clone());
+        let left_out = Some(observed.tables_warning.clone());
         let warnings = [early, self.log_warning.clone(), left_out, unknown];
         let warnings = warnings.into_iter().flatten();
         let warnings = warnings.chain([observed.values.clone()]);

@@ -160,7 +160,13 @@ impl Stream {
         };
         transaction.number += 1;
         let Some(captured) = self.tables.get(relation).cloned() else {
-            return Ok(None);
+            return match self.tables.is_known(relation) {
+                true => Ok(None),
+                false => Err(CaptureError::Transient(format!(
+                    "the database has sent a change of the table with OID {} without describing that table",
+                    relation.0
+                ))),
+            };
         };
         let in_table = transaction.tables.entry(relation).or_default();
         *in_table += 1;

@@ -6,22 +6,21 @@ use flotilla_client::admin::{ConnectorDescription, ConnectorRequest, WorkOwner};
 use flotilla_postgres::VisibleTransactions;
 use tokio::time::Instant;
 
-use super::Capture;
 use super::changes::heartbeat;
-use super::new_tables::{copy_of_new, full_copy_event};
+use super::new_tables::full_copy_event;
+use super::proof::TableCheck;
 use super::status::Observed;
 use super::timer::Timer;
+use super::{Capture, DRAIN_TIMEOUT};
 use crate::access::OwnedConnector;
 use crate::copy::emit_message;
 use crate::error::CaptureError;
-use crate::progress::Event;
-use crate::publication::{publish, selected_tables};
 use crate::setup;
 
 /// Interval between checks of the slot.
 const SLOT_INTERVAL: Duration = Duration::from_secs(5);
-/// Interval between checks for new tables.
-const TABLES_INTERVAL: Duration = Duration::from_secs(10);
+/// Interval between checks of the publication and the tables.
+const TABLES_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Timers {
     slot: Timer,
@@ -42,13 +41,17 @@ impl Timers {
 
 impl Capture {
     pub(super) async fn on_tick(&mut self) -> Result<(), CaptureError> {
+        self.log_proof.note_checkpoint(&mut self.progress);
+        self.confirm_saved();
         self.stream.send_status().await?;
         let now = Instant::now();
         if self.timers.slot.fire(now, SLOT_INTERVAL) {
             self.check_slot().await?;
         }
-        if self.timers.tables.fire(now, TABLES_INTERVAL) {
-            self.add_tables().await?;
+        if self.timers.tables.fire(now, TABLES_INTERVAL)
+            || self.table_proof.is_due(self.progress.current())
+        {
+            self.check_tables().await?;
         }
         if let Some(interval) = self.settings.heartbeat
             && self.timers.heartbeat.fire(now, interval)
@@ -56,13 +59,34 @@ impl Capture {
             // The stream reaches this message even if nothing else changes in this database.
             emit_message(&self.session, &heartbeat(&self.connector)).await?;
         }
-        let (progress, confirmed) = (self.progress.current(), self.stream.confirmed());
+        // A row that the stream has passed has no event if its table had left the publication.
+        let confirmed = self.stream.confirmed().min(self.table_proof.checked());
+        let progress = self.progress.current();
         self.cleaner
             .on_tick(now, &self.session, progress, confirmed)
             .await?;
         self.router.check_tables(&self.session, progress).await?;
-        self.requests.handle(&self.connector, &mut self.progress);
+        self.handle_requests().await?;
         self.publish_status();
+        Ok(())
+    }
+
+    /// Whether a request is about to start copies again, so that reading a chunk would be in vain.
+    pub(super) fn has_copy_request(&self) -> bool {
+        let last_request = self.progress.current().last_request;
+        let mut new = self.connector.requests.range(last_request + 1..);
+        new.any(|(_, request)| matches!(request, ConnectorRequest::CopyAgain { .. }))
+    }
+
+    /// A request to copy has to end the gaps that exist by then. So it waits until they are known.
+    async fn handle_requests(&mut self) -> Result<(), CaptureError> {
+        if self.has_copy_request() {
+            if !self.log_proof.is_proven() {
+                return Ok(());
+            }
+            self.check_tables().await?;
+        }
+        self.requests.handle(&self.connector, &mut self.progress);
         Ok(())
     }
 
@@ -76,8 +100,15 @@ impl Capture {
             if has_other_rules {
                 self.writer.check_topics().await?;
             }
-            self.requests.handle(&self.connector, &mut self.progress);
+            self.handle_requests().await?;
             return Ok(false);
+        }
+        if self.connector.is_paused {
+            // If the slot is lost during the pause, the copy of an outbox leaves out the rows up to this survey.
+            if self.settings.outbox.is_some() {
+                let _ = tokio::time::timeout(DRAIN_TIMEOUT, self.check_tables()).await;
+            }
+            self.drain().await;
         }
         self.progress.save_all().await?;
         Ok(true)
@@ -121,29 +152,21 @@ impl Capture {
                 self.settings.slot
             )));
         };
-        let confirmed = self.stream.confirmed();
+        let confirmed = self.stream.confirmed().max(slot.confirmed);
         self.status
             .check_log(&self.settings, confirmed, end, slot.kept_from)
     }
 
-    /// Captures and copies tables that were created or published since the last check.
-    async fn add_tables(&mut self) -> Result<(), CaptureError> {
-        let selected = selected_tables(&self.session, &self.settings).await?;
-        let published = publish(&self.session, &self.settings, &selected).await?;
-        let new = published.new_tables(self.progress.current());
-        // The stream has all rows of tables that were created in a publication for all tables.
-        let complete = published.complete_tables(self.progress.current());
-        if !complete.is_empty() {
-            self.progress.apply(Event::Skip { tables: complete });
-        }
-        self.status.set_left_out(published.left_out);
-        if !new.is_empty() {
-            tracing::info!(connector = %self.connector.name, tables = new.join(", "), "new tables are captured");
-            let delivered = self.copier.delivered();
-            let copy = copy_of_new(&self.session, &self.settings, delivered, new).await?;
-            self.progress.apply(copy);
-            self.copier.watch_new_outboxes(self.progress.current());
-        }
+    /// Captures and copies tables that were created or published since the last check. Fails if a table has a gap.
+    async fn check_tables(&mut self) -> Result<(), CaptureError> {
+        let check = TableCheck {
+            session: &self.session,
+            connector: &self.connector,
+            delivered: self.copier.delivered(),
+            stream: Some((&mut self.log_proof, self.stream.reached())),
+        };
+        self.table_proof.check(check, &mut self.progress).await?;
+        self.copier.watch_new_outboxes(self.progress.current());
         Ok(())
     }
 
@@ -153,6 +176,8 @@ impl Capture {
             oldest_micros: self.writer.oldest_step_micros(),
             copies: self.copier.copies(progress),
             failure: self.progress.failure().or_else(|| self.writer.failure()),
+            tables_warning: self.table_proof.warning(progress),
+            is_proven: self.log_proof.is_proven(),
             early_table: self.copier.early_table(progress),
             values: self.router.warning(),
             unknown_table: self.requests.unknown_table(),

@@ -39,6 +39,7 @@ pub(super) fn settings(format: EventFormat) -> ConnectorSettings {
         plain_name: PlainName::default(),
         publication_mode: PublicationMode::AllTables,
         copy: CopyMode::Initial,
+        gaps: flotilla_cdc_config::GapHandling::default(),
         selection: Selection::default(),
         columns: Vec::new(),
         keys: Vec::new(),

@@ -2,12 +2,16 @@
 //!
 //! How far changes are stored is not part of it: the partitions know that, see [`Position`](crate::position::Position).
 
+mod stored;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::identity;
 
 use flotilla_client::Timestamp;
 use flotilla_worker::{Entry, Incarnation};
 use minicbor::{Decode, Encode};
+
+use self::stored::{HAS_EVIDENCE, Stored};
+use crate::continuity::{Continuity, Finding};
 
 /// The progress of a connector.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -59,6 +63,9 @@ pub(crate) struct Progress {
     /// Set if records of this slot may have been lost with a majority of the nodes.
     #[n(13)]
     pub(crate) may_lack_changes: Option<bool>,
+    #[n(14)]
+    #[cbor(default)]
+    pub(crate) continuity: Continuity,
 }
 
 /// The progress of the copy of one table.
@@ -196,6 +203,9 @@ pub(crate) enum Event {
         #[n(0)]
         tables: Vec<String>,
     },
+    /// It is saved in another form, see [`Stored`].
+    #[n(9)]
+    Continuity(#[n(0)] Finding),
 }
 
 /// The saved state of the replication slot of a connector.
@@ -244,6 +254,29 @@ impl Progress {
     /// Whether the table was copied, or is to be.
     pub(crate) fn knows(&self, table: &str) -> bool {
         self.copied.contains(table) || self.copy_of(table).is_some()
+    }
+
+    fn begin_slot(&mut self, system: &str, has_hashed_names: bool, name: &str) {
+        name.clone_into(&mut self.slot_name);
+        if self.slot == 0 {
+            self.has_hashed_names = has_hashed_names;
+        }
+        self.slot += 1;
+        self.may_lack_changes = None;
+        self.continuity.on_new_slot();
+        system.clone_into(&mut self.system);
+        (self.has_slot, self.is_creating) = (false, false);
+        self.copies.clear();
+        self.copied.clear();
+        self.complete.clear();
+    }
+
+    fn note(&mut self, finding: &Finding) {
+        // `pg_upgrade` moves the slot to another cluster.
+        if let Finding::Server(server) = finding {
+            self.system.clone_from(&server.system);
+        }
+        self.continuity.apply(finding);
     }
 
     fn start_copies(
@@ -308,23 +341,12 @@ impl flotilla_worker::Progress for Progress {
                 system,
                 has_hashed_names,
                 name,
-            } => {
-                self.slot_name.clone_from(name);
-                if self.slot == 0 {
-                    self.has_hashed_names = *has_hashed_names;
-                }
-                self.slot += 1;
-                self.may_lack_changes = None;
-                self.system.clone_from(system);
-                (self.has_slot, self.is_creating) = (false, false);
-                self.copies.clear();
-                self.copied.clear();
-                self.complete.clear();
-            }
+            } => self.begin_slot(system, *has_hashed_names, name),
             Event::SlotCreated { earlier } => {
                 (self.has_slot, self.is_creating) = (true, false);
                 self.earlier.clone_from(earlier);
             }
+            Event::Continuity(finding) => self.note(finding),
             Event::CreateSlot { begins } => self.is_creating = *begins,
             Event::NoOutboxes { tables } => {
                 self.complete.retain(|table| !tables.contains(table));
@@ -375,15 +397,27 @@ impl flotilla_worker::Progress for Progress {
         }
     }
 
+    fn on_takeover(&mut self, entry: &[u8]) {
+        if !entry.ends_with(HAS_EVIDENCE) {
+            self.continuity.on_earlier_release();
+        }
+    }
+
     fn encode(entry: Entry<Self>) -> Vec<u8> {
-        entry.encode_with(identity, |Incarnation(created), progress| SnapshotBody {
+        let is_takeover = matches!(entry, Entry::TakeOver(_));
+        let mut bytes = entry.encode_with(Stored, |Incarnation(created), progress| SnapshotBody {
             created_ms: created.as_millis(),
             progress,
-        })
+        });
+        if is_takeover {
+            bytes.extend(HAS_EVIDENCE);
+        }
+        bytes
     }
 
     fn decode(bytes: &[u8]) -> Option<Entry<Self>> {
-        Entry::decode_with(bytes, Some, |body: SnapshotBody| {
+        let read_event = |Stored(event)| Some(event);
+        Entry::decode_with(bytes, read_event, |body: SnapshotBody| {
             let created = Timestamp::from_millis(body.created_ms);
             Some((Incarnation(created), body.progress))
         })

@@ -1,0 +1,63 @@
+//! Finds the latest change that the partitions of a connector have. A node that fails can have written it after its last checkpoint.
+
+use flotilla_client::{Client, ClientError, ErrorCode, PartitionIndex, ProducerOwner, TopicName};
+use flotilla_postgres::Lsn;
+use tokio::task::JoinSet;
+
+use crate::error::CaptureError;
+use crate::position::Position;
+use crate::progress::Progress;
+
+/// Number of partitions that are opened at a time.
+const OPENING_MAX: usize = 32;
+
+#[derive(Clone)]
+pub(in crate::capture) struct Partitions {
+    pub(in crate::capture) client: Client,
+    pub(in crate::capture) owner: ProducerOwner,
+    /// Identifies the replication slot in the positions of partitions.
+    pub(in crate::capture) slot: u64,
+}
+
+impl Partitions {
+    pub(super) async fn latest_commit(
+        &self,
+        progress: &Progress,
+    ) -> Result<Option<Lsn>, CaptureError> {
+        let mut waiting = Vec::new();
+        for (topic, count) in &progress.partitions {
+            if let Ok(topic) = TopicName::parse(topic) {
+                waiting
+                    .extend((0..*count).map(|index| (topic.clone(), PartitionIndex::new(index))));
+            }
+        }
+        let (mut opening, mut latest) = (JoinSet::new(), None);
+        loop {
+            while opening.len() < OPENING_MAX
+                && let Some((topic, partition)) = waiting.pop()
+            {
+                opening.spawn(self.clone().commit_of(topic, partition));
+            }
+            let Some(opened) = opening.join_next().await else {
+                return Ok(latest);
+            };
+            let opened = opened.map_err(|error| CaptureError::Transient(error.to_string()))?;
+            latest = latest.max(opened?);
+        }
+    }
+
+    async fn commit_of(
+        self,
+        topic: TopicName,
+        partition: PartitionIndex,
+    ) -> Result<Option<Lsn>, ClientError> {
+        let opening = self.client.source_writer(&self.owner, topic, partition);
+        match opening.await {
+            Ok(writer) => Ok(Position::read(writer.position(), self.slot).commit()),
+            Err(error) => match error.code() {
+                ErrorCode::UnknownTopic | ErrorCode::UnknownPartition => Ok(None),
+                _ => Err(error),
+            },
+        }
+    }
+}

@@ -1,0 +1,51 @@
+-- One row for each file of the named tables and of recently changed ones. It takes no lock on these tables.
+WITH RECURSIVE publication AS (
+    SELECT oid, puballtables FROM pg_catalog.pg_publication WHERE pubname = {publication}
+), schemas AS (
+    {schemas}
+), named AS (
+    SELECT c.oid, n.nspname, c.relname, c.relkind, c.reltype
+    FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+    WHERE c.relkind IN ('r', 'p') AND (n.nspname || '.' || c.relname = ANY (ARRAY[{names}]::text[])
+        OR age(c.xmin) BETWEEN 0 AND {recent} AND NOT c.relispartition AND c.relpersistence <> 't')
+), ancestors (root, oid) AS (
+    SELECT oid, oid FROM named
+    UNION ALL
+    SELECT a.root, i.inhparent FROM ancestors a
+    JOIN pg_catalog.pg_inherits i ON i.inhrelid = a.oid JOIN pg_catalog.pg_class c ON c.oid = a.oid AND c.relispartition
+), partitions (root, oid, link) AS (
+    SELECT oid, oid, 0::bigint FROM named
+    UNION ALL
+    SELECT p.root, c.oid, p.link + i.xmin::text::bigint FROM partitions p
+    JOIN pg_catalog.pg_inherits i ON i.inhparent = p.oid JOIN pg_catalog.pg_class c ON c.oid = i.inhrelid AND c.relispartition
+), memberships (root, id, is_implicit, since) AS (
+    SELECT t.oid, 0::bigint, true, NULL::xid FROM named t, publication p WHERE p.puballtables
+    UNION ALL
+    SELECT t.root, r.oid::bigint, false, NULL
+    FROM (SELECT root, oid FROM ancestors UNION SELECT root, oid FROM partitions) t
+    JOIN pg_catalog.pg_publication_rel r ON r.prrelid = t.oid JOIN publication p ON p.oid = r.prpubid
+    UNION ALL
+    -- The dependency on the schema is written again when a table moves to another schema and back.
+    SELECT a.root, (s.oid::bigint << 31) + d.xmin::text::bigint, true, s.since FROM ancestors a
+    JOIN pg_catalog.pg_depend d ON d.classid = 'pg_catalog.pg_class'::regclass AND d.objid = a.oid
+        AND d.refclassid = 'pg_catalog.pg_namespace'::regclass
+    JOIN schemas s ON s.pnnspid = d.refobjid
+), members AS (
+    SELECT root, string_agg(id::text, ',' ORDER BY id) AS ids,
+        max(COALESCE(age(since), 2147483647)) FILTER (WHERE is_implicit) AS implicit_age
+    FROM memberships GROUP BY root
+), tables AS MATERIALIZED (
+    SELECT t.*, m.ids, m.implicit_age,
+        -- Nothing ever updates the dependency of the row type on its table.
+        (SELECT d.xmin FROM pg_catalog.pg_depend d
+         WHERE d.classid = 'pg_catalog.pg_type'::regclass AND d.objid = t.reltype AND d.deptype = 'i' LIMIT 1) AS created,
+        (SELECT a.xmin FROM pg_catalog.pg_attribute a WHERE a.attrelid = t.oid AND a.attnum > 0
+         ORDER BY age(a.xmin) < 0, age(a.xmin) LIMIT 1) AS columns
+    FROM named t LEFT JOIN members m ON m.root = t.oid
+)
+SELECT t.oid, t.nspname, t.relname, t.relkind = 'p', t.ids, t.created, t.columns, t.implicit_age > age(t.created),
+    c.oid, c.relfilenode, c.reltoastrelid, c.reltablespace, p.link, c.relpersistence <> 'p',
+    pg_catalog.pg_stat_get_tuples_deleted(c.oid) > 0
+FROM tables t
+LEFT JOIN (partitions p JOIN pg_catalog.pg_class c ON c.oid = p.oid AND c.relkind = 'r') ON p.root = t.oid
+ORDER BY t.oid, c.oid

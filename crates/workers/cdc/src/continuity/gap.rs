@@ -1,0 +1,156 @@
+//! Why topics may lack changes, and the way out.
+
+use std::collections::BTreeMap;
+
+use flotilla_postgres::Lsn;
+use minicbor::{Decode, Encode};
+
+/// Tables are listed up to this number.
+const LISTED_MAX: usize = 10;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Gap {
+    /// The slot is of no use any more.
+    Slot(Loss),
+    /// The slot has all changes of the other tables.
+    Tables(Vec<(String, Cause)>),
+}
+
+/// Why the slot does not continue what the topics have.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Loss {
+    #[error(
+        "the cluster was recovered from a lost majority, and the database does not send confirmed changes again"
+    )]
+    LostMajority,
+    #[error(
+        "the connector is connected to another database cluster than before (its replication slot {slot} is left there; drop \
+         it with pg_drop_replication_slot)"
+    )]
+    OtherCluster { slot: String },
+    #[error("slot.name was {before} before")]
+    OtherSlot { before: String },
+    #[error("replication slot {slot} does not exist any more")]
+    NoSlot { slot: String },
+    #[error("{reason}")]
+    Invalidated { reason: String },
+    #[error("replication slot {slot} has the changes of database {found}, not of {wanted}")]
+    OtherDatabase {
+        slot: String,
+        found: String,
+        wanted: String,
+    },
+    #[error(
+        "the replication slot is at {found}, but the connector has only read up to {confirmed}: the slot was created again, \
+         advanced, or read by another program"
+    )]
+    SlotAhead { found: Lsn, confirmed: Lsn },
+    #[error(
+        "the log of the database lacks what the connector has already read: the database was restored from a backup, or a \
+         standby that was behind was promoted"
+    )]
+    Diverged,
+    #[error(
+        "publication {publication} was dropped, and PostgreSQL cannot read the log of the time without it"
+    )]
+    NoPublication { publication: String },
+    #[error(
+        "publication.name was {before} before, and the new publication or one of its tables is newer than the position of the slot"
+    )]
+    OtherPublication { before: String },
+}
+
+/// Why the topic of one table lacks changes. The numbers are permanent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub(crate) enum Cause {
+    #[n(0)]
+    Replaced,
+    #[n(1)]
+    Skipped,
+    #[n(2)]
+    Unpublished,
+    #[n(3)]
+    PublicationChanged,
+    #[n(4)]
+    Rewritten,
+    #[n(5)]
+    Unlogged,
+    #[n(6)]
+    PartitionAttached,
+    #[n(7)]
+    PartitionRemoved,
+    #[n(8)]
+    PartitionTruncated,
+    #[n(9)]
+    DeletedEarly,
+}
+
+impl Cause {
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Replaced => "replaced by another table with this name",
+            Self::Skipped => "changed or copied while it was not selected, or had another name",
+            Self::Unpublished => {
+                "not in the publication for some time, or with another row filter or column list"
+            }
+            Self::PublicationChanged => "the options of the publication were changed",
+            Self::Rewritten => "ALTER TABLE has written all rows again, possibly with other values",
+            Self::Unlogged => "unlogged for some time, or written again by ALTER TABLE",
+            Self::PartitionAttached => "a partition with rows was attached",
+            Self::PartitionRemoved => {
+                "a partition was detached or dropped; removed.partitions.action=ignore allows that"
+            }
+            Self::PartitionTruncated => {
+                "a partition was truncated; removed.partitions.action=ignore allows that"
+            }
+            Self::DeletedEarly => "rows of the new outbox were deleted before it was published",
+        }
+    }
+}
+
+impl Gap {
+    /// What has happened to which tables. `captured` are all tables of the connector.
+    pub(crate) fn describe(&self, captured: &[&str]) -> String {
+        match self {
+            Self::Slot(loss) if captured.is_empty() => format!("{loss}, so changes may be missing"),
+            Self::Slot(loss) => format!("{loss}, so changes may be missing in {}", list(captured)),
+            Self::Tables(tables) => {
+                let mut by_cause = BTreeMap::<Cause, Vec<&str>>::new();
+                for (table, cause) in tables {
+                    by_cause.entry(*cause).or_default().push(table);
+                }
+                let parts = by_cause.iter();
+                let parts = parts.map(|(cause, of)| format!("{} ({})", list(of), cause.as_str()));
+                let parts = parts.collect::<Vec<_>>().join(" and in ");
+                format!("changes may be missing in {parts}")
+            }
+        }
+    }
+
+    /// The command that ends the gap.
+    pub(crate) fn advice(&self, connector: &str) -> String {
+        let command = format!("flotilla connector resnapshot {connector}");
+        let is_plain = |c: char| c.is_alphanumeric() || matches!(c, '_' | '.');
+        if let Self::Tables(tables) = self
+            && tables.len() <= LISTED_MAX
+            && tables.iter().all(|(table, _)| table.chars().all(is_plain))
+        {
+            let names: Vec<_> = tables.iter().map(|(table, _)| table.as_str()).collect();
+            return format!(
+                "`{command} --tables {}` copies the rows again",
+                names.join(",")
+            );
+        }
+        format!("`{command}` copies all tables again")
+    }
+}
+
+/// The first of these tables, and the number of the others.
+pub(crate) fn list(tables: &[&str]) -> String {
+    let listed = tables[..tables.len().min(LISTED_MAX)].join(", ");
+    match tables.len().saturating_sub(LISTED_MAX) {
+        0 => listed,
+        more => format!("{listed} and {more} more"),
+    }
+}

@@ -1,0 +1,91 @@
+//! The saved form of events, which nodes of format level 1 can read, too.
+
+use minicbor::encode::Write;
+use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
+
+use super::Event;
+use crate::continuity::Finding;
+
+/// Follows the entry of a takeover, where earlier releases ignore it. An owner without it moves the slot and saves no checkpoints.
+pub(super) const HAS_EVIDENCE: &[u8] = b"\x68evidence";
+
+/// Earlier releases skip a whole entry if it has an event of an unknown kind, but they ignore unknown fields. So a finding is saved
+/// as a field of an [`Event::Skip`] without tables.
+pub(super) struct Stored(pub(super) Event);
+
+#[derive(Encode, Decode)]
+enum Carrier {
+    #[n(4)]
+    Skip {
+        #[n(0)]
+        tables: Vec<String>,
+        #[n(1)]
+        finding: Finding,
+    },
+}
+
+impl<C> Encode<C> for Stored {
+    fn encode<W: Write>(
+        &self,
+        encoder: &mut Encoder<W>,
+        context: &mut C,
+    ) -> Result<(), encode::Error<W::Error>> {
+        match &self.0 {
+            Event::Continuity(finding) => {
+                let (tables, finding) = (Vec::new(), finding.clone());
+                Carrier::Skip { tables, finding }.encode(encoder, context)
+            }
+            event => event.encode(encoder, context),
+        }
+    }
+}
+
+impl<'b, C> Decode<'b, C> for Stored {
+    fn decode(decoder: &mut Decoder<'b>, context: &mut C) -> Result<Self, decode::Error> {
+        let start = decoder.position();
+        if let Ok(Carrier::Skip { finding, .. }) = Carrier::decode(decoder, context) {
+            return Ok(Self(Event::Continuity(finding)));
+        }
+        decoder.set_position(start);
+        Event::decode(decoder, context).map(Self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_client::Timestamp;
+    use flotilla_worker::{Entry, Incarnation, Progress as _};
+
+    use super::*;
+    use crate::continuity::Server;
+    use crate::progress::Progress;
+
+    #[test]
+    fn earlier_releases_read_a_finding_as_an_event_without_effect() {
+        #[derive(Debug, PartialEq, Decode)]
+        enum Released {
+            #[n(4)]
+            Skip(#[n(0)] Vec<String>),
+        }
+        let event = Event::Continuity(Finding::Server(Server::default()));
+        let bytes = minicbor::to_vec([Stored(event.clone()), Stored(event.clone())]).unwrap();
+        let released: Vec<Released> = minicbor::decode(&bytes).unwrap();
+        assert_eq!(released, [(); 2].map(|()| Released::Skip(Vec::new())));
+        let [_, Stored(read)]: [Stored; 2] = minicbor::decode(&bytes).unwrap();
+        assert_eq!(read, event);
+    }
+
+    #[test]
+    fn evidence_is_forgotten_when_an_earlier_release_has_owned_the_job() {
+        let takeover = Entry::TakeOver(Incarnation(Timestamp::from_millis(7)));
+        let bytes = <Progress as flotilla_worker::Progress>::encode(takeover.clone());
+        let read = <Progress as flotilla_worker::Progress>::decode(&bytes);
+        assert_eq!(read, Some(takeover));
+        let mut progress = Progress::default();
+        progress.apply(&Event::Continuity(Finding::Server(Server::default())));
+        progress.on_takeover(&bytes);
+        assert!(progress.continuity.server.is_some());
+        progress.on_takeover(bytes.strip_suffix(HAS_EVIDENCE).unwrap());
+        assert!(progress.continuity.server.is_none());
+    }
+}

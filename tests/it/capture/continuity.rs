@@ -1,0 +1,315 @@
+//! Change capture: the topics have every change, or the connector stops and names the tables.
+
+use flotilla_client::Client;
+use flotilla_client::admin::{ConnectorChange, ConnectorPhase, ConnectorRequest};
+use flotilla_harness::condition::until;
+use flotilla_harness::phase::phase;
+use flotilla_harness::postgres::Postgres;
+use flotilla_postgres::Session;
+
+use crate::capture::changes::{
+    TIMEOUT, connect, json, rows, shop, status, wait_for_phase, wait_until_equal,
+};
+use crate::push::delivery::{read, start_cluster};
+use crate::support::topics::name;
+
+/// Tables, each with statements for which the stream has no changes although the rows are different afterwards. Tables whose name
+/// begins with `parted` have the partitions `_a` and `_b`.
+const HARMED: [(&str, &[&str]); 8] = [
+    (
+        "swapped",
+        &[
+            "CREATE TABLE staging AS SELECT 2 id, 2 v; ALTER TABLE staging ADD PRIMARY KEY (id); DROP TABLE $; ALTER TABLE staging RENAME TO $",
+        ],
+    ),
+    (
+        "rewritten",
+        &[
+            "ALTER TABLE $ ALTER v TYPE int USING v * 100",
+            "VACUUM FULL $",
+        ],
+    ),
+    (
+        "left_out",
+        &[
+            "ALTER PUBLICATION shop DROP TABLE $",
+            "INSERT INTO $ VALUES (2, 2)",
+            "ALTER PUBLICATION shop ADD TABLE $",
+        ],
+    ),
+    (
+        "parted_unlogged",
+        &[
+            "ALTER TABLE $_a SET UNLOGGED",
+            "INSERT INTO $ VALUES (2, 2)",
+            "ALTER TABLE $_a SET LOGGED",
+        ],
+    ),
+    (
+        "parted_attached",
+        &[
+            "CREATE TABLE $_c AS SELECT 21 id, 1 v; ALTER TABLE $_c ALTER id SET NOT NULL",
+            "ALTER TABLE $ ATTACH PARTITION $_c DEFAULT",
+        ],
+    ),
+    ("parted_dropped", &["DROP TABLE $_a"]),
+    ("parted_truncated", &["TRUNCATE $_a"]),
+    (
+        "parted_returned",
+        &[
+            "ALTER TABLE $ DETACH PARTITION $_b",
+            "INSERT INTO $_b VALUES (11, 1)",
+            "ALTER TABLE $ ATTACH PARTITION $_b DEFAULT",
+        ],
+    ),
+];
+
+const UNHARMED: [(&str, &[&str]); 3] = [
+    (
+        "vacuumed",
+        &[
+            "ALTER TABLE $ ADD note text",
+            "UPDATE $ SET note = 'n'",
+            "VACUUM FULL $",
+        ],
+    ),
+    (
+        "reloaded",
+        &[
+            "TRUNCATE $; INSERT INTO $ VALUES (1, 5)",
+            "ALTER PUBLICATION shop OWNER TO pg_monitor",
+        ],
+    ),
+    (
+        "parted_grown",
+        &[
+            "VACUUM (FULL, ANALYZE) $",
+            "CREATE TABLE $_c PARTITION OF $ DEFAULT; INSERT INTO $ VALUES (21, 1)",
+        ],
+    ),
+];
+
+async fn create(session: &Session, table: &str) {
+    let mut sql = "CREATE TABLE $ (id int PRIMARY KEY, v int)".to_owned();
+    if table.starts_with("parted") {
+        sql += " PARTITION BY RANGE (id); CREATE TABLE $_a PARTITION OF $ FOR VALUES FROM (0) TO (10); \
+                CREATE TABLE $_b PARTITION OF $ FOR VALUES FROM (10) TO (20)";
+    }
+    run(session, table, &[&sql, "INSERT INTO $ VALUES (1, 1)"]).await;
+}
+
+/// `$` stands for the table.
+async fn run(session: &Session, table: &str, statements: &[&str]) {
+    for sql in statements.iter().map(|sql| sql.replace('$', table)) {
+        let done = session.execute(&sql).await;
+        done.unwrap_or_else(|error| panic!("{sql}: {error}"));
+    }
+}
+
+async fn pause(client: &Client) {
+    set_paused(client, true).await;
+    wait_for_phase(client, ConnectorPhase::Paused).await;
+}
+
+async fn resume(client: &Client) {
+    set_paused(client, false).await;
+}
+
+async fn set_paused(client: &Client, paused: bool) {
+    let change = ConnectorChange {
+        paused: Some(paused),
+        ..ConnectorChange::default()
+    };
+    client
+        .admin()
+        .alter_connector(&shop(), change)
+        .await
+        .unwrap();
+}
+
+async fn copy_again(client: &Client) {
+    let all = ConnectorRequest::CopyAgain { tables: Vec::new() };
+    client
+        .admin()
+        .request_connector(&shop(), &all)
+        .await
+        .unwrap();
+}
+
+async fn drop_slot(session: &Session) {
+    let drop = "SELECT pg_terminate_backend(active_pid, 5000) FROM pg_replication_slots; \
+                SELECT pg_drop_replication_slot('shop')";
+    session.execute(drop).await.unwrap();
+}
+
+async fn wait_for_row(client: &Client, table: &str, id: i64) {
+    until(
+        &format!("topic {table} has row {id}"),
+        TIMEOUT,
+        async || {
+            client.admin().describe_topic(&name(table)).await.ok()?;
+            rows(client, table).await.get(&id).map(drop)
+        },
+    )
+    .await;
+}
+
+const NAMES: [(&str, &str); 3] = [
+    ("slot.name", "shop"),
+    ("publication.name", "shop"),
+    ("topic.creation.default.partitions", "1"),
+];
+
+/// Goal: the connector stops for exactly those tables whose rows have changed without events, and one request ends that.
+#[tokio::test(flavor = "multi_thread")]
+async fn tables_that_change_without_events_stop_the_connector() {
+    let (cluster, postgres) = tokio::join!(start_cluster(1), Postgres::start());
+    let (client, session) = (cluster.client().await, postgres.session().await);
+    for (table, _) in HARMED.iter().chain(&UNHARMED) {
+        create(&session, table).await;
+    }
+    connect(&client, &postgres, &NAMES).await;
+    wait_for_phase(&client, ConnectorPhase::Streaming).await;
+
+    phase("the tables change while the connector is paused");
+    pause(&client).await;
+    for (table, statements) in HARMED.iter().chain(&UNHARMED) {
+        run(&session, table, statements).await;
+    }
+    resume(&client).await;
+    let detail = wait_for_phase(&client, ConnectorPhase::Stopped).await;
+    assert!(
+        detail.contains("flotilla connector resnapshot shop"),
+        "{detail}"
+    );
+    for (table, _) in HARMED {
+        assert!(
+            detail.contains(&format!("public.{table}")),
+            "{table}: {detail}"
+        );
+    }
+    for (table, _) in UNHARMED {
+        assert!(!detail.contains(table), "{table}: {detail}");
+    }
+
+    phase("they are copied again");
+    copy_again(&client).await;
+    let grown = [
+        "rewritten",
+        "left_out",
+        "parted_unlogged",
+        "parted_attached",
+        "parted_returned",
+    ];
+    wait_until_equal(&client, &session, &grown).await;
+    wait_until_equal(&client, &session, &UNHARMED.map(|(table, _)| table)).await;
+    wait_for_row(&client, "swapped", 2).await;
+}
+
+/// Goal: a promotion that loses nothing repeats nothing and does not stop the connector. A restore does, although the log has grown
+/// past its old end when the connector sees it, and so does a slot that somebody has created again.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for several starts of the database: see `make capture-gaps`"]
+async fn a_log_that_does_not_continue_stops_the_connector() {
+    let (cluster, mut postgres) = tokio::join!(start_cluster(1), Postgres::start());
+    let client = cluster.client().await;
+    create(&postgres.session().await, "orders").await;
+    connect(&client, &postgres, &NAMES).await;
+    wait_for_row(&client, "orders", 1).await;
+    let insert = async |postgres: &Postgres, id: i64| {
+        let sql = format!("INSERT INTO orders VALUES ({id}, 1)");
+        postgres.session().await.execute(&sql).await.unwrap();
+    };
+
+    phase("a crash and a promotion");
+    insert(&postgres, 2).await;
+    wait_for_row(&client, "orders", 2).await;
+    postgres.restart_on_new_timeline().await;
+    insert(&postgres, 3).await;
+    wait_for_row(&client, "orders", 3).await;
+    postgres.back_up().await;
+    insert(&postgres, 4).await;
+    wait_for_row(&client, "orders", 4).await;
+    assert_eq!(read(&client, &name("orders")).await.len(), 4);
+
+    phase("a restore");
+    pause(&client).await;
+    postgres.restore().await;
+    insert(&postgres, 5).await;
+    let session = postgres.session().await;
+    let grow = "SELECT pg_logical_emit_message(true, 'filler', repeat('x', 1000000))";
+    session.execute(grow).await.unwrap();
+    resume(&client).await;
+    let detail = wait_for_phase(&client, ConnectorPhase::Stopped).await;
+    assert!(
+        detail.contains("restored") && detail.contains("public.orders"),
+        "{detail}"
+    );
+    copy_again(&client).await;
+    wait_until_equal(&client, &session, &["orders"]).await;
+
+    phase("the slot is created again");
+    pause(&client).await;
+    drop_slot(&session).await;
+    insert(&postgres, 6).await;
+    let create = "SELECT pg_create_logical_replication_slot('shop', 'pgoutput')";
+    session.execute(create).await.unwrap();
+    resume(&client).await;
+    let detail = wait_for_phase(&client, ConnectorPhase::Stopped).await;
+    assert!(detail.contains("created again"), "{detail}");
+}
+
+/// Goal: with `when_needed`, the topics equal the tables again after a gap without any request, and an outbox repeats no event.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for periodic checks: see `make capture-gaps`"]
+async fn when_needed_ends_gaps_by_itself() {
+    let (cluster, postgres) = tokio::join!(start_cluster(1), Postgres::start());
+    let (client, session) = (cluster.client().await, postgres.session().await);
+    create(&session, "orders").await;
+    let outbox = "CREATE TABLE outbox (id int PRIMARY KEY, aggregateid text, aggregatetype text, type text, payload jsonb)";
+    let event = |id: u32| {
+        format!("INSERT INTO outbox VALUES ({id}, 'a', 'placed', 't', '{{\"id\": {id}}}')")
+    };
+    run(&session, "", &[outbox, &event(1)]).await;
+    let properties = [("snapshot.mode", "when_needed"), ("outbox", "true")];
+    connect(&client, &postgres, &[&NAMES[..], &properties].concat()).await;
+    wait_for_phase(&client, ConnectorPhase::Streaming).await;
+
+    phase("the slot is lost");
+    run(
+        &session,
+        "orders",
+        &[&event(2), "INSERT INTO $ VALUES (2, 2)"],
+    )
+    .await;
+    wait_for_row(&client, "orders", 2).await;
+    pause(&client).await;
+    drop_slot(&session).await;
+    run(
+        &session,
+        "orders",
+        &[&event(3), "UPDATE $ SET id = 3 WHERE id = 1"],
+    )
+    .await;
+    resume(&client).await;
+    wait_until_equal(&client, &session, &["orders"]).await;
+    let events = read(&client, &name("placed")).await;
+    let ids = events
+        .iter()
+        .map(|event| json(event.value.as_deref())["id"].as_i64());
+    assert_eq!(ids.flatten().collect::<Vec<_>>(), [1, 2, 3]);
+
+    phase("the publication withholds changes for a moment");
+    let withhold = [
+        "ALTER PUBLICATION shop SET (publish = 'insert')",
+        "DELETE FROM $ WHERE id = 2",
+        "ALTER PUBLICATION shop SET (publish = 'insert, update, delete, truncate')",
+    ];
+    run(&session, "orders", &withhold).await;
+    wait_until_equal(&client, &session, &["orders"]).await;
+    until("the state is clean", TIMEOUT, async || {
+        let state = status(&client).await.state?;
+        (state.phase == ConnectorPhase::Streaming && state.detail.is_empty()).then_some(())
+    })
+    .await;
+}
