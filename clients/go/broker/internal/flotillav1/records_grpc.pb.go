@@ -51,6 +51,10 @@ type ProduceClient interface {
 	// response's `error` field, and the stream continues. A stream accepts at most 256 requests in flight. When
 	// this limit is reached, the node stops reading and HTTP/2 flow control blocks the client. If the stream
 	// breaks, requests without a response may or may not have been applied.
+	//
+	// The batches of a partition are stored in request order. If one fails with a retryable error, the batches that
+	// were sent behind it are refused with a retryable error too, so that they do not overtake its retry. Wait for their
+	// responses, and send them again in order. See `ProduceRequest.after_previous`.
 	ProduceStream(ctx context.Context, opts ...grpc.CallOption) (Produce_ProduceStreamClient, error)
 	// Fences the earlier owners of a job (see Jobs) at one partition: from now on, only the current owner can
 	// append to it on behalf of the job. The owner's producer makes this call for each partition before its first
@@ -133,6 +137,10 @@ type ProduceServer interface {
 	// response's `error` field, and the stream continues. A stream accepts at most 256 requests in flight. When
 	// this limit is reached, the node stops reading and HTTP/2 flow control blocks the client. If the stream
 	// breaks, requests without a response may or may not have been applied.
+	//
+	// The batches of a partition are stored in request order. If one fails with a retryable error, the batches that
+	// were sent behind it are refused with a retryable error too, so that they do not overtake its retry. Wait for their
+	// responses, and send them again in order. See `ProduceRequest.after_previous`.
 	ProduceStream(Produce_ProduceStreamServer) error
 	// Fences the earlier owners of a job (see Jobs) at one partition: from now on, only the current owner can
 	// append to it on behalf of the job. The owner's producer makes this call for each partition before its first
