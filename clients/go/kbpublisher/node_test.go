@@ -190,6 +190,7 @@ func TestPublishToRealNode(t *testing.T) {
 	if err != nil || result.MessageID != "order-18" {
 		t.Errorf("scheduled %+v, %v", result, err)
 	}
+	n.run(t, "scheduled", "cancel", result.ScheduledID)
 	_, err = publisher.PublishScheduled(ctx, "orders", Event{Payload: "x"}, 4)
 	var failure *Error
 	if !errors.As(err, &failure) || failure.Status != 400 {

@@ -26,10 +26,10 @@ const (
 // urlVariables are the environment variables that have the address of a node. The first that is set counts.
 var urlVariables = []string{"FLOTILLA_HTTP_URL", "KBROKER_URL"}
 
-// Publisher sends events to a node. It may be used by many goroutines at once, and reuses its connections, so a
+// Publisher sends events to a cluster. It may be used by many goroutines at once, and reuses its connections, so a
 // program needs only one.
 type Publisher struct {
-	url        string
+	nodes      *nodes
 	client     *http.Client
 	needsToken bool
 	sleep      func(context.Context, time.Duration) error
@@ -59,6 +59,8 @@ type Result struct {
 	Offset    int64
 	// Duplicate says that an event with this message id had been stored before. Partition and Offset are its place.
 	Duplicate bool
+	// ScheduledID identifies a scheduled event while it waits, for example in "flotilla scheduled cancel".
+	ScheduledID string
 }
 
 // PublisherOption is an option of [NewPublisher].
@@ -72,6 +74,9 @@ type publisherSettings struct {
 
 // URL sets the address of a node or of a load balancer, such as https://flotilla.example.com. Without it, the
 // environment variables FLOTILLA_HTTP_URL and KBROKER_URL are looked at, and then http://127.0.0.1:7402 is used.
+//
+// Each can list several nodes of one cluster, separated by commas. The publisher uses the first one, and moves to the
+// next one when a node fails.
 func URL(address string) PublisherOption {
 	return func(settings *publisherSettings) { settings.url = address }
 }
@@ -94,7 +99,7 @@ func NewPublisher(options ...PublisherOption) (*Publisher, error) {
 	for _, option := range options {
 		option(&settings)
 	}
-	address, err := nodeURL(settings.url)
+	urls, err := nodeURLs(settings.url)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +108,7 @@ func NewPublisher(options ...PublisherOption) (*Publisher, error) {
 		return nil, err
 	}
 	return &Publisher{
-		url:        address,
+		nodes:      &nodes{urls: urls},
 		client:     withoutRedirects(settings.client),
 		needsToken: needsToken,
 		sleep:      sleep,
@@ -134,8 +139,8 @@ func (p *Publisher) PublishScheduled(ctx context.Context, topic string, event Ev
 	return p.send(ctx, request)
 }
 
-// nodeURL returns the address of the node without a slash at its end.
-func nodeURL(address string) (string, error) {
+// nodeURLs returns the addresses from the option or, if that is empty, from the environment.
+func nodeURLs(address string) ([]string, error) {
 	source := "the option URL"
 	if address == "" {
 		address, source = defaultURL, "the default"
@@ -146,6 +151,22 @@ func nodeURL(address string) (string, error) {
 			}
 		}
 	}
+	urls := splitURLs(address)
+	for index, text := range urls {
+		name := source
+		if len(urls) > 1 {
+			name = fmt.Sprintf("address %d of %s", index+1, source)
+		}
+		var err error
+		if urls[index], err = nodeURL(text, name); err != nil {
+			return nil, err
+		}
+	}
+	return urls, nil
+}
+
+// nodeURL returns the address of the node without a slash at its end.
+func nodeURL(address, source string) (string, error) {
 	parsed, err := url.Parse(address)
 	if err != nil {
 		// The text of the error repeats the address, which may have a password in it.
@@ -159,6 +180,8 @@ func nodeURL(address string) (string, error) {
 		wrong = "has no host"
 	case parsed.User != nil:
 		wrong = "has a user or a password: use CtxWithAuthToken instead"
+	case strings.Contains(parsed.Host, ","):
+		wrong = "has a comma in its host: begin each address with http:// or https://"
 	case parsed.RawQuery != "" || parsed.Fragment != "":
 		wrong = "has a query or a fragment"
 	default:

@@ -450,7 +450,7 @@ func TestAddressComesFromOptionOrEnvironment(t *testing.T) {
 	} {
 		t.Setenv("FLOTILLA_HTTP_URL", test.flotilla)
 		t.Setenv("KBROKER_URL", test.kbroker)
-		if publisher, err := NewPublisher(URL(test.option)); err != nil || publisher.url != test.expected {
+		if publisher, err := NewPublisher(URL(test.option)); err != nil || publisher.nodes.urls[0] != test.expected {
 			t.Errorf("%+v: %+v, %v", test, publisher, err)
 		}
 	}

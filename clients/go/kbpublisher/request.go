@@ -20,7 +20,7 @@ const (
 
 // request is a publish that can be sent any number of times.
 type request struct {
-	url       string
+	path      string
 	topic     string
 	messageID string
 	header    http.Header
@@ -66,7 +66,7 @@ func (p *Publisher) newRequest(ctx context.Context, route, topic string, event E
 		return nil, err
 	}
 	return &request{
-		url:       p.url + "/" + route + "/" + url.PathEscape(topic),
+		path:      "/" + route + "/" + url.PathEscape(topic),
 		topic:     topic,
 		messageID: messageID,
 		header:    header,

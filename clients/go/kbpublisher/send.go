@@ -28,10 +28,11 @@ const (
 
 // answer is the body of a 2xx answer.
 type answer struct {
-	ID        string `json:"id"`
-	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"`
-	Duplicate bool   `json:"duplicate"`
+	ID          string `json:"id"`
+	Partition   int32  `json:"partition"`
+	Offset      int64  `json:"offset"`
+	Duplicate   bool   `json:"duplicate"`
+	ScheduledID string `json:"scheduled_id"`
 }
 
 // send sends a request until it succeeds, is refused for good, or has no time left.
@@ -41,9 +42,11 @@ func (p *Publisher) send(ctx context.Context, request *request) (Result, error) 
 		defer cancel()
 		ctx = limited
 	}
-	isDefinite := true
+	isDefinite, index := true, p.nodes.current.Load()
 	for attempt := 1; ; attempt++ {
-		result, failure := p.try(ctx, request)
+		attemptCtx, cancel := p.nodes.attemptContext(ctx, attempt)
+		result, failure := p.try(attemptCtx, p.nodes.urls[index], request)
+		cancel()
 		if failure == nil {
 			return result, nil
 		}
@@ -51,10 +54,19 @@ func (p *Publisher) send(ctx context.Context, request *request) (Result, error) 
 		isDefinite = isDefinite && failure.Definite
 		failure.Definite = isDefinite
 		failure.Attempts = attempt
-		if !failure.Retryable || ctx.Err() != nil {
+		// A failure without a response, such as an expired certificate, says nothing about the other nodes.
+		isOfNode := failure.Retryable || failure.Status == 0 && attempt < len(p.nodes.urls)
+		if isOfNode && !errors.Is(ctx.Err(), context.Canceled) {
+			index = p.nodes.avoid(index)
+		}
+		if !isOfNode || ctx.Err() != nil {
 			return Result{}, failure
 		}
-		pause := failure.retryAfter + backoff(attempt)
+		if p.nodes.triesNextAtOnce(attempt, failure) {
+			continue
+		}
+		round := (attempt-1)/len(p.nodes.urls) + 1
+		pause := failure.retryAfter + backoff(round)
 		if deadline, _ := ctx.Deadline(); time.Until(deadline) < pause {
 			return Result{}, failure.outOfTime(context.DeadlineExceeded)
 		}
@@ -65,11 +77,11 @@ func (p *Publisher) send(ctx context.Context, request *request) (Result, error) 
 }
 
 // try sends a request once.
-func (p *Publisher) try(ctx context.Context, request *request) (Result, *Error) {
+func (p *Publisher) try(ctx context.Context, node string, request *request) (Result, *Error) {
 	failure := &Error{Topic: request.topic, MessageID: request.messageID}
 	var isSent atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { isSent.Store(true) }})
-	post, err := http.NewRequestWithContext(ctx, http.MethodPost, request.url, bytes.NewReader(request.body))
+	post, err := http.NewRequestWithContext(ctx, http.MethodPost, node+request.path, bytes.NewReader(request.body))
 	if err != nil {
 		failure.Definite, failure.cause = true, err
 		return Result{}, failure
@@ -83,7 +95,7 @@ func (p *Publisher) try(ctx context.Context, request *request) (Result, *Error) 
 		}
 		failure.Retryable = !isPermanent(err)
 		failure.Definite = !isSent.Load()
-		failure.cause = fmt.Errorf("no answer from %s: %w", p.url, err)
+		failure.cause = fmt.Errorf("no answer from %s: %w", node, err)
 		return Result{}, failure
 	}
 	defer response.Body.Close()
@@ -91,7 +103,7 @@ func (p *Publisher) try(ctx context.Context, request *request) (Result, *Error) 
 	body, err := io.ReadAll(io.LimitReader(response.Body, answerBytesMax))
 	if err != nil {
 		failure.Retryable = true
-		failure.cause = fmt.Errorf("the answer of %s ended early: %w", p.url, err)
+		failure.cause = fmt.Errorf("the answer of %s ended early: %w", node, err)
 		return Result{}, failure
 	}
 	if response.StatusCode/100 != 2 {
@@ -100,14 +112,15 @@ func (p *Publisher) try(ctx context.Context, request *request) (Result, *Error) 
 	}
 	var stored answer
 	if err := json.Unmarshal(body, &stored); err != nil || stored.ID == "" {
-		failure.Detail = fmt.Sprintf("the answer has no message id: is %s the HTTP port of a Flotilla node?", p.url)
+		failure.Detail = fmt.Sprintf("the answer has no message id: is %s the HTTP port of a Flotilla node?", node)
 		return Result{}, failure
 	}
 	return Result{
-		MessageID: stored.ID,
-		Partition: stored.Partition,
-		Offset:    stored.Offset,
-		Duplicate: stored.Duplicate,
+		MessageID:   stored.ID,
+		Partition:   stored.Partition,
+		Offset:      stored.Offset,
+		Duplicate:   stored.Duplicate,
+		ScheduledID: stored.ScheduledID,
 	}, nil
 }
 
