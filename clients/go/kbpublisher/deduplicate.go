@@ -1,6 +1,9 @@
 package kbpublisher
 
-import "sync"
+import (
+	"crypto/sha256"
+	"sync"
+)
 
 // delivery is what is known of a message when it arrives.
 type delivery int
@@ -20,6 +23,21 @@ type deliveries struct {
 	order []string
 	next  int
 	max   int
+}
+
+// deliveryKey is equal for all deliveries of one message.
+func deliveryKey(message Message) string {
+	hash := sha256.New()
+	if message.WebhookID == "" {
+		// A message id is unique in its topic only. No topic has a slash in its name.
+		hash.Write([]byte(message.Topic + "/" + message.ID))
+	} else {
+		// The payload counts because a node can use a webhook-id again after its topic was deleted and created again.
+		// No header contains a line break.
+		hash.Write([]byte(message.WebhookID + "\n"))
+		hash.Write(message.Payload)
+	}
+	return string(hash.Sum(nil))
 }
 
 func newDeliveries(max int) *deliveries {

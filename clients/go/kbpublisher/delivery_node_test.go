@@ -89,4 +89,11 @@ func TestReceiveFromRealNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	next(handled{"last", "last", 1})
+
+	for id, payload := range map[string]string{"empty": "", "binary": "\xff\x00\xfe"} {
+		if _, err := publisher.Publish(ctx, "orders", Event{ID: id, Payload: payload}); err != nil {
+			t.Fatal(err)
+		}
+		next(handled{id, payload, 1})
+	}
 }

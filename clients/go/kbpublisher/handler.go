@@ -82,6 +82,9 @@ func AuthFile(path string) HandlerOption {
 // Deduplicate remembers the last messages that were handled with success, and acknowledges them without the function
 // when they are delivered again. A message that is being handled is refused until its function has returned.
 //
+// A repeated message has the same webhook-id and the same payload, both of which [VerifySignature] covers. Only if the
+// sender sets no webhook-id, as KBroker does, is a message recognized by its topic and its message id.
+//
 // The memory is that of this handler: it does not outlive the process, and other processes have their own. A
 // subscription that is rewound delivers messages again on purpose, so restart its consumers first.
 func Deduplicate(messages int) HandlerOption {
@@ -194,9 +197,8 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 // deliver calls the function, unless it need not handle the message.
 func (r *receiver) deliver(w http.ResponseWriter, request *http.Request, message Message) {
 	isSuccess := false
-	if r.deliveries != nil && message.ID != "" {
-		// A message id is unique in its topic only. No topic has a slash in its name.
-		key := message.Topic + "/" + message.ID
+	if r.deliveries != nil && (message.WebhookID != "" || message.ID != "") {
+		key := deliveryKey(message)
 		switch r.deliveries.begin(key) {
 		case deliveryHandled:
 			w.WriteHeader(http.StatusOK)

@@ -67,7 +67,7 @@ func TestHandlerReceivesMessage(t *testing.T) {
 	}
 	expected := Message{
 		ID: "order-17", PublishTime: time.Date(2026, 1, 2, 3, 4, 5, 678_000_000, time.UTC), Topic: "orders", Partition: 3,
-		Offset: 9007199254740993, Key: "customer-4", Attempt: 2, Payload: []byte(`{"orderId":"123"}`),
+		Offset: 9007199254740993, Key: "customer-4", Attempt: 2, Payload: []byte(`{"orderId":"123"}`), WebhookID: "msg_1",
 		Header: http.Header{"Content-Type": {"application/json"}, "Tenant": {"blue"}},
 	}
 	if fmt.Sprintf("%+v", message) != fmt.Sprintf("%+v", expected) {

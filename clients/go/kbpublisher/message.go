@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // Message is one delivery of an event. Fields that the sender says nothing about are zero.
@@ -27,13 +28,21 @@ type Message struct {
 	IsTest bool
 	// Header has the headers of the event, such as Content-Type and Traceparent.
 	Header http.Header
-	// Payload is the event, byte for byte.
+	// Payload is the event, byte for byte. It can be empty, and need not be UTF-8.
 	Payload []byte
+	// WebhookID is the header webhook-id. It is the same in every attempt and, unlike ID, covered by the signature.
+	WebhookID string
 }
 
 // Decode reads the payload as JSON.
 func (m Message) Decode(event any) error {
 	if err := json.Unmarshal(m.Payload, event); err != nil {
+		switch {
+		case len(m.Payload) == 0:
+			return fmt.Errorf("the payload of message %s is empty: %w", m.ID, err)
+		case !utf8.Valid(m.Payload):
+			return fmt.Errorf("the payload of message %s is not UTF-8: %w", m.ID, err)
+		}
 		return fmt.Errorf("the payload of message %s: %w", m.ID, err)
 	}
 	return nil
@@ -49,12 +58,13 @@ var requestHeaders = []string{
 // readMessage makes a message of a delivery.
 func readMessage(header http.Header, payload []byte) (Message, error) {
 	message := Message{
-		ID:      header.Get("X-KB-MessageID"),
-		Topic:   header.Get("X-KB-Topic"),
-		Key:     header.Get("X-KB-Key"),
-		IsTest:  header.Get("X-KB-Test") == "true",
-		Header:  eventHeaders(header),
-		Payload: payload,
+		ID:        header.Get("X-KB-MessageID"),
+		Topic:     header.Get("X-KB-Topic"),
+		Key:       header.Get("X-KB-Key"),
+		IsTest:    header.Get("X-KB-Test") == "true",
+		Header:    eventHeaders(header),
+		Payload:   payload,
+		WebhookID: header.Get(webhookID),
 	}
 	partition, err := readNumber(header, "X-KB-Partition", 32)
 	if err != nil {

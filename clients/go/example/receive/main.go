@@ -28,6 +28,10 @@ func handle(_ context.Context, message kbpublisher.Message) error {
 	if message.IsTest {
 		return nil
 	}
+	if len(message.Payload) == 0 {
+		log.Printf("message %s is empty", message.ID) // For example a tombstone, which deletes its key.
+		return nil
+	}
 	var event order
 	if err := message.Decode(&event); err != nil {
 		return kbpublisher.DeadLetter(err) // Another attempt would not make it valid.
