@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -57,6 +58,10 @@ var requestHeaders = []string{
 
 // readMessage makes a message of a delivery.
 func readMessage(header http.Header, payload []byte) (Message, error) {
+	header, err := decodeHeaders(header)
+	if err != nil {
+		return Message{}, err
+	}
 	message := Message{
 		ID:        header.Get("X-KB-MessageID"),
 		Topic:     header.Get("X-KB-Topic"),
@@ -84,6 +89,30 @@ func readMessage(header http.Header, payload []byte) (Message, error) {
 		}
 	}
 	return message, nil
+}
+
+// decodeHeaders restores the values that HTTP cannot carry, such as a binary key. The node percent-encodes them, and lists
+// their names in X-KB-Encoded.
+func decodeHeaders(header http.Header) (http.Header, error) {
+	names := strings.Join(header.Values("X-KB-Encoded"), ",")
+	if names == "" {
+		return header, nil
+	}
+	decoded := header.Clone()
+	for _, name := range strings.Split(names, ",") {
+		name = http.CanonicalHeaderKey(strings.TrimSpace(name))
+		// The signature was checked on these as they are.
+		if isSignatureHeader(strings.ToLower(name)) {
+			continue
+		}
+		for index, value := range header[name] {
+			var err error
+			if decoded[name][index], err = url.PathUnescape(value); err != nil {
+				return nil, fmt.Errorf("%s is listed in X-KB-Encoded, but is not percent-encoded: %w", name, err)
+			}
+		}
+	}
+	return decoded, nil
 }
 
 // readNumber reads a header that is a number of 0 or above, or 0 if it is not there.
