@@ -5,13 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+
+	"flotilla.example/clients/go/broker/internal/meters"
 )
 
 // Broker manages the services of one process. Its methods are safe for concurrent use.
 type Broker struct {
 	config     Config
-	cluster    *cluster
 	instanceID string
+	// Exactly one of cluster and local is nil.
+	cluster  *cluster
+	local    *localRouter
+	ports    *ports
+	channels channels
+	meters   *meters.Meters
 
 	// lifecycle serializes Start and Stop.
 	lifecycle sync.Mutex
@@ -40,12 +47,15 @@ func New(config Config) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := newCluster(config)
-	if err != nil {
+	b := &Broker{config: config, instanceID: config.InstanceID, handlers: map[route]CallHandler{}, meters: meters.New()}
+	setDefault(&b.instanceID, randomID())
+	if len(config.Bootstrap) == 0 {
+		b.local = &localRouter{broker: b, inboxes: map[ServiceType]*localInbox{}}
+	} else if b.cluster, err = newCluster(config); err != nil {
 		return nil, err
 	}
-	b := &Broker{config: config, cluster: nodes, instanceID: config.InstanceID, handlers: map[route]CallHandler{}}
-	setDefault(&b.instanceID, randomID())
+	b.channels.open, b.channels.shared = map[*ServiceChannel]struct{}{}, map[[2]ServiceType]*ServiceChannel{}
+	b.ports = newPorts(b)
 	return b, nil
 }
 
@@ -66,6 +76,9 @@ func (b *Broker) RegisterService(service Service) error {
 		return b.refuse(fmt.Errorf("service %s is already registered: a process can have one service of each type", service.Type()))
 	}
 	b.services = append(b.services, service)
+	if b.local != nil {
+		b.local.add(service.Type())
+	}
 	return nil
 }
 
@@ -78,7 +91,8 @@ func (b *Broker) GetService(serviceType ServiceType) (Service, bool) {
 }
 
 // Start registers all services in the cluster as unhealthy. It then starts them in the order of their dependencies. Each
-// receives messages as soon as it has started, so the Start of a service can call its dependencies.
+// receives messages as soon as it has started and its Health has passed, so the Start of a service can call its dependencies.
+// The HTTP port is served from the beginning, and the gRPC port at the end.
 //
 // The context only limits Start itself. After an error, the broker is stopped.
 func (b *Broker) Start(ctx context.Context) error {
@@ -113,6 +127,9 @@ func (b *Broker) Start(ctx context.Context) error {
 //
 // When ctx ends, the contexts of the handlers are canceled, and their messages are delivered again later. The last calls to the
 // cluster can then take up to 6 seconds for each service. A stopped broker cannot be used again.
+//
+// Stop begins by waiting for the calls on the gRPC port and, without a cluster, for the messages in memory, each for
+// Config.DrainTimeout at most. Messages in memory that are not finished in the end are lost, and the error counts them.
 func (b *Broker) Stop(ctx context.Context) error {
 	b.lifecycle.Lock()
 	defer b.lifecycle.Unlock()
@@ -125,6 +142,9 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	order, err := startOrder(b.services)
 	if err != nil {
+		return err
+	}
+	if err := b.ports.open(); err != nil {
 		return err
 	}
 	for _, service := range order {
@@ -141,10 +161,22 @@ func (b *Broker) start(ctx context.Context) error {
 			return fmt.Errorf("cannot start service %s: %w", registered.serviceType, err)
 		}
 	}
+	if b.ports.serveGRPC() && b.cluster != nil && b.config.Address == "" {
+		// Until now, a direct call would have waited for the port.
+		for _, registered := range b.instances {
+			if err := registered.lease.advertise(ctx, b.ports.advertisedAddress()); err != nil {
+				return fmt.Errorf("cannot register the address of service %s: %w", registered.serviceType, err)
+			}
+		}
+	}
 	return nil
 }
 
 func (b *Broker) stop(ctx context.Context) (first error) {
+	b.ports.stopGRPC(ctx)
+	if b.local != nil {
+		b.local.settle(ctx)
+	}
 	for index := len(b.instances) - 1; index >= 0; index-- {
 		err := b.instances[index].stop(ctx)
 		if err != nil && first == nil {
@@ -156,7 +188,13 @@ func (b *Broker) stop(ctx context.Context) (first error) {
 	b.mutex.Lock()
 	b.state, b.instances = stateStopped, nil
 	b.mutex.Unlock()
-	b.cluster.close()
+	b.channels.close()
+	b.ports.stopHTTP(ctx)
+	if b.cluster != nil {
+		b.cluster.close()
+	} else if err := b.local.close(ctx); first == nil {
+		first = err
+	}
 	return first
 }
 
@@ -169,6 +207,18 @@ func (b *Broker) checkSetup() error {
 	for key := range b.handlers {
 		if b.find(key.service) == nil {
 			return key.withoutService()
+		}
+	}
+	return nil
+}
+
+// running returns nil if the service has no instance in this process.
+func (b *Broker) running(serviceType ServiceType) *instance {
+	b.mutex.RLock()
+	defer b.mutex.RUnlock()
+	for _, i := range b.instances {
+		if i.serviceType == serviceType {
+			return i
 		}
 	}
 	return nil

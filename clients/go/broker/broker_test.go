@@ -22,7 +22,7 @@ import (
 func TestInvalidConfigIsRefused(t *testing.T) {
 	node := []string{listen(t).Addr().String()}
 	for field, config := range map[string]broker.Config{
-		"Bootstrap is empty": {},
+		"Bootstrap is empty": {Token: "key"},
 		"Bootstrap has":      {Bootstrap: []string{"http://" + node[0]}},
 		"Token":              {Bootstrap: node, Token: "key\n"},
 		"Lease":              {Bootstrap: node, Lease: time.Millisecond},

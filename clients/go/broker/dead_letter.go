@@ -50,6 +50,7 @@ func (in *inbox) deadLetter(ctx context.Context, partition uint32, record *pb.Fe
 	}
 	in.warn("a message has become a dead letter", reason,
 		"type", header(record, "message-type"), "id", header(record, "message-id"), "attempts", attempts)
+	in.broker.meters.OnDeadLetter(string(in.service))
 	in.deadLetters.add(header(record, "service-from"))
 	return true
 }

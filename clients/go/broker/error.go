@@ -15,6 +15,10 @@ import (
 // ErrStopped is the error of operations after [Broker.Stop].
 var ErrStopped = errors.New("the broker has stopped")
 
+// ErrUnavailable is the error of a direct call that no instance has answered. Without a cluster, it is also that of a call to an
+// unhealthy service, and of anything that is sent to a stopped one.
+var ErrUnavailable = errors.New("the service is unavailable")
+
 // The codes of a [ServiceError] that the libraries use.
 const (
 	CodeUnknownMessageType = "UNKNOWN_MESSAGE_TYPE"
@@ -46,7 +50,7 @@ type permanentError struct{ error }
 
 func (e permanentError) Unwrap() error { return e.error }
 
-// ClusterError is an error of the cluster, or of the connection to it.
+// ClusterError is an error of the cluster, or of the connection to it. Without a cluster, the broker uses the same codes.
 type ClusterError struct {
 	// Code is a code of errors.proto without its prefix, for example UNKNOWN_SERVICE. It is empty if no node has sent one.
 	Code    string

@@ -1,12 +1,19 @@
 package broker
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"time"
 )
 
-const healthLimit = 2 * time.Second
+const (
+	healthLimit = 2 * time.Second
+	// healthWait is enough for a check to get a new result.
+	healthWait = healthLimit + time.Second
+	// recheckInterval limits the checks that failed handlers cause.
+	recheckInterval = 50 * time.Millisecond
+)
 
 var errHealthHangs = fmt.Errorf("Health has not returned within %v", healthLimit)
 
@@ -20,10 +27,80 @@ type health struct {
 	last   error
 	// running is closed when the current call returns or reaches its time limit. It is nil between calls.
 	running chan struct{}
+	began   time.Time
+	// healthy ends with the first check that fails. The next one that passes replaces it.
+	healthy    context.Context
+	endHealthy context.CancelFunc
+	changed    chan struct{}
+}
+
+// healthState is the health of a service at one moment.
+type healthState struct {
+	// problem is nil if the service is healthy, and neither starting nor stopping.
+	problem error
+	// healthy has ended if the last check has failed, or if there was none. It continues while the service stops.
+	healthy context.Context
+	// changed is closed when healthy ends or is replaced, and after the first check.
+	changed <-chan struct{}
 }
 
 func newHealth(ask func() error) *health {
-	return &health{ask: ask, forced: errStarting, last: errStarting}
+	h := &health{ask: ask, forced: errStarting, last: errStarting, changed: make(chan struct{})}
+	h.healthy, h.endHealthy = context.WithCancel(context.Background())
+	h.endHealthy()
+	return h
+}
+
+func (h *health) state() healthState {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	if h.forced != nil {
+		return healthState{h.forced, h.healthy, h.changed}
+	}
+	return healthState{h.last, h.healthy, h.changed}
+}
+
+// awaitHealthy returns a context that lasts while the service is healthy. It returns nil if it has to wait and ctx ends.
+func (h *health) awaitHealthy(ctx context.Context) context.Context {
+	for {
+		state := h.state()
+		if state.healthy.Err() == nil {
+			return state.healthy
+		}
+		select {
+		case <-state.changed:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// endPeriod interrupts everything that lasts while the service is healthy.
+func (h *health) endPeriod() {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	h.endHealthy()
+}
+
+// checkAnew waits for a call that begins after now.
+func (h *health) checkAnew() {
+	h.mutex.Lock()
+	isRunning := h.running != nil
+	h.mutex.Unlock()
+	if isRunning {
+		h.check(healthWait)
+	}
+	h.check(healthWait)
+}
+
+// checkSoon does not wait for the result.
+func (h *health) checkSoon() {
+	h.mutex.Lock()
+	isDue := time.Since(h.began) >= recheckInterval
+	h.mutex.Unlock()
+	if isDue {
+		h.check(0)
+	}
 }
 
 func (h *health) override(err error) {
@@ -40,7 +117,7 @@ func (h *health) check(wait time.Duration) error {
 		return forced
 	}
 	if h.running == nil {
-		h.running = make(chan struct{})
+		h.running, h.began = make(chan struct{}), time.Now()
 		go h.call(h.running)
 	}
 	running := h.running
@@ -77,5 +154,13 @@ func (h *health) call(running chan struct{}) {
 func (h *health) set(last error, running chan struct{}) {
 	h.mutex.Lock()
 	defer h.mutex.Unlock()
+	if h.last == errStarting || (h.last == nil) != (last == nil) {
+		h.endHealthy()
+		if last == nil {
+			h.healthy, h.endHealthy = context.WithCancel(context.Background())
+		}
+		close(h.changed)
+		h.changed = make(chan struct{})
+	}
 	h.last, h.running = last, running
 }

@@ -18,8 +18,13 @@ const (
 
 // inbox handles single records of one service: it calls the handler, and writes the reply or the dead letter.
 type inbox struct {
-	broker  *Broker
-	service ServiceType
+	broker   *Broker
+	service  ServiceType
+	instance *instance
+	// memberID is the same each time that the instance joins the group.
+	memberID string
+	// ownStart is where the next member begins to read instancesPartition.
+	ownStart uint64
 	// names has the topics and groups. They never change.
 	names *pb.OpenInboxResponse
 	// slots has an element for each record that is fetched and not finished. Readers wait while it is full.
@@ -31,10 +36,11 @@ type inbox struct {
 	clusterTime, localTime time.Time
 }
 
-func openInbox(ctx context.Context, b *Broker, service ServiceType) (*inbox, error) {
-	in := &inbox{broker: b, service: service, slots: make(chan struct{}, inFlightMax)}
+func openInbox(ctx context.Context, i *instance) (*inbox, error) {
+	in := &inbox{broker: i.broker, service: i.serviceType, instance: i, memberID: randomID(), slots: make(chan struct{}, inFlightMax)}
 	var err error
 	in.names, err = in.open(ctx)
+	in.ownStart = in.names.GetStartOffset()
 	return in, err
 }
 
@@ -52,28 +58,13 @@ func (in *inbox) open(ctx context.Context) (*pb.OpenInboxResponse, error) {
 }
 
 // handleMessage returns false if the message has to be delivered again. No further attempt starts after retries has ended.
-func (in *inbox) handleMessage(ctx, retries context.Context, partition uint32, record *pb.FetchedRecord) bool {
+func (in *inbox) handleMessage(ctx, retries, healthy context.Context, partition uint32, record *pb.FetchedRecord) bool {
 	ctx = WithTraceparent(ctx, header(record, "traceparent"))
-	pause := failureBackoff()
-	for attempt := 1; ; attempt++ {
-		err := in.broker.guard(in.service, "the handler", func() error {
-			_, err := in.broker.invoke(ctx, messageOf(record, in.service))
-			return err
-		})
-		switch {
-		case err == nil:
-			return true
-		case ctx.Err() != nil:
-			// The cancellation may have caused the failure.
-			return false
-		case attempt >= in.broker.config.MaxAttempts || errors.As(err, &permanentError{}):
-			return in.deadLetter(ctx, partition, record, err, attempt)
-		}
-		in.warn("a handler has failed", err, "type", header(record, "message-type"), "id", header(record, "message-id"), "attempt", attempt)
-		if !pause.wait(retries) {
-			return false
-		}
+	result := in.instance.tryMessage(ctx, retries, healthy, func() *Message { return messageOf(record, in.service) })
+	if result.failure != nil {
+		return in.deadLetter(ctx, partition, record, result.failure, result.attempts)
 	}
+	return result.isFinished
 }
 
 // handleRequest makes one attempt, unless the caller has stopped waiting.
@@ -83,24 +74,11 @@ func (in *inbox) handleRequest(ctx context.Context, record *pb.FetchedRecord) {
 	if ctx.Err() != nil {
 		return
 	}
-	reply := &pb.ServiceReply{Instance: in.broker.instanceID}
-	err := in.broker.guard(in.service, "the handler", func() error {
-		result, err := in.broker.invoke(ctx, messageOf(record, in.service))
-		if err != nil {
-			return err
-		}
-		if reply.Payload, err = encode(result); err != nil {
-			return fmt.Errorf("cannot encode the reply: %w", err)
-		}
-		return nil
-	})
-	if err == nil && len(reply.Payload) > replyBytesMax {
-		err = fmt.Errorf("the reply has %d bytes, but can have at most %d", len(reply.Payload), replyBytesMax)
+	reply := in.instance.respond(ctx, messageOf(record, in.service))
+	// After an abort, the next owner of the partition replies. The error of the canceled handler must not come first.
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		in.reply(ctx, record, reply)
 	}
-	if err != nil {
-		reply.Payload, reply.Error = nil, wireError(err)
-	}
-	in.reply(ctx, record, reply)
 }
 
 func (in *inbox) reply(ctx context.Context, record *pb.FetchedRecord, reply *pb.ServiceReply) {
@@ -120,7 +98,7 @@ func (in *inbox) deadline(record *pb.FetchedRecord) time.Time {
 }
 
 func (in *inbox) warn(message string, err error, arguments ...any) {
-	in.broker.config.Logger.Warn(message, append([]any{"service", in.service, "error", err}, arguments...)...)
+	in.instance.warn(message, err, arguments...)
 }
 
 func wireError(err error) *pb.ServiceError {

@@ -33,7 +33,7 @@ func acquireLease(ctx context.Context, b *Broker, service Service, health *healt
 		registry:    pb.NewServicesClient(b.cluster),
 		logger:      b.config.Logger,
 		id:          &pb.InstanceLease{Type: string(service.Type()), Id: b.instanceID, RegistrationId: randomID()},
-		description: &pb.InstanceDescription{Version: versionOf(service), Address: b.config.Address},
+		description: &pb.InstanceDescription{Version: versionOf(service), Address: b.config.Address, Metadata: b.config.Metadata},
 		duration:    b.config.Lease,
 		health:      health,
 		wake:        make(chan struct{}, 1),
@@ -87,11 +87,7 @@ func (l *lease) keep(ctx context.Context) {
 func (l *lease) renew(ctx context.Context) {
 	l.renewing.Lock()
 	defer l.renewing.Unlock()
-	// A slow Health must not use up a short lease.
-	var problem *string
-	if err := l.health.check(l.duration / 4); err != nil {
-		problem = proto.String(wireText(err.Error()))
-	}
+	problem := l.problem()
 	limit := limits{total: l.duration, attempt: shorter(l.duration/3, attemptLimit)}
 	_, err := l.registry.RenewInstance(ctx, &pb.RenewInstanceRequest{Lease: l.id, Error: problem}, limit)
 	if hasCode(err, pb.ErrorCode_ERROR_CODE_UNKNOWN_INSTANCE) {
@@ -101,6 +97,21 @@ func (l *lease) renew(ctx context.Context) {
 	if err != nil && ctx.Err() == nil {
 		l.logger.Warn("cannot renew the lease", "service", l.id.Type, "error", err)
 	}
+}
+
+func (l *lease) advertise(ctx context.Context, address string) error {
+	l.renewing.Lock()
+	defer l.renewing.Unlock()
+	l.description.Address = address
+	return l.register(ctx, l.problem())
+}
+
+// problem returns the result of the last check, so that a slow Health cannot use up a short lease.
+func (l *lease) problem() *string {
+	if err := l.health.state().problem; err != nil {
+		return proto.String(wireText(err.Error()))
+	}
+	return nil
 }
 
 func (l *lease) register(ctx context.Context, problem *string) error {

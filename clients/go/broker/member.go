@@ -14,6 +14,8 @@ type member struct {
 	inbox  *inbox
 	groups pb.ConsumerGroupsClient
 	id     string
+	// healthy ends when the instance becomes unhealthy.
+	healthy context.Context
 	// own is the reader of instancesPartition, which runs whether or not the member holds that partition.
 	own        *reader
 	heartbeats task
@@ -49,16 +51,17 @@ const (
 	claimReleased
 )
 
-func joinGroup(ctx context.Context, in *inbox) (*member, error) {
+func joinGroup(ctx, healthy context.Context, in *inbox) (*member, error) {
 	m := &member{
-		inbox: in, groups: pb.NewConsumerGroupsClient(in.broker.cluster), id: randomID(),
+		inbox: in, groups: pb.NewConsumerGroupsClient(in.broker.cluster), id: in.memberID, healthy: healthy,
 		wake: make(chan struct{}, 1), committing: make(chan struct{}, 1), claims: map[claimKey]*claim{},
 	}
 	assignment, err := m.join(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("cannot join the consumer group %s: %w", in.names.Group, err)
 	}
-	m.own = startReader(in, &pb.HeldPartition{Partition: instancesPartition, TopicId: in.names.TopicId}, &in.names.StartOffset)
+	start := in.ownStart
+	m.own = startReader(healthy, in, &pb.HeldPartition{Partition: instancesPartition, TopicId: in.names.TopicId}, &start)
 	m.apply(assignment)
 	m.heartbeats = startTask(func(ctx context.Context) { m.keep(ctx, assignment.GetVersion()) })
 	return m, nil
@@ -89,11 +92,15 @@ func (m *member) drain(ctx context.Context) bool {
 func (m *member) leave(ctx context.Context) error {
 	m.heartbeats.stop()
 	err := m.commit(ctx)
-	request := &pb.LeaveGroupRequest{GroupId: m.inbox.names.Group, MemberId: m.id}
-	if _, err := m.groups.LeaveGroup(ctx, request, limits{attempt: farewellLimit / 2}); err != nil {
-		m.inbox.warn("cannot leave the consumer group; other instances take over when the lease ends", err)
-	}
+	leaveGroup(ctx, m.inbox)
 	return err
+}
+
+func leaveGroup(ctx context.Context, in *inbox) {
+	request := &pb.LeaveGroupRequest{GroupId: in.names.Group, MemberId: in.memberID}
+	if _, err := pb.NewConsumerGroupsClient(in.broker.cluster).LeaveGroup(ctx, request, limits{attempt: farewellLimit / 2}); err != nil {
+		in.warn("cannot leave the consumer group; other instances take over when the lease ends", err)
+	}
 }
 
 func (m *member) join(ctx context.Context) (*pb.Assignment, error) {
@@ -201,7 +208,7 @@ func (m *member) apply(assignment *pb.Assignment) {
 		case held.Partition == instancesPartition:
 			c.reader = m.own
 		case !m.isDraining:
-			c.reader = startReader(m.inbox, held, nil)
+			c.reader = startReader(m.healthy, m.inbox, held, nil)
 		}
 	}
 	for _, lost := range previous {

@@ -91,6 +91,16 @@ func messageOf(record *pb.FetchedRecord, to ServiceType) *Message {
 	}
 }
 
+// messageOfWire is messageOf for a message that has not passed through the cluster.
+func messageOfWire(wire *pb.ServiceMessage) *Message {
+	return &Message{
+		Type: wire.Type, Payload: append([]byte{}, wire.Payload...), From: ServiceType(wire.From), To: ServiceType(wire.To),
+		ID: wire.Id, Key: keyOf(wire), Instance: wire.Instance,
+	}
+}
+
+func keyOf(wire *pb.ServiceMessage) string { return firstOf(wire.Key, wire.From) }
+
 // header returns the last value with this key, or "".
 func header(record *pb.FetchedRecord, key string) string {
 	for index := len(record.Headers) - 1; index >= 0; index-- {

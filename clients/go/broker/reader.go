@@ -21,6 +21,8 @@ type reader struct {
 	fetching, handling context.Context
 	stopFetching       context.CancelFunc
 	abort              context.CancelFunc
+	// healthy ends when the instance becomes unhealthy, and ends fetching.
+	healthy context.Context
 	// goroutines counts the fetch and the handlers.
 	goroutines sync.WaitGroup
 
@@ -35,13 +37,17 @@ type reader struct {
 }
 
 // startReader reads from start or, if that is nil, from the committed offset of the group.
-func startReader(in *inbox, held *pb.HeldPartition, start *uint64) *reader {
+func startReader(healthy context.Context, in *inbox, held *pb.HeldPartition, start *uint64) *reader {
 	r := &reader{
-		inbox: in, partition: held.Partition, next: start,
+		inbox: in, partition: held.Partition, next: start, healthy: healthy,
 		unfinished: map[uint64]struct{}{}, queues: map[string][]*pb.FetchedRecord{},
 	}
-	r.handling, r.abort = context.WithCancel(context.Background())
-	r.fetching, r.stopFetching = context.WithCancel(r.handling)
+	r.fetching, r.stopFetching = context.WithCancel(healthy)
+	handling, stopHandling := context.WithCancel(context.Background())
+	r.handling, r.abort = handling, func() {
+		r.stopFetching()
+		stopHandling()
+	}
 	r.goroutines.Add(1)
 	go func() {
 		defer r.goroutines.Done()
@@ -144,7 +150,7 @@ func (r *reader) runRequest(record *pb.FetchedRecord) {
 // runKey handles the messages of one key until none is queued.
 func (r *reader) runKey(record *pb.FetchedRecord) {
 	for record != nil {
-		isFinished := r.inbox.handleMessage(r.handling, r.fetching, r.partition, record)
+		isFinished := r.inbox.handleMessage(r.handling, r.fetching, r.healthy, r.partition, record)
 		record = r.successor(record, isFinished)
 	}
 }

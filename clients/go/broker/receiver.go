@@ -26,12 +26,9 @@ type receiver struct {
 	ownCommitted *uint64
 }
 
-func startReceiver(ctx context.Context, b *Broker, service ServiceType) (*receiver, error) {
-	in, err := openInbox(ctx, b, service)
-	if err != nil {
-		return nil, err
-	}
-	m, err := joinGroup(ctx, in)
+// startReceiver returns a receiver that starts no handler after healthy has ended.
+func startReceiver(ctx, healthy context.Context, in *inbox) (*receiver, error) {
+	m, err := joinGroup(ctx, healthy, in)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,8 @@ type Service interface {
 	Start(ctx context.Context) error
 	// Stop is called after the handlers of the service have returned, or after the time limit for them.
 	Stop(ctx context.Context) error
-	// Health returns nil if the service is healthy. It has 2 seconds, and is never called concurrently.
+	// Health returns nil if the service is healthy. It has 2 seconds, and is never called concurrently. Until it has
+	// passed, and while it fails, this instance gets no messages and no calls.
 	Health() error
 	Type() ServiceType
 }

@@ -1,6 +1,9 @@
 package broker
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // task is a goroutine that its owner can end.
 type task struct {
@@ -22,6 +25,23 @@ func startTask(run func(context.Context)) task {
 func (t task) stop() {
 	t.cancel()
 	<-t.done
+}
+
+// finishesWithin runs wait, and gives up when ctx ends or after the limit.
+func finishesWithin(ctx context.Context, limit time.Duration, wait func()) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		wait()
+	}()
+	select {
+	case <-done:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // signal wakes a goroutine without blocking. The channel must have a buffer.

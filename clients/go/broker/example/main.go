@@ -1,4 +1,4 @@
-// The example runs an auth service and a profile service, which exchange user.created: example HOST:PORT[,HOST:PORT...]
+// The example runs an auth service and a profile service, which exchange user.created: example [HOST:PORT[,HOST:PORT...]]
 package main
 
 import (
@@ -18,10 +18,13 @@ type application struct {
 }
 
 func main() {
-	if len(os.Args) != 2 {
-		log.Fatal("usage: example HOST:PORT[,HOST:PORT...]")
+	var bootstrap []string
+	if len(os.Args) > 2 {
+		log.Fatal("usage: example [HOST:PORT[,HOST:PORT...]]")
+	} else if len(os.Args) == 2 {
+		bootstrap = strings.Split(os.Args[1], ",")
 	}
-	if err := run(strings.Split(os.Args[1], ","), os.Stdout); err != nil {
+	if err := run(bootstrap, os.Stdout); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -9,9 +9,14 @@ import (
 )
 
 func TestAuthAndProfileExchangeUserCreated(t *testing.T) {
-	cluster := devcluster.ForTest(t, 31600, 1)
+	expectExchange(t, devcluster.ForTest(t, 31600, 1).Bootstrap)
+}
+
+func TestExampleNeedsNoCluster(t *testing.T) { expectExchange(t, nil) }
+
+func expectExchange(t *testing.T, bootstrap []string) {
 	var output strings.Builder
-	if err := run(cluster.Bootstrap, &output); err != nil {
+	if err := run(bootstrap, &output); err != nil {
 		t.Fatal(err)
 	}
 	lines := strings.Split(strings.TrimSpace(output.String()), "\n")
