@@ -263,6 +263,12 @@ test-services: example-services ## Run the example of services, and test the Go 
 	@.ci/languages
 	@cd clients/go/broker && FLOTILLA_BIN=$(BINARY) go test -count 1 ./...
 
+.PHONY: test-go
+test-go: dev ## Test all Go modules with real nodes, and install them from a local Git repository (needs Go 1.23 or newer)
+	@for module in . broker interop kbroker; do \
+		(cd clients/go/$$module && FLOTILLA_BIN=$(BINARY) FLOTILLA_BINARY=$(BINARY) go test -count 1 ./...) || exit; \
+	done
+
 .PHONY: test-kafka
 test-kafka: dev ## Write and read with Kafka's clients for Java, Go, Node.js and Python while a node is killed (needs Go 1.21 or newer)
 	@tests/kafka/run $(BINARY)

@@ -1,0 +1,7 @@
+module gitlab.com/kavak-it/kbroker-go-sdk/v2
+
+go 1.22
+
+require flotilla.example/clients/go v0.0.0
+
+replace flotilla.example/clients/go => ..
