@@ -2,6 +2,7 @@ package kbpublisher
 
 import (
 	"crypto/sha256"
+	"strconv"
 	"sync"
 )
 
@@ -32,9 +33,9 @@ func deliveryKey(message Message) string {
 		// A message id is unique in its topic only. No topic has a slash in its name.
 		hash.Write([]byte(message.Topic + "/" + message.ID))
 	} else {
-		// The payload counts because a node can use a webhook-id again after its topic was deleted and created again.
-		// No header contains a line break.
-		hash.Write([]byte(message.WebhookID + "\n"))
+		// The message id and the payload count because a node can use a webhook-id again after its topic was deleted and
+		// created again. No webhook-id contains a line break.
+		hash.Write([]byte(message.WebhookID + "\n" + strconv.Quote(message.ID)))
 		hash.Write(message.Payload)
 	}
 	return string(hash.Sum(nil))

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestRepeatedMessageIsRecognizedByItsSignedParts(t *testing.T) {
+func TestRepeatedMessageIsRecognizedByItsIDsAndPayload(t *testing.T) {
 	calls := 0
 	handler := Handler(func(context.Context, Message) error {
 		calls++
@@ -20,8 +20,7 @@ func TestRepeatedMessageIsRecognizedByItsSignedParts(t *testing.T) {
 	}{
 		{"the first delivery", "orders_0_1", "a", "x", true},
 		{"a retry", "orders_0_1", "a", "x", false},
-		{"a replay with another message id", "orders_0_1", "b", "x", false},
-		{"a replay without a message id", "orders_0_1", "", "x", false},
+		{"another message with the same offset and payload in a new topic", "orders_0_1", "b", "x", true},
 		{"another message with the same message id", "orders_0_2", "a", "x", true},
 		{"the same offset of a new topic", "orders_0_1", "a", "y", true},
 		{"an empty payload", "orders_0_3", "c", "", true},

@@ -82,7 +82,7 @@ func AuthFile(path string) HandlerOption {
 // Deduplicate remembers the last messages that were handled with success, and acknowledges them without the function
 // when they are delivered again. A message that is being handled is refused until its function has returned.
 //
-// A repeated message has the same webhook-id and the same payload, both of which [VerifySignature] covers. Only if the
+// A repeated message has the same webhook-id, the same message id and the same payload. Only if the
 // sender sets no webhook-id, as KBroker does, is a message recognized by its topic and its message id.
 //
 // The memory is that of this handler: it does not outlive the process, and other processes have their own. A
