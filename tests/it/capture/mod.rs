@@ -3,6 +3,8 @@
 pub(crate) mod changes;
 mod connect_rest;
 mod continuity;
+mod copies;
+mod publications;
 mod second_decoder;
 mod starts;
 mod transformations;

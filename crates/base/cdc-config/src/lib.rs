@@ -9,6 +9,8 @@ mod chain;
 mod check;
 mod columns;
 mod converters;
+mod copies;
+mod copy_properties;
 mod expressions;
 mod file;
 mod gaps;
@@ -45,6 +47,7 @@ pub use chain::{
     Predicate, RowEvents, Side, Step,
 };
 pub use check::{PropertyReport, check, documentation};
+pub use copies::{Copies, enclosable_sql, is_select};
 pub use file::{ConnectorFile, ConnectorFileError, InitialState, PropertyChanges};
 pub use gaps::GapHandling;
 pub use message::{PropertyErrors, PropertyMessage};

@@ -147,6 +147,7 @@ fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
     let database = read_database(reader);
     let publication_mode = match reader.choice("publication.autocreate.mode") {
         "all_tables" => PublicationMode::AllTables,
+        "no_tables" => PublicationMode::NoTables,
         "disabled" => PublicationMode::Disabled,
         _ => PublicationMode::Filtered,
     };
@@ -185,6 +186,7 @@ fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
         copy: read_copy_mode(reader),
         gaps: crate::GapHandling::read(|name| reader.choice(name)),
         selection: read_selection(reader),
+        copies: crate::copy_properties::read(reader),
         columns: columns::read_rules(reader),
         keys: columns::read_keys(reader),
         format,
@@ -210,7 +212,7 @@ fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
         lifecycle: lifecycle::read(reader),
         database,
     };
-    read_rest(reader, &settings);
+    read_rest(reader);
     settings
 }
 
@@ -418,14 +420,12 @@ fn check_placeholders(reader: &mut Reader, name: &str) {
 }
 
 /// Properties that are not supported, without effect, or unknown.
-fn read_rest(reader: &mut Reader, settings: &ConnectorSettings) {
+fn read_rest(reader: &mut Reader) {
     for name in reader.names() {
         if let Some(property) = properties::find(&name) {
             let documentation = property.documentation;
-            let is_up_to_user = name == "publish.via.partition.root"
-                && settings.publication_mode == PublicationMode::Disabled;
             match property.support {
-                Support::Refused if reader.is_changed(property) && !is_up_to_user => {
+                Support::Refused if reader.is_changed(property) => {
                     reader.error(&name, format!("is not supported. {documentation}"));
                 }
                 Support::Ignored if reader.is_changed(property) => {

@@ -251,7 +251,7 @@ fn all_errors_are_reported_together() {
             ("decimal.handling.mode", "precise, double, string"),
             ("message.key.columns", "schema.table:column"),
             ("slot.name", "lower-case letters"),
-            ("snapshot.select.statement.overrides", "is not supported"),
+            ("snapshot.select.statement.overrides", "is not set"),
             ("table.include.list", "unclosed group"),
         ],
     );

@@ -23,6 +23,7 @@ pub struct ConnectorSettings {
     pub copy: CopyMode,
     pub gaps: crate::GapHandling,
     pub selection: Selection,
+    pub copies: crate::Copies,
     pub columns: Vec<ColumnRule>,
     /// `message.key.columns`.
     pub keys: Vec<KeyColumns>,
@@ -117,6 +118,8 @@ pub enum PublicationMode {
     /// The connector creates the publication, for the selected tables, and adds new ones.
     #[default]
     Filtered,
+    /// The connector creates the publication, without tables.
+    NoTables,
     /// The publication must exist.
     Disabled,
 }

@@ -1,15 +1,12 @@
 //! Checks a database: its settings, the permissions of the user, the tables and the slots.
 
-use flotilla_cdc_config::{ConnectorSettings, PublicationMode};
+use flotilla_cdc_config::ConnectorSettings;
 use flotilla_client::admin::{ConnectorFinding, FindingLevel};
 use flotilla_postgres::{PostgresError, Session, Source, quote_identifier, quote_literal};
 
 use crate::error::CaptureError;
 use crate::progress::OwnSlot;
-use crate::publication::{self, Publication, SelectedTable, selected_tables};
-
-/// Tables with the same finding are listed up to this number.
-const TABLES_MAX: usize = 20;
+use crate::publication;
 
 pub(crate) fn error(message: impl Into<String>, sql: impl Into<String>) -> ConnectorFinding {
     finding(FindingLevel::Error, message, sql)
@@ -48,7 +45,7 @@ pub(crate) async fn diagnose(
     let checked = async {
         check_settings(&session, &mut findings).await?;
         check_user(&session, settings, &mut findings).await?;
-        check_tables(&session, settings, &mut findings).await?;
+        findings.extend(publication::diagnose(&session, settings).await?);
         check_slots(&session, settings, slot, &mut findings).await
     };
     if let Err(cause) = checked.await {
@@ -111,8 +108,7 @@ async fn check_user(
     findings: &mut Vec<ConnectorFinding>,
 ) -> Result<(), PostgresError> {
     let user = quote_identifier(&settings.database.user);
-    let roles = "SELECT rolreplication OR rolsuper, rolsuper, has_database_privilege(current_database(), 'CREATE') \
-                 FROM pg_roles WHERE rolname = current_user";
+    let roles = "SELECT rolreplication OR rolsuper FROM pg_roles WHERE rolname = current_user";
     let roles = session.row(roles).await?.unwrap_or_default();
     findings.push(if roles.is_true(0) {
         ok("the user may read the changes")
@@ -122,142 +118,7 @@ async fn check_user(
             format!("ALTER ROLE {user} REPLICATION;"),
         )
     });
-    let publication = quote_literal(&settings.publication);
-    let exists = format!("SELECT 1 FROM pg_publication WHERE pubname = {publication}");
-    if session.value(&exists).await?.is_some() {
-        findings.push(ok(format!("publication {} exists", settings.publication)));
-        return Ok(());
-    }
-    let name = quote_identifier(&settings.publication);
-    findings.push(match settings.publication_mode {
-        PublicationMode::Disabled => error(
-            format!("publication {name} does not exist"),
-            publication::creation(&name, " FOR ALL TABLES") + ";",
-        ),
-        PublicationMode::AllTables if !roles.is_true(1) => error(
-            "only a superuser can create a publication for all tables",
-            publication::creation(&name, " FOR ALL TABLES") + ";",
-        ),
-        PublicationMode::Filtered if !roles.is_true(2) => error(
-            "the user may not create a publication",
-            format!(
-                "GRANT CREATE ON DATABASE {} TO {user};",
-                quote_identifier(&settings.database.name)
-            ),
-        ),
-        _ => ok("the connector can create its publication"),
-    });
     Ok(())
-}
-
-async fn check_tables(
-    session: &Session,
-    settings: &ConnectorSettings,
-    findings: &mut Vec<ConnectorFinding>,
-) -> Result<(), PostgresError> {
-    let tables = selected_tables(session, settings).await?;
-    if tables.is_empty() {
-        findings.push(warning(
-            "no table is selected: check table.include.list and schema.include.list",
-            "",
-        ));
-        return Ok(());
-    }
-    findings.push(ok(format!("selected tables: {}", tables.len())));
-    let user = quote_identifier(&settings.database.user);
-    let unreadable: Vec<_> = tables.iter().filter(|table| !table.is_readable).collect();
-    let sql = statements(&unreadable, |table| {
-        let schema = quote_identifier(&table.schema);
-        format!(
-            "GRANT USAGE ON SCHEMA {schema} TO {user}; GRANT SELECT ON {} TO {user};",
-            table.quoted()
-        )
-    });
-    let what = "the user may not read";
-    add(findings, FindingLevel::Error, &unreadable, what, sql);
-
-    let found = Publication::find(session, &settings.publication).await?;
-    let is_published =
-        |table: &&SelectedTable| found.as_ref().is_some_and(|found| found.has(table));
-    let (published, missing): (Vec<_>, Vec<_>) = tables.iter().partition(is_published);
-    check_identities(&published, &missing, findings);
-    if settings.publication_mode == PublicationMode::Filtered {
-        check_owners(settings, found.as_ref(), &missing, findings);
-    }
-    Ok(())
-}
-
-/// Finds tables without a primary key or another replica identity.
-fn check_identities(
-    published: &[&SelectedTable],
-    missing: &[&SelectedTable],
-    findings: &mut Vec<ConnectorFinding>,
-) {
-    let refused = "because of the publication, PostgreSQL refuses to update and delete rows of tables without a primary key:";
-    let left_out = "not captured, because PostgreSQL would refuse to update and delete rows of tables without a primary key:";
-    for (level, what, tables) in [
-        (FindingLevel::Error, refused, published),
-        (FindingLevel::Warning, left_out, missing),
-    ] {
-        let keyless = tables.iter().filter(|table| !table.has_identity);
-        let keyless: Vec<_> = keyless.copied().collect();
-        let sql = statements(&keyless, |table| {
-            format!("ALTER TABLE {} REPLICA IDENTITY FULL;", table.quoted())
-        });
-        add(findings, level, &keyless, what, sql);
-    }
-}
-
-/// Finds tables that the user cannot add to the publication.
-fn check_owners(
-    settings: &ConnectorSettings,
-    found: Option<&Publication>,
-    missing: &[&SelectedTable],
-    findings: &mut Vec<ConnectorFinding>,
-) {
-    let missing = missing.iter().filter(|table| table.has_identity);
-    let missing: Vec<_> = missing.copied().collect();
-    let may_add = found.is_none_or(|found| found.is_owned);
-    let foreign = missing.iter().filter(|table| !table.is_owned || !may_add);
-    let foreign: Vec<_> = foreign.copied().collect();
-    if foreign.is_empty() {
-        return;
-    }
-    let name = quote_identifier(&settings.publication);
-    // All of them, because the publication belongs to the superuser afterwards.
-    let list = publication::list(&missing);
-    let sql = match found {
-        Some(_) => format!("ALTER PUBLICATION {name} ADD {list};"),
-        None => publication::creation(&name, &format!(" FOR {list}")) + ";",
-    };
-    let what = "the user cannot publish tables of other users. Let a superuser do it for";
-    add(findings, FindingLevel::Error, &foreign, what, sql);
-}
-
-/// Adds a finding about some tables, if there are any.
-fn add(
-    findings: &mut Vec<ConnectorFinding>,
-    level: FindingLevel,
-    tables: &[&SelectedTable],
-    what: &str,
-    sql: String,
-) {
-    let names = tables
-        .iter()
-        .take(TABLES_MAX)
-        .map(|table| table.full_name());
-    let mut names = names.collect::<Vec<_>>().join(", ");
-    if tables.len() > TABLES_MAX {
-        names += &format!(" and {} more", tables.len() - TABLES_MAX);
-    }
-    if !tables.is_empty() {
-        findings.push(finding(level, format!("{what} {names}"), sql));
-    }
-}
-
-fn statements(tables: &[&SelectedTable], statement: impl Fn(&SelectedTable) -> String) -> String {
-    let statements = tables.iter().take(TABLES_MAX).map(|table| statement(table));
-    statements.collect::<Vec<_>>().join("\n")
 }
 
 async fn check_slots(

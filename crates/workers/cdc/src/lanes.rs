@@ -178,7 +178,8 @@ impl Lane {
             return;
         };
         let reason = error.to_string();
-        match self.context.dead_letters.store(&[refused], &reason).await {
+        let dead_letters = &self.context.dead_letters;
+        match dead_letters.store_refused(refused, &reason).await {
             Ok(()) => {
                 self.queue.skip_refused();
                 self.report(LaneReport::DeadLettered);

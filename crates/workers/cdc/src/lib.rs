@@ -18,6 +18,7 @@ mod connectors;
 mod context;
 mod continuity;
 mod copy;
+mod copy_scope;
 mod dead_letter;
 mod doctor;
 mod error;

@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_client::JobOwnership;
 use flotilla_client::admin::ConnectorFinding;
-use flotilla_postgres::quote_identifier;
 use flotilla_protocol::{ConnectorQuestion, OffsetQuestion};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -14,12 +13,11 @@ use tokio_util::sync::CancellationToken;
 use crate::access::OwnedConnector;
 use crate::context::Context;
 use crate::error::CaptureError;
+use crate::progress::OwnSlot;
 use crate::report::Report;
-use crate::{doctor, lifecycle, resolve, setup};
+use crate::{doctor, lifecycle, publication, resolve, setup};
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// Publications with other names may have been created by other programs.
-const OWN_PREFIX: &str = "flotilla_";
 
 pub(crate) struct Questions {
     pub(crate) ownership: Arc<JobOwnership>,
@@ -77,12 +75,30 @@ impl Questions {
         ConnectorFinding::to_answer(&findings)
     }
 
-    /// Drops the slot, and the publication if its name says that it belongs to the connector. Returns what was dropped.
+    /// Returns its name if it is gone.
+    async fn drop_publication(&self, slot: &OwnSlot) -> Option<String> {
+        let connector = self.config.borrow().clone();
+        let connected = resolve::connect(&connector, &self.context, slot).await;
+        let (session, settings) = connected.ok()?;
+        self.captures.borrow().cancel();
+        let dropped = publication::drop_own(&session, &settings.publication).await;
+        dropped.ok().map(|()| settings.publication)
+    }
+
+    /// Drops the slot, and the publication if a connector has created it. Returns what was dropped.
     async fn drop_slot(&self) -> String {
         let Some(slot) = self.report.known_slot().await else {
             return "the connector is starting: try again in a moment".to_owned();
         };
         if !slot.is_own {
+            // The publication is created first. It must not stay because the server has refused the slot.
+            if !slot.system.is_empty()
+                && let Some(publication) = self.drop_publication(&slot).await
+            {
+                return format!(
+                    "dropped publication {publication}; the connector has not created a replication slot"
+                );
+            }
             return "dropped nothing, because the connector has not created a replication slot"
                 .to_owned();
         }
@@ -109,19 +125,10 @@ impl Questions {
                 parts.push(format!("replication slot {name}"));
             }
             self.report.note_dropped_slot();
-            let (publication, mut rest) = (&settings.publication, String::new());
-            if publication.starts_with(OWN_PREFIX) {
-                let name = quote_identifier(publication);
-                let drop = format!("DROP PUBLICATION IF EXISTS {name}");
-                match session.execute(&drop).await {
-                    Ok(()) => parts.push(format!("publication {publication}")),
-                    Err(error) => rest = format!("; publication {publication} is left: {error}"),
-                }
-            } else {
-                let name = quote_identifier(publication);
-                rest = format!(
-                    "; publication {publication} is left, because others may use it: DROP PUBLICATION {name}"
-                );
+            let mut rest = String::new();
+            match publication::drop_own(&session, &settings.publication).await {
+                Ok(()) => parts.push(format!("publication {}", settings.publication)),
+                Err(reason) => rest = format!("; {reason}"),
             }
             if parts.is_empty() {
                 parts.push("nothing".to_owned());

@@ -100,8 +100,8 @@ impl Sink {
                 headers: headers.collect(),
                 timestamp: Some(Timestamp::from_millis(timestamp)),
             };
-            let place = (topic.clone(), partition);
-            match groups.iter_mut().find(|(known, _)| *known == place) {
+            let mut known = groups.iter_mut();
+            match known.find(|((name, index), _)| *index == partition && name == topic) {
                 Some((_, group)) => {
                     group.bytes += bytes;
                     group.records.push(record);
@@ -113,7 +113,7 @@ impl Sink {
                         step,
                         bytes,
                     };
-                    groups.push((place, group));
+                    groups.push(((topic.clone(), partition), group));
                 }
             }
         }

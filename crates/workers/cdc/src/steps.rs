@@ -57,6 +57,16 @@ impl Steps {
         if let Some(step) = self.step(step) {
             step.end = Some(end);
         }
+        // Transactions without records would pile up behind a step that cannot be stored.
+        let is_done =
+            |step: &Step| step.pending == 0 && matches!(step.end, Some(StepEnd::Captured(_)));
+        let latest = self.steps.iter().rev().take(2);
+        if latest.filter(|step| is_done(step)).count() == 2
+            && let Some(last) = self.steps.pop_back()
+            && let Some(previous) = self.steps.back_mut()
+        {
+            previous.end = last.end;
+        }
     }
 
     /// There is nothing to capture up to a position, after all steps so far.

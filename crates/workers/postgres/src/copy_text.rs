@@ -1,7 +1,7 @@
 //! Reads rows that `COPY ... TO STDOUT` writes in its text format.
 
 use bytes::Bytes;
-use memchr::memchr;
+use memchr::{memchr, memchr_iter};
 
 use crate::{Row, Value};
 
@@ -16,11 +16,11 @@ pub fn read_copy_row(line: &Bytes) -> Result<Row, CopyTextError> {
     } else {
         line.len()
     };
-    let mut values = Vec::new();
+    let mut values = Vec::with_capacity(memchr_iter(b'\t', line).count() + 1);
     let mut start = 0;
     loop {
         let length = memchr(b'\t', &line[start..end]).unwrap_or(end - start);
-        values.push(read_value(&line.slice(start..start + length))?);
+        values.push(read_value(line.slice(start..start + length))?);
         start += length + 1;
         if start > end {
             return Ok(Row(values));
@@ -28,9 +28,9 @@ pub fn read_copy_row(line: &Bytes) -> Result<Row, CopyTextError> {
     }
 }
 
-fn read_value(text: &Bytes) -> Result<Value, CopyTextError> {
-    if memchr(b'\\', text).is_none() {
-        return Ok(Value::Text(text.clone()));
+fn read_value(text: Bytes) -> Result<Value, CopyTextError> {
+    if memchr(b'\\', &text).is_none() {
+        return Ok(Value::Text(text));
     }
     if text.as_ref() == b"\\N" {
         return Ok(Value::Null);

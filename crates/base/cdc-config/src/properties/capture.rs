@@ -35,12 +35,12 @@ pub(super) const PROPERTIES: &[Property] = &[
     capture(
         PropertyKind::String,
         "publication.autocreate.mode",
-        "Who creates the publication: the connector for the selected tables (`filtered`) or for all (`all_tables`), or you \
-         (`disabled`).",
+        "Who creates the publication: the connector for the selected tables (`filtered`), for all (`all_tables`) or for none \
+         (`no_tables`), or you (`disabled`).",
     )
     .or("filtered")
     .or_in_debezium("all_tables")
-    .one_of(&["all_tables", "filtered", "disabled"]),
+    .one_of(&["all_tables", "filtered", "no_tables", "disabled"]),
     capture(
         PropertyKind::List,
         "table.include.list",

@@ -2,6 +2,7 @@
 
 mod capture;
 mod connection;
+mod copies;
 mod events;
 mod ignored;
 mod lifecycle;
@@ -17,12 +18,13 @@ pub(crate) use renamed::RENAMED;
 pub(crate) use rows::OPTIONS as ROW_OPTIONS;
 
 /// Properties that contain a number or a string of the user in their name, with their beginning.
-const FAMILIES: [&str; 6] = [
+const FAMILIES: [&str; 7] = [
     "column.mask.hash.",
     "column.mask.with.",
     "column.truncate.to.",
     "outbox.",
     "predicates.",
+    "snapshot.select.statement.overrides.",
     "transforms.",
 ];
 
@@ -76,6 +78,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Property> + Clone {
         connection::PROPERTIES,
         capture::PROPERTIES,
         lifecycle::PROPERTIES,
+        copies::PROPERTIES,
         events::PROPERTIES,
         outbox::PROPERTIES,
         refused::PROPERTIES,

@@ -31,22 +31,6 @@ pub(super) const PROPERTIES: &[Property] = &[
         "Events cannot be changed by classes in Java.",
     ),
     refused(
-        "publish.via.partition.root",
-        "false",
-        "Create the publication yourself `WITH (publish_via_partition_root = true)`, and set \
-         `publication.autocreate.mode=disabled`.",
-    ),
-    refused(
-        "snapshot.include.collection.list",
-        "",
-        "All captured tables are copied. Use a second connector for tables that are not to be copied.",
-    ),
-    refused(
-        "snapshot.select.statement.overrides",
-        "",
-        "All rows of the captured tables are copied. Set `snapshot.mode=no_data` to copy none.",
-    ),
-    refused(
         "topic.naming.strategy",
         "io.debezium.schema.SchemaTopicNamingStrategy",
         "Set `topic.name.template` to name the topics.",

@@ -7,10 +7,10 @@ use flotilla_postgres::{Lsn, ReplicationEvent};
 
 use super::Capture;
 use super::proof::{HEARTBEAT, TableProof};
-use super::ready_chunk::ReadyChunk;
+use super::ready_chunk::ReadyPiece;
 use super::router::Marker;
 use super::stream::CountedChange;
-use crate::change::{Change, ChangeKind};
+use crate::change::{Change, ChangeKind, CopyPlace};
 use crate::copy::MESSAGE_PREFIX;
 use crate::error::CaptureError;
 use crate::event::Event;
@@ -45,18 +45,22 @@ impl Capture {
         // The window of the chunk would lack the first changes of an open transaction.
         if !self.stream.is_in_transaction() && !self.has_copy_request() {
             let recent = self.stream.recent_transactions();
-            self.copier.start_read(self.progress.current(), recent);
+            self.copier.start_read(&mut self.progress, recent);
         }
     }
 
-    /// Writes the rows of chunks whose bounds are saved, as soon as the stream has what their queries saw.
+    /// Writes the rows of chunks whose bounds are saved, as soon as the stream has what their queries saw. Events can be much
+    /// larger than their rows, so each piece waits until the writer has room.
     pub(super) async fn write_copied(&mut self) -> Result<(), CaptureError> {
-        while !self.stream.is_in_transaction()
-            && let Some(ready) = self
+        while self.copier.has_chunk()
+            && !self.stream.is_in_transaction()
+            && self.writer.has_room()
+            && let Some(piece) = self
                 .copier
                 .next_ready(self.stream.reached(), &self.progress)
         {
-            self.write_chunk(&ready).await?;
+            self.write_piece(piece).await?;
+            self.read_next_chunk();
         }
         Ok(())
     }
@@ -161,8 +165,8 @@ impl Capture {
         kind: ChangeKind<'_>,
     ) -> Result<(), CaptureError> {
         let counted = self.stream.count_change(relation, lsn)?;
-        let counted = counted.filter(|_| self.captures_changes());
-        let routed = counted.as_ref().map(|counted| &**counted.captured.table());
+        let routed = counted.as_ref().filter(|_| self.captures_changes());
+        let routed = routed.map(|counted| &**counted.captured.table());
         let commit = self.stream.position();
         self.table_proof
             .on_change(relation, routed, commit, &mut self.progress);
@@ -175,18 +179,42 @@ impl Capture {
             return Ok(());
         };
         let table = captured.table();
-        self.copier
-            .note_change(table, begin.transaction, begin.commit, &kind);
         let change = Change {
             table,
             kind,
             origin,
         };
-        let events = self.events_of(&captured, &change).await?;
+        let mut events = match self.captures_changes() {
+            true => self.events_of(&captured, &change).await?,
+            false => Vec::new(),
+        };
+        if events.is_empty() && matches!(kind, ChangeKind::Update { .. }) {
+            events = self.on_silent_update(&captured, change).await?;
+        } else if self.captures_changes() {
+            self.copier
+                .note_change(table, begin.transaction, begin.commit, &kind);
+        }
         if events.is_empty() {
             return Ok(());
         }
         self.write_in_transaction(events, origin.order).await
+    }
+
+    /// An update has no event. Returns the events of its row as a copied one, if the copy may miss that row.
+    async fn on_silent_update(
+        &mut self,
+        captured: &Captured,
+        change: Change<'_>,
+    ) -> Result<Vec<Event>, CaptureError> {
+        let is_missed = self.copier.note_silent_update(&change, &mut self.progress);
+        match (captured, change.kind) {
+            (Captured::Rows(_), ChangeKind::Update { new: row, .. }) if is_missed => {
+                let place = CopyPlace::default();
+                let kind = ChangeKind::Read { row, place };
+                self.events_of(captured, &Change { kind, ..change }).await
+            }
+            _ => Ok(Vec::new()),
+        }
     }
 
     /// Handles a message that an application or a connector has written into the log of the database.
@@ -257,12 +285,14 @@ impl Capture {
         let Captured::Outbox(table) = captured else {
             return self.router.route_change(captured, change, counts).await;
         };
-        self.cleaner
-            .note_row(table, &change.kind, self.stream.position());
         let events = self.router.route_change(captured, change, counts).await?;
-        self.writer
+        let events = self
+            .writer
             .divert_refused(events, self.progress.current(), counts)
-            .await
+            .await?;
+        self.cleaner
+            .note_row(table, &change.kind, &events, self.stream.position());
+        Ok(events)
     }
 
     /// Writes the events of the change with this number in the open transaction.
@@ -303,33 +333,28 @@ impl Capture {
     }
 
     /// Each piece is a step.
-    async fn write_chunk(&mut self, ready: &ReadyChunk) -> Result<(), CaptureError> {
+    async fn write_piece(&mut self, piece: ReadyPiece) -> Result<(), CaptureError> {
         let now_ms = (self.clock)().as_millis();
-        let mut begin = 0;
-        for (piece, end) in ready.pieces() {
-            let step = self.writer.begin_step(now_ms * 1_000);
-            let mut events = Vec::with_capacity(end - begin);
-            for index in begin..*end {
-                if let Some(change) = ready.change(index, now_ms) {
-                    events.extend(self.events_of(ready.captured(), &change).await?);
-                }
+        let step = self.writer.begin_step(now_ms * 1_000);
+        let mut events = Vec::with_capacity(piece.rows.len());
+        for index in piece.rows {
+            if let Some(change) = piece.chunk.change(index, now_ms) {
+                events.extend(self.events_of(piece.chunk.captured(), &change).await?);
             }
-            self.status.counts().copied_rows += events.len() as u64;
-            let placement = Placement {
-                part: Part::Piece(piece.number),
-                step,
-                number: piece.number,
-                timestamp_ms: now_ms,
-            };
-            self.writer
-                .write(events, placement, &mut self.progress)
-                .await?;
-            self.writer.end_step(step, StepEnd::Piece(piece.number));
-            tokio::task::yield_now().await;
-            begin = *end;
         }
-        self.copier.on_written(ready.chunk());
+        self.status.counts().copied_rows += events.len() as u64;
+        let placement = Placement {
+            part: Part::Piece(piece.number),
+            step,
+            number: piece.number,
+            timestamp_ms: now_ms,
+        };
+        self.writer
+            .write(events, placement, &mut self.progress)
+            .await?;
+        self.writer.end_step(step, StepEnd::Piece(piece.number));
         self.finish_steps();
+        tokio::task::yield_now().await;
         Ok(())
     }
 

@@ -1,39 +1,33 @@
 //! Copies tables during the capture, see [`copy`](crate::copy).
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_cdc_config::{ConnectorSettings, CopyMode};
+use flotilla_cdc_config::{ConnectorSettings, Operation};
 use flotilla_client::admin::TableCopy;
 use flotilla_net::memory::{Lease, budget};
-use flotilla_postgres::pgoutput::OldRow;
-use flotilla_postgres::{
-    Lsn, PostgresError, Row, Session, TransactionId, Value, VisibleTransactions,
-};
+use flotilla_postgres::{Lsn, PostgresError, Source, TransactionId, VisibleTransactions};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::Instant;
 
 use super::new_tables::Renewal;
 use super::progress_log::ProgressLog;
-use super::ready_chunk::ReadyChunk;
-use crate::change::{ChangeKind, Table};
+use super::ready_chunk::{Evidence, ReadyChunk, ReadyPiece};
+use crate::change::{Change, ChangeKind, Table};
 use crate::copy::{
-    self, CHUNK_BYTES_MAX, Chunk, ChunkRead, Delivered, Expected, Window, read_chunk,
+    self, CHUNK_BYTES_MAX, Chunk, ChunkRead, ChunkReader, ChunkRequest, Delivered, Expected, Pace,
+    Window,
 };
+use crate::copy_scope::{CopyNote, CopyScope, Rewind};
 use crate::error::CaptureError;
-use crate::progress::{Event, Piece, Progress};
-use crate::tables::Captured;
+use crate::progress::{Event, Progress, TableProgress};
 
 /// Interval between checks whether transactions have ended that were open when a table was published.
 const EARLY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of chunks that were read and wait.
 const WAITING_MAX: usize = 2;
-/// Memory for the rows of a chunk, approximately. One is being read, one is being written, and others wait.
-const CHUNK_BYTES: usize = CHUNK_BYTES_MAX / 2;
-const CHUNK_ROWS_FIRST: usize = 2_000;
-const CHUNK_ROWS_MAX: usize = 50_000;
 /// How often a chunk is read again because rows with large values have got other keys.
 const REPEATS_MAX: u32 = 5;
 
@@ -42,9 +36,8 @@ pub(super) struct Copier {
     /// The server leaves out a new table until the stream starts again, if a transaction had written to it before.
     forgets_new_tables: bool,
     /// `None` while a chunk is being read.
-    session: Option<Session>,
-    rows_estimated: u64,
-    rows_max: usize,
+    reader: Option<ChunkReader>,
+    pace: Pace,
     reading: JoinSet<Read>,
     /// Changes of tables since the chunk began to be read, in the order of the chunks.
     windows: VecDeque<(String, Window)>,
@@ -60,47 +53,43 @@ pub(super) struct Copier {
     is_outdated: bool,
     /// Pieces that were read and are not stored yet.
     pieces: Vec<u64>,
-    /// Rows that this owner has copied, and since when.
-    speed: (u64, Instant),
+    /// By table. Each lasts until the table is copied again.
+    warnings: BTreeMap<String, String>,
 }
 
 /// The result of the query for a chunk.
 pub(super) struct Read {
-    session: Session,
-    table: String,
-    /// The key before the first row.
-    after: Vec<String>,
-    /// The piece that was read again.
-    piece: Option<u64>,
+    reader: ChunkReader,
+    request: ChunkRequest,
     outcome: Result<ChunkRead, PostgresError>,
     memory: Lease,
 }
 
 /// A chunk that waits until the stream has what its query saw.
 struct Waiting {
-    chunk: Chunk,
-    /// With the index after the last row.
-    pieces: Vec<(Piece, usize)>,
+    chunk: Arc<Chunk>,
+    /// The pieces that are not written yet, with their rows.
+    pieces: VecDeque<(u64, Range<usize>)>,
     /// The event with the bounds of the pieces.
     noted: u64,
-    /// Rows that other transactions have written are left out, because the stream has them.
-    earlier: Option<VisibleTransactions>,
-    _memory: Lease,
+    /// With the version of the window that has selected its rows.
+    ready: Option<(usize, Arc<ReadyChunk>)>,
+    /// For the rows and the window.
+    memory: Lease,
 }
 
 impl Copier {
     pub(super) fn new(
-        session: Session,
+        source: Source,
         settings: Arc<ConnectorSettings>,
         delivered: Delivered,
         forgets_new_tables: bool,
     ) -> Self {
         Self {
+            reader: Some(ChunkReader::new(source, Arc::clone(&settings))),
             settings,
             forgets_new_tables,
-            session: Some(session),
-            rows_estimated: 0,
-            rows_max: CHUNK_ROWS_FIRST,
+            pace: Pace::new(""),
             reading: JoinSet::new(),
             windows: VecDeque::new(),
             waiting: VecDeque::new(),
@@ -110,7 +99,7 @@ impl Copier {
             repeats: 0,
             is_outdated: false,
             pieces: Vec::new(),
-            speed: (0, Instant::now()),
+            warnings: BTreeMap::new(),
         }
     }
 
@@ -118,6 +107,10 @@ impl Copier {
     pub(super) fn early_table(&self, progress: &Progress) -> Option<&str> {
         let table = self.early.keys().next().map(String::as_str);
         table.filter(|table| progress.copy_of(table).is_some())
+    }
+
+    pub(super) fn warnings(&self) -> impl Iterator<Item = &String> {
+        self.warnings.values()
     }
 
     /// `Some` if nothing is copied until the stream starts again.
@@ -129,11 +122,16 @@ impl Copier {
         &self.delivered
     }
 
-    /// Remembers which rows of new outboxes the stream delivers before they are copied.
+    /// Remembers which new rows the stream delivers before they are copied, for outboxes and other tables whose updates have no
+    /// events.
     pub(super) fn watch_new_outboxes(&self, progress: &Progress) {
-        let copies = progress.copies.iter();
-        let waiting = copies.filter(|copy| copy.is_outbox && !copy.with_slot && !copy.has_begun());
-        for copy in waiting {
+        self.delivered
+            .retain(|table| progress.copy_of(table).is_some());
+        let skips_updates = self.settings.skipped.contains(&Operation::Update);
+        let is_watched = |copy: &&TableProgress| {
+            (copy.is_outbox || skips_updates) && (copy.with_slot || !copy.has_begun())
+        };
+        for copy in progress.copies.iter().filter(is_watched) {
             self.delivered.watch(&copy.table);
         }
     }
@@ -157,58 +155,86 @@ impl Copier {
             return;
         }
         let name = table.full_name();
-        for (_, window) in self.windows.iter_mut().filter(|(of, _)| *of == name) {
-            match kind {
-                ChangeKind::Read { .. } => {}
-                ChangeKind::Insert { new } => window.note(table, transaction, None, Some(new)),
-                ChangeKind::Update { old, new } => {
-                    let (new, old) = (with_old_values(*old, new), old.map_or(*new, OldRow::row));
-                    window.note(table, transaction, Some(old), Some(&new));
-                }
-                ChangeKind::Delete { old } => {
-                    window.note(table, transaction, Some(old.row()), None)
-                }
-                ChangeKind::Truncate => window.note_truncate(transaction),
-            }
+        // No event says that a row of an outbox is gone.
+        let is_removal = matches!(kind, ChangeKind::Delete { .. } | ChangeKind::Truncate);
+        if is_removal && self.settings.is_outbox(&name) {
+            return;
         }
+        for (_, window) in self.windows.iter_mut().filter(|(of, _)| *of == name) {
+            window.note_change(table, transaction, kind);
+        }
+    }
+
+    /// Notes an update that has no event, so the copy must not rely on the stream for its row. Returns whether the copy may miss
+    /// the row, because it has moved into the part that is already read.
+    pub(super) fn note_silent_update(
+        &self,
+        change: &Change<'_>,
+        progress: &mut ProgressLog,
+    ) -> bool {
+        let (table, copies) = (change.table, &progress.current().copies);
+        if copies.is_empty() {
+            return false;
+        }
+        let Some(copy) = progress.current().copy_of(&table.full_name()) else {
+            return false;
+        };
+        let is_reading = copy.has_begun() || self.windows.iter().any(|(of, _)| *of == copy.table);
+        let has_moved = match change.kind {
+            ChangeKind::Update {
+                old: Some(old),
+                new,
+            } if !table.key.is_empty() => table.key_of(old.row()) != table.key_of(new),
+            _ => table.key.is_empty(),
+        };
+        let is_missed = is_reading && has_moved && !copy.scope.is_partial;
+        if !copy.scope.lacks_updates {
+            let scope = CopyScope {
+                lacks_updates: true,
+                ..copy.scope.clone()
+            };
+            progress.apply(copy::rescoped(copy, scope));
+        }
+        is_missed
     }
 
     /// Starts the query for the next chunk, unless one is running or enough chunks wait. Must be called between transactions.
     /// `recent` are the captured transactions that the query has to see.
-    pub(super) fn start_read(&mut self, progress: &Progress, recent: &[TransactionId]) {
-        if self.waiting.len() >= WAITING_MAX || self.renewal.is_some() {
+    pub(super) fn start_read(&mut self, progress: &mut ProgressLog, recent: &[TransactionId]) {
+        if self.waiting.len() >= WAITING_MAX || self.renewal.is_some() || self.reader.is_none() {
             return;
         }
-        let (early, now) = (&self.early, Instant::now());
-        let has_to_wait = |table: &str| early.get(table).is_some_and(|check_at| now < *check_at);
-        let Some(copy) = progress.next_copy(has_to_wait) else {
+        let Some(copy) = self.next_copy(progress) else {
             return;
         };
-        let name = copy.table.clone();
-        let Some(range) = copy::next_range(copy, &self.pieces, self.rows_max) else {
+        let rows_max = self.pace.rows_max(&copy.table);
+        let Some(range) = copy::next_range(copy, &self.pieces, rows_max) else {
             return;
         };
-        let Some(session) = self.session.take() else {
+        let Some(mut reader) = self.reader.take() else {
             return;
         };
-        let expected = Expected {
-            captured: recent.to_vec(),
-            published: VisibleTransactions::parse(&copy.published),
+        let request = ChunkRequest {
+            table: copy.table.clone(),
+            range,
+            condition: copy.scope.restriction.clone(),
+            order: copy.scope.order.clone(),
+            expected: Expected {
+                captured: recent.to_vec(),
+                published: VisibleTransactions::parse(&copy.published),
+            },
         };
-        self.windows.push_back((name.clone(), Window::default()));
-        let piece = range.piece.as_ref().map(|piece| piece.number);
-        let after = range.after.clone();
+        self.windows
+            .push_back((copy.table.clone(), Window::default()));
         self.reading.spawn(async move {
             let mut memory = budget().connectors.reserve(CHUNK_BYTES_MAX, None).await;
-            let outcome = read_chunk(&session, &name, range, &expected).await;
+            let outcome = Box::pin(reader.read(&request)).await;
             if let Ok(ChunkRead::Rows(chunk)) = &outcome {
-                memory.settle(chunk.rows.iter().map(Row::memory).sum());
+                memory.settle(chunk.bytes);
             }
             Read {
-                session,
-                table: name,
-                after,
-                piece,
+                reader,
+                request,
                 outcome,
                 memory,
             }
@@ -227,190 +253,217 @@ impl Copier {
         progress: &mut ProgressLog,
     ) -> Result<(), CaptureError> {
         let read = read.map_err(|error| CaptureError::Transient(error.to_string()))?;
-        let is_outdated = std::mem::take(&mut self.is_outdated);
-        let is_wanted = !is_outdated && read.is_wanted(progress.current());
-        self.session = Some(read.session);
-        let outcome = read.outcome?;
-        if !matches!(outcome, ChunkRead::Early) {
-            self.early.remove(&read.table);
-        }
-        let chunk = match outcome {
-            ChunkRead::Rows(chunk)
-                if is_wanted && self.needs_renewal(&read.table, progress.current()) =>
-            {
-                self.windows.pop_back();
+        self.reader = Some(read.reader);
+        let (request, is_outdated) = (read.request, std::mem::take(&mut self.is_outdated));
+        let copy = progress.current().copy_of(&request.table);
+        let copy = copy.filter(|copy| !is_outdated && request.is_next_of(copy));
+        let Some(copy) = copy.cloned() else {
+            self.windows.pop_back();
+            return Ok(());
+        };
+        self.early.remove(&copy.table);
+        let piece = request.range.piece.map(|piece| piece.number);
+        let event = match (read.outcome, piece) {
+            (Ok(ChunkRead::Rows(chunk)), _) if self.needs_renewal(&copy) => {
                 self.renewal = Some(Renewal::new(chunk.seen_at, chunk.visible));
+                None
+            }
+            // The rows of the piece have outgrown a chunk since it was read first.
+            (Ok(ChunkRead::Rows(chunk)), Some(piece)) if !chunk.is_last => {
+                let rewind = Rewind::ToPiece(piece);
+                Some(copy::rewound(&copy, copy.scope.clone(), rewind))
+            }
+            (Ok(ChunkRead::Rows(chunk)), _) => {
+                self.on_chunk(chunk, read.memory, &copy, progress);
                 return Ok(());
             }
-            ChunkRead::Rows(chunk) if is_wanted => *chunk,
-            ChunkRead::NoTable if is_wanted => {
-                self.windows.pop_back();
-                progress.apply(match read.piece {
-                    Some(number) => Event::PieceStored { number },
-                    None => Event::Pieces {
-                        pieces: Vec::new(),
-                        is_last: true,
-                        table: read.table,
-                    },
-                });
-                return Ok(());
-            }
-            ChunkRead::Early => {
-                self.windows.pop_back();
+            (Ok(ChunkRead::Early), _) => {
                 let check_at = Instant::now() + EARLY_POLL_INTERVAL;
-                self.early.insert(read.table, check_at);
-                return Ok(());
+                self.early.insert(copy.table, check_at);
+                None
             }
-            ChunkRead::Rows(_) | ChunkRead::NoTable => {
-                self.windows.pop_back();
-                return Ok(());
-            }
+            (Ok(ChunkRead::Reordered), _) => Some(self.start_again(&copy)),
+            (Ok(ChunkRead::NoTable), _) => Some(self.abandon(&copy)),
+            (Err(error), _) => Some(self.on_refused(&copy, error)?),
         };
-        self.rows_estimated = chunk.rows_estimated;
-        if !chunk.rows.is_empty() {
-            let fitting = CHUNK_BYTES / (read.memory.bytes() / chunk.rows.len()).max(1);
-            self.rows_max = fitting.clamp(1, CHUNK_ROWS_MAX);
+        self.windows.pop_back();
+        if let Some(event) = event {
+            progress.apply(event);
         }
-        let earlier = self.earlier_transactions(&chunk, progress.current());
-        let pieces = copy::pieces(&chunk, progress.current().last_piece);
-        let numbers = pieces.iter().map(|(piece, _)| piece.number);
-        self.pieces.extend(numbers);
-        let noted = if chunk.range.piece.is_some() {
-            0
-        } else {
-            progress.apply(Event::Pieces {
-                pieces: pieces.iter().map(|(piece, _)| piece.clone()).collect(),
-                is_last: chunk.is_last,
-                table: read.table,
-            })
-        };
-        self.waiting.push_back(Waiting {
-            chunk,
-            pieces,
-            noted,
-            earlier,
-            _memory: read.memory,
-        });
         Ok(())
     }
 
-    /// Removes the next chunk whose bounds are saved, if the stream has `reached` what its query saw. Must be called between
+    /// Whether a chunk waits to be written.
+    pub(super) fn has_chunk(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    /// Removes the next piece whose bounds are saved, if the stream has `reached` what its query saw. Must be called between
     /// transactions.
     pub(super) fn next_ready(
         &mut self,
         reached: Lsn,
         progress: &ProgressLog,
-    ) -> Option<ReadyChunk> {
-        while let Some(next) = self.waiting.front()
-            && next.chunk.seen_at <= reached
-            && next.noted <= progress.saved()
-            && let Some(next) = self.waiting.pop_front()
-            && let Some((_, window)) = self.windows.pop_front()
+    ) -> Option<ReadyPiece> {
+        while let Some(next) = self.waiting.front_mut()
+            && let Some((table, window)) = self.windows.front()
         {
+            next.memory.settle(next.chunk.bytes + window.memory());
+            if next.chunk.seen_at > reached || next.noted > progress.saved() {
+                break;
+            }
             let is_repeated = window.has_moved() && self.repeats < REPEATS_MAX;
             if window.is_overfull() || is_repeated {
                 self.repeats += u32::from(is_repeated);
-                self.read_again(next);
+                self.read_again();
                 continue;
             }
-            self.repeats = 0;
-            let chunk = next.chunk;
-            let selection = window.select(&chunk.table, &chunk.rows, &chunk.visible);
-            let captured = Captured::new(&self.settings, Arc::clone(&chunk.table));
-            let mut ready =
-                ReadyChunk::new(chunk, next.pieces, captured, selection, progress.current());
-            if let Some(earlier) = &next.earlier {
-                ready.keep_rows_of(earlier);
+            // Changes can be captured between two pieces.
+            let ready = next.ready.take();
+            let ready = ready.filter(|(version, _)| *version == window.version());
+            let chunk = ready.map(|(_, chunk)| chunk).unwrap_or_else(|| {
+                let evidence = Evidence {
+                    settings: &self.settings,
+                    progress: progress.current(),
+                    window,
+                    delivered: &self.delivered,
+                };
+                Arc::new(ReadyChunk::new(Arc::clone(&next.chunk), &evidence))
+            });
+            next.ready = Some((window.version(), Arc::clone(&chunk)));
+            let piece = next.pieces.pop_front();
+            if next.pieces.is_empty() {
+                if next.chunk.is_last {
+                    self.delivered.forget(table);
+                }
+                self.repeats = 0;
+                self.waiting.pop_front();
+                self.windows.pop_front();
             }
-            ready.skip_delivered(&self.delivered);
-            return Some(ready);
+            if let Some((number, rows)) = piece {
+                self.pace.on_written(rows.len());
+                return Some(ReadyPiece {
+                    chunk,
+                    number,
+                    rows,
+                });
+            }
         }
         None
     }
 
-    /// All rows of the chunk were passed to the writer.
-    pub(super) fn on_written(&mut self, chunk: &Chunk) {
-        if chunk.is_last {
-            self.delivered.forget(&chunk.table.full_name());
-        }
-        self.speed.0 += chunk.rows.len() as u64;
-    }
-
     /// The tables that are not copied completely, for the report.
     pub(super) fn copies(&self, progress: &Progress) -> Vec<TableCopy> {
-        let (rows, since) = self.speed;
-        let early = &self.early;
-        let current = progress.next_copy(|table| early.contains_key(table));
-        let current = current.map(|copy| copy.table.as_str());
-        let copies = progress.copies.iter().map(|copy| {
-            let is_current = current == Some(copy.table.as_str());
-            let estimated = if is_current { self.rows_estimated } else { 0 };
-            let left = estimated.saturating_sub(copy.rows);
-            let done_in = (is_current && rows > 0)
-                .then(|| since.elapsed().as_secs_f64() * left as f64 / rows as f64);
-            TableCopy {
-                table: copy.table.clone(),
-                rows: copy.rows,
-                rows_estimated: estimated,
-                done_in: done_in.map(Duration::from_secs_f64),
-            }
-        });
-        copies.collect()
+        let copies = progress.copies.iter();
+        copies.map(|copy| self.pace.report(copy)).collect()
     }
 
-    /// Discards a chunk, and all later ones: a partition that has a piece takes no earlier one.
-    fn read_again(&mut self, chunk: Waiting) {
-        let chunks = std::iter::once(chunk).chain(self.waiting.drain(..));
-        let pieces = chunks.flat_map(|chunk| chunk.pieces);
-        let again: Vec<_> = pieces.map(|(piece, _)| piece.number).collect();
+    /// The copy to go on with. Those that `snapshot.include.collection.list` leaves out end here.
+    fn next_copy<'a>(&self, progress: &'a mut ProgressLog) -> Option<&'a TableProgress> {
+        let now = Instant::now();
+        let has_to_wait = |table: &str| self.early.get(table).is_some_and(|until| now < *until);
+        while let Some(copy) = progress.current().next_copy(has_to_wait)
+            && !copy.scope.is_requested
+            && !self.settings.copies.includes(&copy.table)
+        {
+            let event = self.abandon(copy);
+            progress.apply(event);
+        }
+        progress.current().next_copy(has_to_wait)
+    }
+
+    fn on_chunk(
+        &mut self,
+        mut chunk: Box<Chunk>,
+        memory: Lease,
+        copy: &TableProgress,
+        progress: &mut ProgressLog,
+    ) {
+        self.pace.on_read(&copy.table, &chunk);
+        if copy.scope.order.is_none() && !copy.has_begun() {
+            self.warnings.remove(&copy.table);
+        }
+        let (pieces, ends): (Vec<_>, Vec<_>) = copy::pieces(&chunk, progress.current().last_piece)
+            .into_iter()
+            .unzip();
+        let numbers: Vec<_> = pieces.iter().map(|piece| piece.number).collect();
+        let begins = std::iter::once(0).chain(ends.iter().copied());
+        let rows = begins.zip(&ends).map(|(begin, end)| begin..*end);
+        self.pieces.extend(&numbers);
+        let noted = if let Some(piece) = &chunk.range.piece {
+            chunk.is_last = copy.is_last && copy.pieces.last() == Some(piece);
+            0
+        } else {
+            let scope = CopyScope {
+                order: Some(chunk.order.clone()),
+                is_partial: chunk.is_partial,
+                ..copy.scope.clone()
+            };
+            let rewind = None;
+            progress.apply(Event::Pieces {
+                pieces,
+                is_last: chunk.is_last,
+                table: copy.table.clone(),
+                note: (scope != copy.scope).then_some(CopyNote { scope, rewind }),
+            })
+        };
+        self.waiting.push_back(Waiting {
+            chunk: Arc::from(chunk),
+            pieces: numbers.into_iter().zip(rows).collect(),
+            noted,
+            ready: None,
+            memory,
+        });
+    }
+
+    fn start_again(&mut self, copy: &TableProgress) -> Event {
+        let warning = format!(
+            "the copy of {} has started again, because the order of its rows has changed: some rows have two events",
+            copy.table
+        );
+        tracing::warn!(table = copy.table, "a copy starts again in another order");
+        self.warnings.insert(copy.table.clone(), warning);
+        copy::rewound(copy, copy.scope.clone(), Rewind::ToStart)
+    }
+
+    fn abandon(&self, copy: &TableProgress) -> Event {
+        self.delivered.forget(&copy.table);
+        copy::abandoned(copy)
+    }
+
+    /// Ends an optional copy that the database refuses, for example because of its condition. Others end the capture.
+    fn on_refused(
+        &mut self,
+        copy: &TableProgress,
+        error: PostgresError,
+    ) -> Result<Event, CaptureError> {
+        let table = &copy.table;
+        match CaptureError::from(error) {
+            CaptureError::Permanent(error) if copy.scope.is_optional => {
+                tracing::warn!(table, error, "a requested copy has ended early");
+                let warning = format!("{table} was not copied again: {error}");
+                self.warnings.insert(table.clone(), warning);
+                Ok(self.abandon(copy))
+            }
+            CaptureError::Permanent(error) => Err(CaptureError::Permanent(format!(
+                "cannot copy {table}: {error}"
+            ))),
+            error => Err(error),
+        }
+    }
+
+    /// Discards the waiting chunks, all of them: a partition that has a piece takes no earlier one.
+    fn read_again(&mut self) {
+        let pieces = self.waiting.drain(..).flat_map(|chunk| chunk.pieces);
+        let again: Vec<_> = pieces.map(|(number, _)| number).collect();
         self.pieces.retain(|known| !again.contains(known));
-        self.is_outdated = self.session.is_none();
+        self.is_outdated = self.reader.is_none();
         // The last window belongs to the chunk that is being read.
         let read_count = self.windows.len() - usize::from(self.is_outdated);
         self.windows.drain(..read_count);
     }
 
-    /// The transactions whose rows have to be copied. `None` if all rows have to be.
-    fn earlier_transactions(
-        &self,
-        chunk: &Chunk,
-        progress: &Progress,
-    ) -> Option<VisibleTransactions> {
-        if self.settings.copy == CopyMode::InitialOnly {
-            return None;
-        }
-        let copy = progress.copy_of(&chunk.table.full_name())?;
-        let earlier = if copy.with_slot {
-            VisibleTransactions::parse(&progress.earlier)?
-        } else {
-            VisibleTransactions::parse(&copy.published)?.with_open()
-        };
-        // Old rows keep the number of their transaction when these numbers start again. Outboxes have no such rows.
-        let is_unique = !earlier.has_wrapped() || self.settings.is_outbox(&chunk.table.full_name());
-        (is_unique && chunk.has_reliable_writers(&earlier)).then_some(earlier)
+    fn needs_renewal(&self, copy: &TableProgress) -> bool {
+        self.forgets_new_tables && !copy.published.is_empty()
     }
-
-    fn needs_renewal(&self, table: &str, progress: &Progress) -> bool {
-        let copy = progress.copy_of(table);
-        self.forgets_new_tables && copy.is_some_and(|copy| !copy.published.is_empty())
-    }
-}
-
-impl Read {
-    /// False if a request has restarted the copy of the table in the meantime.
-    fn is_wanted(&self, progress: &Progress) -> bool {
-        let copy = progress.copy_of(&self.table);
-        copy.is_some_and(|copy| match self.piece {
-            Some(number) => copy.pieces.iter().any(|piece| piece.number == number),
-            None => copy.after == self.after && !copy.is_last,
-        })
-    }
-}
-
-/// The new row with the large values that the change did not touch, if the old row has them.
-fn with_old_values<'a>(old: Option<&OldRow>, new: &'a Row) -> Cow<'a, Row> {
-    let Some(OldRow::Full(old)) = old.filter(|_| new.0.contains(&Value::Unchanged)) else {
-        return Cow::Borrowed(new);
-    };
-    Cow::Owned(copy::completed(new, old))
 }

@@ -172,6 +172,7 @@ impl Capture {
 
     /// Notes the positions and pieces whose records are stored.
     fn finish_steps(&mut self) {
+        self.cleaner.keep_refused(&mut self.progress);
         while let Some(end) = self.writer.next_stored_step() {
             match end {
                 StepEnd::Captured(position) => self.log_proof.on_stored(position),

@@ -160,6 +160,11 @@ impl SlotOpener<'_> {
         let slot = setup::find_slot(session, &settings.slot).await?;
         let origin = slot.unwrap_or_default().confirmed.get();
         progress.apply(slot_copy_event(settings, published.tables, request));
+        if request.is_some() {
+            for event in crate::copy::with_all_tables(settings, progress.current()) {
+                progress.apply(event);
+            }
+        }
         progress.apply(Event::SlotCreated { earlier });
         note_begin(found, origin, survey.oldest, progress);
         progress.note(Finding::Begin {

@@ -14,6 +14,7 @@ use crate::change::{Change, ChangeKind, Origin};
 use crate::dead_letter::DeadLetters;
 use crate::error::CaptureError;
 use crate::event::{Event, EventError};
+use crate::events::shown_row;
 use crate::pipeline::{Pipeline, conceals_columns, visible_part};
 use crate::progress::Progress;
 use crate::tables::Captured;
@@ -136,14 +137,14 @@ impl Router {
 
     fn letter(&self, change: &Change<'_>) -> ProducerRecord {
         let Some((table, row)) = visible_part(&self.settings, change) else {
-            return letter(change);
+            return letter(&self.settings, change);
         };
         let part = Change {
             table: &table,
             kind: ChangeKind::Insert { new: &row },
             origin: change.origin,
         };
-        letter(&part)
+        letter(&self.settings, &part)
     }
 
     /// Stores a dead letter in place of the events.
@@ -161,19 +162,17 @@ impl Router {
 }
 
 /// The values of a row as JSON, for the dead-letter topic.
-fn letter(change: &Change<'_>) -> ProducerRecord {
+fn letter(settings: &ConnectorSettings, change: &Change<'_>) -> ProducerRecord {
     let row = match change.kind {
         ChangeKind::Read { row, .. } => Some(row),
         ChangeKind::Insert { new } | ChangeKind::Update { new, .. } => Some(new),
         ChangeKind::Delete { old } => Some(OldRow::row(old)),
         ChangeKind::Truncate => None,
     };
-    let values = row.map(|row| {
-        let values = change.table.columns.iter().zip(&row.0);
-        let values = values.map(|(column, value)| (column.name.clone(), value.text().into()));
-        values.collect::<serde_json::Map<_, _>>()
-    });
-    let text = serde_json::Value::from(values.unwrap_or_default()).to_string();
+    let text = row.map_or_else(
+        || "{}".to_owned(),
+        |row| shown_row(settings, change.table, row),
+    );
     ProducerRecord::new(letter_topic(&change.table.full_name()), Bytes::from(text))
 }
 

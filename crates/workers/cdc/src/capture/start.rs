@@ -85,7 +85,7 @@ impl Capture {
         Box::pin(opener.open(&connector, &mut progress, &mut table_proof, None)).await?;
         let (replication, log_proof) = start_stream(&opener, progress.current()).await?;
         let copier = Copier::new(
-            connect(source).await?,
+            source.clone(),
             Arc::clone(&settings),
             options.delivered,
             forgets_new_tables,
@@ -106,6 +106,7 @@ impl Capture {
             log_proof,
             table_proof,
             router: Router::new(Arc::clone(&settings), Arc::clone(&dead_letters)),
+            cleaner: OutboxCleaner::new(Arc::clone(&settings), Arc::clone(&dead_letters)),
             writer: Writer::new(
                 context,
                 access,
@@ -115,7 +116,6 @@ impl Capture {
                 dead_letters,
             ),
             copier,
-            cleaner: OutboxCleaner::new(Arc::clone(&settings)),
             status: Status::new(report.clone()),
             requests: Requests::new(context.client.clone(), Arc::clone(&settings)),
             timers: Timers::new(),

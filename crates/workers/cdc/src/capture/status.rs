@@ -28,6 +28,8 @@ pub(super) struct Observed<'a> {
     pub(super) tables_warning: String,
     /// The stream has repeated the latest records that the connector had read.
     pub(super) is_proven: bool,
+    /// Of copies and dead letters.
+    pub(super) row_warnings: Vec<String>,
     /// A table whose copy has to wait.
     pub(super) early_table: Option<&'a str>,
     /// What events lack. Empty if they lack nothing.
@@ -102,6 +104,7 @@ impl Status {
         let warnings = [early, self.log_warning.clone(), left_out, unknown];
         let warnings = warnings.into_iter().flatten();
         let warnings = warnings.chain([observed.values.clone()]);
+        let warnings = warnings.chain(observed.row_warnings.iter().cloned());
         let warnings = warnings.filter(|warning| !warning.is_empty());
         warnings.collect::<Vec<_>>().join("; ")
     }

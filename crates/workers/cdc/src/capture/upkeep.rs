@@ -178,6 +178,7 @@ impl Capture {
             failure: self.progress.failure().or_else(|| self.writer.failure()),
             tables_warning: self.table_proof.warning(progress),
             is_proven: self.log_proof.is_proven(),
+            row_warnings: (self.copier.warnings().cloned().chain(self.writer.warning())).collect(),
             early_table: self.copier.early_table(progress),
             values: self.router.warning(),
             unknown_table: self.requests.unknown_table(),

@@ -92,6 +92,11 @@ impl Writer {
         self.failure.as_deref()
     }
 
+    /// Says that changes were skipped, if that is so.
+    pub(super) fn warning(&self) -> Option<String> {
+        self.dead_letters.warning()
+    }
+
     /// Begins a step and returns its number.
     pub(super) fn begin_step(&mut self, committed_at_micros: i64) -> u64 {
         self.steps.begin(committed_at_micros)

@@ -1,4 +1,4 @@
-//! Rows of outboxes that the stream has delivered while their copy waits.
+//! New rows that the stream has delivered while the copy of their table waits.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use super::window::{RowHash, hash_of};
 use crate::change::Table;
 
-/// Maximum number of rows of a table. Later ones are copied again.
+/// Maximum number of rows of all tables. Later ones are copied again.
 const ROWS_MAX: usize = 500_000;
 
 /// The events of these rows would otherwise be repeated by the copy. All captures of a connector on this node share them. With the
@@ -35,6 +35,11 @@ impl Delivered {
         self.0.lock().clear();
     }
 
+    /// Forgets all other tables.
+    pub(crate) fn retain(&self, is_kept: impl Fn(&str) -> bool) {
+        self.0.lock().retain(|table, _| is_kept(table));
+    }
+
     pub(crate) fn forget(&self, table: &str) {
         self.0.lock().remove(table);
     }
@@ -44,8 +49,8 @@ impl Delivered {
         if tables.is_empty() || table.key.is_empty() {
             return;
         }
-        if let Some(rows) = tables.get_mut(&table.full_name())
-            && rows.len() < ROWS_MAX
+        if tables.values().map(HashMap::len).sum::<usize>() < ROWS_MAX
+            && let Some(rows) = tables.get_mut(&table.full_name())
         {
             rows.insert(hash_of(table, row), commit);
         }

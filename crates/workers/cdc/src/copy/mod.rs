@@ -12,17 +12,31 @@
 //!
 //! A chunk is divided into pieces, whose bounds are saved before their rows are written. After a failure, only incomplete
 //! pieces are read again, within the same bounds.
+//!
+//! Each chunk begins where the previous one has ended, so they cover the table as long as its order stays the same. That order
+//! is saved with the bounds, and the copy starts again if it changes.
 
 mod chunk;
 mod delivered;
+mod layout;
+mod marker;
+mod pace;
+mod query;
+mod reader;
+mod request;
 mod window;
 
-pub(crate) use chunk::{
-    CHUNK_BYTES_MAX, Chunk, ChunkRange, ChunkRead, Expected, MESSAGE_PREFIX, emit_message,
-    read_chunk,
-};
+use std::ops::Range;
+
+pub(crate) use chunk::{CHUNK_BYTES_MAX, Chunk, ChunkRange, ChunkRead, ChunkRequest, Expected};
 pub(crate) use delivered::Delivered;
-pub(crate) use window::{Selection, Window, completed};
+pub(crate) use layout::{Layout, Located};
+pub(crate) use marker::{MESSAGE_PREFIX, barrier, emit_message};
+pub(crate) use pace::Pace;
+pub(crate) use query::key_row;
+pub(crate) use reader::ChunkReader;
+pub(crate) use request::{abandoned, requested_copy, rescoped, rewound, with_all_tables};
+pub(crate) use window::{Selection, Window};
 
 use crate::progress::{Piece, TableProgress};
 
@@ -58,43 +72,32 @@ pub(crate) fn next_range(
 
 /// Divides a chunk into pieces. Returns them with the index after their last row.
 pub(crate) fn pieces(chunk: &Chunk, last_piece: u64) -> Vec<(Piece, usize)> {
-    let table = &chunk.table;
     if let Some(piece) = &chunk.range.piece {
         return vec![(piece.clone(), chunk.rows.len())];
     }
     let mut pieces = Vec::new();
     let mut after = chunk.range.after.clone();
-    let (mut bytes, mut begin) = (0, 0);
-    for (index, row) in chunk.rows.iter().enumerate() {
-        bytes += row.size();
-        let is_last = index + 1 == chunk.rows.len();
-        let is_full = bytes >= PIECE_BYTES_MAX || index + 1 - begin >= PIECE_ROWS_MAX;
-        // Without a key, a chunk cannot be divided.
-        if !is_last && (!is_full || table.key.is_empty()) {
-            continue;
-        }
-        let end = if table.key.is_empty() {
-            chunk.end.clone()
-        } else {
-            table.key_of(row)
-        };
+    let mut add = |end: Vec<String>, rows: Range<usize>| {
         let piece = Piece {
             number: last_piece + pieces.len() as u64 + 1,
             after: std::mem::replace(&mut after, end.clone()),
             end,
-            rows: (index + 1 - begin) as u64,
+            rows: rows.len() as u64,
         };
-        pieces.push((piece, index + 1));
-        (bytes, begin) = (0, index + 1);
+        pieces.push((piece, rows.end));
+    };
+    let (mut bytes, mut begin) = (0, 0);
+    for (index, row) in chunk.rows.iter().enumerate() {
+        if bytes >= PIECE_BYTES_MAX || index - begin >= PIECE_ROWS_MAX {
+            add(chunk.bound_of(index - 1), begin..index);
+            (bytes, begin) = (0, index);
+        }
+        bytes += row.size();
     }
-    if pieces.is_empty() && !chunk.end.is_empty() {
-        let piece = Piece {
-            number: last_piece + 1,
-            after,
-            end: chunk.end.clone(),
-            rows: 0,
-        };
-        pieces.push((piece, 0));
+    // Pages without rows are a piece too, because the next chunk begins after them.
+    let end = chunk.next_after();
+    if end != chunk.range.after {
+        add(end, begin..chunk.rows.len());
     }
     pieces
 }

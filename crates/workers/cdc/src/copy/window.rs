@@ -1,12 +1,15 @@
 //! Changes that are captured while a chunk is read and waits.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use bytes::Bytes;
+use flotilla_net::memory::budget;
+use flotilla_postgres::pgoutput::OldRow;
 use flotilla_postgres::{Row, TransactionId, Value, VisibleTransactions};
 
-use crate::change::Table;
+use crate::change::{ChangeKind, Table};
 
 /// A hash of a key, or of a whole row in a table without one. It is long enough to be unique.
 pub(super) type RowHash = (u64, u64);
@@ -15,6 +18,8 @@ pub(super) type RowHash = (u64, u64);
 const CHANGES_MAX: usize = 500_000;
 /// Limit of the rows in a window.
 const ROWS_BYTES_MAX: usize = 32 << 20;
+/// A window can have this much memory on any node. Beyond that, it gets half of what the node has for its connectors.
+const BYTES_MIN: usize = 8 << 20;
 
 /// The rows of a chunk that the stream has in a newer state, or has too.
 #[derive(Debug, Default)]
@@ -23,6 +28,8 @@ pub(crate) struct Window {
     /// The latest values of rows that the stream has without some large values, because no change touched these.
     partial: HashMap<RowHash, Row>,
     partial_bytes: usize,
+    /// The columns of the replica identity, if old rows have these and not the key.
+    identity: Vec<usize>,
     /// Such a row has got another key. The chunk may not contain it under the new one.
     has_moved: bool,
     /// There were too many changes. The chunk has to be read again.
@@ -59,6 +66,33 @@ impl Window {
         self.has_moved
     }
 
+    /// Increases with each change.
+    pub(crate) fn version(&self) -> usize {
+        self.changes.len()
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        self.changes.capacity() * size_of::<Changed>() + self.partial_bytes
+    }
+
+    pub(crate) fn note_change(
+        &mut self,
+        table: &Table,
+        transaction: TransactionId,
+        kind: &ChangeKind<'_>,
+    ) {
+        match kind {
+            ChangeKind::Read { .. } => {}
+            ChangeKind::Insert { new } => self.note(table, transaction, None, Some(new)),
+            ChangeKind::Update { old, new } => {
+                let (new, old) = (with_old_values(*old, new), old.map_or(*new, OldRow::row));
+                self.note(table, transaction, Some(old), Some(&new));
+            }
+            ChangeKind::Delete { old } => self.note(table, transaction, Some(old.row()), None),
+            ChangeKind::Truncate => self.note_truncate(transaction),
+        }
+    }
+
     /// Notes a change of a row. `old` is absent after an insert, and `new` after a delete.
     pub(crate) fn note(
         &mut self,
@@ -70,6 +104,7 @@ impl Window {
         if self.is_overfull
             || self.changes.len() >= CHANGES_MAX
             || self.partial_bytes >= ROWS_BYTES_MAX
+            || (self.memory() >= BYTES_MIN && self.memory() >= budget().connectors.capacity() / 2)
         {
             *self = Self {
                 is_overfull: true,
@@ -78,8 +113,8 @@ impl Window {
             return;
         }
         let lacks_values = new.is_some_and(|row| row.0.contains(&Value::Unchanged));
-        let hash = |row: Option<&Row>| row.map(|row| hash_of(table, row));
-        let (old, new, new_row) = (hash(old), hash(new), new);
+        let old = old.map(|old| self.hash_of_old(table, old));
+        let (new, new_row) = (new.map(|new| hash_of(table, new)), new);
         let mut note = |if_seen, if_unseen, lacks_values| {
             self.changes.push(Changed {
                 transaction,
@@ -120,57 +155,70 @@ impl Window {
         });
     }
 
+    /// `wanted` says for each row whether it is older than the stream. The others are left out in any case.
     pub(crate) fn select(
         &self,
         table: &Table,
         rows: &[Row],
         visible: &VisibleTransactions,
+        wanted: Option<Vec<bool>>,
     ) -> Selection {
+        // Without a key, a new row would be left out twice: by itself, and in the place of an equal old one.
+        let has_seen = wanted.is_none() || !table.key.is_empty();
+        let mut selection = Selection {
+            rows: wanted.unwrap_or_else(|| vec![true; rows.len()]),
+            changed: BTreeMap::new(),
+        };
         // How many rows are left out, and whether the stream has all their values.
         let mut left_out = HashMap::<RowHash, (u32, bool)>::new();
         for change in &self.changes {
-            let is_seen = visible.sees(change.transaction);
-            if change.is_truncate && !is_seen {
-                return Selection {
-                    rows: vec![false; rows.len()],
-                    changed: BTreeMap::new(),
-                };
-            }
-            if let Some(hash) = if is_seen {
-                change.if_seen
-            } else {
-                change.if_unseen
-            } {
+            let hash = match visible.sees(change.transaction) {
+                true => change.if_seen.filter(|_| has_seen),
+                false if change.is_truncate => {
+                    selection.rows.fill(false);
+                    return selection;
+                }
+                false => change.if_unseen,
+            };
+            if let Some(hash) = hash {
                 let (count, has_values) = left_out.entry(hash).or_default();
                 *count += 1;
                 *has_values |= !change.lacks_values;
             }
         }
-        let mut changed = BTreeMap::new();
-        let selected = rows.iter().enumerate().map(|(index, row)| {
-            if left_out.is_empty() {
-                return true;
+        if left_out.is_empty() {
+            return selection;
+        }
+        // Of equal rows, those that are left out anyway go first.
+        let (wanted, others): (Vec<_>, Vec<_>) =
+            (0..rows.len()).partition(|index| selection.rows[*index]);
+        for index in others.into_iter().chain(wanted) {
+            let (row, identity) = (&rows[index], &self.identity);
+            if !identity.is_empty() && left_out.contains_key(&identity_hash(identity, row)) {
+                selection.rows[index] = false;
             }
             let hash = hash_of(table, row);
-            match left_out.get_mut(&hash) {
-                Some((count, has_values)) if *count > 0 => {
-                    *count -= 1;
-                    let partial = self.partial.get(&hash).filter(|_| !*has_values);
-                    // Otherwise, the table has other columns by now.
-                    let partial = partial.filter(|partial| partial.0.len() == row.0.len());
-                    let Some(partial) = partial else {
-                        return false;
-                    };
-                    changed.insert(index, completed(partial, row));
-                    true
-                }
-                _ => true,
+            let Some((count @ 1.., has_values)) = left_out.get_mut(&hash) else {
+                continue;
+            };
+            *count -= 1;
+            let partial = self.partial.get(&hash).filter(|_| !*has_values);
+            // Otherwise, the table has other columns by now.
+            match partial.filter(|partial| partial.0.len() == row.0.len()) {
+                Some(partial) => drop(selection.changed.insert(index, completed(partial, row))),
+                None => selection.rows[index] = false,
             }
-        });
-        Selection {
-            rows: selected.collect(),
-            changed,
         }
+        selection
+    }
+
+    fn hash_of_old(&mut self, table: &Table, old: &Row) -> RowHash {
+        let is_known = |place: &usize| old.0.get(*place).is_some_and(|one| *one != Value::Null);
+        if table.key.iter().all(is_known) {
+            return hash_of(table, old);
+        }
+        self.identity = (0..old.0.len()).filter(is_known).collect();
+        identity_hash(&self.identity, old)
     }
 }
 
@@ -183,8 +231,16 @@ fn copied(row: &Row) -> Row {
     Row(values.collect())
 }
 
+/// The new row with the large values that the change did not touch, if the old row has them.
+fn with_old_values<'a>(old: Option<&OldRow>, new: &'a Row) -> Cow<'a, Row> {
+    let Some(OldRow::Full(old)) = old.filter(|_| new.0.contains(&Value::Unchanged)) else {
+        return Cow::Borrowed(new);
+    };
+    Cow::Owned(completed(new, old))
+}
+
 /// The row with the values that it lacks, from an earlier state.
-pub(crate) fn completed(row: &Row, earlier: &Row) -> Row {
+fn completed(row: &Row, earlier: &Row) -> Row {
     let values = row.0.iter().zip(&earlier.0);
     let values = values.map(|(value, earlier)| match value {
         Value::Unchanged => earlier.clone(),
@@ -194,21 +250,27 @@ pub(crate) fn completed(row: &Row, earlier: &Row) -> Row {
 }
 
 pub(super) fn hash_of(table: &Table, row: &Row) -> RowHash {
-    let half = |seed: u8| {
+    hash_with([0, 1], &table.key, row)
+}
+
+fn identity_hash(places: &[usize], row: &Row) -> RowHash {
+    hash_with([2, 3], places, row)
+}
+
+/// Of the whole row if there are no places.
+fn hash_with(seeds: [u8; 2], places: &[usize], row: &Row) -> RowHash {
+    let halves = seeds.map(|seed| {
         let mut hasher = DefaultHasher::new();
         seed.hash(&mut hasher);
-        if table.key.is_empty() {
+        if places.is_empty() {
             row.hash(&mut hasher);
-        } else {
-            let values = table
-                .key
-                .iter()
-                .map(|place| row.0.get(*place).unwrap_or(&Value::Null));
-            values.for_each(|value| value.hash(&mut hasher));
+        }
+        for place in places {
+            row.0.get(*place).unwrap_or(&Value::Null).hash(&mut hasher);
         }
         hasher.finish()
-    };
-    (half(0), half(1))
+    });
+    halves.into()
 }
 
 #[cfg(test)]
@@ -245,7 +307,7 @@ mod tests {
         window.note(&table, SEEN, Some(&row("9", "")), Some(&row("3", "c")));
         window.note(&table, UNSEEN, Some(&row("4", "")), None);
         assert_eq!(
-            window.select(&table, &rows, &visible()).rows,
+            window.select(&table, &rows, &visible(), None).rows,
             [true, false, false, false]
         );
     }
@@ -262,13 +324,13 @@ mod tests {
         update(SEEN, row("1", text("0"), Value::Unchanged));
         update(UNSEEN, row("2", text("1"), Value::Unchanged));
         update(UNSEEN, row("2", text("2"), Value::Unchanged));
-        let selection = window.select(&table, &rows, &visible());
+        let selection = window.select(&table, &rows, &visible(), None);
         assert_eq!(selection.rows, [true, true]);
         let latest = row("2", text("2"), text("large"));
         assert_eq!(selection.changed, [(1, latest)].into());
         let moved = row("9", text("2"), Value::Unchanged);
         window.note(&table, UNSEEN, Some(&rows[1]), Some(&moved));
-        let selection = window.select(&table, &rows, &visible());
+        let selection = window.select(&table, &rows, &visible(), None);
         assert!(selection.rows == [true, false] && selection.changed.is_empty());
         assert!(window.has_moved());
     }
@@ -283,8 +345,30 @@ mod tests {
         // The query has not seen this one.
         window.note(&table, UNSEEN, None, Some(&row("2", "b")));
         assert_eq!(
-            window.select(&table, &rows, &visible()).rows,
+            window.select(&table, &rows, &visible(), None).rows,
             [false, true, true]
+        );
+    }
+
+    #[test]
+    fn a_new_row_does_not_displace_an_equal_old_one() {
+        let (table, rows) = (table(&[]), [row("1", "a"), row("1", "a")]);
+        let mut window = Window::default();
+        window.note(&table, SEEN, None, Some(&rows[1]));
+        window.note(&table, UNSEEN, Some(&rows[1]), None);
+        let selection = window.select(&table, &rows, &visible(), Some(vec![true, false]));
+        assert_eq!(selection.rows, [true, false]);
+    }
+
+    #[test]
+    fn delete_without_the_key_supersedes_the_row_with_its_identity() {
+        let (table, rows) = (table(&[0]), [row("1", "a"), row("2", "b")]);
+        let mut window = Window::default();
+        let old = Row(vec![Value::Null, Value::Text("b".into())]);
+        window.note(&table, UNSEEN, Some(&old), None);
+        assert_eq!(
+            window.select(&table, &rows, &visible(), None).rows,
+            [true, false]
         );
     }
 
@@ -293,7 +377,11 @@ mod tests {
         let table = table(&[0]);
         let mut window = Window::default();
         window.note_truncate(SEEN);
-        let selects = |window: &Window| window.select(&table, &[row("1", "a")], &visible()).rows;
+        let selects = |window: &Window| {
+            window
+                .select(&table, &[row("1", "a")], &visible(), None)
+                .rows
+        };
         assert_eq!(selects(&window), [true]);
         window.note_truncate(UNSEEN);
         assert_eq!(selects(&window), [false]);

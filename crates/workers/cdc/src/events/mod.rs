@@ -22,6 +22,7 @@ mod mask;
 mod message_test;
 #[cfg(test)]
 mod reference_test;
+mod shown_row;
 mod table_cache;
 pub(crate) mod time;
 mod topic;
@@ -37,6 +38,7 @@ pub(crate) use self::debezium::CONTEXT_HEADERS;
 use self::debezium::{DebeziumForm, Schemas, heartbeat_event, message_event, transaction_event};
 use self::kbroker::KbrokerForm;
 pub(crate) use self::loss::Losses;
+pub(crate) use self::shown_row::shown_row;
 pub(crate) use self::table_cache::{configured_key, key_columns};
 use self::transaction_count::TransactionCount;
 use self::value::ColumnError;

@@ -41,6 +41,7 @@ pub(super) fn settings(format: EventFormat) -> ConnectorSettings {
         copy: CopyMode::Initial,
         gaps: flotilla_cdc_config::GapHandling::default(),
         selection: Selection::default(),
+        copies: flotilla_cdc_config::Copies::default(),
         columns: Vec::new(),
         keys: Vec::new(),
         format,

@@ -12,6 +12,7 @@ use minicbor::{Decode, Encode};
 
 use self::stored::{HAS_EVIDENCE, Stored};
 use crate::continuity::{Continuity, Finding};
+use crate::copy_scope::{CopyNote, CopyScope, Rewind};
 
 /// The progress of a connector.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -97,11 +98,29 @@ pub(crate) struct TableProgress {
     #[n(7)]
     #[cbor(default)]
     pub(crate) is_outbox: bool,
+    #[n(8)]
+    #[cbor(default)]
+    pub(crate) scope: CopyScope,
 }
 
 impl TableProgress {
     pub(crate) fn has_begun(&self) -> bool {
         !self.pieces.is_empty() || !self.after.is_empty()
+    }
+
+    fn note(&mut self, note: &CopyNote) {
+        self.scope.clone_from(&note.scope);
+        self.is_outbox &= !note.scope.is_partial;
+        match note.rewind {
+            Some(Rewind::ToStart) => (self.after, self.pieces, self.rows) = Default::default(),
+            Some(Rewind::ToPiece(number)) => {
+                let first = self.pieces.iter().position(|piece| piece.number == number);
+                if let Some(first) = first.and_then(|first| self.pieces.drain(first..).next()) {
+                    self.after = first.after;
+                }
+            }
+            None => {}
+        }
     }
 }
 
@@ -185,6 +204,8 @@ pub(crate) enum Event {
         #[n(2)]
         #[cbor(default)]
         table: String,
+        #[n(3)]
+        note: Option<CopyNote>,
     },
     #[n(6)]
     PieceStored {
@@ -287,14 +308,18 @@ impl Progress {
         request: u64,
     ) {
         for table in tables {
-            self.copied.remove(table);
+            let is_known = self.copied.remove(table);
             self.complete.remove(table);
             let mut new = TableProgress {
                 table: table.clone(),
                 is_outbox: outboxes.contains(table),
                 ..copy.clone()
             };
-            if let Some(known) = self.copy_of(table)
+            // A table that is copied again has had a gap, or a request.
+            let pending = self.copy_of(table);
+            new.scope.is_requested =
+                request > 0 || is_known || pending.is_some_and(|copy| copy.scope.is_requested);
+            if let Some(known) = pending
                 && request > 0
             {
                 new.published.clone_from(&known.published);
@@ -316,12 +341,21 @@ impl Progress {
     }
 
     /// Old records do not name the table. They are about the first one.
-    fn add_pieces(&mut self, table: &str, pieces: &[Piece], is_last: bool) {
+    fn add_pieces(
+        &mut self,
+        table: &str,
+        pieces: &[Piece],
+        is_last: bool,
+        note: Option<&CopyNote>,
+    ) {
         let mut copies = self.copies.iter_mut();
         let copy = copies.find(|copy| table.is_empty() || copy.table == table);
         let Some(copy) = copy else {
             return;
         };
+        if let Some(note) = note {
+            copy.note(note);
+        }
         copy.is_last = is_last;
         for piece in pieces {
             self.last_piece = self.last_piece.max(piece.number);
@@ -381,9 +415,8 @@ impl flotilla_worker::Progress for Progress {
                 pieces,
                 is_last,
                 table,
-            } => {
-                self.add_pieces(table, pieces, *is_last);
-            }
+                note,
+            } => self.add_pieces(table, pieces, *is_last, note.as_ref()),
             Event::PieceStored { number } => {
                 for copy in &mut self.copies {
                     if let Some(place) =
@@ -490,6 +523,7 @@ mod tests {
                 pieces: vec![piece(1, "", "k"), piece(2, "k", "")],
                 is_last: true,
                 table: "public.a".into(),
+                note: None,
             },
             Event::PieceStored { number: 2 },
         ];
@@ -506,6 +540,41 @@ mod tests {
     }
 
     #[test]
+    fn a_rewound_copy_goes_on_before_its_discarded_pieces() {
+        let pieces = |pieces, rewind: Option<Rewind>| Event::Pieces {
+            pieces,
+            is_last: false,
+            table: "public.a".into(),
+            note: rewind.map(|rewind| CopyNote {
+                rewind: Some(rewind),
+                ..CopyNote::default()
+            }),
+        };
+        let mut events = vec![
+            Event::Copy {
+                tables: vec!["public.a".into()],
+                request: 0,
+                with_slot: true,
+                published: String::new(),
+                outboxes: Vec::new(),
+            },
+            pieces(
+                vec![piece(1, "", "k"), piece(2, "k", "m"), piece(3, "m", "p")],
+                None,
+            ),
+            pieces(Vec::new(), Some(Rewind::ToPiece(2))),
+        ];
+        let copy = after(&events).copies.remove(0);
+        assert_eq!(
+            (copy.after, copy.pieces),
+            (vec!["k".to_owned()], vec![piece(1, "", "k")])
+        );
+        events.push(pieces(Vec::new(), Some(Rewind::ToStart)));
+        let progress = after(&events);
+        assert!(!progress.copies[0].has_begun() && progress.last_piece == 3);
+    }
+
+    #[test]
     fn pieces_are_assigned_to_their_table_in_any_order() {
         let copy = |tables: &[&str], request| Event::Copy {
             tables: tables.iter().map(|table| (*table).to_owned()).collect(),
@@ -518,6 +587,7 @@ mod tests {
             pieces: vec![piece(1, "", "k")],
             is_last: false,
             table: "public.a".into(),
+            note: None,
         };
         let mut events = vec![copy(&["public.a", "public.b"], 0), copy(&["public.a"], 1)];
         let next = |progress: &Progress| progress.next_copy(|table| table == "public.b").cloned();

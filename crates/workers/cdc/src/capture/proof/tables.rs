@@ -21,7 +21,7 @@ use crate::continuity::{
 use crate::copy::Delivered;
 use crate::error::CaptureError;
 use crate::progress::{Event, Progress};
-use crate::publication::{Published, publish, selected_tables};
+use crate::publication::{Published, publish};
 
 pub(in crate::capture) struct TableProof {
     settings: Arc<ConnectorSettings>,
@@ -84,8 +84,7 @@ impl TableProof {
                 .filter(|found| Some(found.id) == own)
                 .ok_or_else(lost)?;
         }
-        let selected = selected_tables(session, settings).await?;
-        let published = publish(session, settings, &selected).await?;
+        let published = publish(session, settings).await?;
         let listed = Some(&published.tables[..]);
         let survey = survey::take(session, settings, saved, listed, surveyed).await?;
         let survey = survey.filter(|survey| own.is_none_or(|id| id == survey.publication.id));
