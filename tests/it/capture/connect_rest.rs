@@ -18,20 +18,20 @@ use crate::support::topics::name;
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A cluster of one node with the interface.
-struct Worker {
-    cluster: Cluster,
+pub(super) struct Worker {
+    pub(super) cluster: Cluster,
     files: TempDir,
     port: u16,
 }
 
-struct Response {
-    status: u16,
+pub(super) struct Response {
+    pub(super) status: u16,
     head: String,
-    body: Value,
+    pub(super) body: Value,
 }
 
 impl Worker {
-    async fn start() -> Self {
+    pub(super) async fn start() -> Self {
         let files = tempfile::tempdir().unwrap();
         let key = files.path().join("key");
         fs::write(&key, "a key that is long enough for the tests").unwrap();
@@ -56,7 +56,7 @@ impl Worker {
     }
 
     /// Sends a request with curl, as users do. `arguments` are those before the URL.
-    fn curl(&self, arguments: &[&str], path: &str) -> Response {
+    pub(super) fn curl(&self, arguments: &[&str], path: &str) -> Response {
         let url = format!("http://127.0.0.1:{}{path}", self.port);
         let output = Command::new("curl")
             .args(["--silent", "--show-error", "--include", "--max-time", "60"])
@@ -82,14 +82,14 @@ impl Worker {
         }
     }
 
-    fn get(&self, path: &str) -> Value {
+    pub(super) fn get(&self, path: &str) -> Value {
         let response = self.curl(&[], path);
         assert_eq!(response.status, 200, "{}", response.body);
         response.body
     }
 
     /// Sends a request without a body.
-    fn send(&self, method: &str, path: &str) -> Response {
+    pub(super) fn send(&self, method: &str, path: &str) -> Response {
         self.curl(&["-X", method], path)
     }
 

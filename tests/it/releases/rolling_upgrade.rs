@@ -26,7 +26,7 @@ use crate::support::topics::{FIRST, create, name};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-fn released_binary() -> PathBuf {
+pub(super) fn released_binary() -> PathBuf {
     let path = env::var_os("FLOTILLA_RELEASED_BIN");
     path.expect("FLOTILLA_RELEASED_BIN names the binary of the last release")
         .into()

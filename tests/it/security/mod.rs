@@ -4,6 +4,7 @@ pub(crate) mod access;
 mod audit;
 mod cost;
 mod costly_input;
+mod kept_slots;
 mod owners;
 mod quota_floods;
 mod quotas;

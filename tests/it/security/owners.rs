@@ -24,7 +24,7 @@ use crate::push::delivery::{TIMEOUT, describe, publish, read, subscription, wait
 use crate::support::topics::{create, name};
 
 /// A node with the secrets `a-token` and `b-token`, whose administrator is `token:ops`.
-struct Shared {
+pub(super) struct Shared {
     cluster: Cluster,
     issuer: Issuer,
     admin: Client,
@@ -33,7 +33,7 @@ struct Shared {
 
 impl Shared {
     /// If there is an `earlier` endpoint, it gets the subscription `early` before authentication is turned on.
-    async fn start(earlier: Option<&Endpoint>) -> Self {
+    pub(super) async fn start(earlier: Option<&Endpoint>) -> Self {
         let directory = TempDir::with_prefix("flotilla-owners-").unwrap();
         let path = |file: &str| directory.path().join(file);
         let certificates = Certificates::make(directory.path(), 1, &[]).await;
@@ -91,7 +91,7 @@ impl Shared {
     }
 
     /// A client with a new key that has these actions and resources.
-    async fn key(&self, name: &str, rights: &[&str]) -> Client {
+    pub(super) async fn key(&self, name: &str, rights: &[&str]) -> Client {
         let key = self.admin.admin().create_key(name).await.unwrap();
         let rules = rights.iter().map(|right| format!("key:{name} {right}"));
         let admin = self.admin.admin();
@@ -120,7 +120,7 @@ impl Shared {
     }
 }
 
-fn pairs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+pub(super) fn pairs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs
         .iter()
         .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))

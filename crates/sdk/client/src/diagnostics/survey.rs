@@ -173,24 +173,8 @@ impl Surveyor {
             .as_ref()
             .map(|_| lags.collect())
             .map_err(Clone::clone);
-        let topics = starts.iter().map(|(topic, starts)| {
-            let sum = |value: fn(&PartitionDescription) -> Option<u64>| {
-                starts.iter().map(|(partition, _)| value(partition)).sum()
-            };
-            let (appended, stored_bytes) = (
-                sum(|one| one.high_watermark.map(Offset::get)),
-                sum(|one| one.stored_bytes),
-            );
-            (
-                (*topic).clone(),
-                TopicSurvey {
-                    records: above(starts),
-                    appended,
-                    stored_bytes,
-                    age: self.age(starts, now),
-                },
-            )
-        });
+        let topics = starts.iter();
+        let topics = topics.map(|(topic, starts)| ((*topic).clone(), self.topic(starts, now)));
         Ok(ClusterSurvey {
             connector_details: details(&connectors),
             deleted_connectors: take_deleted(&mut connectors),
@@ -208,6 +192,18 @@ impl Surveyor {
             conditions,
             recoveries,
         })
+    }
+
+    fn topic(&self, starts: &[Position<'_>], now: Timestamp) -> TopicSurvey {
+        let sum = |value: fn(&PartitionDescription) -> Option<u64>| {
+            starts.iter().map(|(partition, _)| value(partition)).sum()
+        };
+        TopicSurvey {
+            records: above(starts),
+            appended: sum(|one| one.high_watermark.map(Offset::get)),
+            stored_bytes: sum(|one| one.stored_bytes),
+            age: self.age(starts, now),
+        }
     }
 
     /// A part that only a survey of the whole cluster has.

@@ -6,6 +6,7 @@ use flotilla_postgres::pgoutput::{Begin, LogicalMessage, Message, RelationId, de
 use flotilla_postgres::{Lsn, ReplicationEvent};
 
 use super::Capture;
+use super::control::on_signal;
 use super::proof::{HEARTBEAT, TableProof};
 use super::ready_chunk::ReadyPiece;
 use super::router::Marker;
@@ -127,7 +128,7 @@ impl Capture {
             .route_marker(Marker::Begin(&origin), counts)
             .await?
         {
-            Some(event) if self.captures_changes() => {
+            Some(event) if self.captures_changes() && !self.controls.written.has_begin(begin) => {
                 self.write_in_transaction(vec![event], 0).await
             }
             _ => Ok(()),
@@ -179,6 +180,22 @@ impl Capture {
             return Ok(());
         };
         let table = captured.table();
+        if self.controls.written.has_change(begin.transaction, lsn) {
+            return Ok(());
+        }
+        let (settings, progress) = (&self.settings, &mut self.progress);
+        if let ChangeKind::Insert { new } = kind
+            && (settings.lifecycle).is_signal_table(&table.schema, &table.name)
+        {
+            Box::pin(on_signal(
+                settings,
+                new,
+                begin.commit,
+                origin.order,
+                progress,
+            ))
+            .await?;
+        }
         let change = Change {
             table,
             kind,
@@ -228,6 +245,10 @@ impl Capture {
         }
         // Messages without an event count too, so that changes keep their numbers if the configuration changes.
         let origin = self.stream.count_message(message.lsn);
+        let written = &self.controls.written;
+        if (origin.transaction).is_some_and(|id| written.has_message(id, message.lsn)) {
+            return Ok(());
+        }
         let counts = self.status.counts();
         let mut events = self.router.route_message(message, &origin, counts).await?;
         if self.settings.outbox.is_some() {
@@ -281,6 +302,10 @@ impl Capture {
         captured: &Captured,
         change: &Change<'_>,
     ) -> Result<Vec<Event>, CaptureError> {
+        let table = captured.table();
+        if (self.settings).is_only_for_signals(&table.schema, &table.name) {
+            return Ok(Vec::new());
+        }
         let counts = self.status.counts();
         let Captured::Outbox(table) = captured else {
             return self.router.route_change(captured, change, counts).await;

@@ -15,6 +15,7 @@
 
 mod cautions;
 mod changes;
+mod control;
 mod copier;
 mod lost_changes;
 mod new_tables;
@@ -43,6 +44,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use self::control::Controls;
 use self::copier::Copier;
 pub(crate) use self::lost_changes::note_lost_changes;
 use self::outbox_cleaner::OutboxCleaner;
@@ -89,6 +91,7 @@ pub(crate) struct Capture {
     cleaner: OutboxCleaner,
     status: Status,
     requests: Requests,
+    controls: Controls,
     timers: Timers,
 }
 

@@ -10,6 +10,7 @@ use flotilla_postgres::{Lsn, PostgresError, Replication, Session, Source, StartR
 use flotilla_worker::Journal;
 use tokio::sync::watch;
 
+use super::control::{Controls, open_slot};
 use super::copier::Copier;
 use super::opening::SlotOpener;
 use super::outbox_cleaner::OutboxCleaner;
@@ -62,13 +63,9 @@ impl Capture {
         let session = connect(source).await?;
         session.set_statement_timeout(STATEMENT_TIMEOUT).await?;
         let forgets_new_tables = setup::forgets_new_tables(&session).await?;
-        let alarm = Alarm {
-            connector: connector.name.clone(),
-            report: report.clone(),
-            copies_again: settings.gaps.copies_again,
-        };
+        let alarm = alarm_of(&connector, report, &settings);
         let mut table_proof = TableProof::new(Arc::clone(&settings), alarm.clone());
-        let opener = SlotOpener {
+        let mut opener = SlotOpener {
             session: &session,
             source,
             report,
@@ -82,7 +79,9 @@ impl Capture {
             alarm: &alarm,
             starts_again: None,
         };
-        Box::pin(opener.open(&connector, &mut progress, &mut table_proof, None)).await?;
+        let (change, tables) = (options.connector.details.offset_change, &mut table_proof);
+        let opening = open_slot(&mut opener, &connector, change, &mut progress, tables);
+        let identities = Box::pin(opening).await?;
         let (replication, log_proof) = start_stream(&opener, progress.current()).await?;
         let copier = Copier::new(
             source.clone(),
@@ -100,6 +99,7 @@ impl Capture {
             config: options.config,
             connector,
             owner,
+            controls: Controls::new(identities, access.clone(), progress.current()),
             progress,
             session,
             stream: Stream::new(replication, Arc::clone(&context.clock), report.clone()),
@@ -121,6 +121,18 @@ impl Capture {
             timers: Timers::new(),
             settings,
         })
+    }
+}
+
+fn alarm_of(
+    connector: &ConnectorDescription,
+    report: &Report,
+    settings: &ConnectorSettings,
+) -> Alarm {
+    Alarm {
+        connector: connector.name.clone(),
+        report: report.clone(),
+        copies_again: settings.gaps.copies_again,
     }
 }
 

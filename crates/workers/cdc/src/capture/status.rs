@@ -34,6 +34,8 @@ pub(super) struct Observed<'a> {
     pub(super) early_table: Option<&'a str>,
     /// What events lack. Empty if they lack nothing.
     pub(super) values: String,
+    /// About signals, replica identities and topics. Empty if there is nothing to say.
+    pub(super) controls: String,
     /// A table of a request that is not captured.
     pub(super) unknown_table: Option<&'a str>,
 }
@@ -103,7 +105,7 @@ impl Status {
         let left_out = Some(observed.tables_warning.clone());
         let warnings = [early, self.log_warning.clone(), left_out, unknown];
         let warnings = warnings.into_iter().flatten();
-        let warnings = warnings.chain([observed.values.clone()]);
+        let warnings = warnings.chain([observed.values.clone(), observed.controls.clone()]);
         let warnings = warnings.chain(observed.row_warnings.iter().cloned());
         let warnings = warnings.filter(|warning| !warning.is_empty());
         warnings.collect::<Vec<_>>().join("; ")

@@ -66,6 +66,8 @@ impl Capture {
             .on_tick(now, &self.session, progress, confirmed)
             .await?;
         self.router.check_tables(&self.session, progress).await?;
+        let (settings, progress) = (&self.settings, self.progress.current());
+        Box::pin(self.controls.on_tick(&self.session, settings, progress)).await?;
         self.handle_requests().await?;
         self.publish_status();
         Ok(())
@@ -181,6 +183,7 @@ impl Capture {
             row_warnings: (self.copier.warnings().cloned().chain(self.writer.warning())).collect(),
             early_table: self.copier.early_table(progress),
             values: self.router.warning(),
+            controls: self.controls.warning(&self.settings, progress),
             unknown_table: self.requests.unknown_table(),
         };
         self.status.publish(&self.settings, observed);

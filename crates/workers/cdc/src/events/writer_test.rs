@@ -74,6 +74,7 @@ pub(super) fn settings(format: EventFormat) -> ConnectorSettings {
         heartbeat_topic: Some("__debezium-heartbeat.shop".to_owned()),
         messages: Some(MessageSelection::default()),
         on_error: OnError::Stop,
+        lifecycle: flotilla_cdc_config::Lifecycle::default(),
         retained_log: RetainedLog {
             bytes_max: u64::MAX,
             action: RetainedLogAction::Warn,

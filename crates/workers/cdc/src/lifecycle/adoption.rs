@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_cdc_config::ConnectorSettings;
+use flotilla_cdc_config::{ConnectorSettings, HashedNames};
 use flotilla_client::admin::{ConnectorOffset, ConnectorPhase, ConnectorState};
 use flotilla_client::{Client, ErrorCode};
 use flotilla_postgres::{Lsn, PostgresError, Session, quote_literal};
@@ -25,6 +25,8 @@ pub(crate) struct SlotCheck<'a> {
     pub(crate) session: &'a Session,
     pub(crate) settings: &'a ConnectorSettings,
     pub(crate) connector: &'a WorkName,
+    /// The connector has no slot yet, so another program has written its topics.
+    pub(crate) is_first_slot: bool,
 }
 
 impl SlotCheck<'_> {
@@ -54,6 +56,7 @@ impl SlotCheck<'_> {
         }
         self.check_slot(&slot)?;
         self.check_publication().await?;
+        self.check_topic_names().await?;
         match offset {
             Some(offset) => self.check_position(&slot, Lsn::new(offset.lsn)).await,
             None => Ok(()),
@@ -101,6 +104,25 @@ impl SlotCheck<'_> {
             "there is no publication {name}, and a new one would lack the changes that wait in the slot: set \
              publication.name to the one that was used with the slot"
         ))
+    }
+
+    /// By default, a new connector gives some tables other topics than Debezium does.
+    async fn check_topic_names(&self) -> Result<(), CaptureError> {
+        let settings = self.settings;
+        if !self.is_first_slot || settings.topics.hashed != HashedNames::NonAscii {
+            return Ok(());
+        }
+        let query = "SELECT schemaname, tablename FROM pg_catalog.pg_tables WHERE schemaname || tablename ~ '[^ -~]'";
+        for table in self.session.rows(query).await? {
+            let (schema, name) = (table.text(0), table.text(1));
+            if settings.selection.selects_table(schema, name) {
+                return refuse(format!(
+                    "table {schema}.{name} would get another topic than it has with Debezium: set \
+                     topic.name.adjustment.mode to `underscore` to keep the topic, or to `hash` for a new one"
+                ));
+            }
+        }
+        Ok(())
     }
 
     async fn check_position(&self, slot: &Slot, offset: Lsn) -> Result<(), CaptureError> {

@@ -41,6 +41,7 @@ async fn check(
         session: &session,
         settings: &settings,
         connector: &connector.work.name,
+        is_first_slot: !report.slot().is_own,
     };
     check.run(Some(offset)).await?;
     Ok(OffsetReply::At(offset.lsn))

@@ -2,6 +2,7 @@
 //!
 //! How far changes are stored is not part of it: the partitions know that, see [`Position`](crate::position::Position).
 
+mod control;
 mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,6 +11,7 @@ use flotilla_client::Timestamp;
 use flotilla_worker::{Entry, Incarnation};
 use minicbor::{Decode, Encode};
 
+pub(crate) use self::control::{Control, WrittenPart};
 use self::stored::{HAS_EVIDENCE, Stored};
 use crate::continuity::{Continuity, Finding};
 use crate::copy_scope::{CopyNote, CopyScope, Rewind};
@@ -67,6 +69,9 @@ pub(crate) struct Progress {
     #[n(14)]
     #[cbor(default)]
     pub(crate) continuity: Continuity,
+    #[n(16)]
+    #[cbor(default)]
+    pub(crate) control: Control,
 }
 
 /// The progress of the copy of one table.
@@ -227,6 +232,8 @@ pub(crate) enum Event {
     /// It is saved in another form, see [`Stored`].
     #[n(9)]
     Continuity(#[n(0)] Finding),
+    #[n(16)]
+    Control(#[n(0)] Control),
 }
 
 /// The saved state of the replication slot of a connector.
@@ -381,6 +388,7 @@ impl flotilla_worker::Progress for Progress {
                 self.earlier.clone_from(earlier);
             }
             Event::Continuity(finding) => self.note(finding),
+            Event::Control(control) => self.control.clone_from(control),
             Event::CreateSlot { begins } => self.is_creating = *begins,
             Event::NoOutboxes { tables } => {
                 self.complete.retain(|table| !tables.contains(table));

@@ -34,6 +34,7 @@ const NOTHING_SELECTED: &str = "no table of the database is selected: check tabl
 pub(crate) fn is_captured(settings: &ConnectorSettings, schema: &str, table: &str) -> bool {
     settings.is_outbox(&format!("{schema}.{table}"))
         || settings.selection.selects_table(schema, table)
+        || settings.lifecycle.is_signal_table(schema, table)
 }
 
 /// Whether events contain the column, in their value or in a configured key.

@@ -1,0 +1,106 @@
+//! Creates the topics of tables before their first event, so that subscriptions and consumers can be set up beforehand.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use flotilla_cdc_config::ConnectorSettings;
+use flotilla_client::TopicName;
+use flotilla_postgres::pgoutput::RelationId;
+use flotilla_postgres::{PostgresError, Session};
+use tokio::time::{Instant, timeout};
+
+use crate::access::TopicAccess;
+use crate::change::Table;
+use crate::pipeline::topic_of;
+use crate::progress::Progress;
+use crate::sink::open_topic;
+
+/// How long the capture waits for topics at its start, and at each later call.
+const FIRST_BUDGET: Duration = Duration::from_secs(10);
+const BUDGET: Duration = Duration::from_millis(500);
+const TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(30);
+
+pub(in crate::capture) struct EarlyTopics {
+    access: TopicAccess,
+    budget: Duration,
+    /// Tables that need nothing more.
+    done: BTreeSet<String>,
+    /// Tables that are tried again at `retry_at`.
+    failed: BTreeSet<String>,
+    retry_at: Instant,
+    warning: Option<String>,
+}
+
+impl EarlyTopics {
+    pub(in crate::capture) fn new(access: TopicAccess) -> Self {
+        Self {
+            access,
+            budget: FIRST_BUDGET,
+            done: BTreeSet::new(),
+            failed: BTreeSet::new(),
+            retry_at: Instant::now(),
+            warning: None,
+        }
+    }
+
+    /// Creates some of the missing topics. A refusal stops the connector only when the table has an event.
+    pub(in crate::capture) async fn create(
+        &mut self,
+        session: &Session,
+        settings: &ConnectorSettings,
+        progress: &Progress,
+    ) -> Result<(), PostgresError> {
+        if !settings.lifecycle.creates_topics {
+            return Ok(());
+        }
+        let deadline = Instant::now() + std::mem::replace(&mut self.budget, BUDGET);
+        if self.failed.is_empty() || Instant::now() >= self.retry_at {
+            self.failed.clear();
+            self.warning = None;
+        }
+        for (name, mark) in &progress.continuity.tables {
+            let is_known = self.done.contains(name) || self.failed.contains(name);
+            if is_known || mark.is_away {
+                continue;
+            }
+            if Instant::now() >= deadline {
+                let warning = format!("the topics of {name} and later tables are being created");
+                self.warning.get_or_insert(warning);
+                break;
+            }
+            let definition = session.table(RelationId(mark.id)).await?;
+            let table = definition.as_ref().map(Table::of_catalog);
+            match self.create_for(settings, table).await {
+                Ok(()) => drop(self.done.insert(name.clone())),
+                Err(reason) => {
+                    self.warning = Some(format!("{name} has no topic yet: {reason}"));
+                    self.failed.insert(name.clone());
+                    self.retry_at = Instant::now() + RETRY_DELAY;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(in crate::capture) fn warning(&self) -> Option<String> {
+        self.warning.clone()
+    }
+
+    async fn create_for(
+        &self,
+        settings: &ConnectorSettings,
+        table: Option<Table>,
+    ) -> Result<(), String> {
+        let table = table.filter(|table| !settings.is_only_for_signals(&table.schema, &table.name));
+        let Some((topic, has_keys)) = table.and_then(|table| topic_of(settings, &table)) else {
+            return Ok(());
+        };
+        let topic = TopicName::parse(&topic).map_err(|error| error.to_string())?;
+        let opening = open_topic(&self.access, settings, &topic, has_keys);
+        match timeout(TOPIC_TIMEOUT, opening).await {
+            Ok(opened) => opened.map(drop).map_err(|error| error.to_string()),
+            Err(_) => Err(format!("the creation of {topic} takes too long")),
+        }
+    }
+}
