@@ -81,11 +81,11 @@ impl Position {
         part.numbers() <= complete || partial.is_some_and(|partial| part.numbers() < partial.part)
     }
 
-    /// The commit of the latest transaction that the partition has records of, unless a message without one has followed.
-    pub(crate) fn commit(self) -> Option<Lsn> {
+    /// The latest change that the partition has records of: its commit, and its number in the transaction.
+    pub(crate) fn latest_change(self) -> Option<(Lsn, u64)> {
         let partial = self.partial_change.map(|partial| partial.part);
         let (commit, number) = partial.unwrap_or((self.commit, self.number));
-        (commit > 0 && number != u64::MAX).then(|| Lsn::new(commit))
+        (commit > 0).then(|| (Lsn::new(commit), number))
     }
 
     /// After all records of a part.

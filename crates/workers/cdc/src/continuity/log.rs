@@ -76,6 +76,14 @@ pub(crate) struct Record {
     pub(crate) digest: Option<u64>,
 }
 
+/// The latest positions in the partitions, which can be later than the checkpoint.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Written {
+    pub(crate) commit: Option<Lsn>,
+    /// Includes messages and repairs. A partition would take earlier changes for repeats.
+    pub(crate) record: Option<Lsn>,
+}
+
 /// Why a capture cannot go on with this server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ResumeError {
@@ -85,12 +93,12 @@ pub(crate) enum ResumeError {
 }
 
 /// The checkpoint with which the capture goes on at this server, if its [`Ledger`] finds the latest records. `slot` is the position
-/// of the slot. `stored` is the latest commit in the partitions, which can be later than the checkpoint.
+/// of the slot.
 pub(crate) fn resume(
     saved: &Continuity,
     now: &History,
     slot: Lsn,
-    stored: Option<Lsn>,
+    written: Written,
 ) -> Result<Checkpoint, ResumeError> {
     let mut checkpoint = saved.checkpoint;
     let Some(server) = &saved.server else {
@@ -101,13 +109,14 @@ pub(crate) fn resume(
     if saved.has_diverged {
         return Err(diverged);
     }
-    if let Some(position) = stored.map(Lsn::get)
+    if let Some(position) = written.commit.map(Lsn::get)
         && checkpoint.change.is_none_or(|own| own.position < position)
     {
         let digest = None;
         checkpoint.change = Some(Record { position, digest });
     }
-    let after_change = checkpoint.change.map(|change| change.position + 1);
+    let latest = checkpoint.change.map(|change| change.position);
+    let after_change = latest.max(written.record.map(Lsn::get)).map(|at| at + 1);
     let needed = after_change.max(saved.start).max(saved.origin);
     let needed = needed.unwrap_or_default();
     if server.started != now.server.started {

@@ -3,7 +3,7 @@
 use flotilla_postgres::Lsn;
 use proptest::prelude::*;
 
-use super::{Continuity, History, Ledger, Loss, Record, ResumeError, Server, resume};
+use super::{Continuity, History, Ledger, Loss, Record, ResumeError, Server, Written, resume};
 
 /// Bytes of the log that an entry takes.
 const STEP: u64 = 10;
@@ -54,6 +54,8 @@ struct World {
     saved: Continuity,
     /// The changes in the topic with their positions.
     topic: Vec<(u64, u64)>,
+    /// The position of a repair in the topic.
+    repair: Option<Lsn>,
     numbers: u64,
 }
 
@@ -138,8 +140,12 @@ impl World {
             ancestors: database.ancestors.clone(),
         };
         let stored = self.topic.last().map(|(position, _)| Lsn::new(*position));
+        let written = Written {
+            commit: stored,
+            record: stored.max(self.repair),
+        };
         let slot = Lsn::new(database.slot);
-        self.saved.checkpoint = resume(&self.saved, &history, slot, stored)?;
+        self.saved.checkpoint = resume(&self.saved, &history, slot, written)?;
         self.saved.server = Some(history.server);
         let mut ledger = Ledger::new(self.saved.checkpoint, slot);
         let entries = (0..).step_by(STEP as usize).zip(&database.log);
@@ -264,10 +270,19 @@ fn a_slot_that_is_created_after_a_promotion_is_not_trusted() {
 }
 
 #[test]
+fn a_repair_beyond_the_end_of_the_old_timeline_would_hide_changes() {
+    let mut world = World::run(&[Action::Change, Action::Other, Action::Other]).unwrap();
+    world.repair = Some(Lsn::new(world.database.end() - 1));
+    world.act(&Action::PromoteCurrent).unwrap();
+    world.act(&Action::Change).unwrap();
+    assert_eq!(world.capture(false), Err(ResumeError::Loss(Loss::Diverged)));
+}
+
+#[test]
 fn a_standby_that_is_behind_is_waited_for() {
     let world = World::run(&[Action::Change, Action::Change]).unwrap();
     let mut history = History::default();
     history.server.is_standby = true;
-    let resumed = resume(&world.saved, &history, Lsn::default(), None);
+    let resumed = resume(&world.saved, &history, Lsn::default(), Written::default());
     assert_eq!(resumed, Err(ResumeError::Behind));
 }

@@ -30,7 +30,9 @@ use flotilla_postgres::Lsn;
 use minicbor::{Decode, Encode};
 
 pub(crate) use self::gap::{Cause, Gap, Loss, list};
-pub(crate) use self::log::{Checkpoint, History, Ledger, Record, ResumeError, Server, resume};
+pub(crate) use self::log::{
+    Checkpoint, History, Ledger, Record, ResumeError, Server, Written, resume,
+};
 pub(crate) use self::plan::{Plan, Policy, Survey};
 pub(crate) use self::publication::{Operations, PublicationMark};
 pub(crate) use self::table::{Coverage, File, FileRows, Seen, TableMark};

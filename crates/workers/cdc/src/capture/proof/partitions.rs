@@ -4,6 +4,7 @@ use flotilla_client::{Client, ClientError, ErrorCode, PartitionIndex, ProducerOw
 use flotilla_postgres::Lsn;
 use tokio::task::JoinSet;
 
+use crate::continuity::Written;
 use crate::error::CaptureError;
 use crate::position::Position;
 use crate::progress::Progress;
@@ -20,40 +21,48 @@ pub(in crate::capture) struct Partitions {
 }
 
 impl Partitions {
-    pub(super) async fn latest_commit(
+    /// Lost heartbeats do not matter, so their topic is left out.
+    pub(super) async fn written(
         &self,
         progress: &Progress,
-    ) -> Result<Option<Lsn>, CaptureError> {
+        heartbeat_topic: Option<&str>,
+    ) -> Result<Written, CaptureError> {
         let mut waiting = Vec::new();
         for (topic, count) in &progress.partitions {
-            if let Ok(topic) = TopicName::parse(topic) {
+            if Some(topic.as_str()) != heartbeat_topic
+                && let Ok(topic) = TopicName::parse(topic)
+            {
                 waiting
                     .extend((0..*count).map(|index| (topic.clone(), PartitionIndex::new(index))));
             }
         }
-        let (mut opening, mut latest) = (JoinSet::new(), None);
+        let (mut opening, mut latest) = (JoinSet::new(), Written::default());
         loop {
             while opening.len() < OPENING_MAX
                 && let Some((topic, partition)) = waiting.pop()
             {
-                opening.spawn(self.clone().commit_of(topic, partition));
+                opening.spawn(self.clone().latest_change(topic, partition));
             }
             let Some(opened) = opening.join_next().await else {
                 return Ok(latest);
             };
             let opened = opened.map_err(|error| CaptureError::Transient(error.to_string()))?;
-            latest = latest.max(opened?);
+            if let Some((position, number)) = opened? {
+                latest.record = latest.record.max(Some(position));
+                // Records that belong to no transaction have the highest number.
+                latest.commit = latest.commit.max((number < u64::MAX).then_some(position));
+            }
         }
     }
 
-    async fn commit_of(
+    async fn latest_change(
         self,
         topic: TopicName,
         partition: PartitionIndex,
-    ) -> Result<Option<Lsn>, ClientError> {
+    ) -> Result<Option<(Lsn, u64)>, ClientError> {
         let opening = self.client.source_writer(&self.owner, topic, partition);
         match opening.await {
-            Ok(writer) => Ok(Position::read(writer.position(), self.slot).commit()),
+            Ok(writer) => Ok(Position::read(writer.position(), self.slot).latest_change()),
             Err(error) => match error.code() {
                 ErrorCode::UnknownTopic | ErrorCode::UnknownPartition => Ok(None),
                 _ => Err(error),

@@ -8,7 +8,8 @@ use super::survey::{self, find_publication, is_older_than_slot};
 use super::tables::needed_operations;
 use crate::capture::progress_log::ProgressLog;
 use crate::continuity::{
-    Checkpoint, Finding, History, Loss, PublicationMark, ResumeError, Server, baseline, resume,
+    Checkpoint, Finding, History, Loss, PublicationMark, ResumeError, Server, Written, baseline,
+    resume,
 };
 use crate::error::CaptureError;
 use crate::progress::Progress;
@@ -147,13 +148,14 @@ impl SlotProof<'_> {
             let publication = publication.name.clone();
             return Ok(Err(Loss::NoPublication { publication }));
         }
-        let stored = match &saved.server {
+        let written = match &saved.server {
             Some(server) if server.started != now.started => {
-                self.partitions.latest_commit(progress).await?
+                let heartbeats = self.settings.heartbeat_topic.as_deref();
+                self.partitions.written(progress, heartbeats).await?
             }
-            _ => None,
+            _ => Written::default(),
         };
-        let mut checkpoint = match resume(saved, self.history, slot, stored) {
+        let mut checkpoint = match resume(saved, self.history, slot, written) {
             Ok(checkpoint) => checkpoint,
             Err(ResumeError::Loss(loss)) => return Ok(Err(loss)),
             Err(ResumeError::Behind) => {
