@@ -16,6 +16,7 @@ use super::new_tables::Renewal;
 use super::progress_log::ProgressLog;
 use super::ready_chunk::{Evidence, ReadyChunk, ReadyPiece};
 use crate::change::{Change, ChangeKind, Table};
+use crate::continuity::{Cause, Finding};
 use crate::copy::{
     self, CHUNK_BYTES_MAX, Chunk, ChunkRead, ChunkReader, ChunkRequest, Delivered, Expected, Pace,
     Window,
@@ -283,7 +284,12 @@ impl Copier {
                 None
             }
             (Ok(ChunkRead::Reordered), _) => Some(self.start_again(&copy)),
-            (Ok(ChunkRead::NoTable), _) => Some(self.abandon(&copy)),
+            (Ok(ChunkRead::NoTable), _) => {
+                // It may only have another name for a moment.
+                let (table, cause) = (copy.table.clone(), Cause::Skipped);
+                progress.note(Finding::Missed { table, cause });
+                Some(self.abandon(&copy))
+            }
             (Err(error), _) => Some(self.on_refused(&copy, error)?),
         };
         self.windows.pop_back();

@@ -105,9 +105,15 @@ impl Evidence<'_> {
         // The stream may have the latest change of a large row without all of its values.
         let can_lack_values = !is_outbox && !chunk.table.key.is_empty();
         let is_large = |row: &Row| can_lack_values && row.size() >= LARGE_ROW_BYTES;
+        let horizon = self.progress.continuity.delivered_before(&copy.table);
+        let has_event = |index: usize| {
+            let writer = chunk.writers.get(index).zip(horizon.as_ref());
+            is_outbox && writer.is_some_and(|(writer, horizon)| horizon.sees(*writer))
+        };
         let rows = chunk.rows.iter().enumerate().map(|(index, row)| {
             by_writer.is_none_or(|earlier| earlier.sees(chunk.writers[index]) || is_large(row))
                 && !(by_key && self.delivered.has(&chunk.table, row))
+                && !has_event(index)
         });
         Some(rows.collect())
     }

@@ -90,7 +90,9 @@ impl Cause {
     fn as_str(self) -> &'static str {
         match self {
             Self::Replaced => "replaced by another table with this name",
-            Self::Skipped => "changed or copied while it was not selected, or had another name",
+            Self::Skipped => {
+                "not selected or under another name while rows were changed or to be copied"
+            }
             Self::Unpublished => {
                 "not in the publication for some time, or with another row filter or column list"
             }

@@ -26,7 +26,7 @@ mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_postgres::Lsn;
+use flotilla_postgres::{Lsn, VisibleTransactions};
 use minicbor::{Decode, Encode};
 
 pub(crate) use self::gap::{Cause, Gap, Loss, list};
@@ -139,9 +139,10 @@ impl Continuity {
         stale.filter(move |table| self.tables.get(*table).is_some_and(is_captured))
     }
 
-    /// The rows of this outbox that earlier transactions have written have events, so its present copy leaves them out.
-    pub(crate) fn delivered_before(&self, table: &str) -> Option<u64> {
-        self.tables.get(table)?.delivered_before
+    /// The rows of this outbox that these transactions have written have events, so its present copy leaves them out.
+    pub(crate) fn delivered_before(&self, table: &str) -> Option<VisibleTransactions> {
+        let oldest = self.tables.get(table)?.delivered_before?;
+        VisibleTransactions::parse(&format!("{oldest}:{oldest}:"))
     }
 
     pub(crate) fn apply(&mut self, finding: &Finding) {

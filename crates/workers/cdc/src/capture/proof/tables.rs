@@ -164,8 +164,8 @@ impl TableProof {
         self.alarm.report.note_stale_tables(stale.len());
         let stale = (!stale.is_empty()).then(|| {
             format!(
-                "the topics of {} may still have rows that were deleted during a gap: a repair follows the copy, and \
-                 `flotilla connector verify {} --repair` starts one by hand",
+                "the topics of {} may still have rows that were deleted during a gap: a repair follows the copy by itself, \
+                 or run `flotilla connector verify {} --repair`",
                 list(&stale),
                 self.alarm.connector
             )
