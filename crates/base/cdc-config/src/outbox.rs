@@ -5,8 +5,8 @@ use crate::reader::Reader;
 use crate::renaming::replace;
 use crate::transforms::{self, Transform, TransformKind};
 use crate::{
-    Expression, NamePattern, OnInvalidOperation, Outbox, OutboxField, OutboxPlacement, Renaming,
-    converters, properties,
+    Expression, Generation, NamePattern, OnInvalidOperation, Outbox, OutboxField, OutboxPlacement,
+    Renaming, converters, properties,
 };
 
 /// Tables with `outbox` in their name.
@@ -204,6 +204,7 @@ fn read_options(
     Some(Outbox {
         tables,
         other_topics: None,
+        obeys_column_rules: reader.generation == Generation::Current,
         id: column(reader, "table.field.event.id")?,
         key: column(reader, "table.field.event.key")?,
         payload: column(reader, "table.field.event.payload")?,

@@ -323,6 +323,8 @@ pub struct Outbox {
     pub tables: NamePattern,
     /// The negated predicate of the event router: tables with such a topic are no outboxes.
     pub other_topics: Option<Expression>,
+    /// `column.exclude.list` and masks apply to its rows. They did not in the earlier release.
+    pub obeys_column_rules: bool,
     /// `table.field.event.id`.
     pub id: String,
     /// `table.field.event.key`.

@@ -17,7 +17,7 @@ use crate::support::topics::name;
 const SCHEMA: &str = r#"
     CREATE TABLE users_1 (id int PRIMARY KEY, pin text, phone text, age text, price numeric(6,2));
     CREATE TABLE skipped (id int PRIMARY KEY);
-    CREATE TABLE outbox (id int PRIMARY KEY, aggregateid text, aggregatetype text, payload jsonb);
+    CREATE TABLE outbox (id int PRIMARY KEY, aggregateid text, aggregatetype text, payload jsonb, pin int);
     CREATE TABLE "订单" (id int PRIMARY KEY, doc jsonb);
     CREATE TABLE "用户" (id int PRIMARY KEY, doc jsonb);
     INSERT INTO "订单" VALUES (1, '{"a": {"b": 1.50}}');
@@ -45,6 +45,7 @@ const DEBEZIUM: &str = "
 
 const ROWS: &str = r"
     table.include.list=public\.(?!odd|late|words)[a-z_0-9]+
+    outbox.tables=public.outbox
     transforms=skip,mark,outbox,shards,unwrap,drop,mask,cast,key,origin
     transforms.skip.type=org.apache.kafka.connect.transforms.Filter
     transforms.skip.predicate=skipped
@@ -55,6 +56,8 @@ const ROWS: &str = r"
     transforms.mark.predicate=tombstone
     transforms.mark.negate=true
     transforms.outbox.type=io.debezium.transforms.outbox.EventRouter
+    transforms.outbox.table.fields.additional.placement=pin:header
+    column.mask.with.3.chars=public.outbox.pin
     transforms.outbox.table.expand.json.payload=true
     transforms.shards.type=io.debezium.transforms.ByLogicalTableRouter
     transforms.shards.topic.regex=rows\.public\.(.*)_[0-9]
@@ -184,7 +187,7 @@ async fn check_chain(client: &Client, session: &Session) {
         INSERT INTO skipped VALUES (1);
         INSERT INTO users_1 VALUES (1, 'secret', 'secret', '30', 1.5), (2, 'secret', 'secret', 'secret', 2);
         DELETE FROM users_1 WHERE id = 1;
-        INSERT INTO outbox VALUES (5, 'a', 'user', '{"pin": "secret", "phone": "secret", "name": "Ann"}');"#;
+        INSERT INTO outbox VALUES (5, 'a', 'user', '{"pin": "secret", "phone": "secret", "name": "Ann"}', 1234);"#;
     session.execute(changes).await.unwrap();
     let users = records(client, "users", 2).await;
     let row = json!({"id": 1, "phone": "", "age": 30, "price": "1.50", "__deleted": "false", "topic": "users"});
@@ -206,6 +209,7 @@ async fn check_chain(client: &Client, session: &Session) {
         (header(&events[0], "op"), header(&events[0], "id")),
         ("c", "5")
     );
+    assert_eq!(header(&events[0], "pin"), "***");
     let skipped = client
         .admin()
         .describe_topic(&name("rows.public.skipped"))

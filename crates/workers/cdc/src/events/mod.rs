@@ -20,6 +20,7 @@ mod loss;
 mod mask;
 #[cfg(test)]
 mod message_test;
+mod outbox_columns;
 #[cfg(test)]
 mod reference_test;
 mod shown_row;
@@ -38,6 +39,7 @@ pub(crate) use self::debezium::CONTEXT_HEADERS;
 use self::debezium::{DebeziumForm, Schemas, heartbeat_event, message_event, transaction_event};
 use self::kbroker::KbrokerForm;
 pub(crate) use self::loss::Losses;
+pub(crate) use self::outbox_columns::OutboxColumns;
 pub(crate) use self::shown_row::shown_row;
 pub(crate) use self::table_cache::{configured_key, key_columns};
 use self::transaction_count::TransactionCount;
@@ -104,6 +106,10 @@ impl EventWriter {
             self.count.add(change.table, count);
         }
         Ok(events)
+    }
+
+    pub(crate) fn settings(&self) -> &ConnectorSettings {
+        &self.settings
     }
 
     /// What the events so far have lacked.

@@ -21,12 +21,13 @@ pub(crate) use self::concealment::{conceals_columns, visible_part};
 pub(crate) use self::layout::{KeyLayout, Layout, RowLayout, layout};
 use crate::change::{Change, ChangeKind, Origin, Table};
 use crate::event::{Event, EventError};
-use crate::events::{EventWriter, Losses, key_columns};
+use crate::events::{EventWriter, Losses, OutboxColumns, key_columns};
 use crate::outbox::OutboxRouter;
 
 pub(crate) struct Pipeline {
     events: EventWriter,
     outbox: Option<OutboxRouter>,
+    outbox_columns: OutboxColumns,
     rows: Option<RowEvents>,
     chain: Option<Chained>,
 }
@@ -45,6 +46,7 @@ impl Pipeline {
         let chain = Chained::take_from(&mut settings);
         Self {
             outbox: settings.outbox.clone().map(OutboxRouter::new),
+            outbox_columns: OutboxColumns::default(),
             rows: settings.rows.clone(),
             events: EventWriter::new(settings),
             chain,
@@ -71,18 +73,25 @@ impl Pipeline {
         let Some(outbox) = &self.outbox else {
             return self.table_events(change);
         };
-        let is_new = matches!(
-            change.kind,
-            ChangeKind::Read { .. } | ChangeKind::Insert { .. }
-        );
-        let Some(chain) = self.chain.as_mut().filter(|_| is_new) else {
+        let (ChangeKind::Read { row, .. } | ChangeKind::Insert { new: row }) = change.kind else {
             return outbox.route(change);
+        };
+        let shown = self
+            .outbox_columns
+            .shown(self.events.settings(), change.table, row);
+        let shown = shown.as_ref().map_or(*change, |(table, new)| Change {
+            table,
+            kind: ChangeKind::Insert { new },
+            origin: change.origin,
+        });
+        let Some(chain) = &mut self.chain else {
+            return outbox.route(&shown);
         };
         let envelope = match chain.needs_envelope() {
             true => self.events.write(change)?.pop(),
             false => None,
         };
-        let events = chain.apply_to_outbox(envelope, &change.origin, || outbox.route(change));
+        let events = chain.apply_to_outbox(envelope, &change.origin, || outbox.route(&shown));
         events.map_err(|error| of_table(change.table, &error))
     }
 
