@@ -28,6 +28,11 @@ pub(crate) enum Loss {
          it with pg_drop_replication_slot)"
     )]
     OtherCluster { slot: String },
+    #[error(
+        "the connector is connected to another database cluster than before, and cannot prove that replication slot {slot} there \
+         continues its own (before a new copy, drop it with pg_drop_replication_slot or set another slot.name)"
+    )]
+    OtherClusterWithSlot { slot: String },
     #[error("slot.name was {before} before")]
     OtherSlot { before: String },
     #[error("replication slot {slot} does not exist any more")]

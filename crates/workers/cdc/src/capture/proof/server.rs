@@ -66,7 +66,10 @@ impl SlotProof<'_> {
         }
         let usable = self.usable(found, saved).await?;
         let findings = match usable {
-            _ if !self.is_same_cluster(saved) => self.after_upgrade(usable.ok(), saved).await?,
+            _ if !self.is_same_cluster(saved) => {
+                self.after_upgrade(usable.ok(), found.is_some(), saved)
+                    .await?
+            }
             Ok((slot, publication)) => self.continued(slot, &publication, saved).await?,
             Err(loss) => Err(loss),
         };
@@ -182,6 +185,7 @@ impl SlotProof<'_> {
     async fn after_upgrade(
         &self,
         usable: Option<(Lsn, PublicationMark)>,
+        has_slot: bool,
         progress: &Progress,
     ) -> Result<Result<Vec<Finding>, Loss>, CaptureError> {
         let (saved, now) = (&progress.continuity, &self.history.server);
@@ -209,6 +213,10 @@ impl SlotProof<'_> {
                 Finding::Checkpoint(checkpoint),
             ]);
             return Ok(Ok(findings));
+        }
+        if has_slot {
+            let slot = self.settings.slot.clone();
+            return Ok(Err(Loss::OtherClusterWithSlot { slot }));
         }
         let slot = match progress.slot_name.is_empty() {
             true => self.settings.slot.clone(),

@@ -339,9 +339,12 @@ fn adopt_known(published: &Published, survey: &Survey, progress: &mut ProgressLo
             None => Coverage::Complete,
         })
     });
+    let mut checkpoint = current.continuity.checkpoint;
+    checkpoint.surveyed.get_or_insert(survey.oldest);
     for finding in findings {
         progress.note(finding);
     }
+    progress.note(Finding::Checkpoint(checkpoint));
 }
 
 fn warnings(settings: &ConnectorSettings, published: &Published, survey: &Survey) -> Vec<String> {
