@@ -312,6 +312,12 @@ capture-kills: dev $(NODE_TARGET) ## Capture 1,000,000 changes while 20 nodes an
 	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_CAPTURE_CHANGES=$(or $(CHANGES),1000000) FLOTILLA_CAPTURE_KILLS=$(or $(KILLS),20) \
 		$(INTEGRATION) --ignored --nocapture node_kills_lose_no_change
 
+.PHONY: capture-failover
+capture-failover: dev $(NODE_TARGET) ## Fail over to a standby of PostgreSQL 18 under load 10 times, and capture from a standby (FAILOVERS=, PG_BIN=)
+	@.ci/deps postgresql
+	@programs=$$(.ci/newest-postgres) && PG_BIN=$$programs FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_FAILOVERS=$(or $(FAILOVERS),10) \
+		$(INTEGRATION) --ignored --nocapture --test-threads 1 capture::database::failover
+
 .PHONY: chaos
 chaos: $(NODE_TARGET) ## Inject faults into a cluster for 10 minutes, and check the results of its clients (SECONDS=, CHAOS_ARGS="--seed 7"; power failures need root)
 	@.ci/deps e2fsprogs xfsprogs libfaketime postgresql

@@ -2,14 +2,14 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
-use std::os::unix::fs::chown;
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStderr, Command, Stdio};
 use std::time::Duration;
 
 use flotilla_net::{AllowedNetworks, OutboundClient};
-use flotilla_postgres::{Session, Source, TlsMode, TlsSettings};
+use flotilla_postgres::{Host, Session, Source, Target, TlsMode, TlsSettings};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::sync::oneshot;
@@ -22,6 +22,7 @@ const USER: &str = "postgres";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The line of the log after which clients can connect.
 const READY: &str = "database system is ready to accept connections";
+const STANDBY_READY: &str = "database system is ready to accept read-only connections";
 
 /// A server with logical replication. It ends when it is dropped, and its data is removed.
 pub struct Postgres {
@@ -106,7 +107,12 @@ impl Postgres {
         let mut process = command.spawn().expect("PostgreSQL can be started");
         let log = process.stderr.take().expect("the log is a pipe");
         self.process = Some(process);
-        let ready = keep_log(log, self.log_file());
+        let is_standby = self.data().join("standby.signal").exists();
+        let ready = keep_log(
+            log,
+            self.log_file(),
+            if is_standby { STANDBY_READY } else { READY },
+        );
         let ready = tokio::time::timeout(START_TIMEOUT, ready).await;
         assert!(
             matches!(ready, Ok(Ok(()))),
@@ -157,6 +163,33 @@ impl Postgres {
         fs::write(&file, rules).expect("the rules can be written");
     }
 
+    /// Writes a file in the data directory that only the server can read.
+    pub fn write_file(&self, name: &str, content: &[u8]) {
+        let file = self.data().join(name);
+        fs::write(&file, content).expect("the file can be written");
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).expect("it is ours");
+        if let Some((user, group)) = other_user() {
+            chown(&file, Some(user), Some(group)).expect("root can change owners");
+        }
+    }
+
+    /// Drops all data, and starts again as a standby of the other server, with the physical slot `standby` there.
+    pub async fn follow(&mut self, primary: &Self) {
+        self.kill();
+        fs::remove_dir_all(self.data()).expect("the files can be removed");
+        let mut backup = self.command("pg_basebackup");
+        backup.args(["--write-recovery-conf", "--create-slot", "--slot=standby"]);
+        backup.args(["--checkpoint=fast", "--no-sync", "--dbname", &primary.url()]);
+        let copied = backup.arg("-D").arg(self.data()).output();
+        let copied = copied.expect("pg_basebackup can be started");
+        assert!(
+            copied.status.success(),
+            "{}",
+            String::from_utf8_lossy(&copied.stderr)
+        );
+        self.restart().await;
+    }
+
     /// Ends all processes of the server with SIGKILL.
     pub fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
@@ -189,8 +222,12 @@ impl Postgres {
 
     pub fn source(&self, database: &str) -> Source {
         Source {
-            host: "127.0.0.1".to_owned(),
-            port: self.port,
+            hosts: vec![Host {
+                name: "127.0.0.1".to_owned(),
+                port: self.port,
+            }],
+            target: Target::Any,
+            slot: None,
             database: database.to_owned(),
             user: "postgres".to_owned(),
             password: None,
@@ -200,6 +237,8 @@ impl Postgres {
             },
             application: "test".to_owned(),
             connect_limit: Duration::from_secs(10),
+            quiet_timeout: Duration::from_secs(10),
+            pin: None,
             outbound: OutboundClient::new(AllowedNetworks::loopback())
                 .expect("the settings are valid"),
         }
@@ -248,7 +287,7 @@ impl Drop for Postgres {
 }
 
 /// Writes the log to a file. The receiver is notified when the server accepts connections.
-fn keep_log(log: ChildStderr, file: PathBuf) -> oneshot::Receiver<()> {
+fn keep_log(log: ChildStderr, file: PathBuf, ready_line: &'static str) -> oneshot::Receiver<()> {
     let (sender, ready) = oneshot::channel();
     let mut sender = Some(sender);
     let file = fs::File::options().create(true).append(true).open(file);
@@ -256,7 +295,7 @@ fn keep_log(log: ChildStderr, file: PathBuf) -> oneshot::Receiver<()> {
     std::thread::spawn(move || {
         for line in BufReader::new(log).lines().map_while(Result::ok) {
             let _ = writeln!(file, "{line}");
-            if line.contains(READY)
+            if line.contains(ready_line)
                 && let Some(sender) = sender.take()
             {
                 let _ = sender.send(());
@@ -277,8 +316,11 @@ fn children(parent: u32) -> Vec<Pid> {
     children.collect()
 }
 
-/// The programs of the newest version.
+/// The programs in `PG_BIN`, or else those of the newest version.
 fn programs() -> PathBuf {
+    if let Some(directory) = std::env::var_os("PG_BIN") {
+        return directory.into();
+    }
     let versions = fs::read_dir(PROGRAMS).unwrap_or_else(|error| {
         panic!(
             "{PROGRAMS}: {error}: install PostgreSQL, for example with `apt-get install postgresql`"

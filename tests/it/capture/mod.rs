@@ -4,6 +4,7 @@ pub(crate) mod changes;
 mod connect_rest;
 mod continuity;
 mod copies;
+mod database;
 mod lifecycle;
 mod publications;
 mod second_decoder;

@@ -11,9 +11,11 @@ mod columns;
 mod converters;
 mod copies;
 mod copy_properties;
+mod database;
 mod expressions;
 mod file;
 mod gaps;
+mod host;
 mod lifecycle;
 pub mod limits;
 mod look_ahead;
@@ -37,7 +39,6 @@ mod syntax;
 mod topic_patterns;
 mod topics;
 mod transforms;
-mod url;
 
 use std::collections::BTreeMap;
 
@@ -50,6 +51,7 @@ pub use check::{PropertyReport, check, documentation};
 pub use copies::{Copies, enclosable_sql, is_select};
 pub use file::{ConnectorFile, ConnectorFileError, InitialState, PropertyChanges};
 pub use gaps::GapHandling;
+pub use host::{DatabaseHost, TargetServer};
 pub use message::{PropertyErrors, PropertyMessage};
 pub use parse::Parsed;
 pub use pattern::{Expression, NamePattern};

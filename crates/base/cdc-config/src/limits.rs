@@ -2,6 +2,8 @@
 
 /// Maximum number of properties of a connector.
 pub const CONNECTOR_PROPERTIES_MAX: usize = 1_000;
+/// Maximum number of hosts of the database of a connector.
+pub const CONNECTOR_HOSTS_MAX: usize = 16;
 /// Maximum number of transformations of a connector.
 pub const CONNECTOR_TRANSFORMS_MAX: usize = 64;
 /// Maximum length of a regular expression of a connector, or of a list of them, in bytes.

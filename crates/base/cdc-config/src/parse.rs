@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::database::{self, url};
 use crate::lifecycle;
 use crate::limits::{CONNECTOR_PROPERTIES_MAX, CONNECTOR_TRANSFORMS_MAX};
 use crate::placeholders::unreplaced;
 use crate::property::{Defaults, Generation, Support};
 use crate::reader::Reader;
 use crate::{
-    BinaryMode, ConnectorSettings, CopyMode, Database, DecimalMode, EventFormat, HstoreMode,
-    IntervalMode, MessageSelection, OnError, Operation, PlainName, Properties, PropertyErrors,
-    PropertyMessage, PublicationMode, RetainedLog, RetainedLogAction, Selection, TimeMode, TlsMode,
-    ValueModes,
+    BinaryMode, ConnectorSettings, CopyMode, DecimalMode, EventFormat, HstoreMode, IntervalMode,
+    MessageSelection, OnError, Operation, PlainName, Properties, PropertyErrors, PropertyMessage,
+    PublicationMode, RetainedLog, RetainedLogAction, Selection, TimeMode, ValueModes,
 };
-use crate::{columns, converters, is_secret, names, outbox, properties, topics, transforms, url};
+use crate::{columns, converters, is_secret, names, outbox, properties, topics, transforms};
 
 /// Settings, with what the user should know about the properties.
 #[derive(Clone, Debug)]
@@ -144,7 +144,7 @@ fn read_class(reader: &mut Reader) -> Result<(), PropertyMessage> {
 
 fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
     url::read(reader);
-    let database = read_database(reader);
+    let database = database::read(reader);
     let publication_mode = match reader.choice("publication.autocreate.mode") {
         "all_tables" => PublicationMode::AllTables,
         "no_tables" => PublicationMode::NoTables,
@@ -214,34 +214,6 @@ fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
     };
     read_rest(reader);
     settings
-}
-
-fn read_database(reader: &mut Reader) -> Database {
-    let host = reader.required_text("database.hostname");
-    if host.contains(',') {
-        reader.error(
-            "database.hostname",
-            "several hosts are not supported; name the primary server",
-        );
-    }
-    let port = reader.number("database.port", 1);
-    Database {
-        host,
-        port: port.unwrap_or(5432),
-        name: reader.required_text("database.dbname"),
-        user: reader.required_text("database.user"),
-        password: reader.text("database.password"),
-        tls: match reader.choice("database.sslmode") {
-            "disable" => TlsMode::Disable,
-            "require" => TlsMode::Require,
-            "verify-ca" => TlsMode::VerifyCa,
-            "verify-full" => TlsMode::VerifyFull,
-            _ => TlsMode::Prefer,
-        },
-        authorities: reader.text("database.sslrootcert"),
-        certificate: reader.text("database.sslcert"),
-        key: reader.text("database.sslkey"),
-    }
 }
 
 fn read_copy_mode(reader: &mut Reader) -> CopyMode {

@@ -87,7 +87,7 @@ fn minimal_configuration_is_valid() {
         "cdc_${product}-${database}_${table}"
     );
     assert_eq!(settings.topics.prefix, "orders");
-    assert_eq!(settings.database.port, 5432);
+    assert_eq!(settings.database.hosts[0].port, 5432);
     assert_eq!(settings.database.tls, TlsMode::Prefer);
     assert_eq!(settings.heartbeat, Some(Duration::from_secs(10)));
     assert_eq!(settings.retained_log.bytes_max, 10 << 30);
@@ -149,8 +149,8 @@ fn values_are_parsed_leniently() {
         message.key.columns=public.orders:customer_id, id ;
     ";
     let settings = settings(lines);
-    assert_eq!(settings.database.host, "::1");
-    assert_eq!(settings.database.port, 6432);
+    assert_eq!(settings.database.hosts[0].name, "::1");
+    assert_eq!(settings.database.hosts[0].port, 6432);
     assert_eq!(settings.database.user, "other");
     assert_eq!(settings.database.password.as_deref(), Some("p@ss"));
     assert_eq!(settings.database.name, "shop");
@@ -183,8 +183,8 @@ fn unresolved_placeholders_are_accepted() {
         retained.wal.max.bytes=${BYTES}
     ";
     let settings = settings(lines);
-    assert_eq!(settings.database.host, "${env:DB_HOST}");
-    assert_eq!(settings.database.port, 5432);
+    assert_eq!(settings.database.hosts[0].name, "${env:DB_HOST}");
+    assert_eq!(settings.database.hosts[0].port, 5432);
     for url in [
         "postgres://app:${PASSWORD}@db/shop",
         "sealed:1:a:b",

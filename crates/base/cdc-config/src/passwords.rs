@@ -6,8 +6,9 @@ use percent_encoding::percent_decode_str;
 pub(crate) struct UrlParts<'a> {
     pub(crate) user: &'a str,
     pub(crate) password: &'a str,
-    pub(crate) host: &'a str,
-    pub(crate) port: &'a str,
+    /// Both have commas if there are several hosts.
+    pub(crate) host: String,
+    pub(crate) port: String,
     pub(crate) database: &'a str,
     pub(crate) parameters: &'a str,
 }
@@ -18,15 +19,22 @@ impl<'a> UrlParts<'a> {
         let (server, database) = address.split_once('/').unwrap_or((address, ""));
         let (login, server) = server.rsplit_once('@').unwrap_or(("", server));
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
-        let (host, port) = match server.rsplit_once(':') {
-            Some((host, port)) if !port.ends_with(']') => (host, port),
-            _ => (server, ""),
-        };
+        let servers = server.split(',').map(|server| {
+            let (host, port) = match server.rsplit_once(':') {
+                Some((host, port)) if !port.ends_with(']') => (host, port),
+                _ => (server, ""),
+            };
+            (host.trim_start_matches('[').trim_end_matches(']'), port)
+        });
+        let (hosts, mut ports): (Vec<_>, Vec<_>) = servers.unzip();
+        if ports.iter().all(|port| port.is_empty()) {
+            ports.clear();
+        }
         Self {
             user,
             password,
-            host: host.trim_start_matches('[').trim_end_matches(']'),
-            port,
+            host: hosts.join(","),
+            port: ports.join(","),
             database,
             parameters,
         }
@@ -56,7 +64,9 @@ impl<'a> UrlParts<'a> {
     }
 
     pub(crate) fn has_valid_port(&self) -> bool {
-        self.port.is_empty() || decoded(self.port).parse::<u16>().is_ok_and(|port| port > 0)
+        let is_valid = |port: &str| decoded(port).parse::<u16>().is_ok_and(|port| port > 0);
+        let mut ports = self.port.split(',');
+        ports.all(|port| port.is_empty() || is_valid(port))
     }
 
     /// Why the parts cannot be used. Any of them may be a password, so the message has none.
@@ -69,7 +79,7 @@ impl<'a> UrlParts<'a> {
             Some(
                 "the port is not a number from 1 to 65535; the form is `postgres://user:password@host:5432/name`",
             )
-        } else if contains_password(self.database) || contains_password(self.host) {
+        } else if contains_password(self.database) || contains_password(&self.host) {
             Some("parameters must follow a `?`, with `&` between them")
         } else {
             None

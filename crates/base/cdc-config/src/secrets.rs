@@ -39,7 +39,7 @@ pub fn holds_secret(property: &str, value: &str) -> bool {
     if is_reference(value) {
         return false;
     }
-    if property.trim().eq_ignore_ascii_case(URL) && value.contains("://") {
+    if property.trim().eq_ignore_ascii_case(URL) && is_url(value) {
         return contains_password(&literal(value));
     }
     // Files for other systems have secrets under any name. Settings cannot be read from an encrypted value, so this
@@ -51,6 +51,12 @@ pub fn holds_secret(property: &str, value: &str) -> bool {
             || contains_password(&literal(value))
     };
     is_secret(property) || (is_telling() && !is_used(property))
+}
+
+/// A connection string of keywords can have `://` in a value.
+fn is_url(value: &str) -> bool {
+    let scheme = value.split_once("://");
+    scheme.is_some_and(|(scheme, _)| !scheme.contains('='))
 }
 
 /// Whether the connector reads the property.

@@ -86,8 +86,11 @@ pub struct PlainName {
 /// Properties that begin with `database.`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Database {
-    pub host: String,
-    pub port: u16,
+    /// `database.hostname` and `database.port`. Never empty.
+    pub hosts: Vec<crate::DatabaseHost>,
+    pub target: crate::TargetServer,
+    /// `slot.failover`.
+    pub has_failover_slot: bool,
     /// `database.dbname`.
     pub name: String,
     pub user: String,
@@ -98,6 +101,8 @@ pub struct Database {
     pub authorities: Option<String>,
     pub certificate: Option<String>,
     pub key: Option<String>,
+    /// `database.sslpassword`.
+    pub key_password: Option<String>,
 }
 
 /// `database.sslmode`, as in PostgreSQL.
@@ -450,6 +455,6 @@ fn is_selected(included: &Option<NamePattern>, excluded: &Option<NamePattern>, n
 /// Leaves out the password.
 impl std::fmt::Debug for Database {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}@{}:{}/{}", self.user, self.host, self.port, self.name)
+        write!(f, "{}@{:?}/{}", self.user, self.hosts, self.name)
     }
 }

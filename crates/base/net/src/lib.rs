@@ -34,7 +34,7 @@ pub use authority::{DevAuthority, DevAuthorityError, IssuedFor};
 pub use certificate::{CertificateNames, NodeDomain, RemoteCertificate};
 pub use conditions::{Condition, Conditions};
 pub use connection::{ConnectionHandle, PortFullError, Role};
-pub use database::{DatabaseTls, ServerCheck};
+pub use database::{ClientIdentity, DatabaseTls, ServerCheck};
 pub use flotilla_dial::{ClientTls, ClientTlsFiles, KeyFiles, Source, TlsError, connect_tcp};
 pub use keyring::{ClientCertificates, Keyring, KeyringFiles, PortKind, Security};
 pub use listener::{Connection, Listener, PortLimits, RefusalMessages};

@@ -19,7 +19,7 @@ use data_encoding::HEXLOWER;
 use flotilla_encoding::read_text;
 
 pub use name::{file_secret_name, has_secret, variable_secret_name};
-pub use reference::{read_secret_file, read_secret_variable};
+pub use reference::{find_secret_file, read_secret_file, read_secret_variable};
 
 /// What an encrypted secret begins with. The format is `sealed:1:KEY:NONCE_AND_TEXT`.
 const MARK: &str = "sealed:1:";

@@ -1,16 +1,24 @@
 //! Reads secrets from files and environment variables of this node.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use flotilla_encoding::read_text;
 
 /// Maximum length of a secret, in bytes. A larger file is unlikely to be a secret.
 const BYTES_MAX: u64 = 64 << 10;
 
-/// Reads a file in `directory`. Others are refused: a user who can configure a subscription or a connector could otherwise
-/// send any file of the node to a server. The error never contains the secret.
+/// Reads a file in `directory`. The error never contains the secret.
 pub fn read_secret_file(name: &str, directory: &Path) -> Result<String, String> {
+    let path = find_secret_file(name, directory)?;
+    let bytes = fs::read(&path).map_err(|error| error.to_string())?;
+    let text = read_text(&bytes).map_err(|_| "it is not text".to_owned())?;
+    trimmed(&text)
+}
+
+/// The path of a file in `directory`. Others are refused: a user who can configure a subscription or a connector could otherwise
+/// send any file of the node to a server.
+pub fn find_secret_file(name: &str, directory: &Path) -> Result<PathBuf, String> {
     let path = directory.join(name);
     let found = path.canonicalize().map_err(|error| error.to_string())?;
     let is_inside = directory
@@ -28,9 +36,7 @@ pub fn read_secret_file(name: &str, directory: &Path) -> Result<String, String> 
     if size > BYTES_MAX {
         return Err(format!("it has {size} bytes"));
     }
-    let bytes = fs::read(&path).map_err(|error| error.to_string())?;
-    let text = read_text(&bytes).map_err(|_| "it is not text".to_owned())?;
-    trimmed(&text)
+    Ok(path)
 }
 
 pub fn read_secret_variable(name: &str) -> Result<String, String> {

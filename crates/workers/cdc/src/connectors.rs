@@ -25,12 +25,11 @@ use crate::paused;
 use crate::progress::Progress;
 use crate::questions::Questions;
 use crate::report::{self, Report};
+use crate::server::{RETRY_DELAY_MAX, RETRY_DELAY_MIN, RetryDelay};
 use crate::{lifecycle, resolve, setup};
 
 /// Timeout of one call that waits for a change of the configuration.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(30);
-const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 
 /// The settings and clients that change capture needs from its node.
 #[derive(Clone)]
@@ -336,7 +335,7 @@ impl Connectors {
         report: &Report,
         captures: &watch::Sender<CancellationToken>,
     ) {
-        let mut retry_delay = RETRY_DELAY_MIN;
+        let mut retry_delay = RetryDelay::new();
         let delivered = Delivered::default();
         let mut config = assignment.config.clone();
         while !assignment.stop.is_cancelled() {
@@ -354,9 +353,7 @@ impl Connectors {
                 }
                 ended => ended,
             };
-            if started.elapsed() > RETRY_DELAY_MAX {
-                retry_delay = RETRY_DELAY_MIN;
-            }
+            retry_delay.note_end(started, report.is_running());
             let waits_for = match ended {
                 Ok(Ended::Configured) => Duration::ZERO,
                 Ok(Ended::Stopped) if assignment.stop.is_cancelled() => return,
@@ -365,27 +362,27 @@ impl Connectors {
                     Duration::MAX
                 }
                 // It should have been dropped.
-                Ok(Ended::Stopped) => retry_delay,
+                Ok(Ended::Stopped) => retry_delay.get(),
                 Err(CaptureError::Lost(error)) => {
                     tracing::warn!(connector = %config.borrow().work.name, %error, "another node has taken over");
                     return;
                 }
                 Err(CaptureError::Transient(error)) => {
                     report.set_phase(ConnectorPhase::Failing, &error);
-                    retry_delay
+                    retry_delay.after_transient_error()
                 }
                 Err(
                     CaptureError::Permanent(error) | CaptureError::Denied { reason: error, .. },
                 ) => {
                     report.set_phase(ConnectorPhase::Stopped, &error);
-                    retry_delay
+                    retry_delay.get()
                 }
                 Err(CaptureError::DropSlot) => {
                     let connector = config.borrow().clone();
                     if stop_without_slot(&connector, context, report).await {
                         Duration::MAX
                     } else {
-                        retry_delay
+                        retry_delay.get()
                     }
                 }
             };
@@ -393,9 +390,9 @@ impl Connectors {
                 || is_changed_within(waits_for, &mut config, &assignment.stop, &known).await
             {
                 report.set_phase(ConnectorPhase::Starting, "");
-                retry_delay = RETRY_DELAY_MIN;
+                retry_delay.reset();
             } else {
-                retry_delay = (2 * retry_delay).min(RETRY_DELAY_MAX);
+                retry_delay.double();
             }
         }
     }

@@ -1,36 +1,14 @@
 //! Checks a database: its settings, the permissions of the user, the tables and the slots.
 
 use flotilla_cdc_config::ConnectorSettings;
-use flotilla_client::admin::{ConnectorFinding, FindingLevel};
-use flotilla_postgres::{PostgresError, Session, Source, quote_identifier, quote_literal};
+use flotilla_client::admin::ConnectorFinding;
+use flotilla_postgres::{LOG_END, PostgresError, Session, Source, quote_literal};
 
 use crate::error::CaptureError;
+pub(crate) use crate::finding::error;
+use crate::finding::{ok, warning};
 use crate::progress::OwnSlot;
-use crate::publication;
-
-pub(crate) fn error(message: impl Into<String>, sql: impl Into<String>) -> ConnectorFinding {
-    finding(FindingLevel::Error, message, sql)
-}
-
-fn warning(message: impl Into<String>, sql: impl Into<String>) -> ConnectorFinding {
-    finding(FindingLevel::Warning, message, sql)
-}
-
-fn ok(message: impl Into<String>) -> ConnectorFinding {
-    finding(FindingLevel::Ok, message, "")
-}
-
-fn finding(
-    level: FindingLevel,
-    message: impl Into<String>,
-    sql: impl Into<String>,
-) -> ConnectorFinding {
-    ConnectorFinding {
-        level,
-        message: message.into(),
-        sql: sql.into(),
-    }
-}
+use crate::{publication, server, setup};
 
 pub(crate) async fn diagnose(
     source: &Source,
@@ -44,7 +22,7 @@ pub(crate) async fn diagnose(
     let mut findings = vec![ok(format!("connected to {source:?}"))];
     let checked = async {
         check_settings(&session, &mut findings).await?;
-        check_user(&session, settings, &mut findings).await?;
+        Box::pin(server::diagnose(&session, source, settings, &mut findings)).await?;
         findings.extend(publication::diagnose(&session, settings).await?);
         check_slots(&session, settings, slot, &mut findings).await
     };
@@ -61,20 +39,17 @@ async fn check_settings(
     let level = session.value("SHOW wal_level").await?.unwrap_or_default();
     findings.push(if level == "logical" {
         ok("wal_level is logical")
+    } else if let Some(switch) = setup::hosted_switch(session).await? {
+        let remedy =
+            format!("turn on {switch} in the settings of the service, and restart PostgreSQL");
+        error(
+            format!("wal_level is {level}, and must be logical: {remedy}"),
+            "",
+        )
     } else {
         let sql = "ALTER SYSTEM SET wal_level = 'logical'; -- then restart PostgreSQL";
         error(format!("wal_level is {level}, and must be logical"), sql)
     });
-    let version = session
-        .value("SHOW server_version_num")
-        .await?
-        .unwrap_or_default();
-    if version
-        .parse::<u32>()
-        .is_ok_and(|version| version < 140_000)
-    {
-        findings.push(error("PostgreSQL is older than version 14", ""));
-    }
     let slots = "SELECT (SELECT count(*) FROM pg_replication_slots), current_setting('max_replication_slots')::int";
     let slots = session.row(slots).await?.unwrap_or_default();
     let used: u64 = slots.number(0).unwrap_or_default();
@@ -102,36 +77,20 @@ async fn check_settings(
     Ok(())
 }
 
-async fn check_user(
-    session: &Session,
-    settings: &ConnectorSettings,
-    findings: &mut Vec<ConnectorFinding>,
-) -> Result<(), PostgresError> {
-    let user = quote_identifier(&settings.database.user);
-    let roles = "SELECT rolreplication OR rolsuper FROM pg_roles WHERE rolname = current_user";
-    let roles = session.row(roles).await?.unwrap_or_default();
-    findings.push(if roles.is_true(0) {
-        ok("the user may read the changes")
-    } else {
-        error(
-            "the user may not read the changes",
-            format!("ALTER ROLE {user} REPLICATION;"),
-        )
-    });
-    Ok(())
-}
-
 async fn check_slots(
     session: &Session,
     settings: &ConnectorSettings,
     slot: &OwnSlot,
     findings: &mut Vec<ConnectorFinding>,
 ) -> Result<(), PostgresError> {
-    let slots = "SELECT slot_name, active, COALESCE(wal_status, ''), \
-                 pg_size_pretty(pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn)) FROM pg_replication_slots \
-                 WHERE slot_type = 'logical' ORDER BY 1";
+    // Nobody reads the copies that a standby keeps of the slots of its primary.
+    let slots = format!(
+        "SELECT slot_name, active OR (pg_is_in_recovery() AND to_jsonb(s) @> '{{\"synced\": true}}'), COALESCE(wal_status, ''), \
+         pg_size_pretty(pg_wal_lsn_diff({LOG_END}, restart_lsn)) FROM pg_replication_slots s \
+         WHERE slot_type = 'logical' ORDER BY 1"
+    );
     let mut is_there = false;
-    for row in session.rows(slots).await? {
+    for row in session.rows(&slots).await? {
         let (name, is_active) = (row.text(0), row.is_true(1));
         let (status, kept) = (row.text(2), row.text(3));
         if name != settings.slot {

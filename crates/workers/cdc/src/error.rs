@@ -35,6 +35,13 @@ impl From<PostgresError> for CaptureError {
             Some("28000") => ": check database.user, and the rules in pg_hba.conf",
             Some("3D000") => ": check database.dbname",
             Some("42501") => ": `connector doctor` shows the missing permissions",
+            Some("25006") => {
+                ": a standby or a read-only role cannot do this: do it on the primary, as another user"
+            }
+            Some("22021" | "22P05") => {
+                ": PostgreSQL cannot send this value, and a replication slot never gets past it: correct the row, drop the slot \
+                 with pg_drop_replication_slot, and run `connector resnapshot`"
+            }
             Some("55006") => ": another program uses the slot",
             _ => "",
         };

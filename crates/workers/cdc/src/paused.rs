@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flotilla_client::TopicName;
 use flotilla_client::admin::{ConnectorDescription, ConnectorPhase};
-use flotilla_postgres::{Lsn, Session};
+use flotilla_postgres::Session;
 use tokio::sync::watch;
 
 use crate::access::{OwnedConnector, TopicAccess};
@@ -121,20 +121,16 @@ async fn check(
     if !setup::is_here(&session, &own).await? {
         return Ok(None);
     }
-    let end: Option<Lsn> = session
-        .value("SELECT pg_current_wal_lsn()")
-        .await?
-        .and_then(|end| end.parse().ok());
+    let end = session.log_end().await?;
     let found = setup::find_slot(&session, resolve::own_name(&settings, &own)).await?;
-    let (Some(end), Some(slot)) = (end, found) else {
+    let Some(slot) = found else {
         return Ok(None);
     };
-    if slot.wal_status == "lost" {
+    if let Some(lost) = slot.invalidation(resolve::own_name(&settings, &own)) {
         let advice = format!(
             "`flotilla connector resnapshot {}` copies all tables again",
             connector.work.name
         );
-        let lost = "the database has removed the log that the connector needs, because of max_slot_wal_keep_size";
         return Ok(Some(format!("{lost}: {advice}")));
     }
     report.note_log(slot.confirmed, end, slot.kept_from);

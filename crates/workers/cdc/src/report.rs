@@ -293,6 +293,11 @@ impl Report {
         }
     }
 
+    pub(crate) fn is_running(&self) -> bool {
+        let phase = self.0.state.lock().phase;
+        matches!(phase, ConnectorPhase::Copying | ConnectorPhase::Streaming)
+    }
+
     pub(crate) fn set_names(&self, slot: &str, publication: &str) {
         let mut state = self.0.state.lock();
         slot.clone_into(&mut state.slot);

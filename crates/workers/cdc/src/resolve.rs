@@ -3,11 +3,15 @@
 use std::time::Duration;
 
 use flotilla_cdc_config::{
-    ConnectorSettings, Generation, Placeholder, PlaceholderSource, Properties, TlsMode, substitute,
+    ConnectorSettings, Generation, Placeholder, PlaceholderSource, Properties, TargetServer,
+    TlsMode, substitute,
 };
 use flotilla_client::Principal;
 use flotilla_compute::Share;
-use flotilla_postgres::{Session, Source, TlsMode as PostgresTls, TlsSettings};
+use flotilla_net::ClientIdentity;
+use flotilla_postgres::{
+    Host, ServerPin, Session, Source, Target, TlsMode as PostgresTls, TlsSettings,
+};
 use flotilla_secrets::{connector_place, is_sealed};
 
 use crate::access::OwnedConnector;
@@ -16,8 +20,10 @@ use crate::error::CaptureError;
 use crate::progress::OwnSlot;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// With the timeout of the connection that checks it, a silent connection is noticed after at most 18 seconds.
+const QUIET_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The settings, and the database that they name.
+/// The settings, and the database that they name. All connections of the source go to one server.
 pub(crate) async fn resolve(
     connector: &OwnedConnector,
     context: &Context,
@@ -44,7 +50,10 @@ pub(crate) async fn resolve(
     if slot.has_plain_name {
         settings.use_plain_name();
     }
-    let source = source(connector, &settings, context)?;
+    let mut source = source(connector, &settings, context)?;
+    source.slot = slot
+        .exists
+        .then(|| self::own_name(&settings, slot).to_owned());
     Ok((settings, source))
 }
 
@@ -124,9 +133,22 @@ fn source(
             CaptureError::Permanent(format!("cannot use the file in {property}: {error}"))
         })
     };
+    let certificate = file("database.sslcert", &database.certificate)?;
+    let identity = certificate.zip(file("database.sslkey", &database.key)?);
+    let hosts = database.hosts.iter().map(|host| Host {
+        name: host.name.clone(),
+        port: host.port,
+    });
     Ok(Source {
-        host: database.host.clone(),
-        port: database.port,
+        hosts: hosts.collect(),
+        target: match database.target {
+            TargetServer::Any => Target::Any,
+            TargetServer::Primary => Target::Primary,
+            TargetServer::Standby => Target::Standby,
+            TargetServer::PreferStandby => Target::PreferStandby,
+            TargetServer::ReadOnly => Target::ReadOnly,
+        },
+        slot: None,
         database: database.name.clone(),
         user: database.user.clone(),
         password: database.password.clone(),
@@ -139,11 +161,16 @@ fn source(
                 TlsMode::VerifyFull => PostgresTls::VerifyFull,
             },
             authorities: file("database.sslrootcert", &database.authorities)?,
-            certificate: file("database.sslcert", &database.certificate)?,
-            key: file("database.sslkey", &database.key)?,
+            identity: identity.map(|(certificate, key)| ClientIdentity {
+                certificate,
+                key,
+                password: database.key_password.clone(),
+            }),
         },
         application: format!("flotilla connector {}", connector.work.name),
         connect_limit: CONNECT_TIMEOUT,
+        quiet_timeout: QUIET_TIMEOUT,
         outbound: context.outbound.clone(),
+        pin: Some(ServerPin::default()),
     })
 }

@@ -26,17 +26,66 @@ pub(crate) struct Slot {
     pub(crate) kept_from: Lsn,
     /// `reserved`, `extended`, `unreserved` or `lost`.
     pub(crate) wal_status: String,
+    /// Standbys may keep a copy of it.
+    pub(crate) is_failover: bool,
+    /// It is, or was before a promotion, the copy of a slot of the primary.
+    pub(crate) is_synced: bool,
+    /// A copy that is not ready. It is dropped at a promotion.
+    pub(crate) is_temporary: bool,
+    /// PostgreSQL's `invalidation_reason`. Empty if there is none, or the version does not have it.
+    invalidation_reason: String,
+}
+
+impl Slot {
+    /// Why the slot with this name can no longer be read.
+    pub(crate) fn invalidation(&self, name: &str) -> Option<String> {
+        let cause = match self.invalidation_reason.as_str() {
+            "" if self.wal_status != "lost" => return None,
+            "" | "wal_removed" => {
+                return Some(format!(
+                    "the database has removed the log that replication slot {name} needs, because of max_slot_wal_keep_size"
+                ));
+            }
+            "rows_removed" => {
+                "the primary has removed rows that it needs (set hot_standby_feedback and primary_slot_name on the standby)"
+            }
+            "wal_level_insufficient" => "the wal_level of the primary is not logical",
+            "idle_timeout" => "it was not used for idle_replication_slot_timeout",
+            "conflicting" => {
+                "of a conflict with recovery (set hot_standby_feedback and primary_slot_name on the standby)"
+            }
+            other => {
+                return Some(format!(
+                    "the database has invalidated replication slot {name} ({other})"
+                ));
+            }
+        };
+        Some(format!(
+            "the database has invalidated replication slot {name}, because {cause}"
+        ))
+    }
 }
 
 /// Checks that logical replication is possible, and returns the identifier of the database cluster.
 pub(crate) async fn check_server(session: &Session) -> Result<String, CaptureError> {
     let level = session.value("SHOW wal_level").await?.unwrap_or_default();
     if level != "logical" {
+        let remedy = match hosted_switch(session).await? {
+            Some(switch) => format!("turn on {switch} in the settings of the service"),
+            None => "run `ALTER SYSTEM SET wal_level = logical`".to_owned(),
+        };
         return Err(CaptureError::Permanent(format!(
-            "the database has wal_level={level}: run `ALTER SYSTEM SET wal_level = logical` and restart PostgreSQL"
+            "the database has wal_level={level}: {remedy} and restart PostgreSQL"
         )));
     }
     Ok(system_of(session).await?)
+}
+
+/// The setting with which a hosted service sets `wal_level`.
+pub(crate) async fn hosted_switch(session: &Session) -> Result<Option<String>, PostgresError> {
+    let query = "SELECT name FROM pg_catalog.pg_settings \
+                 WHERE name IN ('rds.logical_replication', 'cloudsql.logical_decoding', 'alloydb.logical_decoding')";
+    session.value(query).await
 }
 
 async fn system_of(session: &Session) -> Result<String, PostgresError> {
@@ -80,9 +129,12 @@ pub(crate) async fn find_slot(
     session: &Session,
     name: &str,
 ) -> Result<Option<Slot>, PostgresError> {
+    // Older versions lack some of the columns.
     let query = format!(
-        "SELECT plugin, database, active, confirmed_flush_lsn, restart_lsn, wal_status \
-         FROM pg_replication_slots WHERE slot_name = {}",
+        "SELECT plugin, database, active, confirmed_flush_lsn, restart_lsn, j->>'wal_status', (j->>'failover')::bool, \
+         (j->>'synced')::bool, temporary, \
+         coalesce(j->>'invalidation_reason', CASE WHEN (j->>'conflicting')::bool THEN 'conflicting' END) \
+         FROM pg_replication_slots s, to_jsonb(s) j WHERE slot_name = {}",
         quote_literal(name)
     );
     let row = session.row(&query).await?;
@@ -93,6 +145,10 @@ pub(crate) async fn find_slot(
         confirmed: row.number(3).unwrap_or_default(),
         kept_from: row.number(4).unwrap_or_default(),
         wal_status: row.text(5).to_owned(),
+        is_failover: row.is_true(6),
+        is_synced: row.is_true(7),
+        is_temporary: row.is_true(8),
+        invalidation_reason: row.text(9).to_owned(),
     }))
 }
 

@@ -3,17 +3,15 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use fallible_iterator::FallibleIterator;
-use postgres_protocol::message::backend::{DataRowBody, Message};
 use tokio::time::Instant;
 
-use crate::login::{Frame, Wire, log_in, read_message, server_error};
-use crate::{Lsn, PostgresError, Session, Source, quote_identifier, quote_literal, socket};
+use crate::connection::{self, Connection, Frame, Purpose};
+use crate::pgoutput::{DecodeError, Message, decode_with};
+use crate::{Lsn, Notice, PostgresError, Session, Source, quote_identifier, quote_literal};
 
-/// PostgreSQL ends a connection that is silent for `wal_sender_timeout`, by default a minute.
-const STATUS_INTERVAL: Duration = Duration::from_secs(5);
-/// Time zero of the protocol, 2000-01-01, in microseconds since 1970.
-pub(crate) const POSTGRES_EPOCH_MICROS: i64 = 946_684_800_000_000;
+/// Number of status messages within the `quiet_timeout` of a source. They also keep the server from ending the connection after
+/// `wal_sender_timeout`.
+const STATUSES_PER_QUIET_TIMEOUT: u32 = 4;
 
 #[derive(Clone, Debug)]
 pub struct StartReplication<'a> {
@@ -27,9 +25,10 @@ pub struct StartReplication<'a> {
 
 /// A connection that streams changes. They are sent again after a failure, from the latest confirmed position.
 pub struct Replication {
-    wire: Wire,
+    connection: Connection,
     confirmed: Lsn,
     received: Lsn,
+    status_interval: Duration,
     status_due: Instant,
 }
 
@@ -51,24 +50,13 @@ pub async fn create_slot(
     session: &Session,
     name: &str,
 ) -> Result<String, PostgresError> {
-    let mut wire = log_in(socket::open(source).await?, source).await?;
+    let (mut connection, _) = connection::connect(source, Purpose::Replication).await?;
     let slot = quote_identifier(name);
-    wire.query(&format!(
-        "CREATE_REPLICATION_SLOT {slot} LOGICAL pgoutput EXPORT_SNAPSHOT"
-    ))
-    .await?;
-    let mut snapshot = None;
-    loop {
-        let frame = wire.next().await?;
-        match read_message(&frame)? {
-            Some(Message::DataRow(row)) => snapshot = third_value(&row),
-            Some(Message::ErrorResponse(body)) => return Err(server_error(&body)),
-            Some(Message::ReadyForQuery(_)) => break,
-            _ => {}
-        }
-    }
+    let create = format!("CREATE_REPLICATION_SLOT {slot} LOGICAL pgoutput EXPORT_SNAPSHOT");
+    // The slot, its position, the snapshot, the plug-in.
+    let created = connection.rows(&create).await?.pop().unwrap_or_default();
     let missing = || PostgresError::Protocol("the new slot has no snapshot".to_owned());
-    let snapshot = quote_literal(&snapshot.ok_or_else(missing)?);
+    let snapshot = quote_literal(created.value(2).ok_or_else(missing)?);
     // The snapshot exists until the connection is used again.
     session
         .execute("BEGIN TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY")
@@ -84,10 +72,12 @@ pub async fn create_slot(
     seen?.ok_or_else(missing)
 }
 
-/// The name of the snapshot: the slot, its position, the snapshot, the plug-in.
-fn third_value(row: &DataRowBody) -> Option<String> {
-    let range = row.ranges().nth(2).ok().flatten().flatten()?;
-    Some(String::from_utf8_lossy(&row.buffer()[range]).into_owned())
+/// Lets standbys keep a copy of the slot, which needs PostgreSQL 17. Nobody may be reading the slot.
+pub async fn enable_failover(source: &Source, slot: &str) -> Result<(), PostgresError> {
+    let (mut connection, _) = connection::connect(source, Purpose::Replication).await?;
+    let slot = quote_identifier(slot);
+    let alter = format!("ALTER_REPLICATION_SLOT {slot} (FAILOVER true)");
+    connection.rows(&alter).await.map(drop)
 }
 
 impl Replication {
@@ -95,7 +85,7 @@ impl Replication {
         source: &Source,
         start: StartReplication<'_>,
     ) -> Result<Self, PostgresError> {
-        let mut wire = log_in(socket::open(source).await?, source).await?;
+        let (mut connection, _) = connection::connect(source, Purpose::Replication).await?;
         let messages = if start.messages {
             ", messages 'true'"
         } else {
@@ -106,34 +96,27 @@ impl Replication {
         let command = format!(
             "START_REPLICATION SLOT {slot} LOGICAL {from} (proto_version '1', publication_names {publication}{messages})"
         );
-        wire.query(&command).await?;
-        loop {
-            let frame = wire.next().await?;
-            match read_message(&frame)? {
-                // The stream has started.
-                None => break,
-                Some(Message::ErrorResponse(body)) => return Err(server_error(&body)),
-                Some(_) => {}
-            }
-        }
+        connection.start(&command, Frame::COPY_BOTH).await?;
+        let status_interval = source.quiet_timeout / STATUSES_PER_QUIET_TIMEOUT;
         Ok(Self {
-            wire,
+            connection,
             confirmed: start.start,
             received: start.start,
-            status_due: Instant::now() + STATUS_INTERVAL,
+            status_interval,
+            status_due: Instant::now() + status_interval,
         })
     }
 
-    /// The next event. Also sends the confirmed position when it is due. Cancel safe.
+    /// The next event. Also sends the confirmed position when it is due. Fails if the connection is silent. Cancel safe.
     pub async fn next(&mut self) -> Result<ReplicationEvent, PostgresError> {
         loop {
             if let Some(event) = self.received()? {
                 return Ok(event);
             }
-            self.wire.flush().await?;
+            self.connection.flush().await?;
             tokio::select! {
                 biased;
-                frame = self.wire.next() => {
+                frame = self.connection.next() => {
                     if let Some(event) = self.read(frame?)? {
                         return Ok(event);
                     }
@@ -148,12 +131,22 @@ impl Replication {
 
     /// An event that was already received.
     pub fn received(&mut self) -> Result<Option<ReplicationEvent>, PostgresError> {
-        while let Some(frame) = self.wire.received()? {
+        while let Some(frame) = self.connection.received()? {
             if let Some(event) = self.read(frame)? {
                 return Ok(Some(event));
             }
         }
         Ok(None)
+    }
+
+    /// Decodes the message of an event, with its text in UTF-8.
+    pub fn decode(&self, message: Bytes) -> Result<Message, DecodeError> {
+        decode_with(message, self.connection.transcoder())
+    }
+
+    /// The warnings that the server has sent since the last call, up to the latest event.
+    pub fn take_notices(&mut self) -> Vec<Notice> {
+        self.connection.take_notices()
     }
 
     /// Allows the server to remove the log before this position. It is sent within a few seconds.
@@ -176,24 +169,21 @@ impl Replication {
         message.put_u64(self.confirmed.get());
         // The server ignores the time.
         message.put_i64(0);
-        message.put_u8(0);
-        self.status_due = Instant::now() + STATUS_INTERVAL;
-        self.wire.send(&message).await
+        // An idle server sends nothing unless it is asked to.
+        let quiet_since = self.connection.quiet_since();
+        let wants_response = quiet_since.is_some_and(|at| at.elapsed() >= self.status_interval);
+        message.put_u8(u8::from(wants_response));
+        self.status_due = Instant::now() + self.status_interval;
+        self.connection.send(&message).await
     }
 
     fn read(&mut self, frame: Frame) -> Result<Option<ReplicationEvent>, PostgresError> {
-        if frame.tag != b'd' {
-            return match read_message(&frame)? {
-                Some(Message::ErrorResponse(body)) => Err(server_error(&body)),
-                Some(Message::CopyDone | Message::CommandComplete(_)) => {
-                    let source = std::io::ErrorKind::ConnectionAborted.into();
-                    let host = "PostgreSQL".to_owned();
-                    Err(PostgresError::Connection { host, source })
-                }
-                _ => Ok(None),
-            };
-        }
-        let mut body = frame.body.freeze();
+        let mut body = match frame.tag {
+            Frame::COPY_DATA => frame.body,
+            Frame::ERROR => return Err(self.connection.server_error(&frame)),
+            Frame::COPY_DONE | Frame::COMMAND_COMPLETE => return Err(self.connection.aborted()),
+            _ => return Ok(None),
+        };
         let short = |_| PostgresError::Protocol("an incomplete replication message".to_owned());
         match body.try_get_u8().map_err(short)? {
             b'w' => {

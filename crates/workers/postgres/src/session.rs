@@ -1,60 +1,54 @@
 //! Queries, and copies of tables.
 
-use std::pin::Pin;
+use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt;
-use tokio_postgres::{Client, Config, CopyOutStream, NoTls, SimpleQueryMessage};
-use tokio_util::task::AbortOnDropHandle;
+use tokio::sync::Mutex;
 
-use crate::login::FORMATS;
-use crate::{PostgresError, ResultRow, Row, Source, quote_literal, read_copy_row, socket};
+use crate::connection::{self, Connection, Frame, Purpose};
+use crate::{Notice, PostgresError, ResultRow, Row, Server, Source, read_copy_row};
 
-/// A connection for queries.
+/// A connection for queries. They run one after the other. Each fails if the connection goes silent, and none because it takes
+/// long. A query that is dropped may still run.
 pub struct Session {
-    client: Client,
-    /// Drives the connection.
-    _connection: AbortOnDropHandle<()>,
+    connection: Arc<Mutex<Connection>>,
+    server: Server,
+    /// On a standby, the latest snapshot whose open transactions were looked up.
+    pub(crate) standby_snapshot: parking_lot::Mutex<Option<StandbySnapshot>>,
 }
 
-/// The rows of a `COPY`, in batches of what has arrived.
+/// With the full numbers of the transactions.
+#[derive(Clone, Debug)]
+pub(crate) struct StandbySnapshot {
+    pub(crate) first_unseen: u64,
+    /// Numbers with commas between them.
+    pub(crate) open: String,
+}
+
+/// The rows of a `COPY`. The next query of the session discards those that were not read.
 pub struct CopiedRows {
-    lines: Pin<Box<CopyOutStream>>,
+    connection: Arc<Mutex<Connection>>,
+    /// The number of the request.
+    request: u64,
+    /// Lines that have arrived.
+    lines: VecDeque<Bytes>,
+    is_complete: bool,
 }
 
 impl Session {
     pub async fn connect(source: &Source) -> Result<Self, PostgresError> {
-        let socket = socket::open(source).await?;
-        let mut config = Config::new();
-        config
-            .user(&source.user)
-            .dbname(&source.database)
-            .application_name(&source.application);
-        if let Some(password) = &source.password {
-            config.password(password);
-        }
-        let log_in = config.connect_raw(socket, NoTls);
-        let (client, connection) = match tokio::time::timeout(source.connect_limit, log_in).await {
-            Ok(Err(error)) if source.password.is_none() && error.as_db_error().is_none() => {
-                return Err(PostgresError::NoPassword);
-            }
-            Ok(connected) => connected?,
-            Err(_) => return Err(PostgresError::TimedOut(source.connect_limit.as_secs())),
-        };
-        let driver = tokio::spawn(async move {
-            if let Err(error) = connection.await {
-                tracing::debug!(%error, "a connection to PostgreSQL has failed");
-            }
-        });
-        let session = Self {
-            client,
-            _connection: AbortOnDropHandle::new(driver),
-        };
-        let formats =
-            FORMATS.map(|(name, value)| format!("SET {name} = {};", quote_literal(value)));
-        session.execute(&formats.concat()).await?;
-        Ok(session)
+        let (connection, server) = connection::connect(source, Purpose::Queries).await?;
+        Ok(Self {
+            connection: Arc::new(Mutex::new(connection)),
+            server,
+            standby_snapshot: parking_lot::Mutex::default(),
+        })
+    }
+
+    pub fn server(&self) -> &Server {
+        &self.server
     }
 
     /// Ends statements that take longer than this.
@@ -64,19 +58,12 @@ impl Session {
     }
 
     pub async fn execute(&self, sql: &str) -> Result<(), PostgresError> {
-        Ok(self.client.batch_execute(sql).await?)
+        self.rows(sql).await.map(drop)
     }
 
     pub async fn rows(&self, sql: &str) -> Result<Vec<ResultRow>, PostgresError> {
-        let messages = self.client.simple_query(sql).await?;
-        let rows = messages.into_iter().filter_map(|message| match message {
-            SimpleQueryMessage::Row(row) => {
-                let values = (0..row.len()).map(|column| row.get(column).map(str::to_owned));
-                Some(ResultRow(values.collect()))
-            }
-            _ => None,
-        });
-        Ok(rows.collect())
+        // The future of a query is part of many others.
+        Box::pin(async { self.connection.lock().await.rows(sql).await }).await
     }
 
     /// The first row of the result.
@@ -92,23 +79,56 @@ impl Session {
 
     /// Starts a `COPY ... TO STDOUT`.
     pub async fn copy(&self, sql: &str) -> Result<CopiedRows, PostgresError> {
-        let lines = Box::pin(self.client.copy_out(sql).await?);
-        Ok(CopiedRows { lines })
+        let mut connection = self.connection.lock().await;
+        Box::pin(connection.start(sql, Frame::COPY_OUT)).await?;
+        Ok(CopiedRows {
+            connection: Arc::clone(&self.connection),
+            request: connection.requests(),
+            lines: VecDeque::new(),
+            is_complete: false,
+        })
+    }
+
+    /// The warnings that the server has sent since the last call.
+    pub async fn take_notices(&self) -> Vec<Notice> {
+        self.connection.lock().await.take_notices()
     }
 
     pub fn is_closed(&self) -> bool {
-        self.client.is_closed()
+        let connection = self.connection.try_lock();
+        connection.is_ok_and(|mut connection| connection.is_closed())
     }
 }
 
 impl CopiedRows {
+    /// Cancel safe.
     pub async fn next(&mut self) -> Result<Option<Row>, PostgresError> {
-        let Some(line) = self.lines.next().await else {
-            return Ok(None);
+        while self.lines.is_empty() && !self.is_complete {
+            Box::pin(self.receive()).await?;
+        }
+        let row = self.lines.pop_front().map(|line| read_copy_row(&line));
+        row.transpose()
+            .map_err(|error| PostgresError::Protocol(error.to_string()))
+    }
+
+    async fn receive(&mut self) -> Result<(), PostgresError> {
+        let mut connection = self.connection.lock().await;
+        if connection.requests() != self.request {
+            let reason = "the response to another query, before the end of a copy";
+            return Err(PostgresError::Protocol(reason.to_owned()));
+        }
+        let mut line = match connection.response().await? {
+            Some(frame) if frame.tag == Frame::COPY_DATA => Some(frame.body),
+            Some(_) => None,
+            None => {
+                self.is_complete = true;
+                None
+            }
         };
-        let line: Bytes = line?;
-        let row = read_copy_row(&line);
-        let row = row.map_err(|error| PostgresError::Protocol(error.to_string()))?;
-        Ok(Some(row))
+        while let Some(text) = line {
+            self.lines.push_back(connection.transcoder().decode(text));
+            line = connection.received_line()?;
+        }
+        Ok(())
     }
 }

@@ -36,19 +36,37 @@ pub(super) const PROPERTIES: &[Property] = &[
     database(
         PropertyKind::String,
         "database.url",
-        "Address of the database in one line: `postgres://user:password@host:5432/name?sslmode=require`. Other properties that \
-         are set have priority.",
+        "Address of the database in one line: `postgres://user:password@host:5432/name?sslmode=require`, also with several \
+         hosts or as `host=… dbname=…`. Other properties that are set have priority.",
     )
     .important(),
     database(
         PropertyKind::String,
         "database.hostname",
-        "Host name or IP address of the database.",
+        "Host name or IP address of the database, or a list of a primary and its standbys: `db1,db2:5433`.",
     )
     .required(),
-    database(PropertyKind::Int, "database.port", "Port of the database.")
+    database(PropertyKind::Int, "database.port", "Port of the database, or one for each host.")
         .or("5432")
         .important(),
+    database(
+        PropertyKind::String,
+        "database.targetServerType",
+        "Which of the hosts is used: `primary`, `standby`, `prefer-standby`, `any`, or another value of libpq's \
+         `target_session_attrs` or pgjdbc's `targetServerType`. The default is `primary` for several hosts, and `any` for one.",
+    ),
+    database(
+        PropertyKind::String,
+        "driver.targetServerType",
+        "The same as `database.targetServerType`.",
+    ),
+    database(
+        PropertyKind::Boolean,
+        "slot.failover",
+        "Standbys keep a copy of the replication slot, so the connector continues after a failover. Needs PostgreSQL 17.",
+    )
+    .or("false")
+    .one_of(&["true", "false"]),
     database(
         PropertyKind::String,
         "database.user",
@@ -72,16 +90,21 @@ pub(super) const PROPERTIES: &[Property] = &[
     database(
         PropertyKind::String,
         "database.sslrootcert",
-        "File on the nodes with the certificate authorities of the database.",
+        "File on the nodes with the certificate authorities of the database, or `system`.",
     ),
     database(
         PropertyKind::String,
         "database.sslcert",
-        "File on the nodes with the client's certificate.",
+        "File on the nodes with the client's certificate, in PEM or DER format.",
     ),
     database(
         PropertyKind::String,
         "database.sslkey",
-        "File on the nodes with the key of the client's certificate.",
+        "File on the nodes with the key of the client's certificate, in PEM or DER format.",
+    ),
+    database(
+        PropertyKind::Password,
+        "database.sslpassword",
+        "Password of the key, if it is encrypted (PKCS #8).",
     ),
 ];

@@ -173,11 +173,6 @@ pub(super) const PROPERTIES: &[Property] = &[
         "false",
         "Each change of a row has an event, even if the selected columns are the same.",
     ),
-    ignored(
-        "slot.failover",
-        "false",
-        "The database does not copy the slot to its standby servers.",
-    ),
     ignored("slot.max.retries", "6", RETRIES),
     ignored("slot.retry.delay.ms", "10000", RETRIES),
     ignored("slot.seek.to.known.offset.on.start", "false", POSITION),

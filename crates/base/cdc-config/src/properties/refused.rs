@@ -16,11 +16,6 @@ pub(super) const PROPERTIES: &[Property] = &[
         "Values cannot be converted by classes in Java. Choose their form with `decimal.handling.mode` and the like.",
     ),
     refused(
-        "database.sslpassword",
-        "",
-        "The client's key cannot be encrypted. Store it without a password, in a file that only the server can read.",
-    ),
-    refused(
         "field.name.adjustment.mode",
         "none",
         "Fields always have the names of their columns.",

@@ -10,6 +10,7 @@ use flotilla_types::ErrorChain;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Client, RequestBuilder, Url, redirect};
 use rustls::{ClientConfig, RootCertStore};
+use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 use tokio::time;
 
@@ -19,6 +20,8 @@ use super::{AllowedNetworks, HostLookup, OutboundCertificates, SystemLookup};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Load balancers close idle connections after 60 seconds or later.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(50);
+/// Firewalls forget connections that are idle for some minutes.
+const KEEPALIVE_TIME: Duration = Duration::from_secs(30);
 /// Response bodies are read up to this size, so that the connection can be reused.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
@@ -116,6 +119,11 @@ impl OutboundClient {
         self.resolver.addresses_of(&url).await
     }
 
+    /// The permitted addresses of a host name or an IP address.
+    pub async fn addresses_of_host(&self, host: &str) -> Result<Vec<IpAddr>, OutboundError> {
+        self.resolver.addresses_of_host(host).await
+    }
+
     /// Connects to a server of another protocol, such as a database, if its address is permitted.
     pub async fn connect(
         &self,
@@ -131,6 +139,8 @@ impl OutboundClient {
                 Ok(Ok(stream)) => {
                     // Without it, small messages are only slower.
                     let _ = stream.set_nodelay(true);
+                    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_TIME);
+                    let _ = SockRef::from(&stream).set_tcp_keepalive(&keepalive);
                     return Ok(stream);
                 }
                 Ok(Err(error)) => {

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use flotilla_client::admin::WorkOwner;
 use flotilla_secrets::{
-    file_secret_name, read_secret_file, read_secret_variable, variable_secret_name,
+    file_secret_name, find_secret_file, read_secret_file, read_secret_variable,
+    variable_secret_name,
 };
 use parking_lot::Mutex;
 
@@ -64,7 +65,10 @@ impl Secrets {
     ) -> Result<PathBuf, String> {
         if connector.owner.is_restricted {
             // This also refuses links that leave the directory.
-            self.file(connector, path)?;
+            let name = file_secret_name(path, &self.directory);
+            self.read(connector, name.as_deref(), || {
+                find_secret_file(path, &self.directory).map(|_| String::new())
+            })?;
         }
         Ok(self.directory.join(path))
     }

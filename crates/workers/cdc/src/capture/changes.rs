@@ -2,7 +2,7 @@
 
 use flotilla_cdc_config::CopyMode;
 use flotilla_client::admin::ConnectorDescription;
-use flotilla_postgres::pgoutput::{Begin, LogicalMessage, Message, RelationId, decode};
+use flotilla_postgres::pgoutput::{Begin, LogicalMessage, Message, RelationId};
 use flotilla_postgres::{Lsn, ReplicationEvent};
 
 use super::Capture;
@@ -29,8 +29,10 @@ impl Capture {
     pub(super) async fn on_event(&mut self, event: ReplicationEvent) -> Result<(), CaptureError> {
         match event {
             ReplicationEvent::Data { start, message } => {
-                let message =
-                    decode(message).map_err(|error| CaptureError::Permanent(error.to_string()))?;
+                let message = self
+                    .stream
+                    .decode(message)
+                    .map_err(|error| CaptureError::Permanent(error.to_string()))?;
                 self.on_message(start, message).await
             }
             ReplicationEvent::Reached(position) => {
@@ -264,6 +266,21 @@ impl Capture {
         } else {
             self.write_alone(events, origin.lsn).await
         }
+    }
+
+    /// If no message can be written to the log, the event of a heartbeat belongs to the position that the stream has reached.
+    pub(super) async fn write_heartbeat_without_message(&mut self) -> Result<(), CaptureError> {
+        let lsn = self.stream.reached();
+        if self.session.server().can_emit_messages || lsn == Lsn::default() {
+            return Ok(());
+        }
+        let message = LogicalMessage {
+            is_transactional: false,
+            lsn,
+            prefix: MESSAGE_PREFIX.to_owned(),
+            content: heartbeat(&self.connector).into(),
+        };
+        Box::pin(self.on_own_message(&message)).await
     }
 
     async fn on_own_message(&mut self, message: &LogicalMessage) -> Result<(), CaptureError> {

@@ -17,6 +17,7 @@ mod cautions;
 mod changes;
 mod control;
 mod copier;
+mod interruption;
 mod lost_changes;
 mod new_tables;
 mod opening;
@@ -62,6 +63,7 @@ use crate::access::OwnedConnector;
 use crate::error::CaptureError;
 use crate::lanes::LaneReport;
 use crate::progress::Event;
+use crate::server::ServerWatch;
 use crate::steps::StepEnd;
 
 /// Number of messages that are handled before the task yields.
@@ -82,6 +84,7 @@ pub(crate) struct Capture {
     progress: ProgressLog,
     /// For the catalog and the state of the slot.
     session: Session,
+    server: ServerWatch,
     stream: Stream,
     log_proof: LogProof,
     table_proof: TableProof,
@@ -105,14 +108,21 @@ pub(crate) enum Ended {
 
 impl Capture {
     pub(crate) async fn run(mut self, stop: &CancellationToken) -> Result<Ended, CaptureError> {
-        let ended = match Box::pin(self.work(stop)).await {
+        let (connector, owner) = (self.connector.clone(), self.owner.clone());
+        let overdue = interruption::overdue(connector, owner, self.config.clone(), stop);
+        let (ended, is_interrupted) = tokio::select! {
+            biased;
+            ended = Box::pin(self.work(stop)) => (ended, false),
+            ended = overdue => (Ok(ended), true),
+        };
+        let ended = match ended {
             // The next start names the tables, or copies them again.
             Err(CaptureError::Permanent(error)) if self.status.had_no_publication() => {
                 Err(CaptureError::Transient(error))
             }
             ended => ended,
         };
-        if !matches!(ended, Ok(_) | Err(CaptureError::Lost(_))) {
+        if is_interrupted || !matches!(ended, Ok(_) | Err(CaptureError::Lost(_))) {
             // The next server may lack the latest transaction. A gap that was found must not be forgotten either.
             self.log_proof.note_last_checkpoint(&mut self.progress);
             let _ = tokio::time::timeout(DRAIN_TIMEOUT, self.progress.save_all()).await;

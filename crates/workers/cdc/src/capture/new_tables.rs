@@ -53,16 +53,8 @@ pub(super) async fn copy_of_new(
         tables,
         request: 0,
         with_slot: false,
-        published: begun_transactions(session).await?,
+        published: session.begun_transactions().await?,
     })
-}
-
-/// The transactions that have begun so far, as PostgreSQL writes them.
-async fn begun_transactions(session: &Session) -> Result<String, CaptureError> {
-    // All transactions that are open have lower numbers than this one, so the snapshot covers them.
-    session.value("SELECT pg_current_xact_id()").await?;
-    let snapshot = session.value("SELECT pg_current_snapshot()").await?;
-    Ok(snapshot.unwrap_or_default())
 }
 
 /// Those of the tables that are outboxes.

@@ -153,8 +153,7 @@ impl SlotOpener<'_> {
         // Before the slot exists, so that the next survey finds all that happens to the tables afterwards.
         let (published, survey) = tables.survey(session, progress.current(), None).await?;
         self.delivered.clear();
-        let detail =
-            "creating the replication slot, which waits until open transactions have ended";
+        let detail = crate::server::creation_detail(session);
         self.report.set_phase(ConnectorPhase::Starting, detail);
         let earlier = self.create_slot(progress).await?;
         let slot = setup::find_slot(session, &settings.slot).await?;

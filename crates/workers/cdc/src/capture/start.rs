@@ -31,6 +31,7 @@ use crate::error::CaptureError;
 use crate::position::slot_id;
 use crate::progress::Progress;
 use crate::report::Report;
+use crate::server::{self, ServerWatch};
 use crate::setup;
 
 /// Statements of the control connection are short.
@@ -62,6 +63,7 @@ impl Capture {
         let (connector, owner) = (options.connector.work, options.connector.owner);
         let session = connect(source).await?;
         session.set_statement_timeout(STATEMENT_TIMEOUT).await?;
+        server::admit(&session, &settings).await?;
         let forgets_new_tables = setup::forgets_new_tables(&session).await?;
         let alarm = alarm_of(&connector, report, &settings);
         let mut table_proof = TableProof::new(Arc::clone(&settings), alarm.clone());
@@ -101,6 +103,7 @@ impl Capture {
             owner,
             controls: Controls::new(identities, access.clone(), progress.current()),
             progress,
+            server: ServerWatch::start(&session, source, &settings).await?,
             session,
             stream: Stream::new(replication, Arc::clone(&context.clock), report.clone()),
             log_proof,
@@ -142,6 +145,7 @@ async fn start_stream(
 ) -> Result<(Replication, LogProof), CaptureError> {
     let (session, source, settings) = (opener.session, opener.source, opener.settings);
     setup::free_slot(session, source, &settings.slot).await?;
+    server::enable_failover(session, source, settings).await?;
     let (offset, slot) = (
         progress.continuity.start(),
         position_of(session, &settings.slot).await?,

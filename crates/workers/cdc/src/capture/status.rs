@@ -30,6 +30,8 @@ pub(super) struct Observed<'a> {
     pub(super) is_proven: bool,
     /// Of copies and dead letters.
     pub(super) row_warnings: Vec<String>,
+    /// Warnings about standbys and the encoding. Empty if there are none.
+    pub(super) server_warning: String,
     /// A table whose copy has to wait.
     pub(super) early_table: Option<&'a str>,
     /// What events lack. Empty if they lack nothing.
@@ -106,6 +108,7 @@ impl Status {
         let warnings = [early, self.log_warning.clone(), left_out, unknown];
         let warnings = warnings.into_iter().flatten();
         let warnings = warnings.chain([observed.values.clone(), observed.controls.clone()]);
+        let warnings = warnings.chain([observed.server_warning.clone()]);
         let warnings = warnings.chain(observed.row_warnings.iter().cloned());
         let warnings = warnings.filter(|warning| !warning.is_empty());
         warnings.collect::<Vec<_>>().join("; ")

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use flotilla_cdc_config::ConnectorSettings;
-use flotilla_postgres::pgoutput::{Begin, Relation, RelationId};
+use flotilla_postgres::pgoutput::{Begin, DecodeError, Message, Relation, RelationId};
 use flotilla_postgres::{
-    Lsn, PostgresError, Replication, ReplicationEvent, Session, TransactionId, VisibleTransactions,
+    Lsn, Notice, PostgresError, Replication, ReplicationEvent, Session, SqlState, TransactionId,
+    VisibleTransactions,
 };
 use flotilla_worker::Clock;
 
@@ -74,12 +76,26 @@ impl Stream {
     /// Waits for the next event. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<ReplicationEvent, PostgresError> {
         let event = self.replication.next().await;
-        event.inspect_err(|error| self.report.note_stream_error(error))
+        self.checked(event)
     }
 
     /// An event that was already received.
     pub(super) fn received(&mut self) -> Result<Option<ReplicationEvent>, PostgresError> {
         let event = self.replication.received();
+        self.checked(event)
+    }
+
+    pub(super) fn decode(&self, message: Bytes) -> Result<Message, DecodeError> {
+        self.replication.decode(message)
+    }
+
+    /// Fails if the server has warned, before this event, that it leaves out changes.
+    fn checked<T>(&mut self, event: Result<T, PostgresError>) -> Result<T, PostgresError> {
+        let notices = self.replication.take_notices();
+        let event = notices
+            .into_iter()
+            .find_map(missing_publication)
+            .map_or(event, Err);
         event.inspect_err(|error| self.report.note_stream_error(error))
     }
 
@@ -254,4 +270,22 @@ impl Stream {
             order_in_table: 0,
         }
     }
+}
+
+/// Since version 18, PostgreSQL only warns that the publication is missing, and skips the changes. Returns the error of older
+/// versions for that.
+fn missing_publication(notice: Notice) -> Option<PostgresError> {
+    if notice.routine != "LoadPublications" {
+        tracing::warn!(
+            state = notice.state.0,
+            text = notice.message,
+            "PostgreSQL has sent a warning with the changes"
+        );
+        return None;
+    }
+    Some(PostgresError::Server {
+        state: SqlState("42704".to_owned()),
+        message: notice.message,
+        detail: notice.detail,
+    })
 }

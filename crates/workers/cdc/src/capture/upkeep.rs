@@ -58,6 +58,7 @@ impl Capture {
         {
             // The stream reaches this message even if nothing else changes in this database.
             emit_message(&self.session, &heartbeat(&self.connector)).await?;
+            self.write_heartbeat_without_message().await?;
         }
         // A row that the stream has passed has no event if its table had left the publication.
         let confirmed = self.stream.confirmed().min(self.table_proof.checked());
@@ -142,10 +143,9 @@ impl Capture {
     }
 
     async fn check_slot(&mut self) -> Result<(), CaptureError> {
-        let query = "SELECT pg_current_wal_lsn(), pg_current_snapshot()";
-        let row = self.session.row(query).await?.unwrap_or_default();
-        let end = row.number(0).unwrap_or_default();
-        if let Some(visible) = VisibleTransactions::parse(row.text(1)) {
+        let end = self.session.log_end().await?;
+        let snapshot = self.session.value("SELECT pg_current_snapshot()").await?;
+        if let Some(visible) = snapshot.as_deref().and_then(VisibleTransactions::parse) {
             self.stream.forget_visible(&visible);
         }
         let Some(slot) = setup::find_slot(&self.session, &self.settings.slot).await? else {
@@ -181,6 +181,7 @@ impl Capture {
             tables_warning: self.table_proof.warning(progress),
             is_proven: self.log_proof.is_proven(),
             row_warnings: (self.copier.warnings().cloned().chain(self.writer.warning())).collect(),
+            server_warning: self.server.warning(),
             early_table: self.copier.early_table(progress),
             values: self.router.warning(),
             controls: self.controls.warning(&self.settings, progress),

@@ -1,14 +1,13 @@
 //! Ties queries to the stream: which transactions they see, and where the stream has them all.
 
-use flotilla_postgres::{Lsn, PostgresError, Session, VisibleTransactions, quote_literal};
+use flotilla_postgres::{Lsn, PostgresError, Session, VisibleTransactions};
 
 /// Prefix of messages in the log of the database that belong to connectors.
 pub(crate) const MESSAGE_PREFIX: &str = "flotilla";
 
-/// Writes a message to the log of the database.
+/// Writes a message to the log of the database, if the server and the user can.
 pub(crate) async fn emit_message(session: &Session, content: &str) -> Result<(), PostgresError> {
-    let emit = format!("SELECT {}", emission(content));
-    session.rows(&emit).await.map(drop)
+    session.advance_log(MESSAGE_PREFIX, content).await
 }
 
 /// The transactions that the open transaction sees.
@@ -21,18 +20,5 @@ pub(super) async fn visible(session: &Session) -> Result<VisibleTransactions, Po
 
 /// Returns the end of the log, and writes a message after it, at which the stream passes that position.
 pub(crate) async fn barrier(session: &Session) -> Result<Lsn, PostgresError> {
-    // The stream has only what is flushed. A transaction without a number leaves that to a background process, which takes up
-    // to `wal_writer_delay`. No standby needs the message.
-    let query = format!(
-        "SET LOCAL synchronous_commit = local; SELECT pg_current_wal_insert_lsn(), {}, pg_current_xact_id()",
-        emission("copy")
-    );
-    let end = session.value(&query).await?.unwrap_or_default();
-    let end = end.parse::<Lsn>();
-    end.map_err(|error| PostgresError::Protocol(error.to_string()))
-}
-
-fn emission(content: &str) -> String {
-    let (prefix, content) = (quote_literal(MESSAGE_PREFIX), quote_literal(content));
-    format!("pg_logical_emit_message(false, {prefix}, {content})")
+    session.log_barrier(MESSAGE_PREFIX, "copy").await
 }

@@ -267,8 +267,10 @@ async fn begin(
     let begin = format!("BEGIN TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY; {lock}");
     let deadline = Instant::now() + VISIBLE_TIMEOUT;
     loop {
+        let on_standby = session.visible_on_standby().await?;
         session.execute(&begin).await?;
-        let visible = marker::visible(session).await?;
+        let snapshot = marker::visible(session).await?;
+        let visible = on_standby.unwrap_or(snapshot);
         if captured.iter().all(|one| visible.sees(*one)) {
             return Ok(visible);
         }

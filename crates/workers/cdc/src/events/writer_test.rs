@@ -24,8 +24,10 @@ pub(super) fn settings(format: EventFormat) -> ConnectorSettings {
         rows: None,
         chain: None,
         database: Database {
-            host: "127.0.0.1".to_owned(),
-            port: 5432,
+            hosts: Vec::new(),
+            target: flotilla_cdc_config::TargetServer::Any,
+            has_failover_slot: false,
+            key_password: None,
             name: "postgres".to_owned(),
             user: "postgres".to_owned(),
             password: None,

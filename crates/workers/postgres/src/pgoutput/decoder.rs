@@ -6,8 +6,11 @@ use memchr::memchr;
 use super::{
     Begin, Column, Commit, LogicalMessage, Message, OldRow, Relation, RelationId, ReplicaIdentity,
 };
-use crate::replication::POSTGRES_EPOCH_MICROS;
+use crate::transcoder::Transcoder;
 use crate::{Lsn, Row, TransactionId, Value};
+
+/// Time zero of the protocol, 2000-01-01, in microseconds since 1970.
+pub(super) const POSTGRES_EPOCH_MICROS: i64 = 946_684_800_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
@@ -21,8 +24,13 @@ pub enum DecodeError {
     TooLong,
 }
 
+/// Decodes a message whose text is UTF-8.
 pub fn decode(message: Bytes) -> Result<Message, DecodeError> {
-    let mut fields = Fields(message);
+    decode_with(message, &Transcoder::default())
+}
+
+pub(crate) fn decode_with(message: Bytes, text: &Transcoder) -> Result<Message, DecodeError> {
+    let mut fields = Fields(message, text);
     let decoded = match fields.byte()? {
         b'B' => Message::Begin(Begin {
             commit: fields.lsn()?,
@@ -85,10 +93,10 @@ fn unknown(what: &'static str, found: u8) -> DecodeError {
     DecodeError::Unknown { what, found }
 }
 
-/// The rest of a message.
-struct Fields(Bytes);
+/// The rest of a message, and the encoding of its text.
+struct Fields<'a>(Bytes, &'a Transcoder);
 
-impl Fields {
+impl Fields<'_> {
     fn byte(&mut self) -> Result<u8, DecodeError> {
         self.0.try_get_u8().map_err(|_| DecodeError::Incomplete)
     }
@@ -129,7 +137,7 @@ impl Fields {
     /// A string that ends with a zero byte.
     fn text(&mut self) -> Result<String, DecodeError> {
         let length = memchr(0, &self.0).ok_or(DecodeError::Incomplete)?;
-        let text = self.0.split_to(length);
+        let text = self.1.decode(self.0.split_to(length));
         self.0.advance(1);
         let text = std::str::from_utf8(&text).map_err(|_| DecodeError::Text)?;
         Ok(text.to_owned())
@@ -144,7 +152,8 @@ impl Fields {
                 b'u' => Value::Unchanged,
                 b't' => {
                     let length = self.u32()? as usize;
-                    Value::Text(self.bytes(length)?)
+                    let text = self.bytes(length)?;
+                    Value::Text(self.1.decode(text))
                 }
                 tag => return Err(unknown("kind of value", tag)),
             });

@@ -3,11 +3,11 @@
 use bytes::{BufMut, Bytes};
 use proptest::prelude::*;
 
+use super::decoder::POSTGRES_EPOCH_MICROS;
 use super::{
     Begin, Column, Commit, DecodeError, LogicalMessage, Message, OldRow, Relation, RelationId,
     ReplicaIdentity, decode,
 };
-use crate::replication::POSTGRES_EPOCH_MICROS;
 use crate::{Lsn, Row, TransactionId, Value};
 
 fn encode(message: &Message) -> Bytes {

@@ -10,6 +10,7 @@ mod decoder_test;
 
 use bytes::Bytes;
 
+pub(crate) use decoder::decode_with;
 pub use decoder::{DecodeError, decode};
 
 use crate::{Lsn, Row, TransactionId};

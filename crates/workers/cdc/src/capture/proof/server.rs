@@ -99,9 +99,7 @@ impl SlotProof<'_> {
         Ok(match (found, mark) {
             (None, _) => Err(Loss::NoSlot { slot }),
             (Some(found), _) if found.wal_status == "lost" => Err(Loss::Invalidated {
-                reason: format!(
-                    "the database has removed the log that replication slot {slot} needs, because of max_slot_wal_keep_size"
-                ),
+                reason: found.invalidation(&slot).unwrap_or_default(),
             }),
             (Some(found), _) if found.database != *database => Err(Loss::OtherDatabase {
                 slot,

@@ -1,5 +1,6 @@
 //! `database.url`, which stands for the other properties of the database.
 
+use super::keywords;
 use crate::passwords::{UrlParts, contains_password, decoded, names_secret};
 use crate::placeholders;
 use crate::reader::Reader;
@@ -9,13 +10,22 @@ const NAME: &str = "database.url";
 pub(crate) const PART: &str = "${database.url}";
 
 /// Parameters that are also properties.
-const PARAMETERS: [(&str, &str); 6] = [
+const PARAMETERS: [(&str, &str); 9] = [
     ("password", "database.password"),
     ("sslcert", "database.sslcert"),
     ("sslkey", "database.sslkey"),
     ("sslmode", "database.sslmode"),
+    ("sslpassword", "database.sslpassword"),
     ("sslrootcert", "database.sslrootcert"),
+    ("targetServerType", "database.targetServerType"),
+    ("target_session_attrs", "database.targetServerType"),
     ("user", "database.user"),
+];
+/// Parameters that count only if the URL lacks that part.
+const PARTS: [(&str, &str); 3] = [
+    ("dbname", "database.dbname"),
+    ("host", "database.hostname"),
+    ("port", "database.port"),
 ];
 
 /// Sets the properties that the URL contains, unless they are set.
@@ -35,6 +45,12 @@ pub(crate) fn read(reader: &mut Reader) {
         .iter()
         .find_map(|scheme| without_driver.strip_prefix(scheme));
     let Some(rest) = rest else {
+        // After an empty value, as in `port= password=x`, the password would be shown as the port.
+        let is_safe =
+            |(name, value): &(&str, String)| names_secret(name) || !contains_password(value);
+        if let Some(pairs) = keywords::parse(&url).filter(|pairs| pairs.iter().all(is_safe)) {
+            return read_parameters(reader, pairs);
+        }
         // The URL may contain a password, so the message does not.
         reader.error(
             NAME,
@@ -43,29 +59,31 @@ pub(crate) fn read(reader: &mut Reader) {
         return;
     };
     let parts = UrlParts::split(rest);
-    let warning_count = reader.warnings.len();
-    match parts.error() {
-        // The earlier release has read it in this way. Warnings could show a part of the password.
-        Some(_) if reader.is_lenient() && parts.has_valid_port() => {
-            read_parameters(reader, parts.parameters);
-            reader.warnings.truncate(warning_count);
-        }
-        Some(message) => {
-            reader.error(NAME, message);
-            set_unknown_parts(reader);
-            return;
-        }
-        None => read_parameters(reader, parts.parameters),
+    let error = parts.error();
+    // The earlier release has read such a URL in spite of the error.
+    if let Some(message) = error.filter(|_| !(reader.is_lenient() && parts.has_valid_port())) {
+        reader.error(NAME, message);
+        set_unknown_parts(reader);
+        return;
     }
     for (name, value) in [
-        ("database.hostname", parts.host),
-        ("database.port", parts.port),
-        ("database.user", parts.user),
-        ("database.password", parts.password),
+        ("database.hostname", parts.host.as_str()),
+        ("database.port", parts.port.as_str()),
         ("database.dbname", parts.database),
     ] {
         reader.set_missing(name, decoded(value));
     }
+    let parameters = parts.parameters.split('&').filter(|text| !text.is_empty());
+    let parameters = parameters.map(|text| text.split_once('=').unwrap_or((text, "")));
+    let parameters = parameters.map(|(name, value)| (name, decoded(value)));
+    let warning_count = reader.warnings.len();
+    read_parameters(reader, parameters.collect());
+    if error.is_some() {
+        // They could show a part of the password.
+        reader.warnings.truncate(warning_count);
+    }
+    reader.set_missing("database.user", decoded(parts.user));
+    reader.set_missing("database.password", decoded(parts.password));
 }
 
 /// These properties are stored and shown as they are.
@@ -87,15 +105,15 @@ fn set_unknown_parts(reader: &mut Reader) {
     }
 }
 
-fn read_parameters(reader: &mut Reader, parameters: &str) {
+fn read_parameters(reader: &mut Reader, parameters: Vec<(&str, String)>) {
     let mut follows_password = false;
-    for parameter in parameters
-        .split('&')
-        .filter(|parameter| !parameter.is_empty())
-    {
-        let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-        match PARAMETERS.iter().find(|(known, _)| *known == name) {
-            Some((_, property)) => reader.set_missing(property, decoded(value)),
+    for (name, value) in parameters {
+        match PARAMETERS
+            .iter()
+            .chain(&PARTS)
+            .find(|(known, _)| *known == name)
+        {
+            Some((_, property)) => reader.set_missing(property, value),
             // It can be the rest of the password.
             None if follows_password => reader.warn(
                 NAME,
@@ -115,7 +133,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_password_is_read_or_refused_and_never_shown(password in "(QZ|12)([/?@:#]QZ){0,3}") {
+        fn a_password_is_read_or_refused_and_never_shown(password in "(QZ|12)([/?@:#,]QZ){0,3}") {
             let url = format!("postgres://app:{password}@db:5432/shop");
             prop_assert!(holds_secret("database.url", &url));
             let properties = Properties::from([("database.url".to_owned(), url)]);

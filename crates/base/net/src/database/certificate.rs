@@ -1,0 +1,119 @@
+//! A certificate of any version of X.509. rustls reads only version 3.
+
+use std::net::IpAddr;
+
+use rustls::CertificateError;
+use rustls::pki_types::{ServerName, SignatureVerificationAlgorithm};
+use x509_parser::asn1_rs::{Any, FromDer};
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
+
+pub(super) type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
+
+pub(super) struct Certificate<'a>(pub(super) X509Certificate<'a>);
+
+impl<'a> Certificate<'a> {
+    pub(super) fn parse(der: &'a [u8]) -> Result<Self, CertificateError> {
+        match X509Certificate::from_der(der) {
+            Ok(([], certificate)) => Ok(Self(certificate)),
+            _ => Err(CertificateError::BadEncoding),
+        }
+    }
+
+    /// Whether the key of this certificate has made the signature, with one of the algorithms.
+    pub(super) fn has_signed(
+        &self,
+        message: &[u8],
+        signature: &[u8],
+        algorithms: Algorithms<'_>,
+    ) -> bool {
+        let key = self.0.public_key();
+        let kind = field(key.raw, 0);
+        let mut algorithms = algorithms.iter();
+        algorithms.any(|algorithm| {
+            kind == Some(algorithm.public_key_alg_id().as_ref())
+                && algorithm
+                    .verify_signature(&key.subject_public_key.data, message, signature)
+                    .is_ok()
+        })
+    }
+
+    /// Checks only the name and the signature, not whether the issuer may issue certificates.
+    pub(super) fn is_issued_by(
+        &self,
+        issuer: &Certificate<'_>,
+        algorithms: Algorithms<'_>,
+    ) -> bool {
+        if self.0.issuer().as_raw() != issuer.0.subject().as_raw() {
+            return false;
+        }
+        let named = field(self.0.as_raw(), 1);
+        let algorithms = algorithms.iter().copied();
+        let algorithms: Vec<_> = algorithms
+            .filter(|algorithm| named == Some(algorithm.signature_alg_id().as_ref()))
+            .collect();
+        let (signed, signature) = (
+            self.0.tbs_certificate.as_ref(),
+            &self.0.signature_value.data,
+        );
+        issuer.has_signed(signed, signature, &algorithms)
+    }
+
+    /// libpq's rule: the common name counts only if there is no alternative name of the kind that the host has.
+    pub(super) fn has_name(&self, host: &ServerName<'_>) -> bool {
+        let Ok(extension) = self.0.subject_alternative_name() else {
+            return false;
+        };
+        let text = host.to_str();
+        let address = text.parse::<IpAddr>().ok();
+        let is_host = |name: &str| match address {
+            Some(_) => name.eq_ignore_ascii_case(&text),
+            None => matches_name(name, &text),
+        };
+        let mut has_same_kind = false;
+        for name in extension
+            .iter()
+            .flat_map(|found| &found.value.general_names)
+        {
+            let (is_same_kind, is_match) = match name {
+                GeneralName::DNSName(name) => (address.is_none(), is_host(name)),
+                GeneralName::IPAddress(bytes) => (
+                    address.is_some(),
+                    address.is_some_and(|address| is_address(bytes, address)),
+                ),
+                GeneralName::Invalid(..) => (true, false),
+                _ => (false, false),
+            };
+            if is_match {
+                return true;
+            }
+            has_same_kind |= is_same_kind;
+        }
+        let common = self.0.subject().iter_common_name().next();
+        !has_same_kind && common.is_some_and(|name| name.as_str().is_ok_and(is_host))
+    }
+}
+
+/// An asterisk stands for the first label.
+fn matches_name(pattern: &str, host: &str) -> bool {
+    match (pattern.strip_prefix("*."), host.split_once('.')) {
+        (Some(domain), Some((_, rest))) => !domain.is_empty() && domain.eq_ignore_ascii_case(rest),
+        _ => pattern.eq_ignore_ascii_case(host),
+    }
+}
+
+fn is_address(bytes: &[u8], address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(address) => bytes == address.octets(),
+        IpAddr::V6(address) => bytes == address.octets(),
+    }
+}
+
+/// The content of a field of an ASN.1 sequence, which is how rustls identifies algorithms.
+fn field(sequence: &[u8], index: usize) -> Option<&[u8]> {
+    let mut rest = Any::from_der(sequence).ok()?.1.data;
+    for _ in 0..index {
+        rest = Any::from_der(rest).ok()?.0;
+    }
+    Some(Any::from_der(rest).ok()?.1.data)
+}

@@ -1,0 +1,55 @@
+//! TLS for connections to databases. It accepts the certificates and keys that libpq accepts.
+
+mod certificate;
+mod chain;
+mod identity;
+mod verifier;
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use flotilla_dial::{TlsError, pem, server_name};
+use rustls::ClientConfig;
+use rustls::sign::SingleCertAndKey;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+pub use self::identity::ClientIdentity;
+pub use self::verifier::ServerCheck;
+use self::verifier::Verifier;
+
+/// TLS settings for connections to a database server.
+pub struct DatabaseTls(Arc<ClientConfig>);
+
+impl DatabaseTls {
+    /// Reads the files. Without `authorities`, those of the operating system are trusted.
+    pub fn load(
+        check: ServerCheck,
+        authorities: Option<&Path>,
+        identity: Option<&ClientIdentity>,
+    ) -> Result<Self, TlsError> {
+        let builder = ClientConfig::builder_with_provider(pem::provider())
+            .with_safe_default_protocol_versions()?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(Verifier::load(check, authorities)?));
+        let config = match identity {
+            None => builder.with_no_client_auth(),
+            Some(identity) => {
+                let resolver = SingleCertAndKey::from(identity.load()?);
+                builder.with_client_cert_resolver(Arc::new(resolver))
+            }
+        };
+        Ok(Self(Arc::new(config)))
+    }
+
+    pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        host: &str,
+        stream: S,
+    ) -> io::Result<TlsStream<S>> {
+        let connector = TlsConnector::from(Arc::clone(&self.0));
+        connector.connect(server_name(host)?, stream).await
+    }
+}

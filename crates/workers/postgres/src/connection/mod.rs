@@ -1,0 +1,298 @@
+//! A connection to one server, for queries or for replication.
+//!
+//! ```text
+//!   selection ──► login ──► socket      which server, and how to get in
+//!   Connection ──► Wire                 statements and messages
+//!        └───────► Watchdog             ends each wait if the connection is silent
+//! ```
+//!
+//! Only the simple query protocol is used, which replication connections understand too.
+
+mod login;
+mod selection;
+mod socket;
+mod watchdog;
+mod wire;
+
+use std::io;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use tokio::time::{Instant, timeout};
+
+pub(crate) use self::login::Purpose;
+pub(crate) use self::selection::connect;
+use self::watchdog::Watchdog;
+pub(crate) use self::wire::Frame;
+use self::wire::Wire;
+use crate::server::Endpoint;
+use crate::transcoder::Transcoder;
+use crate::{Notice, PostgresError, ResultRow, Server, Source};
+
+/// Settings that the connector relies on, whatever the role, the database and the server have. The first ones determine how
+/// values are written as text. With `row_security`, a query fails if a policy would hide rows. An idle transaction is ended
+/// late, but not never: the server may not know that its connection is dead.
+const SETTINGS: &str = "SET statement_timeout = 0; SET datestyle = 'ISO'; SET intervalstyle = 'postgres'; \
+    SET timezone = 'UTC'; SET bytea_output = 'hex'; SET extra_float_digits = 1; SET quote_all_identifiers = off; \
+    SET row_security = off; SET client_min_messages = warning; SET exit_on_error = off; \
+    SET default_transaction_isolation = 'read committed'; SET idle_in_transaction_session_timeout = '10min'";
+/// Settings that not all versions have.
+const NEWER_SETTINGS: &str = "SELECT set_config(name, '0', false) \
+    FROM unnest(ARRAY['idle_session_timeout', 'transaction_timeout']) name WHERE current_setting(name, true) IS NOT NULL";
+/// Number of different notices that are kept until the caller takes them.
+const NOTICES_MAX: usize = 64;
+
+pub(crate) struct Connection {
+    wire: Wire,
+    /// `None` while the connection is set up, which has a timeout.
+    watchdog: Option<Watchdog>,
+    transcoder: Transcoder,
+    notices: Vec<Notice>,
+    /// Number of requests so far.
+    requests: u64,
+    /// The response to the latest request was not read to its end.
+    is_responding: bool,
+    is_broken: bool,
+}
+
+impl Connection {
+    async fn open(
+        source: &Source,
+        endpoint: &Endpoint,
+        purpose: Purpose,
+    ) -> Result<(Self, Server), PostgresError> {
+        let opening = Box::pin(Self::set_up(source, endpoint, purpose));
+        let opened = timeout(source.connect_limit, opening).await;
+        opened.map_err(|_| PostgresError::TimedOut(source.connect_limit.as_secs()))?
+    }
+
+    async fn set_up(
+        source: &Source,
+        endpoint: &Endpoint,
+        purpose: Purpose,
+    ) -> Result<(Self, Server), PostgresError> {
+        let mut connection = Self {
+            wire: login::connect(source, endpoint, purpose).await?,
+            watchdog: None,
+            transcoder: Transcoder::default(),
+            notices: Vec::new(),
+            requests: 0,
+            is_responding: false,
+            is_broken: false,
+        };
+        let lock_timeout = match purpose {
+            Purpose::Queries => "10s",
+            // The creation of a slot waits for the locks of open transactions.
+            Purpose::Replication => "0",
+        };
+        let settings = format!("{SETTINGS}; SET lock_timeout = '{lock_timeout}'");
+        connection.rows(&settings).await?;
+        let query = format!("{NEWER_SETTINGS}; {}", Server::query());
+        let row = connection.rows(&query).await?.pop().unwrap_or_default();
+        let server = Server::read(endpoint.clone(), &row)?;
+        if let Some(transcoder) = Transcoder::of(&server.encoding, source.invalid_bytes()) {
+            let convert_nothing = "SET client_encoding = 'SQL_ASCII'";
+            connection.rows(convert_nothing).await?;
+            connection.transcoder = transcoder;
+        }
+        connection.watchdog = Some(Watchdog::new(source, &server));
+        Ok((connection, server))
+    }
+
+    /// Runs statements, and returns the rows of all of them. Cancel safe, but they may run anyway.
+    pub(crate) async fn rows(&mut self, sql: &str) -> Result<Vec<ResultRow>, PostgresError> {
+        self.request(sql).await?;
+        let mut rows = Vec::new();
+        while let Some(frame) = self.response().await? {
+            if frame.tag == Frame::DATA_ROW {
+                rows.push(ResultRow::read(frame.body, &self.transcoder)?);
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Sends statements that start a `COPY` or a stream, and waits for the message that announces it.
+    pub(crate) async fn start(&mut self, sql: &str, tag: u8) -> Result<(), PostgresError> {
+        self.request(sql).await?;
+        while let Some(frame) = self.response().await? {
+            if frame.tag != tag {
+                continue;
+            }
+            if let (Frame::COPY_BOTH, Some(watchdog)) = (tag, &mut self.watchdog) {
+                watchdog.note_streaming();
+            }
+            return Ok(());
+        }
+        Err(PostgresError::Protocol(
+            "a response without data".to_owned(),
+        ))
+    }
+
+    /// Discards the rest of the previous response, and sends statements.
+    async fn request(&mut self, sql: &str) -> Result<(), PostgresError> {
+        self.requests += 1;
+        self.reset_watchdog();
+        self.flush().await?;
+        while self.is_responding {
+            self.is_responding = self.next().await?.tag != Frame::READY;
+        }
+        let sql = self.transcoder.encode(sql).map_err(|character| {
+            PostgresError::Statement(format!(
+                "{character:?}, which the encoding of the database lacks"
+            ))
+        })?;
+        self.wire.queue_query(&sql)?;
+        self.is_responding = true;
+        self.flush().await?;
+        self.reset_watchdog();
+        Ok(())
+    }
+
+    /// The next message of the response, or `None` at its end. Cancel safe.
+    pub(crate) async fn response(&mut self) -> Result<Option<Frame>, PostgresError> {
+        let frame = self.next().await?;
+        match frame.tag {
+            Frame::ERROR => Err(self.server_error(&frame)),
+            Frame::READY => {
+                self.is_responding = false;
+                Ok(None)
+            }
+            _ => Ok(Some(frame)),
+        }
+    }
+
+    /// The next message. Cancel safe.
+    pub(crate) async fn next(&mut self) -> Result<Frame, PostgresError> {
+        loop {
+            if let Some(frame) = self.received()? {
+                return Ok(frame);
+            }
+            self.check_usable()?;
+            let read = watched(&mut self.watchdog, self.wire.read_some()).await;
+            read.inspect_err(|_| self.is_broken = true)?;
+            self.reset_watchdog();
+        }
+    }
+
+    /// A message that was already received. Notices are put aside.
+    pub(crate) fn received(&mut self) -> Result<Option<Frame>, PostgresError> {
+        while let Some(frame) = self.wire.received()? {
+            if frame.tag != Frame::NOTICE {
+                return Ok(Some(frame));
+            }
+            let notice = Notice::read(&frame.body, &self.transcoder);
+            tracing::debug!(
+                state = notice.state.0,
+                text = notice.message,
+                "PostgreSQL has sent a notice"
+            );
+            if !self.notices.contains(&notice) {
+                if self.notices.len() == NOTICES_MAX {
+                    self.notices.remove(0);
+                }
+                self.notices.push(notice);
+            }
+        }
+        Ok(None)
+    }
+
+    /// The next message, if it is a line of a `COPY` that was already received.
+    pub(crate) fn received_line(&mut self) -> Result<Option<Bytes>, PostgresError> {
+        if self.wire.next_tag() != Some(Frame::COPY_DATA) {
+            return Ok(None);
+        }
+        Ok(self.wire.received()?.map(|frame| frame.body))
+    }
+
+    /// Cancel safe: what is left is sent by the next call.
+    pub(crate) async fn send(&mut self, message: &[u8]) -> Result<(), PostgresError> {
+        self.wire.queue(message);
+        self.flush().await
+    }
+
+    pub(crate) async fn flush(&mut self) -> Result<(), PostgresError> {
+        self.check_usable()?;
+        loop {
+            // The buffer of the socket takes small messages even if the connection is silent, so they prove nothing.
+            let (written, has_waited) = match self.wire.write_some().now_or_never() {
+                Some(written) => (written, false),
+                None => (
+                    watched(&mut self.watchdog, self.wire.write_some()).await,
+                    true,
+                ),
+            };
+            if written.inspect_err(|_| self.is_broken = true)? {
+                return Ok(());
+            }
+            if has_waited && self.wire.has_queued() {
+                self.reset_watchdog();
+            }
+        }
+    }
+
+    pub(crate) fn server_error(&mut self, frame: &Frame) -> PostgresError {
+        let error = Notice::read(&frame.body, &self.transcoder);
+        self.is_broken |= matches!(error.severity.as_str(), "FATAL" | "PANIC");
+        error.into()
+    }
+
+    /// The error for a server that ends a stream.
+    pub(crate) fn aborted(&self) -> PostgresError {
+        self.wire.failed(io::ErrorKind::ConnectionAborted.into())
+    }
+
+    /// Does not wait, so it does not find a silent connection.
+    pub(crate) fn is_closed(&mut self) -> bool {
+        while !self.is_broken && !self.is_responding {
+            match self.wire.read_some().now_or_never() {
+                Some(read) => self.is_broken = read.is_err(),
+                None => break,
+            }
+        }
+        self.is_broken
+    }
+
+    pub(crate) fn take_notices(&mut self) -> Vec<Notice> {
+        std::mem::take(&mut self.notices)
+    }
+
+    pub(crate) fn transcoder(&self) -> &Transcoder {
+        &self.transcoder
+    }
+
+    pub(crate) fn requests(&self) -> u64 {
+        self.requests
+    }
+
+    /// When the latest bytes were read.
+    pub(crate) fn quiet_since(&self) -> Option<Instant> {
+        self.watchdog.as_ref().map(Watchdog::quiet_since)
+    }
+
+    fn reset_watchdog(&mut self) {
+        if let Some(watchdog) = &mut self.watchdog {
+            watchdog.reset();
+        }
+    }
+
+    fn check_usable(&self) -> Result<(), PostgresError> {
+        if self.is_broken {
+            return Err(self.wire.failed(io::ErrorKind::NotConnected.into()));
+        }
+        Ok(())
+    }
+}
+
+async fn watched<T>(
+    watchdog: &mut Option<Watchdog>,
+    transfer: impl Future<Output = Result<T, PostgresError>>,
+) -> Result<T, PostgresError> {
+    let Some(watchdog) = watchdog else {
+        return transfer.await;
+    };
+    tokio::select! {
+        biased;
+        transferred = transfer => transferred,
+        error = watchdog.silence() => Err(error),
+    }
+}
