@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use flotilla_postgres::pgoutput::{OldRow, Relation, ReplicaIdentity};
 use flotilla_postgres::{
-    Lsn, Row, TableDefinition, TransactionId, TypeDefinition, TypeKind, Value, quote_identifier,
+    ColumnDefinition, Lsn, Row, TableDefinition, TransactionId, TypeDefinition, TypeKind, Value,
+    quote_identifier,
 };
 
 /// A table: its columns as they are in the stream of changes, and what the catalog says about them.
@@ -116,7 +117,10 @@ impl Table {
                 }
             })
             .collect();
-        let place = |name: &String| columns.iter().position(|column| column.name == *name);
+        let place = |name: &String| {
+            let named = columns.iter().position(|column| column.name == *name);
+            named.or_else(|| place_before_renaming(name, known, relation))
+        };
         let primary = definition.map(|definition| definition.primary_key.iter().map(place));
         let primary: Option<Vec<_>> = primary.and_then(Iterator::collect);
         let identity = relation.columns.iter().enumerate();
@@ -196,6 +200,24 @@ impl Table {
         let texts = values.map(|value| value.and_then(Value::text).unwrap_or_default());
         texts.map(str::to_owned).collect()
     }
+}
+
+/// Where a column of today was in the stream, if it had another name then. Columns never change their order.
+fn place_before_renaming(
+    name: &str,
+    today: &[ColumnDefinition],
+    relation: &Relation,
+) -> Option<usize> {
+    let stored = today.iter().filter(|column| !column.is_generated);
+    let (place, column) = stored
+        .clone()
+        .enumerate()
+        .find(|(_, column)| column.name == name)?;
+    let former = relation.columns.get(place)?;
+    let is_renamed = stored.count() == relation.columns.len()
+        && former.type_id == column.definition.id
+        && today.iter().all(|column| column.name != former.name);
+    is_renamed.then_some(place)
 }
 
 impl Column {

@@ -32,6 +32,8 @@ const SCHEMA: &str = r#"
 
     CREATE TYPE mood AS ENUM ('calm');
     CREATE TABLE late (id int PRIMARY KEY, amount int, mood mood);
+    CREATE TABLE late_name (id int PRIMARY KEY);
+    ALTER TABLE late_name REPLICA IDENTITY FULL;
     CREATE TABLE odd (id int PRIMARY KEY, email text NOT NULL UNIQUE, cash money, list word[], score numeric(4,1) DEFAULT 1);
     ALTER TABLE odd REPLICA IDENTITY USING INDEX odd_email_key;
 "#;
@@ -90,7 +92,7 @@ const EXACT: &str = "
     transforms.flat.type=org.apache.kafka.connect.transforms.Flatten$Value";
 
 const VALUES: &str = "
-    table.include.list=public.odd,public.late
+    table.include.list=public.odd,public.late.*
     include.unknown.datatypes=true
     binary.handling.mode=hex";
 
@@ -232,6 +234,8 @@ async fn check_values(client: &Client, session: &Session) {
         ALTER TABLE late ALTER amount SET NOT NULL, ALTER amount SET DEFAULT 9, DROP mood, DROP CONSTRAINT late_pkey,
             ADD PRIMARY KEY (amount);
         DROP TYPE mood;
+        INSERT INTO late_name VALUES (1);
+        ALTER TABLE late_name RENAME id TO number;
         INSERT INTO odd VALUES (7, 'a', '-12.34', '{a}', 'NaN');
         DELETE FROM odd;
         INSERT INTO odd (id, email) VALUES (8, 'b');";
@@ -242,6 +246,8 @@ async fn check_values(client: &Client, session: &Session) {
         value(&late[0])["after"],
         json!({"id": 1, "amount": null, "mood": "calm"})
     );
+    let renamed = records(client, "typed.public.late_name", 1).await;
+    assert_eq!(json(renamed[0].key.as_deref()), json!({"id": 1}));
 
     phase("A value or a key that an event cannot have is not made up.");
     let odd = records(client, "typed.public.odd", 3).await;

@@ -3,7 +3,7 @@
 //! A dead letter holds a row that has not passed the chain. Steps rename and move fields, so the columns that they would have
 //! hidden are unknown. All are left out therefore, except those that the key of the event would have shown.
 
-use flotilla_cdc_config::{Action, ConnectorSettings, Edit, Side, Step};
+use flotilla_cdc_config::{Action, ConnectorSettings, Edit, Predicate, Side, Step};
 use flotilla_postgres::{Row, Value};
 
 use crate::change::{Change, ChangeKind, Table};
@@ -23,12 +23,13 @@ pub(crate) fn visible_part(
 ) -> Option<(Table, Row)> {
     let (chain, table) = (settings.chain.as_ref()?, change.table);
     let is_outbox = settings.is_outbox(&table.full_name());
-    // The topic of an outbox event depends on its row, so any step can apply to it.
     let traced = chain.trace(&settings.original_topic(&table.schema, &table.name));
-    let steps = match traced.filter(|_| !is_outbox) {
-        Some((steps, _)) => steps,
-        None => chain.steps.iter().collect(),
-    };
+    let mut steps = traced.map_or_else(|| chain.steps.iter().collect(), |(steps, _)| steps);
+    if is_outbox {
+        // The topic of its events depends on the row, so any step after the router can apply.
+        steps.extend(chain.around_outbox().1);
+    }
+    steps.retain(|step| !is_only_for_tombstones(step));
     let key = key_columns(settings, table);
     let hides_key = steps.iter().any(|step| match &step.action {
         Action::Edit(Side::Key, Edit::Extract(_)) => key.len() > 1,
@@ -37,10 +38,11 @@ pub(crate) fn visible_part(
     if !hides_key && !may_hide(&steps, Side::Value) {
         return None;
     }
-    let places = if hides_key || is_outbox {
-        Vec::new()
-    } else {
-        key
+    let places = match (is_outbox, hides_key) {
+        // Its primary key is not the key of its events, and says which row has stayed in the table.
+        (true, _) => table.key.clone(),
+        (false, true) => Vec::new(),
+        (false, false) => key,
     };
     let row = match change.kind {
         ChangeKind::Read { row, .. }
@@ -61,6 +63,14 @@ pub(crate) fn visible_part(
         ..table.clone()
     };
     Some((part, Row(values.collect())))
+}
+
+fn is_only_for_tombstones(step: &Step) -> bool {
+    let condition = step
+        .condition
+        .as_ref()
+        .filter(|condition| !condition.is_negated);
+    condition.is_some_and(|condition| matches!(condition.predicate, Predicate::RecordIsTombstone))
 }
 
 fn may_hide(steps: &[&Step], side: Side) -> bool {
