@@ -161,13 +161,7 @@ fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
     let has_outbox = outbox::is_configured(reader);
     let format = read_format(reader, has_outbox);
     let chain = transforms::read_chain(reader, &format);
-    let plugin = reader.choice("plugin.name");
-    if plugin != "pgoutput" {
-        reader.warn(
-            "plugin.name",
-            format!("`pgoutput` is used instead of `{plugin}`"),
-        );
-    }
+    check_plugin(reader);
     let is_debezium = format != EventFormat::Kbroker;
     let heartbeat = reader.number("heartbeat.interval.ms", 0);
     let heartbeat = heartbeat.filter(|interval| *interval > 0);
@@ -214,6 +208,16 @@ fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
     };
     read_rest(reader);
     settings
+}
+
+fn check_plugin(reader: &mut Reader) {
+    let plugin = reader.choice("plugin.name");
+    if plugin != "pgoutput" {
+        reader.warn(
+            "plugin.name",
+            format!("`pgoutput` is used instead of `{plugin}`"),
+        );
+    }
 }
 
 fn read_copy_mode(reader: &mut Reader) -> CopyMode {
