@@ -318,6 +318,18 @@ capture-failover: dev $(NODE_TARGET) ## Fail over to a standby of PostgreSQL 18 
 	@programs=$$(.ci/newest-postgres) && PG_BIN=$$programs FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_FAILOVERS=$(or $(FAILOVERS),10) \
 		$(INTEGRATION) --ignored --nocapture --test-threads 1 capture::database::failover
 
+.PHONY: capture-histories
+capture-histories: $(NODE_TARGET) ## Play 500 seeded histories of a database and its connector: topics equal tables, or it stops (HISTORIES=, SEED=)
+	@.ci/deps postgresql
+	@.ci/timed "build of chaos" $(BUILD_CHAOS)
+	@$(CHAOS) histories --seed $(or $(SEED),1) --count $(or $(HISTORIES),500) $(CHAOS_ARGS)
+
+.PHONY: capture-verify
+capture-verify: dev $(NODE_TARGET) ## Verify 5,000,000 rows with 10 planted differences, and compare the time with that of the copy (ROWS=)
+	@.ci/deps postgresql
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_VERIFY_ROWS=$(or $(ROWS),5000000) \
+		$(INTEGRATION) --ignored --nocapture large_table_has_exactly
+
 .PHONY: chaos
 chaos: $(NODE_TARGET) ## Inject faults into a cluster for 10 minutes, and check the results of its clients (SECONDS=, CHAOS_ARGS="--seed 7"; power failures need root)
 	@.ci/deps e2fsprogs xfsprogs libfaketime postgresql

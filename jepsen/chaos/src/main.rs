@@ -1,6 +1,7 @@
 //! `chaos run` runs workloads and faults on local processes (three by default) or on the containers of a compose
-//! file. `chaos figure` runs the measurements for the guarantees.
+//! file. `chaos figure` runs the measurements for the guarantees, and `chaos histories` tests change capture.
 
+use std::cell::Cell;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -9,8 +10,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow, bail};
 use clap::{Parser, Subcommand};
 use flotilla_chaos::{
-    ContainerWorld, FaultKind, Figure, FigureOptions, FullWorld, NodeOptions, RunOptions, Workload,
-    World, execute_run, write_files,
+    CaptureHistory, ContainerWorld, FaultKind, Figure, FigureOptions, FullWorld, HistoryOptions,
+    HistoryVerdict, NodeOptions, RunOptions, Workload, World, execute_run, run_histories,
+    write_files,
 };
 use flotilla_chaos_cluster::{Clocks, find_binary};
 use tokio::signal::unix::{SignalKind, signal};
@@ -38,6 +40,34 @@ enum Command {
     /// was missed, and 2 if a figure could not be measured. All nodes are stopped at the end of the command, also
     /// after Ctrl-C.
     Figure(FigureRun),
+    /// Plays seeded histories of a PostgreSQL database and its connector.
+    ///
+    /// After each history, the topics must equal the tables, or the connector must have stopped with a reason. The exit code
+    /// is 0 if that holds for all, 1 if it does not, and 2 if a history could not be played. PG_BIN selects the version of
+    /// PostgreSQL.
+    Histories(HistoriesRun),
+}
+
+#[derive(Debug, clap::Args)]
+struct HistoriesRun {
+    /// Seed of the first history. The others have the next ones.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Number of histories.
+    #[arg(long, default_value_t = 1)]
+    count: u64,
+    /// Number of histories that run at a time.
+    #[arg(long, default_value_t = 4)]
+    jobs: usize,
+    /// Begin no history after this many seconds.
+    #[arg(long)]
+    seconds: Option<u64>,
+    /// For a release that has no `connector verify`.
+    #[arg(long)]
+    without_verify: bool,
+    /// Only print the steps.
+    #[arg(long)]
+    print: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -147,6 +177,7 @@ async fn execute(command: &Command) -> anyhow::Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Command::Figure(run) => Box::pin(measure_figures(run)).await,
+        Command::Histories(run) => Box::pin(play_histories(run)).await,
     }
 }
 
@@ -207,6 +238,43 @@ fn list_faults() {
     for kind in FaultKind::ALL {
         println!("{:<22}{}", kind.name(), kind.summary());
     }
+}
+
+#[expect(clippy::print_stdout, reason = "the verdicts are the output")]
+async fn play_histories(run: &HistoriesRun) -> anyhow::Result<ExitCode> {
+    let seeds = run.seed..run.seed.saturating_add(run.count);
+    if run.print {
+        seeds.for_each(|seed| println!("-- seed {seed}\n{}", CaptureHistory::generate(seed)));
+        return Ok(ExitCode::SUCCESS);
+    }
+    broker()?;
+    let options = HistoryOptions {
+        seeds: seeds.collect(),
+        jobs: run.jobs,
+        time_max: run.seconds.map(Duration::from_secs),
+        verifies: !run.without_verify,
+    };
+    let [equal, stopped, violated] = [const { Cell::new(0_u64) }; 3];
+    let report = |history: &CaptureHistory, verdict: &HistoryVerdict, time: Duration| {
+        let (seed, hazards) = (history.seed, &history.hazards);
+        println!(
+            "seed {seed} {hazards:?} in {:.1} s: {verdict}",
+            time.as_secs_f64()
+        );
+        let count = match verdict {
+            HistoryVerdict::Equal => &equal,
+            HistoryVerdict::Stopped(_) | HistoryVerdict::Recovered(_) => &stopped,
+            HistoryVerdict::Violated(_) => &violated,
+        };
+        count.set(count.get() + 1);
+    };
+    run_histories(&options, report).await?;
+    let (equal, stopped, violated) = (equal.get(), stopped.get(), violated.get());
+    println!("{equal} equal, {stopped} stopped with a reason, {violated} violated");
+    if violated > 0 {
+        println!("`chaos histories --seed N` plays a history again, and --print shows its steps");
+    }
+    Ok(ExitCode::from(u8::from(violated > 0)))
 }
 
 /// Measures the figures one after the other. If one cannot be measured, the others still are.

@@ -204,6 +204,46 @@ impl Postgres {
         }
     }
 
+    /// Kills the server, and copies its files to a directory, which is replaced.
+    pub fn save(&mut self, copy: &Path) {
+        self.kill();
+        replace_directory(&self.data(), copy);
+    }
+
+    /// Kills the server, and replaces its files with a copy from [`save`](Self::save).
+    pub fn restore(&mut self, copy: &Path) {
+        self.kill();
+        replace_directory(copy, &self.data());
+    }
+
+    /// Starts a server with a copy from [`save`](Self::save), which is much faster than a new one.
+    pub async fn start_from(copy: &Path, settings: &[&str]) -> Self {
+        let mut postgres = Self {
+            directory: tempfile::tempdir().expect("a temporary directory can be created"),
+            port: next_port(),
+            settings: Vec::new(),
+            process: None,
+        };
+        if let Some((user, group)) = other_user() {
+            chown(postgres.directory.path(), Some(user), Some(group))
+                .expect("root can change owners");
+        }
+        postgres.restore(copy);
+        postgres.restart_with(settings).await;
+        postgres
+    }
+
+    /// Kills the server. At its next start, it replays its log and begins a new timeline, like a standby that is promoted.
+    pub fn begin_timeline(&mut self) {
+        self.kill();
+        self.settings.push("restore_command=false".to_owned());
+        let signal = self.data().join("recovery.signal");
+        fs::write(&signal, "").expect("the file can be written");
+        if let Some((user, group)) = other_user() {
+            chown(&signal, Some(user), Some(group)).expect("root can change owners");
+        }
+    }
+
     /// A client program, such as `psql`.
     pub fn program(&self, name: &str) -> PathBuf {
         programs().join(name)
@@ -303,6 +343,17 @@ fn keep_log(log: ChildStderr, file: PathBuf, ready_line: &'static str) -> onesho
         }
     });
     ready
+}
+
+/// Keeps the owners of the files.
+fn replace_directory(from: &Path, to: &Path) {
+    let _ = fs::remove_dir_all(to);
+    let copied = Command::new("cp").arg("-a").args([from, to]).status();
+    assert!(
+        copied.is_ok_and(|status| status.success()),
+        "cannot copy {}",
+        from.display()
+    );
 }
 
 fn children(parent: u32) -> Vec<Pid> {

@@ -2,6 +2,7 @@
 //! binary, either in `FLOTILLA_BIN` or built in the same directory.
 
 mod figures;
+mod histories;
 mod runs;
 
 /// Held by each test that runs a cluster. Two of them overload two cores, and their nodes then miss the timeouts of a run.

@@ -1,0 +1,29 @@
+//! A few histories of change capture end as they must.
+
+use std::cell::RefCell;
+
+use super::MACHINE;
+use crate::{HistoryOptions, HistoryVerdict, run_histories};
+
+/// Histories with little waiting: harmless ones, and some that stop the connector.
+const SEEDS: [u64; 4] = [1, 2, 3, 4];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn capture_histories_end_equal_or_stopped() {
+    let _machine = MACHINE.lock().await;
+    let options = HistoryOptions {
+        seeds: SEEDS.to_vec(),
+        jobs: SEEDS.len(),
+        time_max: None,
+        verifies: true,
+    };
+    let violations = RefCell::new(Vec::new());
+    let running = run_histories(&options, |history, verdict, _| {
+        eprintln!("seed {}: {verdict}", history.seed);
+        if matches!(verdict, HistoryVerdict::Violated(_)) {
+            violations.borrow_mut().push(history.seed);
+        }
+    });
+    running.await.unwrap();
+    assert_eq!(violations.into_inner(), [0; 0]);
+}
