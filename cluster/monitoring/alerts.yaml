@@ -294,6 +294,22 @@ groups:
           summary: 'The database keeps {{ $value | humanize1024 }}B of its log for connector {{ $labels.connector }}'
           description: 'Its disk can become full. Let the connector catch up, or delete it. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#connectors'
+      - alert: FlotillaConnectorDiffers
+        expr: max by (cluster, connector) (flotilla_connector_verify_differences) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The topics of connector {{ $labels.connector }} differ from its tables in {{ $value }} keys'
+          description: 'Consumers have wrong rows. Run `flotilla connector verify {{ $labels.connector }} --last`.'
+          runbook_url: 'docs/runbooks.md#differences-between-tables-and-topics'
+      - alert: FlotillaConnectorNotVerified
+        expr: max by (cluster, connector) (flotilla_connector_verify_incomplete) == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The last scheduled verification of connector {{ $labels.connector }} has failed or is incomplete'
+          description: 'Differences can go unnoticed. Run `flotilla connector verify {{ $labels.connector }} --last`.'
+          runbook_url: 'docs/runbooks.md#differences-between-tables-and-topics'
       - alert: FlotillaServiceErrors
         expr: >-
           sum by (cluster, to) (rate(flotilla_service_errors_total[5m])) / sum by (cluster, to) (rate(flotilla_service_messages_total[5m])) > 0.1

@@ -297,6 +297,22 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaSlotRetainsLog"}', value: 1}]
+  - name: ConnectorDiffers
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_connector_verify_differences', values: '3x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaConnectorDiffers"}', value: 1}]
+  - name: ConnectorNotVerified
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_connector_verify_incomplete', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaConnectorNotVerified"}', value: 1}]
   - name: ServiceErrors
     interval: 1m
     input_series:

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 const PROTO_ROOT: &str = "../../../proto";
-const FILES: [&str; 26] = [
+const FILES: [&str; 27] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
     "flotilla/v1/records.proto",
@@ -21,6 +21,7 @@ const FILES: [&str; 26] = [
     "flotilla/v1/owners.proto",
     "flotilla/v1/subscriptions.proto",
     "flotilla/v1/scheduled.proto",
+    "flotilla/v1/verifications.proto",
     "flotilla/v1/connectors.proto",
     "flotilla/v1/services.proto",
     "flotilla/v1/service_messages.proto",
@@ -32,7 +33,7 @@ const FILES: [&str; 26] = [
     "flotilla/internal/v1/quota_link.proto",
     "flotilla/internal/v1/schedule.proto",
 ];
-const PUBLIC_FILES: usize = 19;
+const PUBLIC_FILES: usize = 20;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);

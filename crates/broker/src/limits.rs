@@ -11,6 +11,8 @@ pub(crate) const JOB_QUESTION_BYTES_MAX: usize = 64 << 10;
 pub(crate) const JOB_RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of questions that wait for the owner of one job.
 pub(crate) const JOB_QUESTIONS_MAX: usize = 256;
+/// Maximum length of the ID of a verification of a connector, in bytes.
+pub(crate) const VERIFICATION_ID_BYTES_MAX: usize = 64;
 
 /// Maximum size of a scheduled message, in bytes: payload, key and headers.
 pub(crate) const SCHEDULED_MESSAGE_BYTES_MAX: usize = 64 << 10;

@@ -30,6 +30,7 @@ use flotilla_protocol::v1::service_messages_server::{ServiceMessages, ServiceMes
 use flotilla_protocol::v1::services_server::{Services, ServicesServer};
 use flotilla_protocol::v1::subscriptions_server::{Subscriptions, SubscriptionsServer};
 use flotilla_protocol::v1::topic_admin_server::{TopicAdmin, TopicAdminServer};
+use flotilla_protocol::v1::verifications_server::{Verifications, VerificationsServer};
 use tonic::server::NamedService;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
@@ -244,6 +245,12 @@ services! {
         fn finish_connector_request(v1::FinishConnectorRequestRequest) -> v1::FinishConnectorRequestResponse;
         fn watch_connectors(v1::WatchConnectorsRequest) -> v1::WatchConnectorsResponse;
         fn diagnose_connector(v1::DiagnoseConnectorRequest) -> v1::DiagnoseConnectorResponse;
+    }
+
+    Verifications in VerificationsServer for Clients, ConnectorService = |api| ConnectorService::new(api.node.clone(), api.jobs.clone()) => {
+        fn start_verification(v1::StartVerificationRequest) -> v1::StartVerificationResponse;
+        fn get_verification(v1::GetVerificationRequest) -> v1::GetVerificationResponse;
+        fn cancel_verification(v1::CancelVerificationRequest) -> v1::CancelVerificationResponse;
     }
 
     Owners in OwnersServer for Clients, OwnerService = |api| OwnerService::new(api.node.clone()) => {

@@ -128,14 +128,7 @@ impl Postgres {
 
     /// Kills the server, copies its files with the replication slots, and starts it again.
     pub async fn back_up(&mut self) {
-        self.kill();
-        let mut copy = Command::new("cp");
-        let copied = copy
-            .arg("-a")
-            .arg(self.data())
-            .arg(self.backup_directory())
-            .status();
-        assert!(copied.expect("cp can be started").success());
+        self.save(&self.backup_directory());
         self.restart().await;
     }
 
@@ -204,16 +197,10 @@ impl Postgres {
         }
     }
 
-    /// Kills the server, and copies its files to a directory, which is replaced.
+    /// Kills the server, and copies its files to a new directory.
     pub fn save(&mut self, copy: &Path) {
         self.kill();
-        replace_directory(&self.data(), copy);
-    }
-
-    /// Kills the server, and replaces its files with a copy from [`save`](Self::save).
-    pub fn restore(&mut self, copy: &Path) {
-        self.kill();
-        replace_directory(copy, &self.data());
+        copy_directory(&self.data(), copy);
     }
 
     /// Starts a server with a copy from [`save`](Self::save), which is much faster than a new one.
@@ -228,20 +215,9 @@ impl Postgres {
             chown(postgres.directory.path(), Some(user), Some(group))
                 .expect("root can change owners");
         }
-        postgres.restore(copy);
+        copy_directory(copy, &postgres.data());
         postgres.restart_with(settings).await;
         postgres
-    }
-
-    /// Kills the server. At its next start, it replays its log and begins a new timeline, like a standby that is promoted.
-    pub fn begin_timeline(&mut self) {
-        self.kill();
-        self.settings.push("restore_command=false".to_owned());
-        let signal = self.data().join("recovery.signal");
-        fs::write(&signal, "").expect("the file can be written");
-        if let Some((user, group)) = other_user() {
-            chown(&signal, Some(user), Some(group)).expect("root can change owners");
-        }
     }
 
     /// A client program, such as `psql`.
@@ -346,8 +322,7 @@ fn keep_log(log: ChildStderr, file: PathBuf, ready_line: &'static str) -> onesho
 }
 
 /// Keeps the owners of the files.
-fn replace_directory(from: &Path, to: &Path) {
-    let _ = fs::remove_dir_all(to);
+fn copy_directory(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").args([from, to]).status();
     assert!(
         copied.is_ok_and(|status| status.success()),

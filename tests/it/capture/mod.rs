@@ -10,3 +10,4 @@ mod publications;
 mod second_decoder;
 mod starts;
 mod transformations;
+pub(crate) mod verify;

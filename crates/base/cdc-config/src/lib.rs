@@ -39,6 +39,7 @@ mod syntax;
 mod topic_patterns;
 mod topics;
 mod transforms;
+mod verification;
 
 use std::collections::BTreeMap;
 
@@ -70,6 +71,7 @@ pub use settings::{
 pub use syntax::SyntaxError;
 pub use topic_patterns::TopicPatterns;
 pub use topics::valid as valid_topic_name;
+pub use verification::VerifySettings;
 
 /// Properties as the user wrote them, with the names of Debezium and Kafka Connect.
 pub type Properties = BTreeMap<String, String>;

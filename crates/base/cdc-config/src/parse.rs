@@ -203,6 +203,7 @@ fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
             },
         },
         retained_log: read_retained_log(reader),
+        verification: crate::verification::read(reader),
         lifecycle: lifecycle::read(reader),
         database,
     };

@@ -59,6 +59,7 @@ pub struct ConnectorSettings {
     pub on_error: OnError,
     /// `retained.wal.max.bytes` and `retained.wal.action`.
     pub retained_log: RetainedLog,
+    pub verification: crate::VerifySettings,
     pub lifecycle: Lifecycle,
 }
 

@@ -1,6 +1,7 @@
 //! Questions to the node that captures the changes of a connector.
 
 use bytes::Bytes;
+use prost::Message;
 
 use crate::v1;
 
@@ -93,5 +94,40 @@ impl OffsetReply {
             ("failed", reason) => Some(Self::Failed(reason.to_owned())),
             _ => None,
         }
+    }
+}
+
+const START: &[u8] = b"verification start ";
+const GET: &[u8] = b"verification get ";
+const CANCEL: &[u8] = b"verification cancel";
+
+/// A question about verifications. The reply is a [`v1::Verification`], or empty if there is none.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum VerificationQuestion {
+    /// The reply has another ID if that verification is in the way.
+    Start(v1::StartVerificationRequest),
+    /// With an empty ID for the latest one.
+    Get(String),
+    Cancel,
+}
+
+impl VerificationQuestion {
+    pub fn to_bytes(&self) -> Bytes {
+        match self {
+            Self::Start(request) => [START, &request.encode_to_vec()].concat().into(),
+            Self::Get(id) => [GET, id.as_bytes()].concat().into(),
+            Self::Cancel => Bytes::from_static(CANCEL),
+        }
+    }
+
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        if let Some(request) = bytes.strip_prefix(START) {
+            return Message::decode(request).ok().map(Self::Start);
+        }
+        if let Some(id) = bytes.strip_prefix(GET) {
+            return String::from_utf8(id.to_vec()).ok().map(Self::Get);
+        }
+        (bytes == CANCEL).then_some(Self::Cancel)
     }
 }

@@ -37,7 +37,9 @@ pub use api_error::{
     ApiError, ErrorFacts, LeaderHint, MissingMajority, OffsetRange, ReadMode, RefusedRecord,
     with_bare_detail,
 };
-pub use connector_question::{ConnectorQuestion, OffsetQuestion, OffsetReply};
+pub use connector_question::{
+    ConnectorQuestion, OffsetQuestion, OffsetReply, VerificationQuestion,
+};
 pub use connector_topics::connector_progress_topic;
 pub use grpc_timeout::{read_timeout, write_timeout};
 pub use history::{HISTORY_PERIOD, history_topic};

@@ -29,5 +29,6 @@ as_bytes!(
     v1::ServiceReply,
     v1::SubscriptionState,
     v1::TraceDeliveryRequest,
-    v1::TraceDeliveryResponse
+    v1::TraceDeliveryResponse,
+    v1::Verification
 );

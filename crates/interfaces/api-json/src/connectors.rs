@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 
 use flotilla_client::admin::{
-    ConnectorDescription, ConnectorFinding, ConnectorState, FindingLevel, TableCopy, WorkOwner,
+    ConnectorDescription, ConnectorFinding, ConnectorState, FindingLevel, TableCopy, Verification,
+    WorkOwner,
 };
 use serde::Serialize;
 use utoipa::ToSchema;
+
+use crate::verifications::VerificationBody;
 
 /// A connector with its configuration and its state.
 #[derive(Debug, Serialize, ToSchema)]
@@ -45,6 +48,9 @@ pub struct ConnectorBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(required = true, value_type = Vec<u64>)]
     open_requests: Option<Vec<u64>>,
+    /// The latest verification that has ended, without its tables. Only the description of a single connector has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_verification: Option<VerificationBody>,
 }
 
 /// Numbers of changes since the node took over the connector.
@@ -93,6 +99,12 @@ struct FindingBody {
 }
 
 impl ConnectorBody {
+    #[must_use]
+    pub fn with_verification(mut self, last: Option<&Verification>) -> Self {
+        self.last_verification = last.map(Into::into);
+        self
+    }
+
     /// The command line prints no `open_requests`.
     pub fn for_cli(connector: &ConnectorDescription) -> Self {
         Self {
@@ -131,6 +143,7 @@ impl From<&ConnectorDescription> for ConnectorBody {
             owner: WorkOwner::name_of(&connector.creator).to_owned(),
             created_at: connector.created_at.to_rfc_3339(),
             open_requests: Some(connector.requests.keys().copied().collect()),
+            last_verification: None,
         }
     }
 }

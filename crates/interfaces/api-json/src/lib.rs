@@ -22,6 +22,7 @@ mod scheduled;
 mod services;
 mod subscriptions;
 mod traces;
+mod verifications;
 
 pub use access::{AccessAnswerBody, AccessPreviewBody, ChangedRulesBody, KeysBody};
 pub use cluster::{ClusterFindingBody, ReplicaBody, StopCheckBody};
@@ -34,3 +35,4 @@ pub use scheduled::{ScheduledBody, ScheduledListBody};
 pub use services::{GraphBody, ServiceBody};
 pub use subscriptions::{SubscriptionBody, SubscriptionLagBody, TestBody, subscription_phase};
 pub use traces::{MessageTraceBody, SearchedBody};
+pub use verifications::VerificationBody;

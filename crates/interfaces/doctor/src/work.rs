@@ -35,6 +35,11 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
                 examine_connector(findings, one);
             }
             examine_refused_changes(findings, one);
+            examine_differences(
+                findings,
+                one,
+                details.map_or(0, |details| details.differing_keys),
+            );
         });
     }
     for one in survey.services.iter().flat_map(|list| &list.services) {
@@ -142,6 +147,23 @@ fn waiting_messages(state: &SubscriptionState) -> String {
         state.lag_messages,
         roughly(state.lag)
     )
+}
+
+fn examine_differences(findings: &mut Findings, connector: &ConnectorDescription, keys: u64) {
+    if keys == 0 {
+        return;
+    }
+    let name = &connector.name;
+    let problem = format!(
+        "keys in which the topics of connector {name} differed from its tables when they were last verified: {keys}"
+    );
+    findings
+        .add(Severity::Warning, "connector-differs", problem)
+        .remedy("list them", about("connector verify", name, ""))
+        .remedy(
+            "write the events that remove the differences",
+            about("connector verify", name, "--repair"),
+        );
 }
 
 fn examine_refused_changes(findings: &mut Findings, connector: &ConnectorDescription) {

@@ -29,6 +29,10 @@ pub use crate::administration::{
     PartialTransaction,
 };
 pub use crate::administration::{
+    DifferenceKind, KeyDifference, TableVerification, Verification, VerificationCounts,
+    VerificationOutcome, VerifyOptions,
+};
+pub use crate::administration::{
     Export, FirstRecord, GroupReplication, NodeCondition, ReplicaLag, ReplicaState,
     ReplicatedGroup, Replication, StopCheck, StopObstacle, StopObstacleKind,
 };

@@ -268,6 +268,7 @@ mod tests {
             "flotilla connector alter shop --config snapshot.mode=never --reset slot.name",
             "flotilla connector resnapshot shop --tables public.orders,public.items",
             "flotilla connector doctor shop",
+            "flotilla connector verify shop --table public.orders --repair --rate 1000",
             "flotilla connector set-offsets shop --lsn 16/B374D848",
             "flotilla connector delete shop --yes --force",
             "flotilla job list -o json",

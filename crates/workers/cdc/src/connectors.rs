@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::access::{OwnedConnector, Secrets};
 use crate::capture::{Capture, Ended, StartOptions, needs_restart, note_lost_changes};
-use crate::context::Context;
+use crate::context::{Context, Scratch};
 use crate::copy::Delivered;
 use crate::error::CaptureError;
 use crate::own_thread::on_own_thread;
@@ -42,6 +42,7 @@ pub struct CaptureConfig {
     pub secrets_directory: PathBuf,
     /// For secrets that are stored encrypted.
     pub secret_keys: Option<SecretKeys>,
+    pub scratch: Scratch,
 }
 
 struct Connectors {
@@ -53,6 +54,7 @@ struct Connectors {
 /// node.
 pub async fn run(client: Client, config: CaptureConfig, stop: CancellationToken) {
     report::describe_metrics();
+    crate::verify::describe_metrics();
     let (configured, receiver) = watch::channel(Arc::default());
     let node = config.node;
     let connectors = Connectors {
@@ -119,6 +121,7 @@ impl Connectors {
             Journal::<Progress>::take_over(self.client.clone(), place, owner.clone()).await?;
         note_lost_changes(&self.client, &mut journal, &mut progress).await?;
         report.note_slot(progress.own_slot());
+        report.verifications().restore(&progress.verified);
         if connector.work.is_paused {
             report.note_paused(connector.work.version);
             let watching = paused::watch_log(&connector, context, report);
@@ -167,6 +170,7 @@ impl Connectors {
             clock: Arc::clone(&self.config.clock),
             secrets: Secrets::new(self.config.secrets_directory.clone()),
             secret_keys: self.config.secret_keys.clone(),
+            scratch: self.config.scratch.clone(),
         }
     }
 

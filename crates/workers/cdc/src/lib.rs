@@ -28,6 +28,7 @@ mod finding;
 mod json;
 mod lanes;
 mod lifecycle;
+mod limits;
 mod outbox;
 mod own_thread;
 mod paused;
@@ -46,5 +47,7 @@ mod setup;
 mod sink;
 mod steps;
 mod tables;
+mod verify;
 
 pub use connectors::{CaptureConfig, run};
+pub use context::Scratch;

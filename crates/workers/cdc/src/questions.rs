@@ -44,7 +44,7 @@ impl Questions {
                 let reply = match ConnectorQuestion::from_bytes(&question.question) {
                     Some(ConnectorQuestion::Diagnose) => self.diagnose().await,
                     Some(ConnectorQuestion::Drop) => self.drop_slot().await.into(),
-                    None => self.reply_about_offset(&question.question).await,
+                    None => self.reply_to_other(&question.question).await,
                 };
                 if let Err(error) = self.ownership.answer(&question, reply).await {
                     tracing::debug!(%error, "a question about a connector was not answered");
@@ -53,10 +53,10 @@ impl Questions {
         }
     }
 
-    /// The reply to an unknown question is empty.
-    async fn reply_about_offset(&self, question: &[u8]) -> Bytes {
+    /// Offsets and verifications. The reply to an unknown question is empty.
+    async fn reply_to_other(&self, question: &[u8]) -> Bytes {
         let Some(question) = OffsetQuestion::from_bytes(question) else {
-            return Bytes::new();
+            return self.report.verifications().reply(question);
         };
         let reply = lifecycle::reply(question, &self.config, &self.context, &self.report);
         Box::pin(reply).await.to_bytes()
@@ -72,6 +72,8 @@ impl Questions {
             Err(error) => vec![doctor::error(error.to_string(), "")],
         };
         findings.extend(self.report.gap().map(|gap| doctor::error(gap, "")));
+        let differences = self.report.verifications().warning();
+        findings.extend(differences.map(|warning| doctor::error(warning, "")));
         ConnectorFinding::to_answer(&findings)
     }
 

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::progress::OwnSlot;
+use crate::verify::Verifications;
 
 const CHANGES: &str = "flotilla_connector_changes_total";
 const DEAD_LETTERS: &str = "flotilla_connector_dead_letters_total";
@@ -105,6 +106,7 @@ struct Inner {
     had_no_publication: AtomicBool,
     gap: Mutex<Option<String>>,
     state: Mutex<ConnectorState>,
+    verifications: Verifications,
 }
 
 impl Inner {
@@ -160,6 +162,7 @@ impl Report {
             copies: Vec::new(),
         };
         Self(Arc::new(Inner {
+            verifications: Verifications::new(name.clone(), Arc::clone(&clock)),
             ownership,
             clock,
             name,
@@ -171,6 +174,10 @@ impl Report {
             gap: Mutex::default(),
             state: Mutex::new(state),
         }))
+    }
+
+    pub(crate) fn verifications(&self) -> &Verifications {
+        &self.0.verifications
     }
 
     pub(crate) fn note_slot(&self, slot: OwnSlot) {
@@ -383,6 +390,8 @@ impl Report {
         gauge!(RUNNING, "connector" => label.clone()).set(u8::from(is_running));
         let mut message = state.to_message();
         message.finished = self.is_finished();
+        self.0.verifications.note_phase(state.phase, &state.detail);
+        (message.verification, message.differing_keys) = self.0.verifications.last();
         gauge!(FINISHED, "connector" => label).set(u8::from(message.finished));
         self.0.ownership.report(message.to_bytes());
     }

@@ -11,6 +11,8 @@ pub(crate) enum StepEnd {
     Captured(Lsn),
     /// This piece of a copy is stored.
     Piece(u64),
+    /// A verification has had its turn.
+    Turn,
 }
 
 #[derive(Debug)]

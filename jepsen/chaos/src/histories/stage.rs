@@ -37,7 +37,6 @@ pub(super) struct Stage {
 struct Database {
     postgres: Postgres,
     session: Session,
-    backups: tempfile::TempDir,
 }
 
 impl Stage {
@@ -65,7 +64,6 @@ impl Stage {
         let postgres = Postgres::start_from(&self.template, &DATABASE_SETTINGS).await;
         let mut database = Database {
             session: postgres.session().await,
-            backups: tempfile::tempdir()?,
             postgres,
         };
         database.session.execute(&history.setup).await?;
@@ -199,14 +197,12 @@ impl Database {
     }
 
     async fn restart(&mut self, step: &Step) -> anyhow::Result<()> {
-        let backup = self.backups.path().join("data");
         match step {
-            Step::Backup => self.postgres.save(&backup),
-            Step::Restore => self.postgres.restore(&backup),
-            Step::Promote => self.postgres.begin_timeline(),
-            _ => {}
+            Step::Backup => self.postgres.back_up().await,
+            Step::Restore => self.postgres.restore().await,
+            Step::Promote => self.postgres.restart_on_new_timeline().await,
+            _ => self.postgres.restart().await,
         }
-        self.postgres.restart().await;
         self.session = Session::connect(&self.postgres.source("postgres")).await?;
         Ok(())
     }

@@ -143,6 +143,24 @@ pub(super) const PROPERTIES: &[Property] = &[
     )
     .or("warn")
     .one_of(&["warn", "drop-slot"]),
+    capture(
+        PropertyKind::Long,
+        "verify.interval.ms",
+        "How often the tables are compared with their topics, as by `flotilla connector verify`. 0 is only on request.",
+    )
+    .or("0"),
+    capture(
+        PropertyKind::Boolean,
+        "verify.repair",
+        "Whether the verifications of `verify.interval.ms` write the events that remove the differences.",
+    )
+    .or("false"),
+    capture(
+        PropertyKind::Long,
+        "verify.rows.per.second",
+        "Limit of the rows that a verification reads from the database.",
+    )
+    .or("500000"),
     error(
         PropertyKind::String,
         "errors.tolerance",

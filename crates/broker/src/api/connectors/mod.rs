@@ -20,6 +20,7 @@ mod questions;
 mod secrets;
 mod service;
 pub(crate) mod topics;
+mod verifications;
 
 use flotilla_state::metadata::{WorkId, WorkKind};
 use flotilla_types::WorkName;

@@ -169,8 +169,11 @@ pub(crate) async fn describe(
     InPath(name): InPath<String>,
 ) -> Result<Json<ConnectorBody>, Problem> {
     let name = work_name(&name)?;
-    let described = caller.client.admin().describe_connector(&name).await?;
-    Ok(Json(ConnectorBody::from(&described)))
+    let admin = caller.client.admin();
+    let (described, details) = admin.describe_connector_details(&name).await?;
+    Ok(Json(
+        ConnectorBody::from(&described).with_verification(details.last_verification.as_ref()),
+    ))
 }
 
 /// Change properties of a connector.

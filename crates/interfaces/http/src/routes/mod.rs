@@ -20,6 +20,7 @@ mod services;
 mod subscriptions;
 mod topics;
 mod trace;
+mod verifications;
 
 use std::future::ready;
 use std::sync::Arc;
@@ -151,6 +152,11 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(connectors::copy_again))
         .routes(routes!(connectors::restart))
         .routes(routes!(connectors::diagnose))
+        .routes(routes!(
+            verifications::start,
+            verifications::describe,
+            verifications::cancel
+        ))
         .routes(routes!(cluster::examine))
         .routes(routes!(cluster::partitions))
         .routes(routes!(cluster::stop_check::can_stop))

@@ -22,6 +22,7 @@ mod subscription_results;
 mod subscription_state;
 mod subscriptions;
 mod topics;
+mod verifications;
 mod zones;
 
 use std::sync::Arc;
@@ -79,6 +80,10 @@ pub use subscriptions::{
 };
 pub use topics::TopicSettings;
 pub use topics::{NewTopic, TopicDescription, TopicPartition, TopicSummary};
+pub use verifications::{
+    DifferenceKind, KeyDifference, TableVerification, Verification, VerificationCounts,
+    VerificationOutcome, VerifyOptions,
+};
 pub use zones::{GroupRisk, NearReplicas, PlacementRisks};
 
 use crate::core::Core;

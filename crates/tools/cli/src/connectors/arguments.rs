@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 use flotilla_client::WorkName;
 
+use super::verify::VerifyArgs;
 use crate::access::OwnerArgs;
 use crate::prompt::Confirmation;
 use crate::source::Source;
@@ -38,6 +39,11 @@ pub enum ConnectorCommand {
     Doctor(NameArgs),
     /// Copy the rows of tables again, while changes are captured
     Resnapshot(ResnapshotArgs),
+    /// Compare tables with their topics while both change, and name the keys that differ
+    ///
+    /// The exit code is 0 if no difference is left, 9 if keys differ, 6 if some tables or rows cannot be compared, and 1 if the
+    /// verification fails. It runs on the node that captures, and continues if the command is interrupted.
+    Verify(VerifyArgs),
     /// Print the position of a connector in the log of its database, as Kafka Connect does
     Offsets(NameArgs),
     /// Set the position at which a paused connector continues

@@ -5,6 +5,7 @@ mod create;
 mod offsets;
 mod render;
 mod variables;
+mod verify;
 
 use std::io::Read;
 
@@ -47,10 +48,13 @@ pub(crate) async fn run(
             render::list(&connectors, format, output)?;
         }
         ConnectorCommand::Status(args) => {
-            let described = global.admin().await?.describe_connector(&args.name).await;
-            let operation = format!("describe connector {}", args.name);
-            render::connector(
-                &described.map_err(CommandError::cluster(operation))?,
+            let (admin, name) = (global.admin().await?, &args.name);
+            let described = admin.describe_connector_details(name).await;
+            let operation = format!("describe connector {name}");
+            let (connector, details) = described.map_err(CommandError::cluster(operation))?;
+            render::status(
+                &connector,
+                details.last_verification.as_ref(),
                 format,
                 output,
             )?;
@@ -97,6 +101,7 @@ pub(crate) async fn run(
                 return Ok(Exit::Failed);
             }
         }
+        ConnectorCommand::Verify(args) => return verify::run(args, global, output).await,
         ConnectorCommand::Delete(args) => {
             let question = format!(
                 "Delete connector {}, and its replication slot unless slot.drop.on.stop is false (y/n)",

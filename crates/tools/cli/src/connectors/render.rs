@@ -3,7 +3,7 @@
 use flotilla_api_json::{ConnectorBody, DiagnosisBody, connector_phase, finding_level};
 use flotilla_client::WorkName;
 use flotilla_client::admin::{
-    ConnectorDescription, ConnectorFinding, ConnectorState, TableCopy, WorkOwner,
+    ConnectorDescription, ConnectorFinding, ConnectorState, TableCopy, Verification, WorkOwner,
 };
 use serde_json::json;
 
@@ -47,9 +47,19 @@ pub(super) fn connector(
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), CommandError> {
+    status(connector, None, format, output)
+}
+
+/// With the latest verification.
+pub(super) fn status(
+    connector: &ConnectorDescription,
+    verification: Option<&Verification>,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), CommandError> {
     warnings(connector, output);
     if format == OutputFormat::Json {
-        return output.json(&ConnectorBody::for_cli(connector));
+        return output.json(&ConnectorBody::for_cli(connector).with_verification(verification));
     }
     output.line(format_args!(
         "connector {}: {}",
@@ -60,6 +70,9 @@ pub(super) fn connector(
         "owner: {}",
         WorkOwner::name_of(&connector.creator)
     ))?;
+    if let Some(verification) = verification {
+        output.line(super::verify::summary(verification))?;
+    }
     if let Some(state) = &connector.state {
         if !state.detail.is_empty() {
             output.line(one_line(&state.detail))?;

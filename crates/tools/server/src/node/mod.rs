@@ -36,7 +36,7 @@ pub(crate) use survivors::{peer_addresses, peer_connector};
 use std::sync::Arc;
 
 use flotilla_broker::Broker;
-use flotilla_cdc::CaptureConfig;
+use flotilla_cdc::{CaptureConfig, Scratch};
 use flotilla_http::HttpServer;
 use flotilla_ingress::Callers;
 use flotilla_kafka::{KafkaConfig, KafkaListener, KafkaServer};
@@ -233,7 +233,13 @@ fn start_internal_clients(
         secrets_directory: config.secrets_directory.clone(),
         secret_keys: config.secret_keys.clone(),
     };
-    tokio::spawn(run_internal_clients(callers, broker, push, monitor, stop))
+    let scratch = Scratch {
+        directory: config.storage.data_dir.clone(),
+        reserve_bytes: config.storage.disk_reserve_bytes,
+    };
+    tokio::spawn(run_internal_clients(
+        callers, broker, push, scratch, monitor, stop,
+    ))
 }
 
 /// Runs the parts that are clients of the broker: the HTTP port, the text port, push delivery, scheduled
@@ -242,6 +248,7 @@ async fn run_internal_clients(
     callers: Callers,
     broker: Broker,
     push: PushConfig,
+    scratch: Scratch,
     monitor: Arc<Monitor>,
     stop: CancellationToken,
 ) {
@@ -265,6 +272,7 @@ async fn run_internal_clients(
             clock: Arc::clone(&push.clock),
             secrets_directory: push.secrets_directory.clone(),
             secret_keys: push.secret_keys.clone(),
+            scratch,
         };
         tokio::join!(
             monitor.run(client.clone(), Monitored(broker), stop.clone()),

@@ -55,6 +55,13 @@ impl Capture {
     /// Writes the rows of chunks whose bounds are saved, as soon as the stream has what their queries saw. Events can be much
     /// larger than their rows, so each piece waits until the writer has room.
     pub(super) async fn write_copied(&mut self) -> Result<(), CaptureError> {
+        if self
+            .verifier
+            .take_turn(&mut self.stream, &mut self.writer, &mut self.progress)
+            .await?
+        {
+            self.finish_steps();
+        }
         while self.copier.has_chunk()
             && !self.stream.is_in_transaction()
             && self.writer.has_room()
@@ -213,6 +220,8 @@ impl Capture {
             self.copier
                 .note_change(table, begin.transaction, begin.commit, &kind);
         }
+        self.verifier
+            .note_change(&change, &events, &mut self.progress);
         if events.is_empty() {
             return Ok(());
         }

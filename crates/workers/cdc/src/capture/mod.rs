@@ -32,6 +32,7 @@ mod status;
 mod stream;
 mod timer;
 mod upkeep;
+mod verifier;
 mod writer;
 
 use std::sync::Arc;
@@ -58,6 +59,7 @@ use self::status::Status;
 use self::stream::Stream;
 use self::upkeep::Timers;
 pub(crate) use self::upkeep::{asks_for_restart, needs_restart};
+use self::verifier::Verifier;
 use self::writer::Writer;
 use crate::access::OwnedConnector;
 use crate::error::CaptureError;
@@ -94,6 +96,7 @@ pub(crate) struct Capture {
     cleaner: OutboxCleaner,
     status: Status,
     requests: Requests,
+    verifier: Verifier,
     controls: Controls,
     timers: Timers,
 }
@@ -173,6 +176,7 @@ impl Capture {
                     }
                 }
                 Some(()) = self.requests.next_finished() => {}
+                wake = self.verifier.next() => self.verifier.on_wake(wake, &mut self.progress),
             }
         }
     }
@@ -189,6 +193,7 @@ impl Capture {
         while let Some(end) = self.writer.next_stored_step() {
             match end {
                 StepEnd::Captured(position) => self.log_proof.on_stored(position),
+                StepEnd::Turn => self.verifier.on_turn_stored(),
                 StepEnd::Piece(number) => {
                     self.copier.on_piece_stored(number);
                     self.progress.apply(Event::PieceStored { number });

@@ -21,6 +21,7 @@ use super::router::Router;
 use super::status::Status;
 use super::stream::Stream;
 use super::upkeep::Timers;
+use super::verifier::Verifier;
 use super::writer::Writer;
 use super::{Capture, SET_LOCK_TIMEOUT};
 use crate::access::{OwnedConnector, TopicAccess};
@@ -97,6 +98,7 @@ impl Capture {
         let slot = slot_of(&connector, progress.current());
         copier.watch_new_outboxes(progress.current());
         Ok(Self {
+            verifier: Verifier::new(context, &settings, source, &access, report),
             clock: Arc::clone(&context.clock),
             config: options.config,
             connector,

@@ -109,6 +109,7 @@ impl Status {
         let warnings = warnings.into_iter().flatten();
         let warnings = warnings.chain([observed.values.clone(), observed.controls.clone()]);
         let warnings = warnings.chain([observed.server_warning.clone()]);
+        let warnings = warnings.chain(self.report.verifications().warning());
         let warnings = warnings.chain(observed.row_warnings.iter().cloned());
         let warnings = warnings.filter(|warning| !warning.is_empty());
         warnings.collect::<Vec<_>>().join("; ")

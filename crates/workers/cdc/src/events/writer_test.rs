@@ -76,6 +76,7 @@ pub(super) fn settings(format: EventFormat) -> ConnectorSettings {
         heartbeat_topic: Some("__debezium-heartbeat.shop".to_owned()),
         messages: Some(MessageSelection::default()),
         on_error: OnError::Stop,
+        verification: Default::default(),
         lifecycle: flotilla_cdc_config::Lifecycle::default(),
         retained_log: RetainedLog {
             bytes_max: u64::MAX,

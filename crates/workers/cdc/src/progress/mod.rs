@@ -4,6 +4,7 @@
 
 mod control;
 mod stored;
+mod verified;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +14,7 @@ use minicbor::{Decode, Encode};
 
 pub(crate) use self::control::{Control, WrittenPart};
 use self::stored::{HAS_EVIDENCE, Stored};
+pub(crate) use self::verified::{Verified, VerifiedEvent};
 use crate::continuity::{Continuity, Finding};
 use crate::copy_scope::{CopyNote, CopyScope, Rewind};
 
@@ -69,6 +71,9 @@ pub(crate) struct Progress {
     #[n(14)]
     #[cbor(default)]
     pub(crate) continuity: Continuity,
+    #[n(15)]
+    #[cbor(default)]
+    pub(crate) verified: Verified,
     #[n(16)]
     #[cbor(default)]
     pub(crate) control: Control,
@@ -232,6 +237,9 @@ pub(crate) enum Event {
     /// It is saved in another form, see [`Stored`].
     #[n(9)]
     Continuity(#[n(0)] Finding),
+    /// It is saved in another form, too.
+    #[n(15)]
+    Verified(#[n(0)] VerifiedEvent),
     #[n(16)]
     Control(#[n(0)] Control),
 }
@@ -388,6 +396,7 @@ impl flotilla_worker::Progress for Progress {
                 self.earlier.clone_from(earlier);
             }
             Event::Continuity(finding) => self.note(finding),
+            Event::Verified(event) => self.verified.apply(event),
             Event::Control(control) => self.control.clone_from(control),
             Event::CreateSlot { begins } => self.is_creating = *begins,
             Event::NoOutboxes { tables } => {

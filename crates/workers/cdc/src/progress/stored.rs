@@ -3,14 +3,14 @@
 use minicbor::encode::Write;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
-use super::Event;
+use super::{Event, VerifiedEvent};
 use crate::continuity::Finding;
 
 /// Follows the entry of a takeover, where earlier releases ignore it. An owner without it moves the slot and saves no checkpoints.
 pub(super) const HAS_EVIDENCE: &[u8] = b"\x68evidence";
 
-/// Earlier releases skip a whole entry if it has an event of an unknown kind, but they ignore unknown fields. So a finding is saved
-/// as a field of an [`Event::Skip`] without tables.
+/// Earlier releases skip a whole entry if it has an event of an unknown kind, but they ignore unknown fields. So new events are saved
+/// as fields of an [`Event::Skip`] without tables.
 pub(super) struct Stored(pub(super) Event);
 
 #[derive(Encode, Decode)]
@@ -20,7 +20,9 @@ enum Carrier {
         #[n(0)]
         tables: Vec<String>,
         #[n(1)]
-        finding: Finding,
+        finding: Option<Finding>,
+        #[n(2)]
+        verified: Option<VerifiedEvent>,
     },
 }
 
@@ -30,21 +32,32 @@ impl<C> Encode<C> for Stored {
         encoder: &mut Encoder<W>,
         context: &mut C,
     ) -> Result<(), encode::Error<W::Error>> {
-        match &self.0 {
-            Event::Continuity(finding) => {
-                let (tables, finding) = (Vec::new(), finding.clone());
-                Carrier::Skip { tables, finding }.encode(encoder, context)
-            }
-            event => event.encode(encoder, context),
+        let (finding, verified) = match &self.0 {
+            Event::Continuity(finding) => (Some(finding.clone()), None),
+            Event::Verified(event) => (None, Some(event.clone())),
+            event => return event.encode(encoder, context),
+        };
+        let tables = Vec::new();
+        Carrier::Skip {
+            tables,
+            finding,
+            verified,
         }
+        .encode(encoder, context)
     }
 }
 
 impl<'b, C> Decode<'b, C> for Stored {
     fn decode(decoder: &mut Decoder<'b>, context: &mut C) -> Result<Self, decode::Error> {
         let start = decoder.position();
-        if let Ok(Carrier::Skip { finding, .. }) = Carrier::decode(decoder, context) {
-            return Ok(Self(Event::Continuity(finding)));
+        if let Ok(Carrier::Skip {
+            finding, verified, ..
+        }) = Carrier::decode(decoder, context)
+            && let Some(event) = finding
+                .map(Event::Continuity)
+                .or_else(|| verified.map(Event::Verified))
+        {
+            return Ok(Self(event));
         }
         decoder.set_position(start);
         Event::decode(decoder, context).map(Self)
@@ -73,6 +86,25 @@ mod tests {
         assert_eq!(released, [(); 2].map(|()| Released::Skip(Vec::new())));
         let [_, Stored(read)]: [Stored; 2] = minicbor::decode(&bytes).unwrap();
         assert_eq!(read, event);
+    }
+
+    #[test]
+    fn events_of_verifications_and_of_skipped_tables_stay_apart() {
+        let truncate = VerifiedEvent::TruncateSkipped {
+            table: "public.orders".to_owned(),
+            time_ms: 1,
+            lsn: 2,
+        };
+        for event in [
+            Event::Verified(truncate),
+            Event::Skip {
+                tables: vec!["public.orders".to_owned()],
+            },
+        ] {
+            let bytes = minicbor::to_vec(Stored(event.clone())).unwrap();
+            assert!(matches!(minicbor::decode(&bytes), Ok(Event::Skip { .. })));
+            assert_eq!(minicbor::decode::<Stored>(&bytes).unwrap().0, event);
+        }
     }
 
     #[test]

@@ -7,6 +7,7 @@ use flotilla_types::{ErrorCode, WorkName};
 use super::{ConnectorDescription, OffsetChange};
 use crate::ClientError;
 use crate::administration::Admin;
+use crate::administration::Verification;
 
 /// More about a connector.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +21,10 @@ pub struct ConnectorDetails {
     pub exemptions: Vec<(String, String)>,
     /// Takes effect when the connector is resumed.
     pub offset_change: Option<OffsetChange>,
+    /// The latest verification that has ended, without its tables.
+    pub last_verification: Option<Verification>,
+    /// Number of keys that differed, and were not repaired, when their tables were last verified.
+    pub differing_keys: u64,
     /// Selects the defaults of its properties.
     #[doc(hidden)]
     pub generation: u32,
@@ -55,6 +60,7 @@ impl ConnectorDetails {
 
     pub(super) fn read(connector: &v1::Connector) -> Self {
         let exemptions = connector.exemptions.iter();
+        let state = connector.state.as_ref();
         Self {
             activity: match (connector.stopped, connector.paused) {
                 (true, _) => ConnectorActivity::Stopped,
@@ -62,6 +68,10 @@ impl ConnectorDetails {
                 (false, false) => ConnectorActivity::Running,
             },
             is_finished: (connector.state.as_ref()).is_some_and(|state| state.finished),
+            last_verification: state
+                .and_then(|state| state.verification.clone())
+                .map(Verification::read),
+            differing_keys: state.map_or(0, |state| state.differing_keys),
             exemptions: exemptions
                 .map(|one| (one.property.clone(), one.message.clone()))
                 .collect(),

@@ -1,0 +1,187 @@
+//! The `Verifications` service. The node that captures runs a verification, and this one passes the calls on to it.
+
+use flotilla_protocol::{ApiError, VerificationQuestion, connector_progress_topic, v1};
+use flotilla_state::access::{AccessAction, Resource};
+use flotilla_types::{ErrorCode, WorkName};
+
+use super::change::existing;
+use super::{ConnectorService, messages, work_id};
+use crate::api::owners::{allow_secrets, authorize_request};
+use crate::core::audit::Change;
+use crate::core::call::{Access, Audit, Call, Local, LocalCall, route};
+use crate::core::errors;
+use crate::core::origin::Origin;
+use crate::limits::{JOB_QUESTION_BYTES_MAX, VERIFICATION_ID_BYTES_MAX};
+
+/// Long enough for another node to take over the job.
+const REPLY_TIMEOUT_MS: u32 = 25_000;
+
+impl Call for v1::StartVerificationRequest {
+    type Service = ConnectorService;
+    type Response = v1::StartVerificationResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Connector(&self.connector))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::Entry(
+            Change::new("StartVerification", Resource::Job(&self.connector))
+                .with_list("tables", &self.tables)
+                .with("repair", self.repair),
+        )
+    }
+}
+
+impl LocalCall for v1::StartVerificationRequest {
+    async fn handle(
+        mut self,
+        service: &ConnectorService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        if self.rows_per_second == Some(0) {
+            return Err(errors::invalid(
+                "the rate must be at least 1 row per second",
+            ));
+        }
+        let name = find(service, &self.connector).await?;
+        let work = work_id(name.clone());
+        allow_secrets(&service.node, &work, &origin)?;
+        if self.repair {
+            // The caller needs the rights for a new copy. The owner stays, and its rights are checked when events are written.
+            authorize_request(&service.node, &work, "copy ", &origin)?;
+        }
+        if self.id.is_empty() {
+            self.id = format!("{:016x}", rand::random::<u64>());
+        }
+        let id = check_id(self.id.clone())?;
+        let question = VerificationQuestion::Start(self);
+        match ask(service, &name, &question, &origin).await? {
+            Some(started) if started.id == id => Ok(v1::StartVerificationResponse {
+                verification: Some(started),
+            }),
+            Some(_) => Err(ApiError::new(
+                ErrorCode::VersionConflict,
+                format!(
+                    "another verification of connector {name} is running: wait for its end, or end it with `flotilla connector \
+                     verify {name} --cancel`"
+                ),
+            )),
+            None => Err(ApiError::new(
+                ErrorCode::Internal,
+                "the node that captures has not started the verification",
+            )),
+        }
+    }
+}
+
+impl Call for v1::GetVerificationRequest {
+    type Service = ConnectorService;
+    type Response = v1::GetVerificationResponse;
+    type Route = Local;
+
+    /// The response has only the keys of topics that the caller may consume.
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Connector(&self.connector))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::GetVerificationRequest {
+    async fn handle(
+        self,
+        service: &ConnectorService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let name = find(service, &self.connector).await?;
+        let question = VerificationQuestion::Get(check_id(self.id)?);
+        let verification = ask(service, &name, &question, &origin).await?;
+        Ok(v1::GetVerificationResponse { verification })
+    }
+}
+
+impl Call for v1::CancelVerificationRequest {
+    type Service = ConnectorService;
+    type Response = v1::CancelVerificationResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Connector(&self.connector))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::Entry(Change::new(
+            "CancelVerification",
+            Resource::Job(&self.connector),
+        ))
+    }
+}
+
+impl LocalCall for v1::CancelVerificationRequest {
+    async fn handle(
+        self,
+        service: &ConnectorService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let name = find(service, &self.connector).await?;
+        let verification = ask(service, &name, &VerificationQuestion::Cancel, &origin).await?;
+        Ok(v1::CancelVerificationResponse { verification })
+    }
+}
+
+async fn find(service: &ConnectorService, name: &str) -> Result<WorkName, ApiError> {
+    let (node, name) = (&service.node, messages::read_name(name)?);
+    node.refuse_when_stopping()?;
+    node.catch_up().await?;
+    existing(&node.state(), &name)?;
+    node.require_owners("verifications").await?;
+    Ok(name)
+}
+
+fn check_id(id: String) -> Result<String, ApiError> {
+    if id.len() > VERIFICATION_ID_BYTES_MAX {
+        return Err(errors::invalid(format!(
+            "the ID of a verification is limited to {VERIFICATION_ID_BYTES_MAX} bytes"
+        )));
+    }
+    Ok(id)
+}
+
+/// Returns the reply without the keys that the caller may not see.
+async fn ask(
+    service: &ConnectorService,
+    connector: &WorkName,
+    question: &VerificationQuestion,
+    origin: &Origin,
+) -> Result<Option<v1::Verification>, ApiError> {
+    let question = question.to_bytes();
+    if question.len() > JOB_QUESTION_BYTES_MAX {
+        return Err(errors::invalid(
+            "the list of tables is too long: name fewer tables, or none to verify all",
+        ));
+    }
+    let request = v1::AskOwnerRequest {
+        job: connector_progress_topic(connector).to_string(),
+        question,
+        max_wait_ms: REPLY_TIMEOUT_MS,
+    };
+    let reply = route(&*service.jobs, request, Origin::default()).await?;
+    let reply = v1::Verification::from_bytes(&reply.answer);
+    let mut verification = reply.filter(|verification| !verification.id.is_empty());
+    for table in verification.iter_mut().flat_map(|one| &mut one.tables) {
+        let topic = Resource::Topic(&table.topic);
+        if !table.differences.is_empty()
+            && !service
+                .node
+                .may(origin.caller(), AccessAction::Consume, topic)
+        {
+            table.differences.clear();
+            table.keys_hidden = true;
+        }
+    }
+    Ok(verification)
+}

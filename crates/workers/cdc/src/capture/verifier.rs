@@ -1,0 +1,402 @@
+//! Runs the verifications of a connector beside its capture, and gives them their turns in the stream. See
+//! [`verify`](crate::verify).
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use flotilla_cdc_config::{ConnectorSettings, CopyMode};
+use flotilla_postgres::{Lsn, Source};
+use flotilla_protocol::v1::{Verification, VerificationOutcome};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{Interval, MissedTickBehavior};
+
+use super::progress_log::ProgressLog;
+use super::stream::Stream;
+use super::writer::Writer;
+use crate::access::TopicAccess;
+use crate::change::{Change, ChangeKind};
+use crate::context::Context;
+use crate::continuity::Finding;
+use crate::error::CaptureError;
+use crate::event::Event;
+use crate::own_thread::on_own_thread;
+use crate::position::Part;
+use crate::progress::{self, Progress, VerifiedEvent};
+use crate::report::Report;
+use crate::sink::Placement;
+use crate::steps::StepEnd;
+use crate::verify::{
+    Assigned, CaptureLink, CaptureView, Changed, Order, Purpose, Run, Turn, Verifications,
+    remaining, select_tables,
+};
+
+/// Interval between checks of the schedule, and between attempts.
+const TICK: Duration = Duration::from_secs(1);
+/// A table can be altered or truncated while it is repaired after its new copy.
+const TRIES_MAX: u32 = 3;
+
+pub(super) struct Verifier {
+    context: Context,
+    settings: Arc<ConnectorSettings>,
+    source: Source,
+    access: TopicAccess,
+    board: Verifications,
+    ticks: Interval,
+    attempt: Option<Attempt>,
+    /// The turn that waits for the stream.
+    turn: Option<Turn>,
+    /// The replies to turns whose records are not stored yet, in their order.
+    replies: VecDeque<(oneshot::Sender<CaptureView>, CaptureView)>,
+    changed: Weak<Changed>,
+    /// The position of the latest repairs in each topic. A partition takes records only once at each position.
+    repaired_at: BTreeMap<String, Lsn>,
+    /// How often the repair of each table after its new copy has not succeeded.
+    tries: BTreeMap<String, u32>,
+}
+
+struct Attempt {
+    assigned: Assigned,
+    task: JoinSet<Result<Vec<String>, CaptureError>>,
+    turns: mpsc::Receiver<Turn>,
+    /// The latest piece of a copy when it began.
+    last_piece: u64,
+}
+
+pub(super) enum Wake {
+    Tick,
+    Turn(Turn),
+    /// With the tables that have no differences left.
+    Ended(Result<Vec<String>, CaptureError>),
+}
+
+impl Verifier {
+    pub(super) fn new(
+        context: &Context,
+        settings: &Arc<ConnectorSettings>,
+        source: &Source,
+        access: &TopicAccess,
+        report: &Report,
+    ) -> Self {
+        let mut ticks = tokio::time::interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Self {
+            context: context.clone(),
+            settings: Arc::clone(settings),
+            source: source.clone(),
+            access: access.clone(),
+            board: report.verifications().clone(),
+            ticks,
+            attempt: None,
+            turn: None,
+            replies: VecDeque::new(),
+            changed: Weak::new(),
+            repaired_at: BTreeMap::new(),
+            tries: BTreeMap::new(),
+        }
+    }
+
+    /// Cancel safe.
+    pub(super) async fn next(&mut self) -> Wake {
+        let Some(attempt) = &mut self.attempt else {
+            tokio::select! {
+                _ = self.ticks.tick() => {}
+                () = self.board.ordered() => {}
+            }
+            return Wake::Tick;
+        };
+        tokio::select! {
+            Some(turn) = attempt.turns.recv() => Wake::Turn(turn),
+            ended = attempt.task.join_next() => {
+                let failed = || CaptureError::Transient("its task has failed".to_owned());
+                Wake::Ended(ended.and_then(Result::ok).unwrap_or_else(|| Err(failed())))
+            }
+        }
+    }
+
+    pub(super) fn on_wake(&mut self, wake: Wake, progress: &mut ProgressLog) {
+        match wake {
+            Wake::Tick => {
+                if let Some(order) = self.due(progress.current()) {
+                    self.board.start(order);
+                }
+                if let Some(assigned) = self.board.assign() {
+                    self.begin(assigned, progress);
+                }
+            }
+            Wake::Turn(turn) => self.turn = Some(turn),
+            Wake::Ended(ended) => self.on_ended(ended, progress),
+        }
+    }
+
+    /// Notes a change of a table, with the events that it has.
+    pub(super) fn note_change(
+        &self,
+        change: &Change<'_>,
+        events: &[Event],
+        progress: &mut ProgressLog,
+    ) {
+        if let Some(changed) = self.changed.upgrade()
+            && changed.table() == change.table.full_name()
+        {
+            changed.note(change, events);
+        }
+        if matches!(change.kind, ChangeKind::Truncate) && events.is_empty() {
+            progress.apply(progress::Event::Verified(VerifiedEvent::TruncateSkipped {
+                table: change.table.full_name(),
+                time_ms: change.origin.committed_at_micros / 1_000,
+                lsn: change.origin.lsn.get(),
+            }));
+        }
+    }
+
+    /// Gives the verification its turn if the stream has reached it. Must be called before copied rows are written. Returns
+    /// whether a step was added. The stream is not changed, but only a mutable reference to it can be sent between threads.
+    pub(super) async fn take_turn(
+        &mut self,
+        stream: &mut Stream,
+        writer: &mut Writer,
+        progress: &mut ProgressLog,
+    ) -> Result<bool, CaptureError> {
+        if let Some(changed) = self.changed.upgrade()
+            && progress.current().copy_of(changed.table()).is_some()
+        {
+            changed.note_all();
+        }
+        let reached = stream.reached();
+        let is_due = |turn: &mut Turn| {
+            let first = turn.repairs.first().and_then(|(_, events)| events.first());
+            let used = first.and_then(|event| self.repaired_at.get(&event.topic));
+            let has_position = used.is_none_or(|used| reached > *used);
+            !stream.is_in_transaction() && reached >= turn.after && has_position
+        };
+        let Some(turn) = self.turn.take_if(is_due) else {
+            return Ok(false);
+        };
+        let now_ms = (self.context.clock)().as_millis();
+        let step = writer.begin_step(now_ms.saturating_mul(1_000));
+        if let Some(changed) = &turn.changed {
+            self.changed = Arc::downgrade(changed);
+            let repairs = turn
+                .repairs
+                .into_iter()
+                .filter(|(hash, _)| !changed.may_contain(*hash));
+            let events: Vec<_> = repairs.flat_map(|(_, events)| events).collect();
+            if let Some(first) = events.first() {
+                self.repaired_at.insert(first.topic.clone(), reached);
+                // After all transactions so far, and before the next one, which can be committed at `reached`.
+                let placement = Placement {
+                    part: Part::Change {
+                        commit: Lsn::new(reached.get().saturating_sub(1)),
+                        number: u64::MAX,
+                    },
+                    step,
+                    number: 0,
+                    timestamp_ms: now_ms,
+                };
+                writer.write(events, placement, progress).await?;
+            }
+        }
+        writer.end_step(step, StepEnd::Turn);
+        let progress = progress.current();
+        let view = CaptureView {
+            recent: stream.recent_transactions().to_vec(),
+            is_copying: progress.copy_of(&turn.table).is_some(),
+            skipped_truncate: progress
+                .verified
+                .skipped_truncates
+                .get(&turn.table)
+                .copied(),
+        };
+        self.replies.push_back((turn.reply, view));
+        Ok(true)
+    }
+
+    /// All records up to the oldest turn are stored.
+    pub(super) fn on_turn_stored(&mut self) {
+        if let Some((reply, view)) = self.replies.pop_front() {
+            // The verification may have been cancelled.
+            let _ = reply.send(view);
+        }
+    }
+
+    /// The verification that the connector has to start by itself.
+    fn due(&self, progress: &Progress) -> Option<Order> {
+        if !progress.copies.is_empty() || self.settings.copy == CopyMode::InitialOnly {
+            return None;
+        }
+        let order = |purpose, tables, repairs| Order {
+            purpose,
+            tables,
+            repairs,
+            rows_per_second: None,
+        };
+        let stale = progress.continuity.stale_tables();
+        let stale = stale.filter(|table| {
+            self.tries
+                .get(*table)
+                .is_none_or(|tries| *tries < TRIES_MAX)
+                && progress.knows(table)
+        });
+        let stale: Vec<_> = stale.cloned().collect();
+        if !stale.is_empty() {
+            return Some(order(Purpose::AfterCopy, stale, true));
+        }
+        let settings = &self.settings.verification;
+        let interval_ms = i64::try_from(settings.interval?.as_millis()).unwrap_or(i64::MAX);
+        let due_ms = progress
+            .verified
+            .scheduled_at_ms
+            .map(|at| at.saturating_add(interval_ms));
+        let is_due = due_ms.is_none_or(|due_ms| (self.context.clock)().as_millis() >= due_ms);
+        is_due.then(|| order(Purpose::Schedule, Vec::new(), settings.repairs))
+    }
+
+    fn begin(&mut self, assigned: Assigned, progress: &mut ProgressLog) {
+        let current = progress.current();
+        let has_events = |table: &&String| {
+            let (schema, name) = table.split_once('.').unwrap_or_default();
+            !self.settings.is_only_for_signals(schema, name)
+        };
+        let mut captured: Vec<_> = current.tables().filter(has_events).cloned().collect();
+        captured.sort();
+        let tables = if self.settings.copy == CopyMode::InitialOnly {
+            Err("with snapshot.mode=initial_only, the topics do not follow the tables".to_owned())
+        } else {
+            select_tables(&assigned.order.tables, &captured, &self.settings)
+        };
+        let tables = match tables {
+            Ok(tables) => tables,
+            Err(reason) => {
+                let refused = assigned.end(VerificationOutcome::Refused, &reason);
+                if assigned.order.purpose != Purpose::Request {
+                    self.save(&assigned.order, refused, progress);
+                }
+                return;
+            }
+        };
+        let (link, turns) = mpsc::channel(1);
+        let run = Run {
+            context: self.context.clone(),
+            settings: Arc::clone(&self.settings),
+            source: self.source.clone(),
+            access: self.access.clone(),
+            link: CaptureLink(link),
+            assigned: assigned.clone(),
+            partitions: current.partitions.clone(),
+            tables,
+            captured,
+        };
+        let stop = assigned.stop.clone();
+        let running = async move {
+            let ended = stop.run_until_cancelled(Box::pin(run.run())).await;
+            ended.unwrap_or_else(|| Ok(Vec::new()))
+        };
+        let mut task = JoinSet::new();
+        task.spawn(on_own_thread(running));
+        self.attempt = Some(Attempt {
+            last_piece: current.last_piece,
+            assigned,
+            task,
+            turns,
+        });
+    }
+
+    fn on_ended(&mut self, ended: Result<Vec<String>, CaptureError>, progress: &mut ProgressLog) {
+        let Some(Attempt {
+            assigned,
+            last_piece,
+            ..
+        }) = self.attempt.take()
+        else {
+            return;
+        };
+        self.turn = None;
+        self.ticks.reset();
+        let (result, settled) = match ended {
+            Ok(settled) => (assigned.finish(), settled),
+            Err(CaptureError::Transient(reason)) => (assigned.give_up(&reason), Vec::new()),
+            Err(error) => (
+                assigned.end(VerificationOutcome::Failed, &error.to_string()),
+                Vec::new(),
+            ),
+        };
+        // An automatic verification that was cancelled must not begin again at once.
+        let is_automatic = assigned.order.purpose != Purpose::Request;
+        let result = result.or_else(|| self.board.cancelled().filter(|_| is_automatic));
+        let current = progress.current();
+        // A copy in the meantime can have followed another gap.
+        if current.last_piece == last_piece && current.copies.is_empty() {
+            let stale: Vec<_> = current.continuity.stale_tables().cloned().collect();
+            let is_mended = |table: &String| result.is_some() && settled.contains(table);
+            for table in stale.into_iter().filter(is_mended) {
+                self.tries.remove(&table);
+                progress.apply(progress::Event::Continuity(Finding::Repaired { table }));
+            }
+        } else if assigned.order.purpose == Purpose::AfterCopy {
+            return;
+        }
+        self.save(&assigned.order, result, progress);
+    }
+
+    fn save(&mut self, order: &Order, result: Option<Verification>, progress: &mut ProgressLog) {
+        let Some(mut result) = result else {
+            return;
+        };
+        let current = progress.current();
+        if order.purpose == Purpose::AfterCopy {
+            let stale = current.continuity.stale_tables();
+            for table in stale.filter(|table| order.tables.contains(table)) {
+                let is_final = result.outcome() == VerificationOutcome::Failed;
+                let tries = self.tries.entry(table.clone()).or_default();
+                *tries += if is_final { TRIES_MAX } else { 1 };
+            }
+        }
+        let is_incomplete = if order.tables.is_empty() {
+            let mut tables = result.tables.iter();
+            result.outcome() == VerificationOutcome::Failed
+                || result.counts.is_some_and(|counts| counts.unverified > 0)
+                || tables.any(|table| table.outcome() == VerificationOutcome::Incomplete)
+        } else {
+            current.verified.is_schedule_incomplete
+        };
+        let mut differences = current.verified.differences.clone();
+        differences.retain(|table, _| current.knows(table));
+        for table in std::mem::take(&mut result.tables) {
+            match table.counts.as_ref().map(remaining) {
+                Some(0) => differences.remove(&table.table),
+                Some(count) => differences.insert(table.table, count),
+                None => None,
+            };
+        }
+        let (outcome, detail) = (result.outcome().as_str_name(), &result.detail);
+        tracing::info!(
+            slot = self.settings.slot,
+            outcome,
+            detail,
+            "a verification has ended"
+        );
+        let scheduled_at_ms = match order.purpose {
+            Purpose::Schedule => result.finished_at_ms,
+            Purpose::Request | Purpose::AfterCopy => current.verified.scheduled_at_ms,
+        };
+        progress.apply(progress::Event::Verified(VerifiedEvent::Ended {
+            last: result.to_bytes().into(),
+            scheduled_at_ms,
+            differences,
+            is_schedule_incomplete: self.settings.verification.interval.is_some() && is_incomplete,
+        }));
+        self.board.restore(&progress.current().verified);
+    }
+}
+
+impl Drop for Verifier {
+    fn drop(&mut self) {
+        if let Some(attempt) = &self.attempt {
+            attempt
+                .assigned
+                .give_up("the connector has connected to its database again");
+        }
+    }
+}

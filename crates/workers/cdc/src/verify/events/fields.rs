@@ -1,0 +1,134 @@
+//! The fields of the rows in events, and the checksums of their values.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, Hasher, RandomState};
+
+use flotilla_json::unquoted;
+
+use super::json::members;
+
+/// In place of a checksum: the event does not have the field.
+pub(crate) const ABSENT: u32 = 0;
+/// In place of a checksum: PostgreSQL has not sent this large value again.
+pub(crate) const UNCHANGED: u32 = 1;
+const CHECKSUM_BYTES: usize = size_of::<u32>();
+/// More than a table can have columns. Flattened documents can have any number of fields.
+const FIELDS_MAX: usize = 2_000;
+
+/// The fields that the rows of a table have had so far. Each has a place in the list of checksums of a row.
+#[derive(Default)]
+pub(crate) struct Fields {
+    fields: Vec<Field>,
+    places: HashMap<Vec<u8>, usize>,
+    /// Differs between verifications, so that two values do not collide twice.
+    hasher: RandomState,
+}
+
+struct Field {
+    /// As it is written in JSON.
+    name: Vec<u8>,
+    /// It describes the change and not the row.
+    is_ignored: bool,
+    /// What events contain for an unchanged large value.
+    placeholder: Option<Vec<u8>>,
+}
+
+impl Fields {
+    /// Adds the fields of a row of the table. Returns false if there are too many.
+    pub(super) fn learn(&mut self, row: &[u8]) -> bool {
+        let mut names = members(row).enumerate();
+        names.all(|(expected, (name, _))| self.place(name, expected).is_some() || self.add(name))
+    }
+
+    pub(super) fn ignore(&mut self, name: &[u8]) {
+        if let Some(place) = self.places.get(name) {
+            self.fields[*place].is_ignored = true;
+        } else if self.add(name) {
+            self.ignore(name);
+        }
+    }
+
+    pub(super) fn set_placeholder(&mut self, name: &[u8], placeholder: &[u8]) {
+        if let Some(place) = self.places.get(name) {
+            self.fields[*place].placeholder = Some(placeholder.to_vec());
+        }
+    }
+
+    /// Replaces `out` with the checksums of a row. Fields that the table does not have are left out: their columns were dropped
+    /// or excluded. Returns the number of the other fields.
+    pub(super) fn write(&self, row: &[u8], out: &mut Vec<u8>) -> usize {
+        out.clear();
+        out.resize(self.fields.len() * CHECKSUM_BYTES, 0);
+        let mut known = 0;
+        for (expected, (name, value)) in members(row).enumerate() {
+            let Some(place) = self.place(name, expected) else {
+                continue;
+            };
+            let field = &self.fields[place];
+            if field.is_ignored {
+                continue;
+            }
+            known += 1;
+            if field.placeholder.as_deref() == Some(value) {
+                set(out, place, UNCHANGED);
+            } else {
+                let mut hasher = self.hasher.build_hasher();
+                hasher.write(value);
+                set(out, place, (hasher.finish() as u32).max(UNCHANGED + 1));
+            }
+        }
+        known
+    }
+
+    /// `names` is a JSON array.
+    pub(super) fn mark_unchanged(&self, names: &[u8], out: &mut [u8]) {
+        let names: Vec<String> = serde_json::from_slice(names).unwrap_or_default();
+        for name in names {
+            if let Some(place) = self.places.get(&written(&name)) {
+                set(out, *place, UNCHANGED);
+            }
+        }
+    }
+
+    pub(crate) fn name(&self, place: usize) -> String {
+        let name = String::from_utf8_lossy(&self.fields[place].name);
+        unquoted(&format!("\"{name}\""))
+    }
+
+    /// Most events have the fields in the same order, which saves a lookup.
+    fn place(&self, name: &[u8], expected: usize) -> Option<usize> {
+        match self.fields.get(expected) {
+            Some(field) if field.name == name => Some(expected),
+            _ => self.places.get(name).copied(),
+        }
+    }
+
+    fn add(&mut self, name: &[u8]) -> bool {
+        if self.fields.len() >= FIELDS_MAX {
+            return false;
+        }
+        self.places.insert(name.to_vec(), self.fields.len());
+        self.fields.push(Field {
+            name: name.to_vec(),
+            is_ignored: false,
+            placeholder: None,
+        });
+        true
+    }
+}
+
+/// The checksums in what [`Fields::write`] has written.
+pub(crate) fn checksums(row: &[u8]) -> impl Iterator<Item = u32> {
+    let (checksums, _) = row.as_chunks::<CHECKSUM_BYTES>();
+    checksums.iter().map(|bytes| u32::from_le_bytes(*bytes))
+}
+
+/// A name as it is written between the quotes in JSON.
+pub(super) fn written(name: &str) -> Vec<u8> {
+    let quoted = flotilla_json::quoted(name);
+    quoted.as_bytes()[1..quoted.len() - 1].to_vec()
+}
+
+fn set(out: &mut [u8], place: usize, checksum: u32) {
+    out[place * CHECKSUM_BYTES..][..CHECKSUM_BYTES].copy_from_slice(&checksum.to_le_bytes());
+}

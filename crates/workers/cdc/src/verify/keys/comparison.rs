@@ -1,0 +1,262 @@
+//! Decides for each key whether a table and its topic agree. This is a state machine without I/O.
+
+use std::collections::HashMap;
+
+use super::entry::{Content, Entry, Stamp};
+use crate::verify::events::{ABSENT, Deletes, UNCHANGED, checksums};
+
+/// What can explain a difference.
+#[derive(Clone, Debug)]
+pub(crate) struct Rules {
+    /// For each partition, its end before the first row was read.
+    pub(crate) began_at: Vec<u64>,
+    /// For each partition, the first offset that it still has. Earlier records may have been read before they expired.
+    pub(crate) log_start: Vec<u64>,
+    /// The latest truncate in the topic.
+    pub(crate) truncate: Option<Stamp>,
+    /// The latest truncate for which the connector has written nothing.
+    pub(crate) skipped_truncate: Option<Stamp>,
+    pub(crate) skips_inserts: bool,
+    pub(crate) skips_updates: bool,
+    pub(crate) deletes: Deletes,
+    /// The connector has had to copy all rows that were older than itself.
+    pub(crate) is_copied: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Equal,
+    Missing {
+        chunk: u32,
+    },
+    /// With the places of the fields that differ.
+    Different {
+        chunk: u32,
+        fields: Vec<usize>,
+    },
+    LeftOver,
+    Changed,
+    Expired,
+    Skipped,
+    /// The row has no record, and the connector was told not to copy it.
+    NotCopied,
+    /// The latest event does not have these fields.
+    LacksFields(Vec<usize>),
+    /// No event has these large values.
+    LacksValues(Vec<usize>),
+    /// This many rows have the key.
+    Shared(u64),
+    /// The table has no such row, but its delete would not be recognised.
+    MaybeDeleted,
+}
+
+/// The keys of one range.
+pub(crate) struct Comparison<'a> {
+    rules: &'a Rules,
+    keys: HashMap<Box<[u8]>, Key>,
+}
+
+#[derive(Default)]
+struct Key {
+    row: Option<TableRow>,
+    row_count: u64,
+    latest: Option<(Stamp, State)>,
+    /// The latest update that has given its row another key.
+    moved: Option<Stamp>,
+    /// It has a record that was written during the verification.
+    is_changed: bool,
+}
+
+struct TableRow {
+    chunk: u32,
+    partition: u32,
+    checksums: Box<[u8]>,
+}
+
+enum State {
+    Row(Box<[u8]>),
+    Deleted,
+    Unreadable,
+}
+
+impl Rules {
+    fn is_new(&self, stamp: &Stamp) -> bool {
+        stamp.offset >= offset_of(&self.began_at, stamp.partition)
+    }
+}
+
+impl<'a> Comparison<'a> {
+    pub(crate) fn new(rules: &'a Rules, capacity: usize) -> Self {
+        Self {
+            rules,
+            keys: HashMap::with_capacity(capacity),
+        }
+    }
+
+    /// The records of each partition must be added in their order.
+    pub(crate) fn add(&mut self, entry: &Entry<'_>) {
+        match self.keys.get_mut(entry.key()) {
+            Some(key) => key.add(entry, self.rules),
+            None => {
+                let mut key = Key::default();
+                key.add(entry, self.rules);
+                self.keys.insert(entry.key().into(), key);
+            }
+        }
+    }
+
+    /// Keys that neither side has a row for are left out.
+    pub(crate) fn verdicts(&self) -> impl Iterator<Item = (&[u8], Verdict)> {
+        let keys = self.keys.iter();
+        keys.filter_map(|(name, key)| Some((&**name, key.verdict(self.rules)?)))
+    }
+}
+
+impl Key {
+    fn add(&mut self, entry: &Entry<'_>, rules: &Rules) {
+        let (stamp, content) = match *entry {
+            Entry::Row {
+                chunk,
+                partition,
+                checksums,
+                ..
+            } => {
+                let checksums = checksums.into();
+                self.row = Some(TableRow {
+                    chunk,
+                    partition,
+                    checksums,
+                });
+                self.row_count += 1;
+                return;
+            }
+            Entry::Record { stamp, content, .. } => (stamp, content),
+        };
+        self.is_changed |= rules.is_new(&stamp);
+        if stamp.offset < offset_of(&rules.log_start, stamp.partition) {
+            return;
+        }
+        let state = match content {
+            Content::Moved => {
+                if self.moved.is_none_or(|moved| stamp.is_after(&moved)) {
+                    self.moved = Some(stamp);
+                }
+                return;
+            }
+            Content::Checksums(checksums) => State::Row(self.completed(checksums)),
+            Content::Deleted => State::Deleted,
+            Content::Unreadable => State::Unreadable,
+        };
+        if self
+            .latest
+            .as_ref()
+            .is_none_or(|(latest, _)| stamp.is_after(latest))
+        {
+            self.latest = Some((stamp, state));
+        }
+    }
+
+    /// With the large values of the previous event in place of unchanged ones, as a consumer keeps them.
+    fn completed(&self, new: &[u8]) -> Box<[u8]> {
+        match &self.latest {
+            Some((_, State::Row(old))) if checksums(new).any(|checksum| checksum == UNCHANGED) => {
+                let mut old = checksums(old);
+                let merged = checksums(new).map(|checksum| match (checksum, old.next()) {
+                    (UNCHANGED, Some(old)) if old != ABSENT => old,
+                    _ => checksum,
+                });
+                merged.flat_map(u32::to_le_bytes).collect()
+            }
+            _ => new.into(),
+        }
+    }
+
+    fn verdict(&self, rules: &Rules) -> Option<Verdict> {
+        let removals = [self.moved, rules.truncate].into_iter().flatten();
+        let live = self.latest.as_ref().filter(|(stamp, state)| {
+            !matches!(state, State::Deleted)
+                && removals.clone().all(|removal| stamp.is_after(&removal))
+        });
+        let verdict = match (&self.row, live) {
+            (None, None) => return None,
+            _ if self.row_count > 1 => Verdict::Shared(self.row_count),
+            (Some(row), None) => self.without_record(row, rules),
+            (Some(row), Some((stamp, state))) => compare(row, stamp, state, rules),
+            (None, Some((stamp, _))) => without_row(stamp, rules),
+        };
+        let is_changed = self.is_changed
+            || rules
+                .truncate
+                .is_some_and(|truncate| rules.is_new(&truncate));
+        Some(if is_changed && verdict != Verdict::Equal {
+            Verdict::Changed
+        } else {
+            verdict
+        })
+    }
+
+    fn without_record(&self, row: &TableRow, rules: &Rules) -> Verdict {
+        let has_none = self.latest.is_none();
+        if rules.skips_inserts {
+            Verdict::Skipped
+        } else if has_none && offset_of(&rules.log_start, row.partition) > 0 {
+            Verdict::Expired
+        } else if has_none && !rules.is_copied {
+            Verdict::NotCopied
+        } else {
+            Verdict::Missing { chunk: row.chunk }
+        }
+    }
+}
+
+fn without_row(stamp: &Stamp, rules: &Rules) -> Verdict {
+    match rules.deletes {
+        _ if is_before_skipped_truncate(stamp, rules) => Verdict::Skipped,
+        Deletes::Skipped => Verdict::Skipped,
+        Deletes::Unrecognisable => Verdict::MaybeDeleted,
+        Deletes::Written => Verdict::LeftOver,
+    }
+}
+
+fn compare(row: &TableRow, stamp: &Stamp, state: &State, rules: &Rules) -> Verdict {
+    let (mut different, mut absent, mut unchanged) = (Vec::new(), Vec::new(), Vec::new());
+    if let State::Row(record) = state {
+        let mut record = checksums(record);
+        for (place, expected) in checksums(&row.checksums).enumerate() {
+            match record.next().unwrap_or(ABSENT) {
+                found if found == expected || expected == ABSENT => {}
+                ABSENT => absent.push(place),
+                UNCHANGED => unchanged.push(place),
+                _ => different.push(place),
+            }
+        }
+    }
+    if !different.is_empty() || matches!(state, State::Unreadable) {
+        let hides_removal =
+            rules.deletes == Deletes::Skipped || is_before_skipped_truncate(stamp, rules);
+        if rules.skips_updates || (rules.skips_inserts && hides_removal) {
+            return Verdict::Skipped;
+        }
+        Verdict::Different {
+            chunk: row.chunk,
+            fields: different,
+        }
+    } else if !absent.is_empty() {
+        Verdict::LacksFields(absent)
+    } else if !unchanged.is_empty() {
+        Verdict::LacksValues(unchanged)
+    } else {
+        Verdict::Equal
+    }
+}
+
+fn is_before_skipped_truncate(stamp: &Stamp, rules: &Rules) -> bool {
+    rules
+        .skipped_truncate
+        .is_some_and(|truncate| !stamp.is_later_than(&truncate))
+}
+
+/// Partitions that were added during the verification were empty before.
+fn offset_of(offsets: &[u64], partition: u32) -> u64 {
+    offsets.get(partition as usize).copied().unwrap_or_default()
+}

@@ -1,0 +1,198 @@
+//! The verdicts for histories of changes, with and without a loss.
+
+use std::collections::BTreeMap;
+
+use proptest::prelude::*;
+
+use super::{Comparison, Content, Entry, Rules, Stamp, Verdict};
+use crate::verify::events::{ABSENT, Deletes, UNCHANGED};
+
+const PARTITIONS: u32 = 3;
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    Write(u8),
+    /// An update that leaves the large value alone.
+    Touch(u8),
+    Delete(u8),
+    Move(u8, u8),
+    Truncate,
+}
+
+/// A table of two columns, and the records of its changes.
+#[derive(Default)]
+struct Model {
+    table: BTreeMap<u8, [u32; 2]>,
+    records: Vec<(u8, Stamp, Option<[u32; 2]>, bool)>,
+    ends: [u64; PARTITIONS as usize],
+    truncate: Option<Stamp>,
+    clock: u32,
+}
+
+impl Model {
+    fn apply(&mut self, step: Step) {
+        self.clock += 1;
+        let value = self.clock + UNCHANGED;
+        match step {
+            Step::Write(key) => self.write(key, [value, value]),
+            Step::Touch(key) if self.table.contains_key(&key) => {
+                self.table.entry(key).and_modify(|row| row[0] = value);
+                let stamp = self.stamp(key);
+                self.records
+                    .push((key, stamp, Some([value, UNCHANGED]), false));
+            }
+            Step::Delete(key) if self.table.remove(&key).is_some() => {
+                let stamp = self.stamp(key);
+                self.records.push((key, stamp, None, false));
+            }
+            Step::Move(from, to) if !self.table.contains_key(&to) => {
+                if let Some(row) = self.table.remove(&from) {
+                    self.write(to, row);
+                    let stamp = self.records.last().unwrap().1;
+                    self.records.push((from, stamp, None, true));
+                }
+            }
+            Step::Truncate => {
+                self.table.clear();
+                self.truncate = Some(self.stamp(0));
+            }
+            Step::Touch(_) | Step::Delete(_) | Step::Move(..) => {}
+        }
+    }
+
+    fn write(&mut self, key: u8, row: [u32; 2]) {
+        self.table.insert(key, row);
+        let stamp = self.stamp(key);
+        self.records.push((key, stamp, Some(row), false));
+    }
+
+    fn stamp(&mut self, key: u8) -> Stamp {
+        let partition = u32::from(key) % PARTITIONS;
+        self.ends[partition as usize] += 1;
+        Stamp {
+            partition,
+            offset: self.ends[partition as usize] - 1,
+            // Several changes have one time.
+            time_ms: (self.clock / 4).into(),
+            lsn: Some(self.clock.into()),
+            is_copy: false,
+        }
+    }
+
+    fn rules(&self) -> Rules {
+        Rules {
+            began_at: self.ends.to_vec(),
+            log_start: Vec::new(),
+            truncate: self.truncate,
+            skipped_truncate: None,
+            skips_inserts: false,
+            skips_updates: false,
+            deletes: Deletes::Written,
+            is_copied: true,
+        }
+    }
+
+    fn verdicts(&self, table: &BTreeMap<u8, [u32; 2]>, rules: &Rules) -> BTreeMap<u8, Verdict> {
+        let bytes = |row: [u32; 2]| row.map(u32::to_le_bytes).concat();
+        let mut comparison = Comparison::new(rules, 0);
+        for (key, row) in table {
+            comparison.add(&Entry::Row {
+                key: &[*key],
+                chunk: 0,
+                partition: u32::from(*key) % PARTITIONS,
+                checksums: &bytes(*row),
+            });
+        }
+        let mut records = self.records.clone();
+        records.sort_by_key(|(_, stamp, ..)| stamp.partition);
+        for (key, stamp, row, is_moved) in records {
+            let checksums = row.map(bytes);
+            let content = match &checksums {
+                Some(checksums) => Content::Checksums(checksums),
+                None if is_moved => Content::Moved,
+                None => Content::Deleted,
+            };
+            comparison.add(&Entry::Record {
+                key: &[key],
+                stamp,
+                content,
+            });
+        }
+        comparison
+            .verdicts()
+            .map(|(key, verdict)| (key[0], verdict))
+            .collect()
+    }
+}
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let step = prop_oneof![
+        8 => (0..6_u8).prop_map(Step::Write),
+        4 => (0..6_u8).prop_map(Step::Touch),
+        3 => (0..6_u8).prop_map(Step::Delete),
+        3 => (0..6_u8, 0..6_u8).prop_map(|(from, to)| Step::Move(from, to)),
+        1 => Just(Step::Truncate),
+    ];
+    prop::collection::vec(step, 0..30)
+}
+
+fn model(steps: &[Step]) -> Model {
+    let mut model = Model::default();
+    steps.iter().for_each(|step| model.apply(*step));
+    model
+}
+
+proptest! {
+    #[test]
+    fn changes_during_a_verification_are_no_differences(earlier in steps(), during in steps()) {
+        let mut model = model(&earlier);
+        let mut rules = model.rules();
+        // Each key is read at another moment.
+        let mut read = model.table.clone();
+        for (index, step) in during.into_iter().enumerate() {
+            model.apply(step);
+            let key = (index % 7) as u8;
+            read.remove(&key);
+            read.extend(model.table.get(&key).map(|row| (key, *row)));
+        }
+        rules.truncate = model.truncate;
+        for (key, verdict) in model.verdicts(&read, &rules) {
+            prop_assert!(matches!(verdict, Verdict::Equal | Verdict::Changed), "{key}: {verdict:?}");
+        }
+    }
+
+    #[test]
+    fn lost_changes_are_exactly_the_differences(captured in steps(), lost in steps()) {
+        let model = model(&captured);
+        let table = self::model(&[captured, lost].concat()).table;
+        let verdicts = model.verdicts(&table, &model.rules());
+        for key in 0..6 {
+            let verdict = verdicts.get(&key);
+            let is_right = match (table.get(&key), model.table.get(&key)) {
+                (None, None) => verdict.is_none(),
+                (Some(_), None) => matches!(verdict, Some(Verdict::Missing { .. })),
+                (None, Some(_)) => verdict == Some(&Verdict::LeftOver),
+                (Some(row), Some(known)) if row == known => verdict == Some(&Verdict::Equal),
+                (Some(_), Some(_)) => matches!(verdict, Some(Verdict::Different { .. })),
+            };
+            prop_assert!(is_right, "{key}: {verdict:?}");
+        }
+    }
+}
+
+#[test]
+fn values_that_no_event_has_are_not_equal() {
+    let mut model = model(&[Step::Write(0), Step::Touch(0), Step::Write(1)]);
+    model.records[2].2.as_mut().unwrap()[1] = ABSENT;
+    let mut rules = model.rules();
+    rules.log_start = vec![1, 0, 1];
+    let mut table = model.table.clone();
+    table.extend([(2, [9, 9]), (4, [9, 9])]);
+    let expected = [
+        (0, Verdict::LacksValues(vec![1])),
+        (1, Verdict::LacksFields(vec![1])),
+        (2, Verdict::Expired),
+        (4, Verdict::Missing { chunk: 0 }),
+    ];
+    assert_eq!(model.verdicts(&table, &rules), expected.into());
+}

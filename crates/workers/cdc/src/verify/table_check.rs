@@ -1,0 +1,243 @@
+//! The verification of one table, from the first query to the last repair.
+
+use std::sync::Arc;
+
+use flotilla_cdc_config::{ConnectorSettings, CopyMode, Operation};
+use flotilla_client::{OffsetSpec, TopicName};
+use flotilla_postgres::Lsn;
+use flotilla_protocol::v1::TableVerification;
+
+use super::board::Assigned;
+use super::events::Deletes;
+use super::keys::{RANGES, Rules, Stamp};
+use super::repair::{Batch, Differences, Repair};
+use super::result::{Tally, remaining};
+use super::scan::Scan;
+use super::table_reader::{KeyRange, TableReader};
+use super::topic_reader::{TopicReader, offsets};
+use super::turn::{CaptureLink, CaptureView, Changed};
+use crate::change::Table;
+use crate::context::Context;
+use crate::error::CaptureError;
+
+pub(super) const IS_COPYING: &str = "it is being copied: verify it when the copy is complete";
+const IS_ALTERED: &str = "its definition has changed during the verification: verify it again";
+
+pub(super) struct TableCheck<'a> {
+    pub(super) context: &'a Context,
+    pub(super) settings: &'a ConnectorSettings,
+    pub(super) link: &'a CaptureLink,
+    pub(super) assigned: &'a Assigned,
+    pub(super) tables: &'a mut TableReader,
+    pub(super) table: Arc<Table>,
+    pub(super) topic: TopicName,
+    pub(super) deletes: Deletes,
+    pub(super) scan: Scan,
+    pub(super) tally: Tally,
+}
+
+impl TableCheck<'_> {
+    /// The inner error says why the table cannot be verified at present.
+    pub(super) async fn run(
+        mut self,
+    ) -> Result<Result<TableVerification, &'static str>, CaptureError> {
+        let (name, client) = (self.table.full_name(), &self.context.client);
+        let began_at = offsets(client, &self.topic, OffsetSpec::Latest).await?;
+        // The queries must see all changes that are before these offsets.
+        let view = self.link.pass(&name, Lsn::default()).await?;
+        if view.is_copying {
+            return Ok(Err(IS_COPYING));
+        }
+        self.tables.expected = view.recent;
+        let Some((chunks, position)) = self.read_table().await? else {
+            return Ok(Err(IS_ALTERED));
+        };
+        self.show("waiting until the connector has stored the latest changes");
+        let mut view = self.link.pass(&name, position).await?;
+        let mut reader = TopicReader::new(client.clone(), self.topic.clone(), Vec::new());
+        self.read_topic(&mut reader).await?;
+        let changed = self
+            .assigned
+            .order
+            .repairs
+            .then(|| Arc::new(Changed::new(&name)));
+        if changed.is_some() {
+            // Each later change is then either in the comparison, or keeps its row from being repaired.
+            let was_copying = view.is_copying;
+            view = self
+                .link
+                .take_turn(&name, position, changed.clone(), Vec::new())
+                .await?;
+            view.is_copying |= was_copying;
+            self.tables.expected.clone_from(&view.recent);
+            self.read_topic(&mut reader).await?;
+        }
+        if view.is_copying {
+            return Ok(Err(IS_COPYING));
+        }
+        let rules = self.rules(began_at, reader.log_start(), &view);
+        let differences = self.compare(&rules).await?;
+        if let Some(changed) = changed {
+            self.repair(changed, &differences, &chunks, position)
+                .await?;
+        }
+        let (fields, unwritable) = (self.scan.reader.fields(), self.scan.unwritable);
+        Ok(Ok(self.tally.finish(
+            &name,
+            self.topic.as_str(),
+            fields,
+            unwritable,
+        )))
+    }
+
+    /// Returns the bounds of the chunks, and a position after all that the queries saw. `None` if the table has changed.
+    async fn read_table(&mut self) -> Result<Option<(Vec<KeyRange>, Lsn)>, CaptureError> {
+        let name = self.table.full_name();
+        let (mut chunks, mut after) = (Vec::new(), Vec::new());
+        let mut query = self.tables.query(&name, KeyRange::default());
+        loop {
+            let read = query.chunk().await?;
+            let Some((chunk, _memory)) = read.filter(|(chunk, _)| chunk.table == self.table) else {
+                return Ok(None);
+            };
+            let end = chunk
+                .rows
+                .last()
+                .map(|row| self.table.key_of(row))
+                .unwrap_or_default();
+            let next = (!chunk.is_last).then(|| {
+                let after = chunk.next_after();
+                self.tables.query(
+                    &name,
+                    KeyRange {
+                        after,
+                        end: Vec::new(),
+                    },
+                )
+            });
+            self.scan.add_rows(chunks.len() as u32, &chunk.rows)?;
+            let after = std::mem::replace(&mut after, end.clone());
+            chunks.push(KeyRange { after, end });
+            self.tally.counts.rows += chunk.rows.len() as u64;
+            let rows = self.tally.counts.rows;
+            self.show(&format!(
+                "{rows} of about {} rows are read",
+                chunk.rows_estimated.max(rows)
+            ));
+            match next {
+                Some(next) => query = next,
+                None => return Ok(Some((chunks, chunk.seen_at))),
+            }
+        }
+    }
+
+    async fn read_topic(&mut self, reader: &mut TopicReader) -> Result<(), CaptureError> {
+        let reading = reader.read(|records| {
+            self.tally.counts.records += records.len() as u64;
+            self.show(&format!(
+                "{} records of {} are read",
+                self.tally.counts.records, self.topic
+            ));
+            self.scan.add_records(records)
+        });
+        reading.await
+    }
+
+    fn rules(&self, began_at: Vec<u64>, log_start: &[u64], view: &CaptureView) -> Rules {
+        let (settings, name) = (self.settings, self.table.full_name());
+        Rules {
+            began_at,
+            log_start: log_start.to_vec(),
+            truncate: self.scan.truncate,
+            skipped_truncate: view.skipped_truncate.map(|(time_ms, lsn)| Stamp {
+                time_ms,
+                lsn: Some(lsn),
+                ..Stamp::default()
+            }),
+            skips_inserts: settings.skipped.contains(&Operation::Insert),
+            skips_updates: settings.skipped.contains(&Operation::Update),
+            // A key without a row could be that of a row without an event.
+            deletes: match self.deletes {
+                Deletes::Written if self.scan.unwritable > 0 => Deletes::Unrecognisable,
+                deletes => deletes,
+            },
+            is_copied: settings.copy != CopyMode::Never
+                && !settings.skipped.contains(&Operation::Read)
+                && settings.copies.includes(&name)
+                && settings.copies.statement(&name).is_none(),
+        }
+    }
+
+    async fn compare(&mut self, rules: &Rules) -> Result<Differences, CaptureError> {
+        let mut differences = Differences::new(self.context.scratch.clone());
+        for range in 0..RANGES {
+            for comparison in self.scan.comparisons(range, rules) {
+                for (key, verdict) in comparison?.verdicts() {
+                    self.tally.add(key, &verdict, self.scan.reader.fields());
+                    if self.assigned.order.repairs {
+                        differences.add(key, &verdict)?;
+                    }
+                }
+            }
+            self.show(&format!(
+                "{} of {RANGES} ranges of keys are compared",
+                range + 1
+            ));
+            // Lets a cancellation take effect.
+            tokio::task::yield_now().await;
+        }
+        Ok(differences)
+    }
+
+    async fn repair(
+        &mut self,
+        changed: Arc<Changed>,
+        differences: &Differences,
+        chunks: &[KeyRange],
+        position: Lsn,
+    ) -> Result<(), CaptureError> {
+        let (name, assigned, counts) = (
+            self.table.full_name(),
+            self.assigned,
+            &mut self.tally.counts,
+        );
+        let total = remaining(counts);
+        let mut on_repaired = |count| {
+            counts.repaired += count;
+            assigned.show(
+                format!("{name}: {} of {total} keys are repaired", counts.repaired),
+                counts,
+            );
+        };
+        let repair = Repair {
+            context: self.context,
+            link: self.link,
+            tables: self.tables,
+            table: &self.table,
+            topic: &self.topic,
+            changed: Arc::clone(&changed),
+            batch: Batch::default(),
+            on_repaired: &mut on_repaired,
+        };
+        repair
+            .run(&mut self.scan, differences, chunks, position)
+            .await?;
+        let count = remaining(&self.tally.counts);
+        if count > 0 {
+            let reason = if changed.is_exact() {
+                "the topic has refused their events (see the dead-letter topic), or no delete can be made from their keys"
+            } else {
+                "the table was truncated, copied or altered meanwhile, or too many of its rows have changed: repair it again"
+            };
+            self.tally
+                .notes
+                .push(format!("not repaired: {count} keys, because {reason}"));
+        }
+        Ok(())
+    }
+
+    fn show(&self, activity: &str) {
+        let detail = format!("{}: {activity}", self.table.full_name());
+        self.assigned.show(detail, &self.tally.counts);
+    }
+}
