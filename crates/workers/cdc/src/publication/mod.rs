@@ -61,6 +61,18 @@ pub(crate) struct Published {
     pub(crate) left_out: String,
 }
 
+impl Published {
+    /// Adds the warnings to the reason of a stop. A table can have a gap because the connector has withdrawn it.
+    pub(crate) fn explain(&self, error: CaptureError) -> CaptureError {
+        match error {
+            CaptureError::Permanent(reason) if !self.left_out.is_empty() => {
+                CaptureError::Permanent(format!("{reason}; {}", self.left_out))
+            }
+            error => error,
+        }
+    }
+}
+
 /// Creates the publication, or adds the selected tables that it lacks. Tables whose writers would suffer are left out.
 pub(crate) async fn publish(
     session: &Session,

@@ -204,17 +204,13 @@ impl<'a> Survey<'a> {
                 !has_all_tables || !has_partitions || roots.next().is_some()
             }
         };
-        let needs_stored = |table: &CatalogTable| table.is_identified_by_any(&table.stored_columns);
-        let needs_stored = match has_all_tables {
-            true => self.catalog.tables().any(needs_stored),
-            false => selected.iter().copied().any(needs_stored),
-        };
         Publication {
             has_all_tables,
             is_owned: true,
             is_own: true,
             via_root,
-            has_stored_columns: self.catalog.version >= GENERATED_VERSION && needs_stored,
+            // A replica identity can get a generated column at any time, and updates fail unless it is published.
+            has_stored_columns: self.catalog.version >= GENERATED_VERSION,
             operations: OPERATIONS.iter().map(|(operation, _)| *operation).collect(),
             ..Publication::default()
         }

@@ -131,8 +131,8 @@ impl TableProof {
             (table.clone(), since.unwrap_or(survey.after))
         });
         self.undecided = undecided.collect();
-        self.follow(plan, session, check.delivered, progress)
-            .await?;
+        let followed = self.follow(plan, session, check.delivered, progress).await;
+        followed.map_err(|error| published.explain(error))?;
         if is_clean {
             self.checked = survey.before;
             if let Some((log, _)) = stream {
