@@ -65,7 +65,7 @@ pub(crate) async fn verification(client: &Client, options: &VerifyOptions) -> Ve
 /// The exit code, and the result or the error.
 async fn verify(cluster: &Cluster, options: &str) -> (i32, Value) {
     let bootstrap = cluster.bootstrap_argument();
-    let command = format!("connector verify shop -o json --bootstrap {bootstrap} {options}");
+    let command = format!("connector verify shop -o json {bootstrap} {options}");
     let outcome = flotilla(&command.split_whitespace().collect::<Vec<_>>(), "").await;
     let result = serde_json::from_str(&outcome.stdout).unwrap_or_else(|_| outcome.stderr.into());
     (outcome.code.unwrap(), result)

@@ -5,8 +5,8 @@ use std::cell::RefCell;
 use super::MACHINE;
 use crate::{HistoryOptions, HistoryVerdict, run_histories};
 
-/// Histories with little waiting: harmless ones, and some that stop the connector.
-const SEEDS: [u64; 4] = [1, 2, 3, 4];
+/// Histories with little waiting: two harmless ones, a failover that loses changes, and a table that is away for a while.
+const SEEDS: [u64; 4] = [8, 14, 19, 20];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn capture_histories_end_equal_or_stopped() {

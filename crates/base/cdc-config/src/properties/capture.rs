@@ -154,7 +154,8 @@ pub(super) const PROPERTIES: &[Property] = &[
         "verify.repair",
         "Whether the verifications of `verify.interval.ms` write the events that remove the differences.",
     )
-    .or("false"),
+    .or("false")
+    .one_of(&["true", "false"]),
     capture(
         PropertyKind::Long,
         "verify.rows.per.second",
