@@ -21,6 +21,8 @@ pub struct CaptureHistory {
     pub(super) properties: BTreeMap<String, String>,
     /// Creates the first tables, before the connector.
     pub(super) setup: String,
+    /// The steps begin when the first tables are copied. A copy that comes later hides the effect of early steps.
+    pub(super) waits_for_copy: bool,
     pub(super) steps: Vec<Step>,
     /// At the end, wrong records are written to a topic, which a verification has to find and to repair.
     pub(super) plants_differences: bool,
@@ -66,6 +68,7 @@ impl CaptureHistory {
         Self {
             seed,
             plants_differences: generator.rng.random_ratio(1, 4),
+            waits_for_copy: generator.rng.random_ratio(4, 5),
             hazards: generator.hazards,
             steps: generator.steps,
             properties,

@@ -89,6 +89,12 @@ impl Stage {
         name: &WorkName,
         database: &mut Database,
     ) -> anyhow::Result<HistoryVerdict> {
+        if history.waits_for_copy {
+            let referee = self.referee(history, name, database);
+            if let Some(verdict) = referee.settle(SLOT_TIMEOUT).await? {
+                return Ok(verdict);
+            }
+        }
         for step in &history.steps {
             match step {
                 Step::Sql(sql) => {
