@@ -85,6 +85,8 @@ fn compare_row(row: &Map<String, Value>, known: &Map<String, Value>) -> Option<S
 
 /// Applies the events in their order.
 fn consume(records: &[ConsumerRecord]) -> anyhow::Result<Rows> {
+    // There is no order between partitions. Topics with several have tombstones for the old keys of rows.
+    let is_ordered = records.iter().all(|record| record.partition.get() == 0);
     let mut rows = Rows::new();
     for record in records {
         let event = record
@@ -102,7 +104,7 @@ fn consume(records: &[ConsumerRecord]) -> anyhow::Result<Rows> {
         let Some(mut row) = event["after"].as_object().cloned() else {
             continue;
         };
-        if let Some(old_id) = event["before"]["id"].as_i64() {
+        if let Some(old_id) = event["before"]["id"].as_i64().filter(|_| is_ordered) {
             rows.remove(&old_id);
         }
         if row.get("large").is_none_or(|large| large == PLACEHOLDER) {
