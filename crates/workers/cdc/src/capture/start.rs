@@ -62,9 +62,7 @@ impl Capture {
         let mut progress = ProgressLog::new(options.journal, options.progress);
         report.set_names(&settings.slot, &settings.publication);
         let (connector, owner) = (options.connector.work, options.connector.owner);
-        let session = connect(source).await?;
-        session.set_statement_timeout(STATEMENT_TIMEOUT).await?;
-        server::admit(&session, &settings).await?;
+        let session = connect(source, &settings).await?;
         let forgets_new_tables = setup::forgets_new_tables(&session).await?;
         let alarm = alarm_of(&connector, report, &settings);
         let mut table_proof = TableProof::new(Arc::clone(&settings), alarm.clone());
@@ -173,9 +171,11 @@ async fn position_of(session: &Session, slot: &str) -> Result<Lsn, PostgresError
     Ok(slot.unwrap_or_default().confirmed)
 }
 
-async fn connect(source: &Source) -> Result<Session, PostgresError> {
+async fn connect(source: &Source, settings: &ConnectorSettings) -> Result<Session, CaptureError> {
     let session = Session::connect(source).await?;
     session.execute(SET_LOCK_TIMEOUT).await?;
+    session.set_statement_timeout(STATEMENT_TIMEOUT).await?;
+    server::admit(&session, settings).await?;
     Ok(session)
 }
 
