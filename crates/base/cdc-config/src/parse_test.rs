@@ -270,6 +270,7 @@ fn ignored_properties_are_reported() {
         colour=blue
         snapshot.mode=always
         plugin.name=decoderbufs
+        database.sslkey=client.key
         database.sslcert=${{certificate}}"
     );
     let settings = assert_warnings(

@@ -104,6 +104,8 @@ pub struct Database {
     pub key: Option<String>,
     /// `database.sslpassword`.
     pub key_password: Option<String>,
+    /// `database.channelBinding=require`.
+    pub needs_channel_binding: bool,
 }
 
 /// `database.sslmode`, as in PostgreSQL.

@@ -158,7 +158,7 @@ impl Connectors {
                 () = reconfigured => return Ok(Ended::Configured),
                 capture = starting => capture?,
             };
-            capture.run(&stop).await
+            Box::pin(capture.run(&stop)).await
         });
         on_own_thread(capturing).await
     }

@@ -161,6 +161,7 @@ fn source(
                 TlsMode::VerifyFull => PostgresTls::VerifyFull,
             },
             authorities: file("database.sslrootcert", &database.authorities)?,
+            needs_channel_binding: database.needs_channel_binding,
             identity: identity.map(|(certificate, key)| ClientIdentity {
                 certificate,
                 key,

@@ -42,6 +42,10 @@ pub enum PostgresError {
     TimedOut(u64),
     #[error("the TLS handshake with {host} failed: {source}")]
     Handshake { host: String, source: io::Error },
+    #[error(
+        "channel binding is required, but {0}: correct that, or set database.channelBinding=prefer"
+    )]
+    NoChannelBinding(&'static str),
     /// Nothing arrives, and the server is not working on a response.
     #[error("the connection to {host} has gone silent: {reason}")]
     Silent { host: String, reason: String },

@@ -73,6 +73,8 @@ pub struct TlsSettings {
     /// Default: the authorities that the operating system trusts.
     pub authorities: Option<PathBuf>,
     pub identity: Option<ClientIdentity>,
+    /// libpq's `channel_binding=require`: the only login is SCRAM that is bound to the certificate of the server.
+    pub needs_channel_binding: bool,
 }
 
 impl Source {

@@ -135,8 +135,11 @@ async fn certificates_are_verified_as_libpq_does() {
 
 async fn check_clients(postgres: &mut Postgres, files: &Path) {
     phase("certificates of the client, and rules that refuse TLS");
-    let rules =
-        "hostssl postgres all 127.0.0.1/32 cert\nhostnossl template1 all 127.0.0.1/32 trust\n";
+    let rules = "host postgres bound 127.0.0.1/32 scram-sha-256\nhost postgres plain 127.0.0.1/32 password\n\
+        hostssl postgres all 127.0.0.1/32 cert\nhostnossl template1 all 127.0.0.1/32 trust\n";
+    let roles =
+        "CREATE ROLE bound LOGIN PASSWORD 'secret'; CREATE ROLE plain LOGIN PASSWORD 'secret'";
+    postgres.session().await.execute(roles).await.unwrap();
     postgres.write_file("pg_hba.conf", rules.as_bytes());
     serve(postgres, files, "root", "TLSv1.3").await;
     for (certificate, key, password, expected) in [
@@ -161,6 +164,17 @@ async fn check_clients(postgres: &mut Postgres, files: &Path) {
         });
         let found = outcome(&source).await;
         assert!(found.contains(expected), "{key}: {found}");
+    }
+    for (user, mode, expected) in [
+        ("bound", Prefer, "encrypted"),
+        ("bound", TlsMode::Disable, "has no TLS"),
+        ("plain", Require, "does not ask for scram"),
+    ] {
+        let mut source = source(postgres, "db.test", mode);
+        (source.user, source.password) = (user.to_owned(), Some("secret".to_owned()));
+        source.tls.needs_channel_binding = true;
+        let found = outcome(&source).await;
+        assert!(found.contains(expected), "{user}, {mode:?}: {found}");
     }
     for (mode, expected) in [(Prefer, "plain"), (Require, "pg_hba.conf")] {
         let mut source = source(postgres, "db.test", mode);

@@ -33,6 +33,7 @@ pub(crate) fn read(reader: &mut Reader) -> Database {
         certificate: reader.text("database.sslcert"),
         key: reader.text("database.sslkey"),
         key_password: reader.given("database.sslpassword").map(str::to_owned),
+        needs_channel_binding: needs_channel_binding(reader),
     };
     if database.authorities.as_deref() == Some(SYSTEM) {
         if database.tls != TlsMode::VerifyFull && reader.known("database.sslmode").is_some() {
@@ -47,4 +48,18 @@ pub(crate) fn read(reader: &mut Reader) -> Database {
         _ => {}
     }
     database
+}
+
+fn needs_channel_binding(reader: &mut Reader) -> bool {
+    const NAME: &str = "database.channelBinding";
+    if !reader.is_lenient() {
+        return reader.choice(NAME) == "require";
+    }
+    if reader.known(NAME) == Some("require") {
+        reader.warn(
+            NAME,
+            "has no effect on a connector of the earlier release: create it again",
+        );
+    }
+    false
 }

@@ -10,7 +10,9 @@ const NAME: &str = "database.url";
 pub(crate) const PART: &str = "${database.url}";
 
 /// Parameters that are also properties.
-const PARAMETERS: [(&str, &str); 9] = [
+const PARAMETERS: [(&str, &str); 11] = [
+    ("channelBinding", "database.channelBinding"),
+    ("channel_binding", "database.channelBinding"),
     ("password", "database.password"),
     ("sslcert", "database.sslcert"),
     ("sslkey", "database.sslkey"),

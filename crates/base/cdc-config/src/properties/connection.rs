@@ -103,6 +103,13 @@ pub(super) const PROPERTIES: &[Property] = &[
         "File on the nodes with the key of the client's certificate, in PEM or DER format.",
     ),
     database(
+        PropertyKind::String,
+        "database.channelBinding",
+        "With `require`, the only login is SCRAM that is bound to the certificate of the server. The other values use no binding.",
+    )
+    .or("prefer")
+    .one_of(&["disable", "prefer", "require"]),
+    database(
         PropertyKind::Password,
         "database.sslpassword",
         "Password of the key, if it is encrypted (PKCS #8).",

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use rustls::CertificateError;
 use rustls::pki_types::{ServerName, SignatureVerificationAlgorithm};
+use sha2::{Digest, Sha256, Sha384, Sha512};
 use x509_parser::asn1_rs::{Any, FromDer};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
@@ -57,6 +58,21 @@ impl<'a> Certificate<'a> {
             &self.0.signature_value.data,
         );
         issuer.has_signed(signed, signature, &algorithms)
+    }
+
+    /// The hash for `tls-server-end-point` of RFC 5929. `None` if the algorithm of the signature names no known hash.
+    pub(super) fn binding_hash(&self) -> Option<Vec<u8>> {
+        let der = self.0.as_raw();
+        // RSA and ECDSA. SHA-256 stands in for SHA-1.
+        match self.0.signature_algorithm.algorithm.to_id_string().as_str() {
+            "1.2.840.113549.1.1.5"
+            | "1.2.840.113549.1.1.11"
+            | "1.2.840.10045.4.1"
+            | "1.2.840.10045.4.3.2" => Some(Sha256::digest(der).to_vec()),
+            "1.2.840.113549.1.1.12" | "1.2.840.10045.4.3.3" => Some(Sha384::digest(der).to_vec()),
+            "1.2.840.113549.1.1.13" | "1.2.840.10045.4.3.4" => Some(Sha512::digest(der).to_vec()),
+            _ => None,
+        }
     }
 
     /// libpq's rule: the common name counts only if there is no alternative name of the kind that the host has.

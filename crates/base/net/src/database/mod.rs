@@ -44,6 +44,12 @@ impl DatabaseTls {
         Ok(Self(Arc::new(config)))
     }
 
+    /// The data with which a login proves that both ends see the same certificate of the server.
+    pub fn channel_binding<S>(stream: &TlsStream<S>) -> Option<Vec<u8>> {
+        let der = stream.get_ref().1.peer_certificates()?.first()?;
+        certificate::Certificate::parse(der).ok()?.binding_hash()
+    }
+
     pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         host: &str,

@@ -28,6 +28,7 @@ pub(super) fn settings(format: EventFormat) -> ConnectorSettings {
             target: flotilla_cdc_config::TargetServer::Any,
             has_failover_slot: false,
             key_password: None,
+            needs_channel_binding: false,
             name: "postgres".to_owned(),
             user: "postgres".to_owned(),
             password: None,

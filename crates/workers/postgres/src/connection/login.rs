@@ -8,7 +8,7 @@ use postgres_protocol::authentication::{md5_hash, sasl};
 use postgres_protocol::message::backend::Message;
 use postgres_protocol::message::frontend;
 
-use super::socket::{self, Socket};
+use super::socket::{self, Encryption, Socket};
 use super::wire::{Frame, Wire};
 use crate::server::Endpoint;
 use crate::transcoder::Transcoder;
@@ -34,23 +34,28 @@ pub(super) async fn connect(
 ) -> Result<Wire, PostgresError> {
     let plain = async || {
         let socket = socket::open_plain(source, endpoint).await?;
-        log_in(socket, source, endpoint, purpose).await
+        log_in(socket, None, source, endpoint, purpose).await
     };
     let Some(tls) = source.tls.load()? else {
         return plain().await;
     };
-    let is_optional = source.tls.mode == TlsMode::Prefer;
+    let is_optional = source.tls.mode == TlsMode::Prefer && !source.tls.needs_channel_binding;
     let error = match socket::open_encrypted(source, endpoint, &tls).await {
-        Ok((socket, false)) if is_optional => {
-            return log_in(socket, source, endpoint, purpose).await;
+        Ok((socket, None)) if is_optional => {
+            return log_in(socket, None, source, endpoint, purpose).await;
         }
-        Ok((_, false)) => PostgresError::NoTls {
+        Ok((_, None)) if source.tls.mode == TlsMode::Prefer => {
+            PostgresError::NoChannelBinding("the server does not offer TLS")
+        }
+        Ok((_, None)) => PostgresError::NoTls {
             host: endpoint.host.name.clone(),
         },
-        Ok((socket, true)) => match log_in(socket, source, endpoint, purpose).await {
-            Ok(wire) => return Ok(wire),
-            Err(error) => error,
-        },
+        Ok((socket, encryption)) => {
+            match log_in(socket, encryption, source, endpoint, purpose).await {
+                Ok(wire) => return Ok(wire),
+                Err(error) => error,
+            }
+        }
         Err(error) => error,
     };
     if !is_optional || !may_be_caused_by_tls(&error) {
@@ -74,10 +79,21 @@ fn may_be_caused_by_tls(error: &PostgresError) -> bool {
 
 async fn log_in(
     socket: Socket,
+    encryption: Option<Encryption>,
     source: &Source,
     endpoint: &Endpoint,
     purpose: Purpose,
 ) -> Result<Wire, PostgresError> {
+    let binding = match encryption {
+        _ if !source.tls.needs_channel_binding => None,
+        None => return Err(PostgresError::NoChannelBinding("the connection has no TLS")),
+        Some(Encryption { binding: None }) => {
+            return Err(PostgresError::NoChannelBinding(
+                "the certificate of the server is not signed with RSA or ECDSA",
+            ));
+        }
+        Some(Encryption { binding }) => binding,
+    };
     let mut wire = Wire::new(socket, &endpoint.host);
     let parameters = [
         ("user", source.user.as_str()),
@@ -91,6 +107,7 @@ async fn log_in(
         .map_err(invalid)?;
     let mut login = Login {
         source,
+        binding,
         scram: None,
     };
     loop {
@@ -98,7 +115,9 @@ async fn log_in(
         let frame = wire.next().await?;
         match frame.tag {
             Frame::ERROR => return Err(Notice::read(&frame.body, &Transcoder::default()).into()),
-            Frame::READY if login.scram.is_some() => return Err(out_of_order()),
+            Frame::READY if login.binding.is_some() || login.scram.is_some() => {
+                return Err(out_of_order());
+            }
             Frame::READY => return Ok(wire),
             AUTHENTICATION => login.respond(read_request(&frame)?, &mut message)?,
             _ => {}
@@ -108,6 +127,8 @@ async fn log_in(
 
 struct Login<'a> {
     source: &'a Source,
+    /// `Some` if channel binding is required, until the exchange has begun.
+    binding: Option<Vec<u8>>,
     /// `Some` until the server has proved that it knows the password.
     scram: Option<sasl::ScramSha256>,
 }
@@ -115,6 +136,19 @@ struct Login<'a> {
 impl Login<'_> {
     /// Writes the response to an authentication request. Ignores other messages.
     fn respond(&mut self, request: Message, response: &mut BytesMut) -> Result<(), PostgresError> {
+        let is_sasl = matches!(
+            request,
+            Message::AuthenticationSasl(_)
+                | Message::AuthenticationSaslContinue(_)
+                | Message::AuthenticationSaslFinal(_)
+        );
+        let is_bound = matches!(request, Message::AuthenticationOk) && self.binding.is_none();
+        // Any other request could reveal the password to a server in the middle.
+        if self.source.tls.needs_channel_binding && !is_sasl && !is_bound {
+            return Err(PostgresError::NoChannelBinding(
+                "the server does not ask for scram-sha-256",
+            ));
+        }
         match request {
             Message::AuthenticationCleartextPassword => {
                 frontend::password_message(self.password()?.as_bytes(), response).map_err(invalid)
@@ -127,14 +161,26 @@ impl Login<'_> {
             Message::AuthenticationSasl(body) => {
                 let mechanisms = body.mechanisms().map(|name| Ok(name.to_owned()));
                 let mechanisms: Vec<_> = mechanisms.collect().map_err(invalid)?;
-                if !mechanisms.iter().any(|name| name == sasl::SCRAM_SHA_256) {
+                let (mechanism, binding) = match self.binding.take() {
+                    Some(hash) => (
+                        sasl::SCRAM_SHA_256_PLUS,
+                        sasl::ChannelBinding::tls_server_end_point(hash),
+                    ),
+                    None if self.source.tls.needs_channel_binding => return Err(out_of_order()),
+                    None => (sasl::SCRAM_SHA_256, sasl::ChannelBinding::unsupported()),
+                };
+                if !mechanisms.iter().any(|name| name == mechanism) {
+                    if self.source.tls.needs_channel_binding {
+                        return Err(PostgresError::NoChannelBinding(
+                            "the server does not offer it",
+                        ));
+                    }
                     let method = "an unknown SASL mechanism";
                     return Err(PostgresError::Authentication { method });
                 }
-                let binding = sasl::ChannelBinding::unsupported();
                 let scram = sasl::ScramSha256::new(self.password()?.as_bytes(), binding);
                 let scram = self.scram.insert(scram);
-                frontend::sasl_initial_response(sasl::SCRAM_SHA_256, scram.message(), response)
+                frontend::sasl_initial_response(mechanism, scram.message(), response)
                     .map_err(invalid)
             }
             Message::AuthenticationSaslContinue(body) => {

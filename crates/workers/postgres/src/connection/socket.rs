@@ -17,6 +17,11 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 pub(super) type Socket = Box<dyn Stream>;
 
+pub(super) struct Encryption {
+    /// For channel binding, if the certificate of the server allows it.
+    pub(super) binding: Option<Vec<u8>>,
+}
+
 pub(super) async fn open_plain(
     source: &Source,
     endpoint: &Endpoint,
@@ -28,12 +33,12 @@ pub(super) async fn open_plain(
     Ok(Box::new(connecting.await?))
 }
 
-/// Asks for TLS. The second result says whether the server offers it.
+/// Asks for TLS. The second result is `None` if the server does not offer it.
 pub(super) async fn open_encrypted(
     source: &Source,
     endpoint: &Endpoint,
     tls: &DatabaseTls,
-) -> Result<(Socket, bool), PostgresError> {
+) -> Result<(Socket, Option<Encryption>), PostgresError> {
     let host = &endpoint.host;
     let failed = |source: io::Error| PostgresError::Connection {
         host: host.to_string(),
@@ -43,13 +48,16 @@ pub(super) async fn open_encrypted(
     stream.write_all(&TLS_REQUEST).await.map_err(failed)?;
     match stream.read_u8().await.map_err(failed)? {
         b'S' => match tls.connect(&host.name, stream).await {
-            Ok(encrypted) => Ok((Box::new(encrypted), true)),
+            Ok(encrypted) => {
+                let binding = DatabaseTls::channel_binding(&encrypted);
+                Ok((Box::new(encrypted), Some(Encryption { binding })))
+            }
             Err(source) => Err(PostgresError::Handshake {
                 host: host.to_string(),
                 source,
             }),
         },
-        b'N' => Ok((stream, false)),
+        b'N' => Ok((stream, None)),
         // The server cannot start a process. Its message is not shown, because nothing proves who has sent it.
         b'E' => Err(failed(io::ErrorKind::ConnectionRefused.into())),
         _ => Err(PostgresError::Protocol(format!(
