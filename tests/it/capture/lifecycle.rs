@@ -15,6 +15,8 @@ use crate::push::delivery::read;
 use crate::support::topics::name;
 
 const OFFSETS: &str = "/connectors/shop/offsets";
+/// Its bytes select the partition.
+const DEBEZIUM_KEY: &str = r#"{"schema":{"type":"struct","fields":[{"type":"int32","optional":false,"field":"id"}],"optional":false,"name":"shop.public.orders.Key"},"payload":{"id":4}}"#;
 
 impl Worker {
     fn send_json(&self, method: &str, path: &str, body: &Value) -> Response {
@@ -130,6 +132,8 @@ async fn a_connector_continues_where_debezium_or_its_predecessor_has_stopped() {
     let created = create("shop", &offset);
     assert_eq!(created.status, 201, "{}", created.body);
     expect_events(&client, "c4 c5").await;
+    let first = read(&client, &name("shop.public.orders")).await.remove(0);
+    assert_eq!(first.key.unwrap(), DEBEZIUM_KEY);
     assert_refused(&worker.send("DELETE", OFFSETS), "STOPPED state");
 
     phase("a signal copies the rows of its condition");

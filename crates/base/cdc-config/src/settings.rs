@@ -74,6 +74,9 @@ pub struct Lifecycle {
     pub full_identity: Option<NamePattern>,
     /// The topics of tables are created before they have an event.
     pub creates_topics: bool,
+    /// The schema in a key has the bytes that Kafka Connect writes, so the key has the same partition. Otherwise its
+    /// attributes are sorted by name.
+    pub has_connect_keys: bool,
 }
 
 /// A default name that several connectors can have, such as `a-b` and `a_b`.

@@ -1,6 +1,7 @@
 //! JSON in events and outbox rows.
 
-use flotilla_json::{Node, NodeKind, unquoted};
+use flotilla_json::{Node, NodeKind, quoted, unquoted};
+use serde_json::Value;
 
 /// The depth of the schema of a column in an event.
 const EVENT_DEPTH: usize = 7;
@@ -37,5 +38,41 @@ pub(crate) fn connect_type(kind: &NodeKind<'_>) -> &'static str {
         NodeKind::Text => "string",
         NodeKind::Array(_) => "array",
         NodeKind::Object(_) | NodeKind::Nested => "struct",
+    }
+}
+
+/// A schema as Kafka Connect's converter writes it. The order of its attributes decides the partition of a key.
+pub(crate) fn in_connect_order(schema: &Value) -> String {
+    // `scale` is the first parameter of a decimal.
+    const ORDER: [&str; 13] = [
+        "type",
+        "fields",
+        "items",
+        "keys",
+        "values",
+        "optional",
+        "name",
+        "version",
+        "doc",
+        "parameters",
+        "default",
+        "field",
+        "scale",
+    ];
+    match schema {
+        Value::Array(fields) => {
+            let fields: Vec<_> = fields.iter().map(in_connect_order).collect();
+            format!("[{}]", fields.join(","))
+        }
+        Value::Object(attributes) => {
+            let mut attributes = Vec::from_iter(attributes);
+            let place = |name: &str| ORDER.iter().position(|known| *known == name);
+            attributes.sort_by_key(|(name, _)| place(name).unwrap_or(ORDER.len()));
+            let attributes = attributes
+                .into_iter()
+                .map(|(name, value)| format!("{}:{}", quoted(name), in_connect_order(value)));
+            format!("{{{}}}", Vec::from_iter(attributes).join(","))
+        }
+        value => value.to_string(),
     }
 }

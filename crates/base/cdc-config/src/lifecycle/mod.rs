@@ -62,6 +62,7 @@ pub(crate) fn read(reader: &mut Reader) -> Lifecycle {
         signal_table: read_signal_table(reader),
         full_identity: read_full_identity(reader),
         creates_topics: reader.generation == Generation::Current,
+        has_connect_keys: reader.generation == Generation::Current,
     }
 }
 

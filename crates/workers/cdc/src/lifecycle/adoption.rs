@@ -57,6 +57,13 @@ impl SlotCheck<'_> {
         self.check_slot(&slot)?;
         self.check_publication().await?;
         self.check_topic_names().await?;
+        if self.is_first_slot && !self.settings.lifecycle.has_connect_keys {
+            return refuse(
+                "the connector was created before all nodes were upgraded, so its keys can have other partitions than those \
+                 of Debezium: delete it, and create it again"
+                    .to_owned(),
+            );
+        }
         match offset {
             Some(offset) => self.check_position(&slot, Lsn::new(offset.lsn)).await,
             None => Ok(()),

@@ -229,7 +229,7 @@ impl Kind {
 }
 
 /// JSON, with its schema if there is one.
-pub(super) fn with_schema(schema: Option<serde_json::Value>, value: &str) -> Bytes {
+pub(super) fn with_schema(schema: Option<impl std::fmt::Display>, value: &str) -> Bytes {
     Bytes::from(match schema {
         Some(schema) => format!("{{\"schema\":{schema},\"payload\":{value}}}"),
         None => value.to_owned(),

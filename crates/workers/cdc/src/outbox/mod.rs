@@ -13,14 +13,16 @@ mod trace;
 use std::iter;
 
 use bytes::Bytes;
-use flotilla_cdc_config::{OnInvalidOperation, Outbox, OutboxField, OutboxForm, OutboxPlacement};
+use flotilla_cdc_config::{
+    ConnectorSettings, OnInvalidOperation, Outbox, OutboxField, OutboxForm, OutboxPlacement,
+};
 use flotilla_client::TopicName;
 use flotilla_json::quoted;
 use serde_json::json;
 
 use crate::change::{Change, ChangeKind, Origin, Table};
 use crate::event::{Event, EventError};
-use crate::json::read_object;
+use crate::json::{in_connect_order, read_object};
 use expansion::Expansion;
 use field::{Field, Kind, Record};
 
@@ -28,11 +30,23 @@ type Headers = Vec<(String, Option<Bytes>)>;
 
 pub(crate) struct OutboxRouter {
     settings: Outbox,
+    /// See [`flotilla_cdc_config::Lifecycle::has_connect_keys`].
+    has_connect_keys: bool,
 }
 
 impl OutboxRouter {
     pub(crate) fn new(settings: Outbox) -> Self {
-        Self { settings }
+        Self {
+            settings,
+            has_connect_keys: false,
+        }
+    }
+
+    pub(crate) fn of(settings: &ConnectorSettings) -> Option<Self> {
+        Some(Self {
+            has_connect_keys: settings.lifecycle.has_connect_keys,
+            ..Self::new(settings.outbox.clone()?)
+        })
     }
 
     /// The event of a new row. None for other changes, such as the deletion of rows that are no longer needed.
@@ -130,7 +144,12 @@ impl OutboxRouter {
         })?;
         Ok(Event {
             topic,
-            key: key.text.is_some().then(|| key.written(settings.key_form)),
+            key: key.text.is_some().then(|| match settings.key_form {
+                OutboxForm::Json { has_schema: true } if self.has_connect_keys => {
+                    field::with_schema(Some(in_connect_order(&key.schema())), &key.json())
+                }
+                form => key.written(form),
+            }),
             value: self.value(record, &envelope, route)?,
             headers,
             timestamp_ms: match &settings.timestamp {

@@ -45,7 +45,7 @@ impl Pipeline {
         let mut settings = settings.clone();
         let chain = Chained::take_from(&mut settings);
         Self {
-            outbox: settings.outbox.clone().map(OutboxRouter::new),
+            outbox: OutboxRouter::of(&settings),
             outbox_columns: OutboxColumns::default(),
             rows: settings.rows.clone(),
             events: EventWriter::new(settings),

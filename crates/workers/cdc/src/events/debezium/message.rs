@@ -7,7 +7,7 @@ use flotilla_cdc_config::{ConnectorSettings, valid_topic_name};
 use serde_json::json;
 
 use super::source::SourceWriter;
-use super::transaction::encode;
+use super::transaction::{encode, encode_key};
 use super::{Frame, Schemas, schema, write_transaction};
 use crate::change::Origin;
 use crate::event::Event;
@@ -30,9 +30,10 @@ pub(in crate::events) fn message_event(
     let message = json!({"prefix": prefix, "content": STANDARD.encode(content)});
     out.extend_from_slice(format!(",\"message\":{message}}}").as_bytes());
     let frame = Frame::new(schemas.value.then(schema::message_value).as_ref());
-    let key = encode(
+    let key = encode_key(
         &json!({"prefix": prefix}),
         schemas.key.then(schema::message_key),
+        settings,
     );
     let topic = valid_topic_name(&format!("{}.message", settings.topics.prefix));
     let topic = renamed(&settings.topics.renaming, &topic);
@@ -47,7 +48,7 @@ pub(in crate::events) fn heartbeat_event(
     now_ms: i64,
 ) -> Event {
     let key = json!({"serverName": settings.topics.prefix});
-    let key = encode(&key, schemas.key.then(schema::heartbeat_key));
+    let key = encode_key(&key, schemas.key.then(schema::heartbeat_key), settings);
     let value = encode(
         &json!({"ts_ms": now_ms}),
         schemas.value.then(schema::heartbeat_value),

@@ -32,6 +32,7 @@ use super::value::{ColumnError, latest_value, unknown_key_column, value_at};
 use super::{code, failed};
 use crate::change::{Change, ChangeKind, Origin, Table};
 use crate::event::{Event, EventError};
+use crate::json::in_connect_order;
 
 /// The beginning of the names of the headers that say which process has written an event.
 pub(crate) const CONTEXT_HEADERS: &str = "__debezium.context.";
@@ -216,7 +217,7 @@ impl DebeziumTable {
             topic: renamed(&settings.topics.renaming, &name),
             fields,
             key,
-            key_frame: Frame::new(key_schema.as_ref()),
+            key_frame: Frame::of_key(key_schema.as_ref(), settings),
             value_frame: Frame::new(value_schema.as_ref()),
             source: SourceWriter::new(settings, &table.schema, &table.name),
         }
@@ -376,7 +377,14 @@ impl DebeziumTable {
 }
 
 impl Frame {
-    fn new(schema: Option<&serde_json::Value>) -> Self {
+    fn of_key(schema: Option<&serde_json::Value>, settings: &ConnectorSettings) -> Self {
+        match settings.lifecycle.has_connect_keys {
+            true => Self::new(schema.map(in_connect_order)),
+            false => Self::new(schema),
+        }
+    }
+
+    fn new(schema: Option<impl std::fmt::Display>) -> Self {
         match schema {
             Some(schema) => Self {
                 start: format!(r#"{{"schema":{schema},"payload":"#).into_bytes(),

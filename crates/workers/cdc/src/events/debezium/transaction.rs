@@ -38,9 +38,10 @@ pub(in crate::events) fn transaction_event(
         "data_collections": tables,
         "ts_ms": origin.committed_at_micros.div_euclid(1000),
     });
-    let key = encode(
+    let key = encode_key(
         &json!({"id": id}),
         schemas.key.then(schema::transaction_key),
+        settings,
     );
     let value = encode(&value, schemas.value.then(schema::transaction_value));
     let topic = valid_topic_name(&format!(
@@ -53,4 +54,12 @@ pub(in crate::events) fn transaction_event(
 
 pub(super) fn encode(payload: &Value, schema: Option<Value>) -> Bytes {
     Frame::new(schema.as_ref()).around(payload.to_string().as_bytes())
+}
+
+pub(super) fn encode_key(
+    key: &Value,
+    schema: Option<Value>,
+    settings: &ConnectorSettings,
+) -> Bytes {
+    Frame::of_key(schema.as_ref(), settings).around(key.to_string().as_bytes())
 }
