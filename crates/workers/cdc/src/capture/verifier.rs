@@ -257,7 +257,7 @@ impl Verifier {
         let current = progress.current();
         let has_events = |table: &&String| {
             let (schema, name) = table.split_once('.').unwrap_or_default();
-            !self.settings.is_only_for_signals(schema, name)
+            is_present(current, table) && !self.settings.is_only_for_signals(schema, name)
         };
         let mut captured: Vec<_> = current.tables().filter(has_events).cloned().collect();
         captured.sort();
@@ -362,7 +362,7 @@ impl Verifier {
             current.verified.is_schedule_incomplete
         };
         let mut differences = current.verified.differences.clone();
-        differences.retain(|table, _| current.knows(table));
+        differences.retain(|table, _| current.knows(table) && is_present(current, table));
         for table in std::mem::take(&mut result.tables) {
             match table.counts.as_ref().map(remaining) {
                 Some(0) => differences.remove(&table.table),
@@ -389,6 +389,12 @@ impl Verifier {
         }));
         self.board.restore(&progress.current().verified);
     }
+}
+
+/// The progress also remembers tables that were dropped, renamed or left out since.
+fn is_present(progress: &Progress, table: &str) -> bool {
+    let mark = progress.continuity.tables.get(table);
+    mark.is_none_or(|mark| !mark.is_away)
 }
 
 impl Drop for Verifier {
