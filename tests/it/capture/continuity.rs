@@ -26,6 +26,7 @@ const HARMED: [(&str, &[&str]); 8] = [
         "rewritten",
         &[
             "ALTER TABLE $ ALTER v TYPE int USING v * 100",
+            "ALTER TABLE $ ALTER v SET NOT NULL",
             "VACUUM FULL $",
         ],
     ),

@@ -49,6 +49,10 @@ pub(crate) struct TableMark {
     /// See [`Continuity::delivered_before`](super::Continuity::delivered_before).
     #[n(12)]
     pub(crate) delivered_before: Option<u64>,
+    /// Includes dropped columns.
+    #[n(13)]
+    #[cbor(default)]
+    pub(crate) column_count: u16,
 }
 
 /// Which rows of a table have events. The numbers are permanent.
@@ -101,6 +105,8 @@ pub(crate) struct FileRows {
     pub(crate) is_rewritten: bool,
     /// The file was empty at first.
     pub(crate) is_truncated: bool,
+    /// `pg_repack` or `pg_squeeze` is installed, and no column has changed that existed before.
+    pub(crate) may_be_repacked: bool,
 }
 
 /// A selected table, as it is now.
@@ -114,6 +120,7 @@ pub(crate) struct Seen {
     /// See [`TableMark::entries`]. Empty if the stream does not have its changes.
     pub(crate) entries: Vec<u64>,
     pub(crate) columns: u32,
+    pub(crate) column_count: u16,
     pub(crate) files: BTreeMap<u32, File>,
     /// The transaction that has created it.
     pub(crate) created: u32,
@@ -183,6 +190,7 @@ impl TableMark {
             }
             let is_moved = old.is_some_and(|old| old.tablespace != new.tablespace);
             let is_rewritten = match old.and_then(|old| old.toast).zip(new.toast) {
+                Some(_) if rows.may_be_repacked && !rows.is_rewritten => false,
                 Some((old, new)) => old != new && (rows.has_rows || !is_altered),
                 None => rows.is_rewritten && !is_moved,
             };
@@ -251,6 +259,7 @@ impl Seen {
             is_outbox: self.is_outbox,
             entries: self.entries.clone(),
             columns: self.columns,
+            column_count: self.column_count,
             files: self.files.clone(),
             files_at: since,
             ..TableMark::default()

@@ -12,14 +12,15 @@ const NOT_NOW: [&str; 3] = ["55P03", "42P01", "3F000"];
 const NO_PERMISSION: &str = "42501";
 const NO_ROWS: &str = "pg_catalog.pg_class WHERE false";
 
-/// Fills [`Seen::rows`], as far as that is possible now.
+/// Fills [`Seen::rows`], as far as that is possible now. The transactions before `surveyed` had ended at the previous survey.
 pub(super) async fn read_files(
     session: &Session,
     seen: &mut Seen,
     mark: Option<&TableMark>,
+    surveyed: Option<u64>,
 ) -> Result<(), PostgresError> {
     for file in seen.files_to_read(mark) {
-        match read_file(session, seen, seen.own(mark), file).await {
+        match read_file(session, seen, seen.own(mark), file, surveyed).await {
             Ok(Some(rows)) => seen.rows.insert(file, rows),
             Err(error) if !error.state().is_some_and(|state| NOT_NOW.contains(&state)) => {
                 return Err(error);
@@ -35,6 +36,7 @@ async fn read_file(
     seen: &Seen,
     mark: Option<&TableMark>,
     file: u32,
+    surveyed: Option<u64>,
 ) -> Result<Option<FileRows>, PostgresError> {
     // The right to read a partitioned table does not cover its partitions by name.
     let source = format!(
@@ -54,6 +56,8 @@ async fn read_file(
             file = file,
             table = seen.id,
             was_never_truncated = mark.is_none_or(|mark| mark.truncated_at.is_none()),
+            surveyed = surveyed.map_or(seen.created, |oldest| oldest as u32),
+            column_count = mark.map_or(0, |mark| mark.column_count),
             is_new = mark.is_none(),
             columns = mark.map_or(seen.columns, |mark| mark.columns),
         );
@@ -73,5 +77,6 @@ async fn read_file(
         is_after_link: row.is_true(3),
         is_rewritten: row.is_true(4),
         is_truncated: row.is_true(5),
+        may_be_repacked: row.is_true(6) && !is_hidden,
     }))
 }

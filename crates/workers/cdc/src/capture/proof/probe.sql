@@ -22,8 +22,11 @@ WITH RECURSIVE sample AS MATERIALIZED (
     UNION ALL
     SELECT xmin, cmin::text::bigint FROM pg_catalog.pg_type WHERE {is_new} AND oid = (SELECT reltype FROM pg_catalog.pg_class WHERE oid = {table})
 ), alterations AS (
-    SELECT xmin AS writer FROM pg_catalog.pg_attribute, file
+    SELECT xmin AS writer, attnum <= {column_count} AS is_old_column FROM pg_catalog.pg_attribute, file
     WHERE attrelid = {file} AND attnum > 0 AND age(xmin) BETWEEN 0 AND age('{columns}'::xid) - 1 AND NOT xmin = file.created
+), tools AS (
+    -- They write the same rows to a new file, in a transaction of their own.
+    SELECT EXISTS (SELECT FROM pg_catalog.pg_extension WHERE extname IN ('pg_repack', 'pg_squeeze')) AS can_repack
 )
 SELECT m.writer,
     EXISTS (SELECT FROM sample),
@@ -32,11 +35,15 @@ SELECT m.writer,
             AND age(s.writer) NOT BETWEEN 0 AND age(a.writer)),
     NOT EXISTS (SELECT FROM links l WHERE age(l.writer) BETWEEN 0 AND age(m.writer)),
     -- ALTER TABLE writes the rows before it switches to the new file. After TRUNCATE, they are written later.
-    EXISTS (SELECT FROM sample s WHERE s.writer = m.writer AND s.step <= m.step OR s.writer IN (SELECT writer FROM alterations)),
+    EXISTS (SELECT FROM sample s WHERE s.writer = m.writer AND s.step <= m.step OR s.writer IN (SELECT writer FROM alterations))
+        -- Later statements can have replaced both traces. Then a column has changed, and no row is older than the previous survey.
+        OR f.reltuples >= 0 AND NOT EXISTS (SELECT FROM sample s WHERE age(s.writer) NOT BETWEEN 0 AND age('{surveyed}'::xid))
+            AND EXISTS (SELECT FROM sample s, alterations a WHERE a.is_old_column AND (t.can_repack OR age(s.writer) >= age(a.writer))),
     -- TRUNCATE resets the estimate of rows, until the next ANALYZE. VACUUM FULL sets it, and keeps the writers of the rows.
     m.writer NOT IN (SELECT writer FROM alterations) AND (f.reltuples < 0
         OR NOT EXISTS (SELECT FROM sample s WHERE age(s.writer) NOT BETWEEN 0 AND age(m.writer))
             AND {was_never_truncated} AND pg_stat_get_tuples_inserted({file}) > pg_stat_get_tuples_deleted({file})
             AND pg_stat_get_analyze_count({file}) + pg_stat_get_autoanalyze_count({file})
-                + pg_stat_get_vacuum_count({file}) + pg_stat_get_autovacuum_count({file}) > 0)
-FROM file f, maker m
+                + pg_stat_get_vacuum_count({file}) + pg_stat_get_autovacuum_count({file}) > 0),
+    t.can_repack AND NOT EXISTS (SELECT FROM alterations WHERE is_old_column)
+FROM file f, maker m, tools t

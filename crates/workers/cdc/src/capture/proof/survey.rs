@@ -133,6 +133,7 @@ fn tables_of(rows: &[ResultRow], settings: &ConnectorSettings) -> Result<Vec<See
             entries: entries.filter_map(|id| id.parse().ok()).collect(),
             created: row.number(5).unwrap_or_default(),
             columns: row.number(6).unwrap_or_default(),
+            column_count: row.number(15).unwrap_or_default(),
             is_published_from_start: row.is_true(7),
             files: files.iter().filter_map(file_of).collect(),
             has_unlogged_files: files.iter().any(|file| file.is_true(13)),

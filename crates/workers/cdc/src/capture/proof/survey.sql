@@ -4,7 +4,7 @@ WITH RECURSIVE publication AS (
 ), schemas AS (
     {schemas}
 ), named AS (
-    SELECT c.oid, n.nspname, c.relname, c.relkind, c.reltype
+    SELECT c.oid, n.nspname, c.relname, c.relkind, c.reltype, c.relnatts
     FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
     WHERE c.relkind IN ('r', 'p') AND (n.nspname || '.' || c.relname = ANY (ARRAY[{names}]::text[])
         OR age(c.xmin) BETWEEN 0 AND {recent} AND NOT c.relispartition AND c.relpersistence <> 't')
@@ -45,7 +45,7 @@ WITH RECURSIVE publication AS (
 )
 SELECT t.oid, t.nspname, t.relname, t.relkind = 'p', t.ids, t.created, t.columns, t.implicit_age > age(t.created),
     c.oid, c.relfilenode, c.reltoastrelid, c.reltablespace, p.link, c.relpersistence <> 'p',
-    pg_catalog.pg_stat_get_tuples_deleted(c.oid) > 0
+    pg_catalog.pg_stat_get_tuples_deleted(c.oid) > 0, t.relnatts
 FROM tables t
 LEFT JOIN (partitions p JOIN pg_catalog.pg_class c ON c.oid = p.oid AND c.relkind = 'r') ON p.root = t.oid
 ORDER BY t.oid, c.oid

@@ -112,7 +112,7 @@ impl TableProof {
         }
         let saved = &progress.current().continuity;
         for seen in &mut survey.tables {
-            read_files(session, seen, saved.tables.get(&seen.name)).await?;
+            read_files(session, seen, saved.tables.get(&seen.name), surveyed).await?;
             let since = self.undecided.get(&seen.name).copied();
             seen.is_settled = since.is_some() && since <= reached;
         }
