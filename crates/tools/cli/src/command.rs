@@ -262,15 +262,6 @@ mod tests {
             "flotilla subscription rewind billing 2",
             "flotilla subscription rewind billing --to -10m",
             "flotilla subscription redrive billing --max-messages=10",
-            "flotilla connector create shop --database postgres://a:b@c/d --tables public.orders --outbox",
-            "flotilla connector create -f cluster/cdc/debezium.json --dry-run",
-            "flotilla connector status shop -o json",
-            "flotilla connector alter shop --config snapshot.mode=never --reset slot.name",
-            "flotilla connector resnapshot shop --tables public.orders,public.items",
-            "flotilla connector doctor shop",
-            "flotilla connector verify shop --table public.orders --repair --rate 1000",
-            "flotilla connector set-offsets shop --lsn 16/B374D848",
-            "flotilla connector delete shop --yes --force",
             "flotilla job list -o json",
             "flotilla cluster transfer-leader a 0 --to 2",
             "flotilla cluster add-node 4 --dry-run",
@@ -288,6 +279,23 @@ mod tests {
             "flotilla key generate",
             "flotilla bench produce --topic a --records 5 --record-size 1KiB --window 1 --clients 2",
             "flotilla bench consume --topic a --records 5 --record-size 100 --window 9 --clients 2",
+        ] {
+            parse(line).unwrap();
+        }
+    }
+
+    #[test]
+    fn connector_command_lines_parse() {
+        for line in [
+            "flotilla connector create shop --database postgres://a:b@c/d --tables public.orders --outbox",
+            "flotilla connector create -f cluster/cdc/debezium.json --dry-run",
+            "flotilla connector status shop -o json",
+            "flotilla connector alter shop --config snapshot.mode=never --reset slot.name",
+            "flotilla connector resnapshot shop --tables public.orders,public.items",
+            "flotilla connector doctor shop",
+            "flotilla connector verify shop --table public.orders --repair --rate 1000",
+            "flotilla connector set-offsets shop --lsn 16/B374D848",
+            "flotilla connector delete shop --yes --force",
         ] {
             parse(line).unwrap();
         }
