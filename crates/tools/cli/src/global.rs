@@ -128,11 +128,6 @@ impl GlobalOptions {
 
     /// A client that waits for a missing majority as long as its timeouts allow.
     pub(crate) async fn connect_patiently(&self) -> Result<Client, CommandError> {
-        if self.bootstrap.iter().any(|node| node.contains('@')) {
-            let problem =
-                "--bootstrap takes HOST:PORT without a login: give the key with --token-file";
-            return Err(CommandError::usage(problem));
-        }
         let operation = format!("connect to {}", self.nodes().join(","));
         let mut config = self.client_config()?;
         config.credentials = self.credentials()?;
@@ -209,6 +204,11 @@ impl GlobalOptions {
     }
 
     fn client_config(&self) -> Result<ClientConfig, CommandError> {
+        if self.bootstrap.iter().any(|node| node.contains('@')) {
+            let problem =
+                "--bootstrap takes HOST:PORT without a login: give the key with --token-file";
+            return Err(CommandError::usage(problem));
+        }
         Ok(ClientConfig {
             deadline: self.timeout,
             tls: self.client_tls()?,
