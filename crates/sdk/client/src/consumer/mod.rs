@@ -6,16 +6,14 @@
 //! ```
 
 mod config;
+mod current;
 mod fetched;
 mod fetcher;
 mod near;
 
 use std::collections::HashMap;
-use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use flotilla_batch::{BatchError, Record};
-use flotilla_compute::{Panicked, Share};
 use flotilla_protocol::OffsetSpec;
 use flotilla_types::{Offset, PartitionIndex, TopicId, TopicName};
 use futures::Stream;
@@ -24,7 +22,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use config::{ConsumerConfig, OutOfRange, Until};
 
-use self::fetched::{Assignment, Batches, Event, Fetched};
+use self::current::Current;
+use self::fetched::{Assignment, Event, Fetched};
 use self::fetcher::Fetcher;
 use self::near::NearReplica;
 use crate::awake::AwakeClock;
@@ -75,22 +74,6 @@ struct Assigned {
     has_failed: bool,
 }
 
-type DecodedBatch = Result<Vec<Record>, BatchError>;
-
-/// The batches of one response, which are decoded one by one.
-struct Current {
-    source: PartitionName,
-    batches: Batches,
-    /// Records of the batch that was decoded last.
-    records: std::vec::IntoIter<Record>,
-    /// Set if large batches are decoded in the background, because the consumer runs on the threads of a node.
-    share: Option<Share>,
-    /// Decodes the next batch. It is a task, so that a cancelled `poll` does not start it again.
-    deferred: Option<AbortOnDropHandle<Result<DecodedBatch, Panicked>>>,
-    /// The records of the next batch, if they were decoded in the background.
-    decoded: Option<DecodedBatch>,
-}
-
 impl Consumer {
     pub(crate) fn start(core: Arc<Core>, config: ConsumerConfig) -> Result<Self, ClientError> {
         config.validate()?;
@@ -110,7 +93,8 @@ impl Consumer {
         })
     }
 
-    /// Adds a partition, which is read from `start`. If it is already assigned, this is equivalent to [`seek`](Self::seek).
+    /// Adds a partition, which is read from `start`. If it is already assigned, this is equivalent to
+    /// [`seek`](Self::seek).
     pub fn assign(&mut self, topic: &TopicName, partition: PartitionIndex, start: OffsetSpec) {
         let source = PartitionName {
             topic: topic.clone(),
@@ -119,7 +103,8 @@ impl Consumer {
         self.assign_source(source, None, start);
     }
 
-    /// Like [`assign`](Self::assign), but only for the topic with this id. Another topic with the same name is not read.
+    /// Like [`assign`](Self::assign), but only for the topic with this id. Another topic with the same name is
+    /// not read.
     pub(crate) fn assign_in(
         &mut self,
         topic: (&TopicName, TopicId),
@@ -203,7 +188,8 @@ impl Consumer {
         Ok(records)
     }
 
-    /// Returns the records as a stream. No records are lost if the stream is dropped: the consumer continues at the same position.
+    /// Returns the records as a stream. No records are lost if the stream is dropped: the consumer continues at
+    /// the same position.
     pub fn stream(&mut self) -> impl Stream<Item = Result<ConsumerRecord, ClientError>> + '_ {
         futures::stream::unfold(self, |consumer| async move {
             match consumer.poll(1).await {
@@ -368,12 +354,10 @@ impl Consumer {
         };
         match current.decode() {
             Ok(true) => Ok(true),
-            Ok(false) if current.deferred.is_some() => Ok(false),
+            Ok(false) if current.is_deferred() => Ok(false),
             Ok(false) => {
-                let (next, end) = (current.batches.next, current.batches.end);
-                let next = end.map_or(next, |end| end.min(next));
                 if let Some(assigned) = self.assigned.get_mut(&current.source) {
-                    assigned.position = assigned.position.max(Some(next));
+                    assigned.position = assigned.position.max(Some(current.end()));
                 }
                 self.current = None;
                 Ok(false)
@@ -402,14 +386,8 @@ impl Consumer {
         match fetched.event {
             Event::Located(offset) => assigned.position = Some(offset),
             Event::Batches(batches) => {
-                self.current = Some(Current {
-                    source: fetched.source,
-                    batches,
-                    records: Vec::new().into_iter(),
-                    share: self.core.channels.principal_share(),
-                    deferred: None,
-                    decoded: None,
-                });
+                let share = self.core.channels.principal_share();
+                self.current = Some(Current::new(fetched.source, batches, share));
             }
             Event::Trouble(error) => return Err(error),
             Event::End(end) => {
@@ -430,70 +408,5 @@ impl Consumer {
 
     fn drop_current_of(&mut self, source: &PartitionName) {
         self.current.take_if(|current| current.source == *source);
-    }
-}
-
-impl Current {
-    /// Decodes batches until a requested record is found. Returns false at the end, or at a batch that is deferred.
-    fn decode(&mut self) -> Result<bool, BatchError> {
-        loop {
-            match self.records.as_slice().first() {
-                Some(record) if record.offset < self.batches.start => {
-                    self.records.next();
-                }
-                Some(record) => {
-                    let end = self.batches.end;
-                    return Ok(end.is_none_or(|end| record.offset < end));
-                }
-                None => match self.decode_next() {
-                    Some(records) => self.records = records?.into_iter(),
-                    None => return Ok(false),
-                },
-            }
-        }
-    }
-
-    fn decode_next(&mut self) -> Option<DecodedBatch> {
-        let batch = self.batches.batches.front();
-        let batch = batch.filter(|_| self.deferred.is_none())?;
-        let records = match (self.decoded.take(), &self.share) {
-            (Some(records), _) => records,
-            (None, None) => batch.records(),
-            (None, Some(_)) if let Some(records) = batch.records_briefly() => records,
-            (None, Some(share)) => {
-                let (share, batch) = (share.clone(), batch.clone());
-                let task =
-                    async move { flotilla_compute::run(&share, move || batch.records()).await };
-                self.deferred = Some(AbortOnDropHandle::new(tokio::spawn(task)));
-                return None;
-            }
-        };
-        self.batches.batches.pop_front();
-        Some(records)
-    }
-
-    /// Cancel safe.
-    async fn finish_deferred(&mut self) {
-        if let Some(deferred) = &mut self.deferred {
-            self.decoded = deferred.await.ok().and_then(Result::ok);
-            self.deferred = None;
-            // After a panic, the batch is decoded on this thread, so that the caller sees it.
-            self.share.take_if(|_| self.decoded.is_none());
-        }
-    }
-
-    /// The next requested record, if it is already decoded.
-    fn next_decoded(&mut self) -> Option<Record> {
-        let record = self.records.as_slice().first()?;
-        let is_wanted = (self.batches.end).is_none_or(|end| record.offset < end);
-        if is_wanted { self.records.next() } else { None }
-    }
-}
-
-impl fmt::Debug for Current {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Current")
-            .field("source", &self.source)
-            .finish_non_exhaustive()
     }
 }
