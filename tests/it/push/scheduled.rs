@@ -72,7 +72,7 @@ async fn a_scheduled_message_is_published_once_when_it_is_due() {
     let first = schedule(&client, retried.clone(), 1_500).await;
     let second = schedule(&client, retried, 1_500).await;
     assert_eq!((first.duplicate, second.duplicate), (false, true));
-    assert_eq!(first.message.id, second.message.id);
+    assert_eq!(first.message, second.message);
     let listed = admin.list_scheduled(Some(&topic), 10).await.unwrap();
     let ids: Vec<_> = listed.messages.iter().map(|message| &message.id).collect();
     assert_eq!(listed.waiting, 4, "{listed:?}");

@@ -25,10 +25,11 @@ pub struct ScheduledListBody {
 
 impl From<&ScheduledMessage> for ScheduledBody {
     fn from(message: &ScheduledMessage) -> Self {
+        let is_known = message.due.as_millis() != 0;
         Self {
             scheduled_id: message.id.clone(),
             topic: message.topic.to_string(),
-            due: message.due.to_rfc_3339(),
+            due: is_known.then(|| message.due.to_rfc_3339()).flatten(),
         }
     }
 }

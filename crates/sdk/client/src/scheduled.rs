@@ -25,7 +25,8 @@ pub struct ScheduledMessage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scheduled {
     pub message: ScheduledMessage,
-    /// Whether a message with the same message id was already scheduled. Id and time are those of the first one.
+    /// Whether a message with the same message id was already scheduled. Id and time are those of the first one. The time
+    /// is 0 if that message no longer waits and its time is not stored any more.
     pub duplicate: bool,
 }
 

@@ -13,6 +13,7 @@ mod place;
 mod questions;
 mod service;
 mod sizes;
+mod stored;
 mod topics;
 
 pub(crate) use service::ScheduledService;

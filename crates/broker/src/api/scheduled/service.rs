@@ -16,6 +16,7 @@ use super::listing::Listing;
 use super::load::ScheduleLoad;
 use super::place::{Place, unknown};
 use super::questions::{REPLY_TIMEOUT_MS, ask};
+use super::stored;
 use super::topics::require_schedule;
 use crate::api::jobs::JobService;
 use crate::api::records::{ProduceService, record_bytes};
@@ -29,8 +30,6 @@ use crate::core::router::Located;
 use crate::limits::{SCHEDULED_LIST_MAX, SCHEDULED_MESSAGE_BYTES_MAX, SCHEDULED_PARTITIONS};
 
 const LIST_DEFAULT: u32 = 100;
-/// Timeout to find out when a message is due that was scheduled twice.
-const FIND_TIMEOUT_MS: u32 = 1_000;
 
 pub(crate) struct ScheduledService {
     node: Arc<Node>,
@@ -107,16 +106,12 @@ impl ScheduledService {
             offset: Offset::new(first.map_or(stored.base_offset, |record| record.offset)),
         };
         let duplicate = first.is_some_and(|record| record.duplicate);
-        let mut due_ms = due.as_millis();
-        if duplicate {
-            let found = Question::Find(place.offset.get());
-            // The message is stored, even if its time cannot be found out.
-            let first = ask(&self.jobs, place.partition, found, FIND_TIMEOUT_MS).await;
-            let first = first
-                .ok()
-                .and_then(|reply| reply.messages.into_iter().next());
-            due_ms = first.map_or(due_ms, |first| first.due_ms);
-        }
+        let due_ms = if duplicate {
+            let stored = stored::due_ms(node, &self.jobs, place).await?;
+            stored.unwrap_or_default()
+        } else {
+            due.as_millis()
+        };
         Ok(v1::ScheduleMessageResponse {
             scheduled_id: place.id(),
             due_ms,
