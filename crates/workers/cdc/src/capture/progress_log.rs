@@ -52,10 +52,6 @@ impl ProgressLog {
         self.journal.saved()
     }
 
-    pub(super) fn is_saved(&self) -> bool {
-        self.journal.is_saved()
-    }
-
     /// Why events cannot be saved at present.
     pub(super) fn failure(&self) -> Option<&str> {
         self.journal.failure()

@@ -16,6 +16,8 @@ pub(super) struct Requests {
     settings: Arc<ConnectorSettings>,
     /// The call that marks a request as finished.
     finishing: JoinSet<()>,
+    /// The number of the event of the latest request. A busy capture always has later events that are not saved.
+    recorded: u64,
     unknown_table: Option<String>,
 }
 
@@ -25,6 +27,7 @@ impl Requests {
             client,
             settings,
             finishing: JoinSet::new(),
+            recorded: 0,
             unknown_table: None,
         }
     }
@@ -39,9 +42,9 @@ impl Requests {
                 } else {
                     self.full_names(tables, connector, progress.current())
                 };
-                progress.apply(full_copy_event(&self.settings, tables, number));
+                self.recorded = progress.apply(full_copy_event(&self.settings, tables, number));
             }
-            if is_known && progress.is_saved() && self.finishing.is_empty() {
+            if is_known && progress.saved() >= self.recorded && self.finishing.is_empty() {
                 let (admin, name) = (self.client.admin(), connector.name.clone());
                 self.finishing.spawn(async move {
                     if let Err(error) = admin.finish_connector_request(&name, number).await {
