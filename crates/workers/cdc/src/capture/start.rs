@@ -37,6 +37,8 @@ use crate::setup;
 
 /// Statements of the control connection are short.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The SQL state of a slot that does not exist.
+const UNDEFINED_OBJECT: &str = "42704";
 
 /// The arguments of [`Capture::start`].
 pub(crate) struct StartOptions {
@@ -157,7 +159,19 @@ async fn start_stream(
         start: offset.filter(|offset| *offset > slot).unwrap_or_default(),
         messages: true,
     };
-    let replication = Replication::start(source, start).await?;
+    let replication = match Replication::start(source, start).await {
+        Ok(replication) => replication,
+        Err(error) => {
+            let found = setup::find_slot(session, &settings.slot).await?;
+            let is_lost = error.state() == Some(UNDEFINED_OBJECT)
+                || found.is_none_or(|slot| slot.invalidation(&settings.slot).is_some());
+            // It was lost after its check. The next start names the tables and the way out, or copies them again.
+            return Err(match is_lost {
+                true => CaptureError::Transient(error.to_string()),
+                false => error.into(),
+            });
+        }
+    };
     let proof = LogProof::new(
         position_of(session, &settings.slot).await?,
         progress,
