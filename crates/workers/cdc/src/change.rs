@@ -89,7 +89,7 @@ pub(crate) struct Origin {
 }
 
 impl Table {
-    /// The catalog may already be newer than the change. Columns that it no longer has are optional.
+    /// The catalog may already be newer than the change. Columns that it no longer has are optional, except in the key.
     pub(crate) fn new(
         relation: &Relation,
         definition: Option<&TableDefinition>,
@@ -98,7 +98,7 @@ impl Table {
         let known = definition
             .map(|definition| definition.columns.as_slice())
             .unwrap_or_default();
-        let columns: Vec<_> = relation
+        let mut columns: Vec<_> = relation
             .columns
             .iter()
             .map(|column| {
@@ -141,6 +141,16 @@ impl Table {
             (None, ReplicaIdentity::Full) => Vec::new(),
             (None, _) => identity,
         };
+        // Both are in the schema of the key, whose bytes decide about the partition.
+        for place in &key {
+            let column = &mut columns[*place];
+            let today = known.iter().find(|today| {
+                today.name == column.name
+                    || place_before_renaming(&today.name, known, relation) == Some(*place)
+            });
+            column.is_required = true;
+            column.default = today.and_then(|today| today.default.clone());
+        }
         Self {
             schema: relation.schema.clone(),
             name: relation.name.clone(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flotilla_cdc_config::ConnectorSettings;
 use flotilla_postgres::pgoutput::{Relation, RelationId};
-use flotilla_postgres::{PostgresError, Session};
+use flotilla_postgres::{PostgresError, Session, TableDefinition, quote_literal};
 
 use crate::change::Table;
 use crate::publication::is_captured;
@@ -36,7 +36,7 @@ impl Tables {
             self.tables.insert(relation.id, None);
             return Ok(());
         }
-        let definition = session.table(relation.id).await?;
+        let definition = definition_of(relation, session).await?;
         let mut types = BTreeMap::new();
         for column in &relation.columns {
             let known = definition.as_ref().is_some_and(|definition| {
@@ -65,6 +65,29 @@ impl Tables {
     /// `None` if the table is not captured.
     pub(crate) fn get(&self, id: RelationId) -> Option<&Captured> {
         self.tables.get(&id)?.as_ref()
+    }
+}
+
+/// A table that was dropped since its change is taken to be like the one that has its name now. The two share a topic, in which a
+/// key with another schema would have another partition.
+async fn definition_of(
+    relation: &Relation,
+    session: &Session,
+) -> Result<Option<TableDefinition>, PostgresError> {
+    // It has no columns if it was dropped between two queries.
+    let own = session.table(relation.id).await?;
+    if let Some(own) = own.filter(|own| !own.columns.is_empty()) {
+        return Ok(Some(own));
+    }
+    let successor = format!(
+        "SELECT c.oid FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
+         WHERE n.nspname = {} AND c.relname = {} AND c.relkind IN ('r', 'p')",
+        quote_literal(&relation.schema),
+        quote_literal(&relation.name)
+    );
+    match session.row(&successor).await?.and_then(|row| row.number(0)) {
+        Some(id) => session.table(RelationId(id)).await,
+        None => Ok(None),
     }
 }
 

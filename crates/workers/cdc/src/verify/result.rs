@@ -25,6 +25,7 @@ pub(super) struct Tally {
     not_copied: u64,
     shared: u64,
     maybe_deleted: u64,
+    scattered: u64,
     lacking_fields: (u64, BTreeSet<usize>),
     lacking_values: (u64, BTreeSet<usize>),
 }
@@ -49,6 +50,7 @@ impl Tally {
             Verdict::Skipped => (&mut counts.skipped, None),
             Verdict::NotCopied => (&mut self.not_copied, None),
             Verdict::MaybeDeleted => (&mut self.maybe_deleted, None),
+            Verdict::Scattered => (&mut self.scattered, None),
             Verdict::Shared(rows) => {
                 self.shared += rows - 1;
                 (&mut self.shared, None)
@@ -104,6 +106,7 @@ impl Tally {
             (self.shared, "rows have the same key in the topic as another row".to_owned()),
             (self.not_copied, "rows have no event, and the snapshot properties exclude rows that are older than the connector".to_owned()),
             (self.maybe_deleted, "keys have no row, but deletes cannot be recognised in the topic, or not all rows have an event".to_owned()),
+            (self.scattered, "keys have records in several partitions, whose order consumers do not know: the schema of the key or the number of partitions has changed; delete the topic, and run `connector resnapshot`".to_owned()),
             (self.lacking_fields.0, format!("rows have a latest event without the columns {absent}, which were added or renamed since; {remedy}")),
             (self.lacking_values.0, format!("rows have unchanged large values in {large} that no event in the topic contains; {remedy}")),
         ];

@@ -48,6 +48,8 @@ pub(crate) enum Verdict {
     Shared(u64),
     /// The table has no such row, but its delete would not be recognised.
     MaybeDeleted,
+    /// The latest record is right, but another partition has an older one, which a consumer can read later.
+    Scattered,
 }
 
 /// The keys of one range.
@@ -65,6 +67,8 @@ struct Key {
     moved: Option<Stamp>,
     /// It has a record that was written during the verification.
     is_changed: bool,
+    /// It has records in several partitions.
+    is_scattered: bool,
 }
 
 struct TableRow {
@@ -147,11 +151,9 @@ impl Key {
             Content::Deleted => State::Deleted,
             Content::Unreadable => State::Unreadable,
         };
-        if self
-            .latest
-            .as_ref()
-            .is_none_or(|(latest, _)| stamp.is_after(latest))
-        {
+        let latest = self.latest.as_ref().map(|(latest, _)| *latest);
+        self.is_scattered |= latest.is_some_and(|latest| latest.partition != stamp.partition);
+        if latest.is_none_or(|latest| stamp.is_after(&latest)) {
             self.latest = Some((stamp, state));
         }
     }
@@ -178,10 +180,14 @@ impl Key {
                 && removals.clone().all(|removal| stamp.is_after(&removal))
         });
         let verdict = match (&self.row, live) {
+            (None, None) if self.is_scattered => Verdict::Scattered,
             (None, None) => return None,
             _ if self.row_count > 1 => Verdict::Shared(self.row_count),
             (Some(row), None) => self.without_record(row, rules),
-            (Some(row), Some((stamp, state))) => compare(row, stamp, state, rules),
+            (Some(row), Some((stamp, state))) => match compare(row, stamp, state, rules) {
+                Verdict::Equal if self.is_scattered => Verdict::Scattered,
+                verdict => verdict,
+            },
             (None, Some((stamp, _))) => without_row(stamp, rules),
         };
         let is_changed = self.is_changed

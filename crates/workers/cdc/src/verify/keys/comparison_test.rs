@@ -196,3 +196,19 @@ fn values_that_no_event_has_are_not_equal() {
     ];
     assert_eq!(model.verdicts(&table, &rules), expected.into());
 }
+
+#[test]
+fn keys_in_several_partitions_are_not_equal() {
+    let mut model = model(&[0, 0, 3, 6].map(Step::Write));
+    model.apply(Step::Delete(3));
+    model.records[0].1.partition = 1;
+    model.records[2].1.partition = 1;
+    let mut rules = model.rules();
+    rules.began_at = vec![9; 3];
+    let expected = [
+        (0, Verdict::Scattered),
+        (3, Verdict::Scattered),
+        (6, Verdict::Equal),
+    ];
+    assert_eq!(model.verdicts(&model.table, &rules), expected.into());
+}
