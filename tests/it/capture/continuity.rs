@@ -65,7 +65,8 @@ const HARMED: [(&str, &[&str]); 8] = [
     ),
 ];
 
-const UNHARMED: [(&str, &[&str]); 3] = [
+const UNHARMED: [(&str, &[&str]); 4] = [
+    ("parted_shrunk", &["DROP TABLE $_b"]),
     (
         "vacuumed",
         &[
@@ -205,6 +206,82 @@ async fn tables_that_change_without_events_stop_the_connector() {
     wait_until_equal(&client, &session, &grown).await;
     wait_until_equal(&client, &session, &UNHARMED.map(|(table, _)| table)).await;
     wait_for_row(&client, "swapped", 2).await;
+}
+
+/// Goal: routine work on partitions does not stop the connector, even if a crash has erased the order of its statements. A partition
+/// that was empty at the last check, but has had rows since, does.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for a start of the database: see `make capture-gaps`"]
+async fn only_partitions_with_rows_are_missed() {
+    let (cluster, mut postgres) = tokio::join!(start_cluster(1), Postgres::start());
+    let (client, session) = (cluster.client().await, postgres.session().await);
+    for table in ["parted_kept", "parted_filled"] {
+        create(&session, table).await;
+    }
+    connect(&client, &postgres, &NAMES).await;
+    wait_for_phase(&client, ConnectorPhase::Streaming).await;
+    pause(&client).await;
+    let routine = [
+        "DROP TABLE $_b",
+        "CREATE TABLE $_c PARTITION OF $ DEFAULT; INSERT INTO $ VALUES (21, 1)",
+    ];
+    run(&session, "parted_kept", &routine).await;
+    let loss = ["INSERT INTO $ VALUES (11, 1)", "DROP TABLE $_b"];
+    run(&session, "parted_filled", &loss).await;
+    postgres.restart().await;
+    resume(&client).await;
+    let detail = wait_for_phase(&client, ConnectorPhase::Stopped).await;
+    assert!(
+        detail.contains("public.parted_filled") && !detail.contains("parted_kept"),
+        "{detail}"
+    );
+
+    phase("a request ends, although heartbeats keep the progress busy");
+    let change = ConnectorChange {
+        set: [("heartbeat.interval.ms".to_owned(), "100".to_owned())].into(),
+        ..ConnectorChange::default()
+    };
+    let admin = client.admin();
+    admin.alter_connector(&shop(), change).await.unwrap();
+    let tables = vec!["parted_filled".to_owned()];
+    let request = ConnectorRequest::CopyAgain { tables };
+    admin.request_connector(&shop(), &request).await.unwrap();
+    let session = postgres.session().await;
+    wait_until_equal(&client, &session, &["parted_kept", "parted_filled"]).await;
+    until("the request is finished", TIMEOUT, async || {
+        status(&client).await.requests.is_empty().then_some(())
+    })
+    .await;
+}
+
+/// Goal: a change has the same key as the copy of its row, even if its table is dropped and created before it is captured.
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_of_a_dropped_table_keep_their_keys() {
+    let (cluster, postgres) = tokio::join!(start_cluster(1), Postgres::start());
+    let (client, session) = (cluster.client().await, postgres.session().await);
+    let create =
+        "CREATE TABLE $ (id serial PRIMARY KEY, v int); ALTER TABLE $ REPLICA IDENTITY FULL";
+    run(&session, "orders", &[create, "INSERT INTO $ VALUES (1, 1)"]).await;
+    let properties = [
+        (
+            "connector.class",
+            "io.debezium.connector.postgresql.PostgresConnector",
+        ),
+        ("topic.prefix", "shop"),
+        ("snapshot.mode", "when_needed"),
+    ];
+    connect(&client, &postgres, &properties).await;
+    wait_for_phase(&client, ConnectorPhase::Streaming).await;
+    pause(&client).await;
+    let statements = ["UPDATE $ SET v = 2", "DROP TABLE $", create];
+    run(&session, "orders", &statements).await;
+    resume(&client).await;
+    let records = until("the update is captured", TIMEOUT, async || {
+        let records = read(&client, &name("orders")).await;
+        (records.len() >= 2).then_some(records)
+    })
+    .await;
+    assert!(records.iter().all(|record| record.key == records[0].key));
 }
 
 /// Goal: a promotion that loses nothing repeats nothing and does not stop the connector. A restore does, although the log has grown

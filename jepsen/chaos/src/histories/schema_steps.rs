@@ -13,6 +13,9 @@ const COLUMNS: &str = "id int PRIMARY KEY, v int, note varchar(20), large text";
 /// Has the keys from 1 to 99 in one partition, and those from 100 to 199 in another.
 const PARTITIONED: &str = "t_parted";
 const UPPER_BOUNDS: &str = "FOR VALUES FROM (100) TO (200)";
+/// A partition that never gets a row.
+const CREATE_SPARE: &str =
+    "CREATE TABLE part_spare PARTITION OF t_parted FOR VALUES FROM (-100) TO (0)";
 
 /// The tables after the steps so far. The first one is partitioned.
 #[derive(Debug, Default)]
@@ -34,7 +37,7 @@ impl Generator {
         let mut sql = format!(
             "CREATE TABLE {PARTITIONED} ({COLUMNS}) PARTITION BY RANGE (id); \
              CREATE TABLE part_lower PARTITION OF {PARTITIONED} FOR VALUES FROM (1) TO (100); \
-             CREATE TABLE part_upper PARTITION OF {PARTITIONED} {UPPER_BOUNDS}; {}",
+             CREATE TABLE part_upper PARTITION OF {PARTITIONED} {UPPER_BOUNDS}; {CREATE_SPARE}; {}",
             self.fill(PARTITIONED, 1)
         );
         self.add_table(PARTITIONED);
@@ -87,6 +90,7 @@ impl Generator {
                 self.add_table(&name);
                 self.create(&name)
             }
+            (12, _) => format!("DROP TABLE part_spare; {CREATE_SPARE}"),
             _ => format!("UPDATE {name} SET v = {number}"),
         };
         self.sql(sql);

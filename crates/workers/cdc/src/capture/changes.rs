@@ -91,7 +91,8 @@ impl Capture {
             Message::Begin(begin) => self.on_begin(begin).await?,
             Message::Commit(commit) => self.on_commit(commit.end).await?,
             Message::Relation(relation) => {
-                self.table_proof.on_relation(relation.id);
+                self.table_proof
+                    .on_relation(relation.id, &mut self.progress);
                 self.stream
                     .learn_table(&relation, &self.settings, &self.session)
                     .await?;

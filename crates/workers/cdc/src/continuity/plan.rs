@@ -167,6 +167,9 @@ impl Planner<'_> {
         if let Some(cause) = changes.causes.into_iter().find(matters) {
             return Verdict::Gap(cause);
         }
+        if changes.awaits_stream && !seen.is_settled && matters(&Cause::PartitionRemoved) {
+            return Verdict::Undecided;
+        }
         // The catalog is the same after a TRUNCATE of the table, which the stream has, and after one of all its partitions.
         let is_explained = mark.truncated_at.is_some_and(|at| at >= mark.files_at)
             || !(self.survey.publication.operations).has_truncate();

@@ -230,6 +230,27 @@ fn a_truncate_of_all_partitions_waits_for_the_stream() {
 }
 
 #[test]
+fn an_unused_partition_can_go_once_the_stream_has_shown_no_change_of_it() {
+    for action in [Action::Detach, Action::TruncatePartition] {
+        for (gets_rows, gaps) in [(false, 0), (true, 1)] {
+            let mut world = World::new();
+            world.seen.unused = world.seen.files.keys().take(1).copied().collect();
+            world.check();
+            world.act(action);
+            world.seen.unused.clear();
+            world.seen.is_settled = false;
+            assert_eq!(world.check().undecided, [TABLE]);
+            if gets_rows {
+                world.saved.tables.get_mut(TABLE).unwrap().unused.clear();
+            }
+            world.seen.is_settled = true;
+            let plan = world.check();
+            assert_eq!((plan.gaps.len(), plan.undecided.len()), (gaps, 0));
+        }
+    }
+}
+
+#[test]
 fn ignoring_removed_partitions_ends_their_gap_and_no_other() {
     for (others, gaps) in [(None, 0), (Some(Action::Attach), 1)] {
         let mut world = World::new();

@@ -3,7 +3,7 @@
 //! PostgreSQL sends nothing for rows that come or go with a file: when a table is written again, or a partition is attached,
 //! detached or truncated. `VACUUM FULL` also makes a new file, but with the same rows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 
@@ -53,6 +53,10 @@ pub(crate) struct TableMark {
     #[n(13)]
     #[cbor(default)]
     pub(crate) column_count: u16,
+    /// Partitions that have had no pages at a survey, and no change in the stream since. The topic has no rows of them.
+    #[n(14)]
+    #[cbor(default)]
+    pub(crate) unused: BTreeSet<u32>,
 }
 
 /// Which rows of a table have events. The numbers are permanent.
@@ -105,7 +109,7 @@ pub(crate) struct FileRows {
     pub(crate) is_rewritten: bool,
     /// The file was empty at first.
     pub(crate) is_truncated: bool,
-    /// `pg_repack` or `pg_squeeze` is installed, and no column has changed that existed before.
+    /// It looks like the work of `pg_repack`, and no column has changed that existed before.
     pub(crate) may_be_repacked: bool,
 }
 
@@ -122,6 +126,8 @@ pub(crate) struct Seen {
     pub(crate) columns: u32,
     pub(crate) column_count: u16,
     pub(crate) files: BTreeMap<u32, File>,
+    /// See [`TableMark::unused`].
+    pub(crate) unused: BTreeSet<u32>,
     /// The transaction that has created it.
     pub(crate) created: u32,
     /// The publication has covered it from its creation on.
@@ -130,7 +136,8 @@ pub(crate) struct Seen {
     pub(crate) has_unlogged_files: bool,
     /// For those of [`Self::files_to_read`] that could be read.
     pub(crate) rows: BTreeMap<u32, FileRows>,
-    /// The stream has passed the position at which a survey first could not decide about this table.
+    /// The stream has passed the position at which a survey first could not decide about this table, and
+    /// [`TableMark::unused_changes`] is the same as then.
     pub(crate) is_settled: bool,
 }
 
@@ -140,6 +147,8 @@ pub(super) struct FileChanges {
     pub(super) causes: Vec<Cause>,
     /// All partitions were truncated together.
     pub(super) is_truncated: bool,
+    /// An unused partition was removed or truncated. The stream may still bring rows of it.
+    pub(super) awaits_stream: bool,
 }
 
 impl TableMark {
@@ -165,6 +174,13 @@ impl TableMark {
         }
     }
 
+    /// The unused partitions that are gone or have another file now.
+    pub(crate) fn unused_changes(&self, seen: &Seen) -> Vec<(u32, Option<File>)> {
+        let now = (self.unused.iter()).map(|id| (*id, seen.files.get(id).copied()));
+        now.filter(|(id, file)| self.files.get(id) != file.as_ref())
+            .collect()
+    }
+
     /// The table must be the same, and have the rows of its new files.
     pub(super) fn file_changes(&self, seen: &Seen) -> FileChanges {
         let mut causes = Vec::new();
@@ -172,7 +188,9 @@ impl TableMark {
             let (old, new) = (self.files.get(id)?, seen.files.get(id)?);
             (old.link == new.link).then_some(old)
         };
-        if self.files.keys().any(|id| kept(id).is_none()) {
+        let (staying, removed): (Vec<u32>, Vec<u32>) =
+            (self.files.keys().copied()).partition(|id| kept(id).is_some());
+        if removed.iter().any(|id| !self.unused.contains(id)) {
             causes.push(Cause::PartitionRemoved);
         }
         let is_altered = self.columns != seen.columns;
@@ -192,7 +210,7 @@ impl TableMark {
             let is_rewritten = match old.and_then(|old| old.toast).zip(new.toast) {
                 Some(_) if rows.may_be_repacked && !rows.is_rewritten => false,
                 Some((old, new)) => old != new && (rows.has_rows || !is_altered),
-                None => rows.is_rewritten && !is_moved,
+                None => rows.is_rewritten && (is_altered || !is_moved),
             };
             if is_rewritten {
                 causes.push(match is_altered {
@@ -206,13 +224,14 @@ impl TableMark {
         let maker = truncated.values().next();
         let is_truncated = maker.is_some()
             && truncated.values().all(|other| Some(other) == maker)
-            && self.files.keys().all(|id| truncated.contains_key(id));
-        if maker.is_some() && !is_truncated {
+            && staying.iter().all(|id| truncated.contains_key(id));
+        if !is_truncated && truncated.keys().any(|id| !self.unused.contains(id)) {
             causes.push(Cause::PartitionTruncated);
         }
         FileChanges {
             causes,
             is_truncated,
+            awaits_stream: !removed.is_empty() || (!is_truncated && maker.is_some()),
         }
     }
 }
@@ -261,6 +280,7 @@ impl Seen {
             columns: self.columns,
             column_count: self.column_count,
             files: self.files.clone(),
+            unused: self.unused.clone(),
             files_at: since,
             ..TableMark::default()
         }

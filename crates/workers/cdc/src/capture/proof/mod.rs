@@ -9,6 +9,7 @@ mod probe;
 mod server;
 mod survey;
 mod tables;
+mod unused;
 
 pub(super) use self::alarm::Alarm;
 pub(super) use self::log::{HEARTBEAT, LogProof};

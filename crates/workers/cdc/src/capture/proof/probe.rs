@@ -1,4 +1,6 @@
-//! Reads the first rows of files that are new to a table.
+//! Reads the first rows of files that are new to a table, and finds the partitions without rows.
+
+use std::collections::BTreeSet;
 
 use flotilla_postgres::{PostgresError, Session};
 
@@ -29,6 +31,32 @@ pub(super) async fn read_files(
         };
     }
     Ok(())
+}
+
+/// Those of the `partitions` whose files have no pages, each with the number of its file. `None` if one is locked.
+pub(super) async fn find_empty(
+    session: &Session,
+    partitions: &[u32],
+) -> Result<Option<BTreeSet<(u32, u32)>>, PostgresError> {
+    if partitions.is_empty() {
+        return Ok(Some(BTreeSet::new()));
+    }
+    let partitions: Vec<_> = partitions.iter().map(u32::to_string).collect();
+    // The size needs a lock, but no right. Unlike the column of the catalog, the function knows a file that is newer than the query.
+    let query = format!(
+        "{SET_SHORT_LOCK_TIMEOUT} SELECT c.oid, pg_relation_filenode(c.oid) \
+         FROM unnest('{{{}}}'::oid[]) p (id) JOIN pg_catalog.pg_class c ON c.oid = p.id \
+         WHERE CASE WHEN c.relpages = 0 AND c.relpersistence = 'p' THEN pg_relation_size(p.id) = 0 END",
+        partitions.join(",")
+    );
+    match session.rows(&query).await {
+        Ok(rows) => {
+            let files = rows.iter().map(|row| row.number(0).zip(row.number(1)));
+            Ok(Some(files.flatten().collect()))
+        }
+        Err(error) if error.state().is_some_and(|state| NOT_NOW.contains(&state)) => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 async fn read_file(

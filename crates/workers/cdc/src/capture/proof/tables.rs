@@ -10,13 +10,14 @@ use flotilla_postgres::{Lsn, Session};
 
 use super::probe::read_files;
 use super::survey::{self, find_publication};
+use super::unused::UnusedPartitions;
 use super::{Alarm, LogProof};
 use crate::capture::new_tables::copy_of_new;
 use crate::capture::progress_log::ProgressLog;
 use crate::change::Table;
 use crate::continuity::{
-    Cause, Coverage, Finding, Gap, Loss, Operations, Plan, Policy, Survey, TableMark, baseline,
-    is_named, list,
+    Cause, Coverage, File, Finding, Gap, Loss, Operations, Plan, Policy, Survey, TableMark,
+    baseline, is_named, list,
 };
 use crate::copy::Delivered;
 use crate::error::CaptureError;
@@ -30,14 +31,22 @@ pub(in crate::capture) struct TableProof {
     compared: HashMap<RelationId, u64>,
     /// Earlier changes are repeated, and were compared with the properties of their time.
     new_from: Lsn,
-    /// Tables that a survey could not decide about, and the end of the log at the first one.
-    undecided: BTreeMap<String, Lsn>,
+    /// Tables that a survey could not decide about.
+    undecided: BTreeMap<String, Doubt>,
+    unused: UnusedPartitions,
     /// The stream has shown something that a survey has to look at.
     has_news: bool,
     /// The tables have had no gap up to here.
     checked: Lsn,
     /// About the tables that the latest survey has seen.
     warnings: Vec<String>,
+}
+
+/// The stream has to pass the end of the log at the first survey that has seen a table like this.
+struct Doubt {
+    since: Lsn,
+    /// See [`TableMark::unused_changes`].
+    unused_changes: Vec<(u32, Option<File>)>,
 }
 
 /// The arguments of [`TableProof::check`].
@@ -57,6 +66,7 @@ impl TableProof {
             compared: HashMap::new(),
             new_from: Lsn::default(),
             undecided: BTreeMap::new(),
+            unused: UnusedPartitions::default(),
             has_news: false,
             checked: Lsn::default(),
             warnings: Vec::new(),
@@ -111,10 +121,22 @@ impl TableProof {
             adopt_known(&published, &survey, progress);
         }
         let saved = &progress.current().continuity;
+        // Before the rows are read, which notices a new partition that is already gone.
+        self.unused.find(session, saved, &mut survey.tables).await?;
+        let mut doubts = BTreeMap::new();
         for seen in &mut survey.tables {
-            read_files(session, seen, saved.tables.get(&seen.name), surveyed).await?;
-            let since = self.undecided.get(&seen.name).copied();
+            let mark = saved.tables.get(&seen.name);
+            read_files(session, seen, mark, surveyed).await?;
+            let unused_changes = mark.map_or_else(Vec::new, |mark| mark.unused_changes(seen));
+            let earlier = self.undecided.get(&seen.name);
+            let earlier = earlier.filter(|doubt| doubt.unused_changes == unused_changes);
+            let since = earlier.map(|doubt| doubt.since);
             seen.is_settled = since.is_some() && since <= reached;
+            let doubt = Doubt {
+                since: since.unwrap_or(survey.after),
+                unused_changes,
+            };
+            doubts.insert(seen.name.clone(), doubt);
         }
         let policy = Policy {
             is_start: stream.is_none(),
@@ -126,11 +148,8 @@ impl TableProof {
             self.new_from = saved.confirmed();
         }
         let is_clean = plan.gaps.is_empty() && plan.undecided.is_empty();
-        let undecided = plan.undecided.iter().map(|table| {
-            let since = self.undecided.get(table).copied();
-            (table.clone(), since.unwrap_or(survey.after))
-        });
-        self.undecided = undecided.collect();
+        doubts.retain(|table, _| plan.undecided.contains(table));
+        self.undecided = doubts;
         let followed = self.follow(plan, session, check.delivered, progress).await;
         followed.map_err(|error| published.explain(error))?;
         if is_clean {
@@ -174,9 +193,10 @@ impl TableProof {
         warnings.collect::<Vec<_>>().join("; ")
     }
 
-    /// The stream has described a table again, possibly with another name.
-    pub(in crate::capture) fn on_relation(&mut self, id: RelationId) {
+    /// The stream has described a table or a partition, possibly with another name than before.
+    pub(in crate::capture) fn on_relation(&mut self, id: RelationId, progress: &mut ProgressLog) {
         self.compared.remove(&id);
+        self.unused.on_relation(id, progress);
     }
 
     /// A change of the table `id` has the events of the table `routed`, or none.
