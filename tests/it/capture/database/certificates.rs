@@ -22,6 +22,8 @@ const MAKE_FILES: &str = r#"
     }
     openssl req -x509 $key -days 2 -keyout root.key -out root.crt -subj /CN=root.test
     openssl req -x509 $key -days 2 -keyout twin.key -out twin.crt -subj /CN=root.test
+    openssl req -x509 $key -days 2 -keyout old.key -out old.crt -subj /CN=db.test -sha1
+    openssl req -x509 -newkey rsa-pss -nodes -days 2 -keyout pss.key -out pss.crt -subj /CN=db.test
     echo basicConstraints=critical,CA:true >authority.ext
     printf 'basicConstraints=critical,CA:true\nnameConstraints=permitted;DNS:other.test\n' >limited.ext
     echo subjectAltName=DNS:other.test >named.ext
@@ -34,6 +36,7 @@ const MAKE_FILES: &str = r#"
     sign forged db.test client && cat client.crt >>forged.crt
     sign named db.test root -extfile named.ext
     sign misused db.test root -extfile clients.ext
+    sign salted db.test pss -sigopt rsa_pss_saltlen:digest
     sign expired db.test root -days -1
     openssl x509 -in client.crt -outform DER -out client.der
     openssl pkcs8 -topk8 -in client.key -outform DER -nocrypt -out plain.pk8
@@ -43,6 +46,53 @@ const MAKE_FILES: &str = r#"
 
 /// The name of the host, the mode, the trusted certificate, and a part of the error or nothing.
 type Attempt = (&'static str, TlsMode, &'static str, &'static str);
+
+/// The certificates of the server.
+const SERVERS: [(&str, &[Attempt]); 10] = [
+    (
+        "root",
+        &[
+            ("root.test", VerifyFull, "root", ""),
+            ("db.test", VerifyCa, "root", ""),
+            ("db.test", VerifyFull, "root", "NotValidForName"),
+            ("root.test", Require, "twin", "UnknownIssuer"),
+        ],
+    ),
+    (
+        "chained",
+        &[
+            ("db.test", VerifyFull, "root", ""),
+            ("db.test", Prefer, "twin", ""),
+            ("db.test", VerifyCa, "twin", "UnknownIssuer"),
+        ],
+    ),
+    (
+        "named",
+        &[
+            ("other.test", VerifyFull, "root", ""),
+            ("db.test", VerifyFull, "root", "not valid for name"),
+        ],
+    ),
+    ("forged", &[("db.test", VerifyCa, "root", "UnknownIssuer")]),
+    (
+        "beyond",
+        &[("db.test", VerifyFull, "root", "UnknownIssuer")],
+    ),
+    (
+        "misused",
+        &[("db.test", VerifyCa, "root", "InvalidPurpose")],
+    ),
+    ("expired", &[("db.test", VerifyCa, "root", "Expired")]),
+    ("old", &[("db.test", VerifyFull, "old", "")]),
+    (
+        "pss",
+        &[
+            ("db.test", VerifyFull, "pss", ""),
+            ("db.test", VerifyFull, "old", "database.sslrootcert"),
+        ],
+    ),
+    ("salted", &[("db.test", VerifyFull, "pss", "")]),
+];
 
 struct Loopback;
 
@@ -71,43 +121,7 @@ async fn certificates_are_verified_as_libpq_does() {
     let mut postgres = Postgres::start().await;
 
     phase("certificates of the server");
-    let cases: [(&str, &[Attempt]); 7] = [
-        (
-            "root",
-            &[
-                ("root.test", VerifyFull, "root", ""),
-                ("db.test", VerifyCa, "root", ""),
-                ("db.test", VerifyFull, "root", "NotValidForName"),
-                ("root.test", Require, "twin", "UnknownIssuer"),
-            ],
-        ),
-        (
-            "chained",
-            &[
-                ("db.test", VerifyFull, "root", ""),
-                ("db.test", Prefer, "twin", ""),
-                ("db.test", VerifyCa, "twin", "UnknownIssuer"),
-            ],
-        ),
-        (
-            "named",
-            &[
-                ("other.test", VerifyFull, "root", ""),
-                ("db.test", VerifyFull, "root", "not valid for name"),
-            ],
-        ),
-        ("forged", &[("db.test", VerifyCa, "root", "UnknownIssuer")]),
-        (
-            "beyond",
-            &[("db.test", VerifyFull, "root", "UnknownIssuer")],
-        ),
-        (
-            "misused",
-            &[("db.test", VerifyCa, "root", "InvalidPurpose")],
-        ),
-        ("expired", &[("db.test", VerifyCa, "root", "Expired")]),
-    ];
-    for (server, attempts) in cases {
+    for (server, attempts) in SERVERS {
         // Versions 1.2 and 1.3 sign the handshake differently.
         let version = if server == "chained" {
             "TLSv1.2"

@@ -3,11 +3,18 @@
 use std::net::IpAddr;
 
 use rustls::CertificateError;
-use rustls::pki_types::{ServerName, SignatureVerificationAlgorithm};
+use rustls::pki_types::{AlgorithmIdentifier, ServerName, SignatureVerificationAlgorithm, alg_id};
 use sha2::{Digest, Sha256, Sha384, Sha512};
 use x509_parser::asn1_rs::{Any, FromDer};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
+use x509_parser::oid_registry::OID_PKCS1_RSASSAPSS;
+
+const PSS_SIGNATURES: [AlgorithmIdentifier; 3] = [
+    alg_id::RSA_PSS_SHA256,
+    alg_id::RSA_PSS_SHA384,
+    alg_id::RSA_PSS_SHA512,
+];
 
 pub(super) type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
 
@@ -21,6 +28,11 @@ impl<'a> Certificate<'a> {
         }
     }
 
+    /// Whether it has an RSA key that may only sign with PSS. rustls does not know this type.
+    pub(super) fn has_pss_key(&self) -> bool {
+        self.0.public_key().algorithm.algorithm == OID_PKCS1_RSASSAPSS
+    }
+
     /// Whether the key of this certificate has made the signature, with one of the algorithms.
     pub(super) fn has_signed(
         &self,
@@ -29,10 +41,15 @@ impl<'a> Certificate<'a> {
         algorithms: Algorithms<'_>,
     ) -> bool {
         let key = self.0.public_key();
-        let kind = field(key.raw, 0);
+        let rsa = alg_id::RSA_ENCRYPTION;
+        let kind = match self.has_pss_key() {
+            true => Some(rsa.as_ref()),
+            false => field(key.raw, 0),
+        };
         let mut algorithms = algorithms.iter();
         algorithms.any(|algorithm| {
             kind == Some(algorithm.public_key_alg_id().as_ref())
+                && (!self.has_pss_key() || PSS_SIGNATURES.contains(&algorithm.signature_alg_id()))
                 && algorithm
                     .verify_signature(&key.subject_public_key.data, message, signature)
                     .is_ok()

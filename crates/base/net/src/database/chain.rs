@@ -34,7 +34,8 @@ impl Chain<'_> {
             return Err(CertificateError::InvalidPurpose);
         }
         let is_server = |trusted: &Certificate<'_>| trusted.0.as_raw() == server.0.as_raw();
-        if self.trusted.iter().any(is_server) && server.is_issued_by(server, self.algorithms) {
+        // The user trusts exactly these bytes, so the algorithm of their own signature does not matter.
+        if self.trusted.iter().any(is_server) && server.0.subject() == server.0.issuer() {
             return Ok(());
         }
         let intermediates = &self.intermediates[..self.intermediates.len().min(INTERMEDIATES_MAX)];

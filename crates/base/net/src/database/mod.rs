@@ -10,8 +10,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_dial::{TlsError, pem, server_name};
-use rustls::ClientConfig;
 use rustls::sign::SingleCertAndKey;
+use rustls::{AlertDescription, CertificateError, ClientConfig, PeerMisbehaved};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -56,6 +56,27 @@ impl DatabaseTls {
         stream: S,
     ) -> io::Result<TlsStream<S>> {
         let connector = TlsConnector::from(Arc::clone(&self.0));
-        connector.connect(server_name(host)?, stream).await
+        let connected = connector.connect(server_name(host)?, stream).await;
+        connected.map_err(with_advice)
     }
+}
+
+/// The errors of rustls do not say what to do about algorithms that it lacks.
+fn with_advice(error: io::Error) -> io::Error {
+    let advice = match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+        Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+            "put the authority of the certificate into database.sslrootcert. If it is there, it may have signed with SHA-1, \
+             or with RSA-PSS and a salt of another length than the hash: sign the certificate again with `openssl x509 -req \
+             -sha256`, and for RSA-PSS add `-sigopt rsa_pss_saltlen:digest`"
+        }
+        Some(
+            rustls::Error::AlertReceived(AlertDescription::HandshakeFailure)
+            | rustls::Error::PeerMisbehaved(PeerMisbehaved::SignedKxWithWrongAlgorithm),
+        ) => {
+            "allow TLS 1.3 on the server (ssl_max_protocol_version), and give it a key of the type RSA, RSA-PSS, ECDSA with \
+             a NIST curve, or Ed25519"
+        }
+        _ => return error,
+    };
+    io::Error::new(error.kind(), format!("{error}: {advice}"))
 }

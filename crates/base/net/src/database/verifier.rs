@@ -13,6 +13,13 @@ use rustls::{CertificateError, DigitallySignedStruct, SignatureScheme};
 use super::certificate::Certificate;
 use super::chain::Chain;
 
+/// The codes of TLS for signatures by keys of the type RSA-PSS, each with the scheme that is computed in the same way.
+const PSS_KEY_SCHEMES: [(u16, SignatureScheme); 3] = [
+    (0x0809, SignatureScheme::RSA_PSS_SHA256),
+    (0x080a, SignatureScheme::RSA_PSS_SHA384),
+    (0x080b, SignatureScheme::RSA_PSS_SHA512),
+];
+
 /// What is checked about the certificate of a database server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerCheck {
@@ -78,6 +85,30 @@ impl Verifier {
         }
         Ok(())
     }
+
+    fn verify_signature(
+        &self,
+        message: &[u8],
+        certificate: &Certificate<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let wanted = if certificate.has_pss_key() {
+            let mut schemes = PSS_KEY_SCHEMES.into_iter();
+            schemes.find_map(|(code, same)| (code == u16::from(signed.scheme)).then_some(same))
+        } else {
+            Some(signed.scheme)
+        };
+        let mut schemes = self.algorithms.mapping.iter();
+        let scheme = schemes.find(|(scheme, _)| Some(*scheme) == wanted);
+        let algorithms = scheme
+            .map(|(_, algorithms)| *algorithms)
+            .unwrap_or_default();
+        if certificate.has_signed(message, signed.signature(), algorithms) {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(CertificateError::BadSignature.into())
+        }
+    }
 }
 
 fn readable<'a>(certificates: &'a [CertificateDer<'_>]) -> Vec<Certificate<'a>> {
@@ -129,16 +160,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let mut schemes = self.algorithms.mapping.iter();
-        let scheme = schemes.find(|(scheme, _)| *scheme == signed.scheme);
-        let algorithms = scheme
-            .map(|(_, algorithms)| *algorithms)
-            .unwrap_or_default();
-        if Certificate::parse(certificate)?.has_signed(message, signed.signature(), algorithms) {
-            Ok(HandshakeSignatureValid::assertion())
-        } else {
-            Err(CertificateError::BadSignature.into())
-        }
+        self.verify_signature(message, &Certificate::parse(certificate)?, signed)
     }
 
     fn verify_tls13_signature(
@@ -148,11 +170,16 @@ impl ServerCertVerifier for Verifier {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
         let certificate = Certificate::parse(certificate)?;
+        if certificate.has_pss_key() {
+            return self.verify_signature(message, &certificate, signed);
+        }
         let key = SubjectPublicKeyInfoDer::from(certificate.0.public_key().raw);
         verify_tls13_signature_with_raw_key(message, &key, signed, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        let mut schemes = self.algorithms.supported_schemes();
+        schemes.extend(PSS_KEY_SCHEMES.map(|(code, _)| SignatureScheme::from(code)));
+        schemes
     }
 }
