@@ -70,7 +70,7 @@ pub(super) const PROPERTIES: &[Property] = &[
     capture(
         PropertyKind::List,
         "column.exclude.list",
-        "Columns that events do not contain, in the same form.",
+        "Columns that the values of events do not contain, in the same form. Keys keep their columns.",
     ),
     capture(
         PropertyKind::List,

@@ -156,7 +156,7 @@ pub(super) const PROPERTIES: &[Property] = &[
     ignored(
         "read.only",
         "false",
-        "The connector writes only heartbeats, and the publication if it has to create it.",
+        "The connector writes only heartbeats, its publication, and what other properties ask for.",
     ),
     ignored("retriable.restart.connector.wait.ms", "10000", RETRIES),
     ignored("schema.name.adjustment.mode", "none", SCHEMAS),

@@ -26,7 +26,8 @@ pub(super) const PROPERTIES: &[Property] = &[
         PropertyKind::List,
         "replica.identity.autoset.values",
         "Captured tables that the connector gives `REPLICA IDENTITY FULL`, so that `before` has all columns: regular \
-         expressions for `schema.table`, each followed by `:FULL`, with commas between.",
+         expressions for `schema.table`, each followed by `:FULL`, with commas between. On PostgreSQL 18, a superuser's \
+         connector also creates the event trigger `flotilla_identity_guard`.",
     ),
     Property::new(
         PropertyGroup::Copy,

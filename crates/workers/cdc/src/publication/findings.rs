@@ -6,12 +6,12 @@ use flotilla_cdc_config::{ConnectorSettings, Operation, PublicationMode};
 use flotilla_client::admin::{ConnectorFinding, FindingLevel};
 use flotilla_postgres::{PostgresError, Session, quote_identifier};
 
-use super::catalog::CatalogTable;
+use super::catalog::{CatalogTable, Identity};
 use super::definition::{OPERATIONS, Publication, row_filter};
 use super::obstacle::Obstacle;
-use super::remedy::{PARTITION_TRIGGER, Remedies, partition_trigger};
+use super::remedy::{PARTITION_TRIGGER, Remedies, partition_trigger, set_full};
 use super::survey::{Sorted, Survey};
-use super::{NOTHING_SELECTED, creation};
+use super::{NOTHING_SELECTED, creation, guard};
 
 /// Tables with the same finding are named up to this number.
 const NAMES_MAX: usize = 20;
@@ -53,6 +53,7 @@ pub(crate) async fn diagnose(
     check_tables(&remedies, &sorted, &mut findings);
     check_operations(&remedies, &sorted, &mut findings);
     check_later_partitions(session, &survey, &sorted, &mut findings).await?;
+    check_later_columns(session, &survey, &sorted, &mut findings).await?;
     Ok(findings.list)
 }
 
@@ -219,6 +220,35 @@ async fn check_later_partitions(
         );
         let sql = partition_trigger(&first.schema);
         findings.add(FindingLevel::Warning, message, sql);
+    }
+    Ok(())
+}
+
+/// See [`guard`].
+async fn check_later_columns(
+    session: &Session,
+    survey: &Survey<'_>,
+    sorted: &Sorted<'_>,
+    findings: &mut Findings,
+) -> Result<(), PostgresError> {
+    let is_full = |table: &&CatalogTable| {
+        let leaves = survey.catalog.leaves(table);
+        leaves.iter().any(|leaf| {
+            leaf.identity == Identity::Full || findings.printed.contains(&set_full(leaf))
+        })
+    };
+    let tables = sorted.captured.iter().chain(&sorted.addable).copied();
+    let tables = tables.chain(sorted.left_out.iter().map(|(table, _)| *table));
+    let tables: Vec<_> = tables.filter(is_full).collect();
+    let publication = &survey.publication;
+    let is_checked =
+        publication.publishes(Operation::Update) || publication.publishes(Operation::Delete);
+    if is_checked && !tables.is_empty() && guard::is_missing(session).await? {
+        let message = format!(
+            "with REPLICA IDENTITY FULL, UPDATE and DELETE will fail if {} gets a virtual column",
+            names(&tables)
+        );
+        findings.add(FindingLevel::Warning, message, [guard::creation()]);
     }
     Ok(())
 }

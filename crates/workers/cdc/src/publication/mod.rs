@@ -7,6 +7,7 @@
 mod catalog;
 mod definition;
 mod findings;
+mod guard;
 mod obstacle;
 mod remedy;
 mod removal;
@@ -17,11 +18,12 @@ use std::collections::BTreeSet;
 use flotilla_cdc_config::{ConnectorSettings, Operation, PublicationMode};
 use flotilla_postgres::{PostgresError, Session, quote_identifier, quote_literal};
 
-use self::catalog::CatalogTable;
+use self::catalog::{CatalogTable, Identity};
 use self::definition::OWN_COMMENT;
 pub(crate) use self::definition::{Publication, row_filter};
 pub(crate) use self::findings::diagnose;
-use self::obstacle::Obstacle;
+pub(crate) use self::guard::install_guard;
+use self::obstacle::{Harm, Obstacle};
 pub(crate) use self::removal::drop_own;
 use self::survey::{Sorted, Survey};
 use crate::error::CaptureError;
@@ -79,6 +81,9 @@ pub(crate) async fn publish(
     settings: &ConnectorSettings,
 ) -> Result<Published, CaptureError> {
     let mut survey = Survey::take(session, settings).await?;
+    if reset_identities(session, &survey).await? {
+        survey = Survey::take(session, settings).await?;
+    }
     if withdraw_harmed(session, &survey).await? {
         survey = Survey::take(session, settings).await?;
     }
@@ -138,6 +143,36 @@ pub(crate) async fn sends_inserts(
         publication.sends(catalog, table) && survey.shortcoming(table).is_none()
     });
     Ok(survey.exists && publication.publishes(Operation::Insert) && is_sent)
+}
+
+/// Takes back the `REPLICA IDENTITY FULL` that the connector has set, where a new generated column makes updates fail. That leaves
+/// no gap. Returns whether there were such tables.
+async fn reset_identities(session: &Session, survey: &Survey<'_>) -> Result<bool, PostgresError> {
+    let Some(wanted) = &survey.settings.lifecycle.full_identity else {
+        return Ok(false);
+    };
+    let (catalog, mut has_changed) = (&survey.catalog, false);
+    let is_wanted = |table: &CatalogTable| {
+        let selection = &survey.settings.selection;
+        selection.selects_table(&table.schema, &table.name) && wanted.matches(&table.full_name())
+    };
+    for (table, harm) in survey.harmed(&survey.publication) {
+        let is_needless = table.identity == Identity::Full && !table.primary_key.is_empty();
+        let may_alter =
+            table.is_owned && !catalog.is_standby && catalog.lineage(table).any(is_wanted);
+        if harm == Harm::GeneratedColumn && is_needless && may_alter {
+            // Statements of the application wait behind the request for the lock.
+            let alter = format!(
+                "SET LOCAL lock_timeout = '200ms'; ALTER TABLE {} REPLICA IDENTITY DEFAULT",
+                table.quoted()
+            );
+            match session.execute(&alter).await {
+                Err(error) if error.state() == Some(LOCK_NOT_AVAILABLE) => {}
+                altered => has_changed |= altered.map(|()| true)?,
+            }
+        }
+    }
+    Ok(has_changed)
 }
 
 /// Takes tables out of the connector's own publication when they have lost their replica identity. Returns whether there were any.

@@ -189,7 +189,7 @@ pub(super) fn partition_trigger(schema: &str) -> Vec<String> {
     ]
 }
 
-fn set_full(table: &CatalogTable) -> String {
+pub(super) fn set_full(table: &CatalogTable) -> String {
     format!("ALTER TABLE {} REPLICA IDENTITY FULL;", table.quoted())
 }
 

@@ -3,6 +3,7 @@
 use flotilla_postgres::{PostgresError, Session, quote_identifier, quote_literal};
 
 use super::definition::Publication;
+use super::guard;
 
 /// The default names. Earlier releases have not marked their publications in another way.
 const OWN_PREFIX: &str = "flotilla_";
@@ -36,5 +37,9 @@ pub(crate) async fn drop_own(session: &Session, name: &str) -> Result<(), String
             "publication {name} is left, because replication slot {slot} may use it: {drop}"
         ));
     }
-    session.execute(&drop).await.map_err(left)
+    session.execute(&drop).await.map_err(left)?;
+    if let Err(error) = guard::remove(session).await {
+        tracing::warn!(%error, "the event trigger of the connectors is left in the database");
+    }
+    Ok(())
 }

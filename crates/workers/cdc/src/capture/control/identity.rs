@@ -6,6 +6,8 @@ use flotilla_cdc_config::ConnectorSettings;
 use flotilla_postgres::{PostgresError, ResultRow, Session, quote_table};
 use tokio::time::Instant;
 
+use crate::publication::install_guard;
+
 /// Each attempt can make the application wait for a moment.
 const INTERVAL: Duration = Duration::from_secs(30);
 /// After this many tables that cannot be altered, the others wait for the next attempt.
@@ -18,7 +20,8 @@ const TABLES: &str = "\
         EXISTS (SELECT FROM pg_catalog.pg_publication_rel p WHERE to_jsonb(p) ->> 'prattrs' IS NOT NULL \
             AND (p.prrelid = c.oid OR p.prrelid IN (SELECT relid FROM pg_partition_ancestors(c.oid)))) \
         OR current_setting('server_version_num')::int >= 180000 AND EXISTS (SELECT FROM pg_catalog.pg_attribute a \
-            WHERE a.attrelid = c.oid AND a.attgenerated <> '' AND NOT a.attisdropped) \
+            WHERE a.attrelid = c.oid AND a.attgenerated <> '' AND NOT a.attisdropped AND (a.attgenerated = 'v' \
+            OR EXISTS (SELECT FROM pg_catalog.pg_publication p WHERE to_jsonb(p) ->> 'pubgencols' <> 's'))) \
     FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
     JOIN pg_catalog.pg_class r ON r.oid = COALESCE(pg_partition_root(c.oid), c.oid) \
     JOIN pg_catalog.pg_namespace rn ON rn.oid = r.relnamespace \
@@ -27,6 +30,7 @@ const TABLES: &str = "\
 
 pub(in crate::capture) struct Identities {
     next_attempt: Instant,
+    has_tried_guard: bool,
     /// Tables that do not have the identity, with the reasons.
     failures: Vec<String>,
 }
@@ -35,6 +39,7 @@ impl Identities {
     pub(in crate::capture) fn new() -> Self {
         Self {
             next_attempt: Instant::now(),
+            has_tried_guard: false,
             failures: Vec::new(),
         }
     }
@@ -49,6 +54,9 @@ impl Identities {
             return Ok(());
         }
         self.failures.clear();
+        if !std::mem::replace(&mut self.has_tried_guard, true) {
+            install_guard(session).await?;
+        }
         let tables = session.rows(TABLES).await?;
         for table in tables.iter().filter(|table| is_wanted(settings, table)) {
             if self.failures.len() == FAILURES_MAX {
