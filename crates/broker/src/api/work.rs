@@ -189,7 +189,7 @@ pub(crate) async fn finish_request(node: &Node, id: WorkId, number: u64) -> Resu
 }
 
 /// Proposes a command, and returns the number that it was assigned.
-async fn number_work(node: &Node, command: WorkCommand) -> Result<u64, ApiError> {
+pub(crate) async fn number_work(node: &Node, command: WorkCommand) -> Result<u64, ApiError> {
     node.refuse_when_stopping()?;
     let deadline = Instant::now() + CHANGE_TIMEOUT;
     let proposed = node

@@ -6,7 +6,8 @@ use flotilla_types::{ErrorCode, WorkName};
 
 use super::change::existing;
 use super::{ConnectorService, messages, work_id};
-use crate::api::owners::{allow_secrets, authorize_request};
+use crate::api::owners::{allow_secrets, authorize_repetition};
+use crate::api::work::number_work;
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, Local, LocalCall, route};
 use crate::core::errors;
@@ -48,26 +49,28 @@ impl LocalCall for v1::StartVerificationRequest {
         let name = find(service, &self.connector).await?;
         let work = work_id(name.clone());
         allow_secrets(&service.node, &work, &origin)?;
-        if self.repair {
-            // The caller needs the rights for a new copy. The owner stays, and its rights are checked when events are written.
-            authorize_request(&service.node, &work, "copy ", &origin)?;
-        }
         if self.id.is_empty() {
             self.id = format!("{:016x}", rand::random::<u64>());
         }
         let id = check_id(self.id.clone())?;
+        if self.repair
+            && let Some(transfer) = authorize_repetition(&service.node, &work, &origin)?
+        {
+            // A refused request must not change the owner.
+            let latest = VerificationQuestion::Get(String::new());
+            let latest = ask(service, &name, &latest, &origin).await?;
+            if latest.is_some_and(|one| one.finished_at_ms.is_none() && !one.automatic) {
+                return Err(another_is_running(&name));
+            }
+            number_work(&service.node, transfer).await?;
+            tracing::info!(connector = %name, owner = %origin.caller(), "a repair has changed the owner");
+        }
         let question = VerificationQuestion::Start(self);
         match ask(service, &name, &question, &origin).await? {
             Some(started) if started.id == id => Ok(v1::StartVerificationResponse {
                 verification: Some(started),
             }),
-            Some(_) => Err(ApiError::new(
-                ErrorCode::VersionConflict,
-                format!(
-                    "another verification of connector {name} is running: wait for its end, or end it with `flotilla connector \
-                     verify {name} --cancel`"
-                ),
-            )),
+            Some(_) => Err(another_is_running(&name)),
             None => Err(ApiError::new(
                 ErrorCode::Internal,
                 "the node that captures has not started the verification",
@@ -140,6 +143,14 @@ async fn find(service: &ConnectorService, name: &str) -> Result<WorkName, ApiErr
     existing(&node.state(), &name)?;
     node.require_owners("verifications").await?;
     Ok(name)
+}
+
+fn another_is_running(name: &WorkName) -> ApiError {
+    let message = format!(
+        "another verification of connector {name} is running: wait for its end, or end it with `flotilla connector verify \
+         {name} --cancel`"
+    );
+    ApiError::new(ErrorCode::VersionConflict, message)
 }
 
 fn check_id(id: String) -> Result<String, ApiError> {

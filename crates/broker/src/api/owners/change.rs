@@ -151,6 +151,27 @@ pub(crate) fn authorize_request(
     )
 }
 
+/// Like [`authorize_request`], for a request that is not stored. `None` also if the caller is the owner already.
+pub(crate) fn authorize_repetition(
+    node: &Node,
+    id: &WorkId,
+    origin: &Origin,
+) -> Result<Option<WorkCommand>, ApiError> {
+    let Some(WorkCommand::Transfer {
+        id, version, owner, ..
+    }) = authorize_request(node, id, "", origin)?
+    else {
+        return Ok(None);
+    };
+    let is_new = find(&node.state(), &id)?.owner.as_ref() != Some(&owner);
+    Ok(is_new.then_some(WorkCommand::Transfer {
+        id,
+        version,
+        owner,
+        request: None,
+    }))
+}
+
 /// For tests and diagnoses, which use the secrets of work and show the response to the caller.
 pub(crate) fn allow_secrets(node: &Node, id: &WorkId, origin: &Origin) -> Result<(), ApiError> {
     let state = node.state();

@@ -16,6 +16,8 @@ mod rights;
 mod service;
 mod status;
 
-pub(crate) use change::{WrittenSecrets, allow_secrets, authorize, authorize_request};
+pub(crate) use change::{
+    WrittenSecrets, allow_secrets, authorize, authorize_repetition, authorize_request,
+};
 pub(crate) use service::OwnerService;
 pub(crate) use status::{owner_message, owner_of, watched_version};

@@ -32,7 +32,7 @@ pub struct VerifyArgs {
         value_delimiter = ','
     )]
     tables: Vec<String>,
-    /// Write the events that remove the differences, including deletes
+    /// Write the events that remove the differences, including deletes; you become the owner of the connector
     #[arg(long)]
     repair: bool,
     /// Rows to read from the database per second [default: the property verify.rows.per.second]

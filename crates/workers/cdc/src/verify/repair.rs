@@ -105,10 +105,7 @@ impl Repair<'_> {
             let block = block.map_err(scratch_error)?;
             for entry in entries(&block) {
                 let key = entry.key();
-                if let Some(events) = scan
-                    .renderer
-                    .delete(&scan.reader, key, self.origin(position))
-                {
+                if let Some(events) = scan.delete(key, self.origin(position)) {
                     self.add(self.changed.of_key(key), events).await?;
                 }
             }

@@ -7,11 +7,12 @@ use flotilla_client::ConsumerRecord;
 use flotilla_postgres::Row;
 use flotilla_types::partition_of_key;
 
-use super::events::{EventReader, Meaning, Renderer, payload};
+use super::events::{EventReader, FormerKeys, Meaning, Renderer, payload};
 use super::keys::{Comparison, Content, Entry, RANGES, Ranges, Rules, Stamp, entries};
 use crate::change::Origin;
 use crate::context::Scratch;
 use crate::error::CaptureError;
+use crate::event::Event;
 
 /// A range that needs more memory is compared in several parts.
 const COMPARISON_BYTES_MAX: usize = 8 << 20;
@@ -27,6 +28,7 @@ pub(super) struct Scan {
     pub(super) unwritable: u64,
     /// The number of partitions to which the connector distributes the records.
     partitions: u32,
+    former_keys: FormerKeys,
     ranges: Ranges,
     hasher: RandomState,
     checksums: Vec<u8>,
@@ -45,6 +47,7 @@ impl Scan {
             truncate: None,
             unwritable: 0,
             partitions: partitions.max(1),
+            former_keys: FormerKeys::default(),
             ranges: Ranges::new(scratch),
             hasher: RandomState::new(),
             checksums: Vec::new(),
@@ -81,6 +84,11 @@ impl Scan {
                 .map(payload)
                 .filter(|key| *key != b"null");
             let reading = self.reader.read(record, key, &mut self.checksums);
+            if let (Some(whole), Some(key), Meaning::Row { .. }) =
+                (&record.key, key, &reading.meaning)
+            {
+                self.former_keys.note(whole, key);
+            }
             let stamp = Stamp {
                 partition: record.partition.get(),
                 offset: record.offset.get(),
@@ -117,6 +125,17 @@ impl Scan {
             }
         }
         Ok(())
+    }
+
+    /// The events that remove a key from the topic. `None` if they cannot be made.
+    pub(super) fn delete(&mut self, key: &[u8], origin: Origin) -> Option<Vec<Event>> {
+        let (renderer, reader) = (&mut self.renderer, &self.reader);
+        if reader.is_present_key(key)
+            && let Some(events) = renderer.delete(reader, key, origin)
+        {
+            return Some(events);
+        }
+        self.former_keys.delete(renderer, reader, key, origin)
     }
 
     /// The parts of a range, each with all entries of its keys.

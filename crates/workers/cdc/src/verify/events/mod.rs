@@ -1,11 +1,13 @@
 //! Reads rows out of events, and makes the events of repairs.
 
 mod fields;
+mod former_keys;
 mod json;
 mod reader;
 mod renderer;
 
 pub(super) use self::fields::{ABSENT, Fields, UNCHANGED, checksums};
+pub(super) use self::former_keys::FormerKeys;
 pub(super) use self::json::payload;
 pub(super) use self::reader::{EventReader, Meaning};
 pub(super) use self::renderer::{Deletes, Renderer};

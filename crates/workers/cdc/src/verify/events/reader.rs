@@ -10,7 +10,7 @@ use crate::event::Event;
 /// The fields of `source` that are the same in all events of a table, and differ between tables and between connectors.
 const SOURCE_NAMES: [&[u8]; 5] = [b"connector", b"name", b"db", b"schema", b"table"];
 /// The field that `ByLogicalTableRouter` adds to keys.
-const TABLE_IN_KEY: &[u8] = b"__dbz__physicalTableIdentifier";
+pub(super) const TABLE_IN_KEY: &[u8] = b"__dbz__physicalTableIdentifier";
 const CONNECTOR_HEADER: &str = "__debezium.context.connectorLogicalName";
 
 /// Reads the records of one table.
@@ -26,6 +26,8 @@ pub(crate) struct EventReader {
     frame: Vec<u8>,
     /// The values of [`SOURCE_NAMES`].
     source: [Option<Vec<u8>>; 5],
+    /// Of any row, without its schema.
+    example_key: Vec<u8>,
     table_in_key: Option<Vec<u8>>,
     connector: Option<bytes::Bytes>,
 }
@@ -78,6 +80,7 @@ impl EventReader {
             delete_marker: None,
             frame: before(value, content).to_vec(),
             source: SOURCE_NAMES.map(|name| Some(member(source?, name)?.to_vec())),
+            example_key: key.to_vec(),
             table_in_key: member(key, TABLE_IN_KEY).map(<[u8]>::to_vec),
             connector: headers
                 .find_map(|(name, value)| (name == CONNECTOR_HEADER).then(|| value.clone())?),
@@ -91,6 +94,12 @@ impl EventReader {
     /// Whether the records of other tables in the same topic are recognised.
     pub(crate) fn knows_tables(&self) -> bool {
         self.table_in_key.is_some() || self.source.last().is_some_and(Option::is_some)
+    }
+
+    /// Whether a key has the same fields as those of the table's rows.
+    pub(crate) fn is_present_key(&self, key: &[u8]) -> bool {
+        let own = members(&self.example_key).map(|(name, _)| name);
+        own.eq(members(key).map(|(name, _)| name))
     }
 
     /// Writes the checksums of the event of a row of the table. Returns false if it has no fields to compare.

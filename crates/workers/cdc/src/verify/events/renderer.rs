@@ -20,6 +20,7 @@ use crate::pipeline::{KeyLayout, Layout, Pipeline, RowLayout};
 const DELETE_MARKS: [&[u8]; 3] = [b"\"d\"", b"\"true\"", b"true"];
 
 pub(crate) struct Renderer {
+    settings: ConnectorSettings,
     pipeline: Pipeline,
     table: Table,
     /// Keys are objects with the names of their columns.
@@ -41,11 +42,28 @@ pub(crate) enum Deletes {
 impl Renderer {
     pub(crate) fn new(settings: &ConnectorSettings, table: &Table, layout: &Layout) -> Self {
         Self {
+            settings: settings.clone(),
             pipeline: Pipeline::new(settings),
             table: table.clone(),
             has_named_keys: matches!(layout.key, KeyLayout::Columns),
             skips_reads: settings.skipped.contains(&Operation::Read),
             has_own_form: settings.format == EventFormat::Kbroker,
+        }
+    }
+
+    pub(super) fn table(&self) -> &Table {
+        &self.table
+    }
+
+    /// For another definition of the table, whose key replaces a configured one.
+    pub(super) fn for_table(&self, table: Table) -> Self {
+        let mut settings = self.settings.clone();
+        settings.keys.clear();
+        Self {
+            pipeline: Pipeline::new(&settings),
+            settings,
+            table,
+            ..*self
         }
     }
 
