@@ -242,12 +242,17 @@ fn read_selection(reader: &mut Reader) -> Selection {
             let is_plain = table
                 .chars()
                 .all(|c| c.is_alphanumeric() || matches!(c, '_' | '.'));
-            if is_plain && table.matches('.').count() != 1 {
-                let message = format!(
+            let message = match table.matches('.').count() {
+                0 if is_plain => format!(
                     "`{table}` matches no table; write the schema and the table, as in `public.orders`"
-                );
-                reader.warn(name, message);
-            }
+                ),
+                2.. if is_plain => format!(
+                    "`{table}` has several dots; write only the schema and the table, as in `public.orders`, and a dot \
+                     within a name as `\\.`"
+                ),
+                _ => continue,
+            };
+            reader.warn(name, message);
         }
     }
     Selection {

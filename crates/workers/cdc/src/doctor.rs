@@ -1,16 +1,30 @@
 //! Checks a database: its settings, the permissions of the user, the tables and the slots.
 
 use flotilla_cdc_config::ConnectorSettings;
+use flotilla_client::Client;
 use flotilla_client::admin::ConnectorFinding;
 use flotilla_postgres::{LOG_END, PostgresError, Session, Source, quote_literal};
 
+use crate::access::OwnedConnector;
 use crate::error::CaptureError;
 pub(crate) use crate::finding::error;
 use crate::finding::{ok, warning};
+use crate::lifecycle::slots_of_others;
 use crate::progress::OwnSlot;
-use crate::{publication, server, setup};
+use crate::{hidden, publication, server, setup};
 
+struct LogicalSlot {
+    name: String,
+    is_active: bool,
+    is_lost: bool,
+    /// The size of its log, as in `11 kB`.
+    kept: String,
+}
+
+/// `client` has the identity of the node.
 pub(crate) async fn diagnose(
+    client: &Client,
+    connector: &OwnedConnector,
     source: &Source,
     settings: &ConnectorSettings,
     slot: &OwnSlot,
@@ -24,7 +38,25 @@ pub(crate) async fn diagnose(
         check_settings(&session, &mut findings).await?;
         Box::pin(server::diagnose(&session, source, settings, &mut findings)).await?;
         findings.extend(publication::diagnose(&session, settings).await?);
-        check_slots(&session, settings, slot, &mut findings).await
+        let keys = hidden::key_warning(settings, &hidden::all_columns(&session, settings).await?);
+        findings.extend(keys.map(|message| warning(message, "")));
+        let slots = read_slots(&session).await?;
+        let adopts = connector
+            .details
+            .offset_change
+            .as_ref()
+            .is_some_and(|change| change.offset.is_some());
+        findings.extend(check_own_slot(settings, slot, &slots, adopts));
+        let own = [settings.slot.as_str(), slot.name.as_str()];
+        let others = slots
+            .iter()
+            .filter(|other| !own.contains(&other.name.as_str()));
+        let idle: Vec<_> = others.filter(|other| !other.is_active).collect();
+        let names: Vec<_> = idle.iter().map(|other| other.name.as_str()).collect();
+        let system = setup::system_of(&session).await?;
+        let taken = slots_of_others(client, &connector.work.name, &system, &names).await?;
+        findings.extend(idle.iter().map(|other| other.idle_warning(&taken)));
+        Ok::<_, CaptureError>(())
     };
     if let Err(cause) = checked.await {
         findings.push(error(format!("the checks ended early: {cause}"), ""));
@@ -77,54 +109,77 @@ async fn check_settings(
     Ok(())
 }
 
-async fn check_slots(
-    session: &Session,
-    settings: &ConnectorSettings,
-    slot: &OwnSlot,
-    findings: &mut Vec<ConnectorFinding>,
-) -> Result<(), PostgresError> {
+async fn read_slots(session: &Session) -> Result<Vec<LogicalSlot>, PostgresError> {
     // Nobody reads the copies that a standby keeps of the slots of its primary.
     let slots = format!(
-        "SELECT slot_name, active OR (pg_is_in_recovery() AND to_jsonb(s) @> '{{\"synced\": true}}'), COALESCE(wal_status, ''), \
-         pg_size_pretty(pg_wal_lsn_diff({LOG_END}, restart_lsn)) FROM pg_replication_slots s \
+        "SELECT slot_name, active OR (pg_is_in_recovery() AND to_jsonb(s) @> '{{\"synced\": true}}'), wal_status = 'lost', \
+         pg_size_pretty(COALESCE(pg_wal_lsn_diff({LOG_END}, restart_lsn), 0)) FROM pg_replication_slots s \
          WHERE slot_type = 'logical' ORDER BY 1"
     );
-    let mut is_there = false;
-    for row in session.rows(&slots).await? {
-        let (name, is_active) = (row.text(0), row.is_true(1));
-        let (status, kept) = (row.text(2), row.text(3));
-        if name != settings.slot {
-            if !is_active {
-                let message = format!(
-                    "nobody reads replication slot {name}, and the database keeps {kept} of its log for it"
-                );
-                let sql = format!(
-                    "SELECT pg_drop_replication_slot({}); -- if it is not needed",
-                    quote_literal(name)
-                );
-                findings.push(warning(message, sql));
-            }
-            continue;
+    let rows = session.rows(&slots).await?;
+    let slots = rows.iter().map(|row| LogicalSlot {
+        name: row.text(0).to_owned(),
+        is_active: row.is_true(1),
+        is_lost: row.is_true(2),
+        kept: row.text(3).to_owned(),
+    });
+    Ok(slots.collect())
+}
+
+/// `has_offset` says that an offset was set, with which the connector takes over a slot.
+fn check_own_slot(
+    settings: &ConnectorSettings,
+    own: &OwnSlot,
+    slots: &[LogicalSlot],
+    has_offset: bool,
+) -> Option<ConnectorFinding> {
+    const COPY_AGAIN: &str = "copy all tables again with `flotilla connector resnapshot`";
+    let name = &settings.slot;
+    let Some(found) = slots.iter().find(|slot| slot.name == *name) else {
+        let message = format!("replication slot {name} is missing: {COPY_AGAIN}");
+        return own.exists.then(|| error(message, ""));
+    };
+    Some(
+        if !own.is_own && !has_offset && !settings.lifecycle.adopts_slot {
+            let message = format!(
+                "replication slot {name} exists, but this connector has not created it: set slot.name to another name. To take \
+             it over from Debezium, set the connector's offsets or slot.adopt=true"
+            );
+            error(message, "")
+        } else if found.is_lost {
+            error(
+                format!("the log for replication slot {name} is lost: {COPY_AGAIN}"),
+                "",
+            )
+        } else {
+            let kept = &found.kept;
+            ok(format!(
+                "replication slot {name} exists, and the database keeps {kept} of its log for it"
+            ))
+        },
+    )
+}
+
+impl LogicalSlot {
+    /// `taken` are the slots of other connectors. These are not named, because the caller may have no right to see them.
+    fn idle_warning(&self, taken: &[&str]) -> ConnectorFinding {
+        let Self { name, kept, .. } = self;
+        if taken.contains(&name.as_str()) {
+            let message = format!(
+                "replication slot {name} belongs to another connector of this cluster, which is not running, and the \
+                 database keeps {kept} of its log for it"
+            );
+            return warning(message, "");
         }
-        is_there = true;
-        findings.push(match (slot.is_own, status) {
-            (false, _) => error(
-                format!("replication slot {name} exists, but this connector has not created it: set slot.name to another name"),
-                "",
+        // A comment, because the SQL of all findings must be safe to run.
+        warning(
+            format!(
+                "nobody reads replication slot {name}, and the database keeps {kept} of its log for it"
             ),
-            (true, "lost") => error(
-                format!("the log for replication slot {name} is lost: copy all tables again with `flotilla connector resnapshot`"),
-                "",
+            format!(
+                "-- if no program needs its changes: SELECT pg_drop_replication_slot({});",
+                quote_literal(name)
             ),
-            (true, _) => ok(format!("replication slot {name} exists, and the database keeps {kept} of its log for it")),
-        });
+        )
     }
-    if slot.exists && !is_there {
-        let message = format!(
-            "replication slot {} is missing: copy all tables again with `flotilla connector resnapshot`",
-            settings.slot
-        );
-        findings.push(error(message, ""));
-    }
-    Ok(())
 }

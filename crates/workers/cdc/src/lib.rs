@@ -25,6 +25,7 @@ mod error;
 mod event;
 mod events;
 mod finding;
+mod hidden;
 mod json;
 mod lanes;
 mod lifecycle;

@@ -68,7 +68,13 @@ impl Questions {
             return ConnectorFinding::to_answer(&[doctor::error(refusal.clone(), "")]);
         }
         let mut findings = match resolve::resolve(&connector, &self.context, &slot).await {
-            Ok((settings, source)) => doctor::diagnose(&source, &settings, &slot).await,
+            Ok((settings, source)) => {
+                let client = &self.context.client;
+                Box::pin(doctor::diagnose(
+                    client, &connector, &source, &settings, &slot,
+                ))
+                .await
+            }
             Err(error) => vec![doctor::error(error.to_string(), "")],
         };
         findings.extend(self.report.gap().map(|gap| doctor::error(gap, "")));

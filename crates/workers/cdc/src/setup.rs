@@ -88,7 +88,7 @@ pub(crate) async fn hosted_switch(session: &Session) -> Result<Option<String>, P
     session.value(query).await
 }
 
-async fn system_of(session: &Session) -> Result<String, PostgresError> {
+pub(crate) async fn system_of(session: &Session) -> Result<String, PostgresError> {
     let system = session
         .value("SELECT system_identifier FROM pg_control_system()")
         .await;

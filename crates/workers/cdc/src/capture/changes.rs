@@ -93,6 +93,7 @@ impl Capture {
             Message::Relation(relation) => {
                 self.table_proof
                     .on_relation(relation.id, &mut self.progress);
+                Box::pin(self.columns.on_relation(&self.session, &relation)).await?;
                 self.stream
                     .learn_table(&relation, &self.settings, &self.session)
                     .await?;

@@ -17,6 +17,7 @@ mod cautions;
 mod changes;
 mod control;
 mod copier;
+mod hidden_columns;
 mod interruption;
 mod lost_changes;
 mod new_tables;
@@ -48,6 +49,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::control::Controls;
 use self::copier::Copier;
+use self::hidden_columns::ColumnGuard;
 pub(crate) use self::lost_changes::note_lost_changes;
 use self::outbox_cleaner::OutboxCleaner;
 use self::progress_log::ProgressLog;
@@ -59,7 +61,7 @@ use self::status::Status;
 use self::stream::Stream;
 use self::upkeep::Timers;
 pub(crate) use self::upkeep::{asks_for_restart, needs_restart};
-use self::verifier::Verifier;
+use self::verifier::{Verifier, Wake};
 use self::writer::Writer;
 use crate::access::OwnedConnector;
 use crate::error::CaptureError;
@@ -98,6 +100,7 @@ pub(crate) struct Capture {
     requests: Requests,
     verifier: Verifier,
     controls: Controls,
+    columns: ColumnGuard,
     timers: Timers,
 }
 
@@ -163,7 +166,10 @@ impl Capture {
                     // The stream can always have more, and the node has other things to do.
                     tokio::task::yield_now().await;
                 }
-                Some(read) = self.copier.next_read() => self.copier.on_read(read, &mut self.progress)?,
+                Some(read) = self.copier.next_read() => {
+                    Box::pin(self.columns.on_rows(&self.session)).await?;
+                    self.copier.on_read(read, &mut self.progress)?;
+                }
                 Ok(()) = self.config.changed() => {
                     if self.on_configured().await? {
                         return Ok(Ended::Configured);
@@ -176,7 +182,12 @@ impl Capture {
                     }
                 }
                 Some(()) = self.requests.next_finished() => {}
-                wake = self.verifier.next() => self.verifier.on_wake(wake, &mut self.progress),
+                wake = self.verifier.next() => {
+                    if matches!(&wake, Wake::Turn(turn) if !turn.repairs.is_empty()) {
+                        Box::pin(self.columns.on_rows(&self.session)).await?;
+                    }
+                    self.verifier.on_wake(wake, &mut self.progress);
+                }
             }
         }
     }

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use super::control::{Controls, open_slot};
 use super::copier::Copier;
+use super::hidden_columns::ColumnGuard;
 use super::opening::SlotOpener;
 use super::outbox_cleaner::OutboxCleaner;
 use super::progress_log::ProgressLog;
@@ -104,6 +105,7 @@ impl Capture {
             connector,
             owner,
             controls: Controls::new(identities, access.clone(), progress.current()),
+            columns: ColumnGuard::new(Arc::clone(&settings), progress.current()),
             progress,
             server: ServerWatch::start(&session, source, &settings).await?,
             session,

@@ -36,6 +36,8 @@ pub(super) struct Observed<'a> {
     pub(super) early_table: Option<&'a str>,
     /// What events lack. Empty if they lack nothing.
     pub(super) values: String,
+    /// Hidden columns that keys show.
+    pub(super) shown_keys: Option<String>,
     /// About signals, replica identities and topics. Empty if there is nothing to say.
     pub(super) controls: String,
     /// A table of a request that is not captured.
@@ -108,6 +110,7 @@ impl Status {
         let warnings = [early, self.log_warning.clone(), left_out, unknown];
         let warnings = warnings.into_iter().flatten();
         let warnings = warnings.chain([observed.values.clone(), observed.controls.clone()]);
+        let warnings = warnings.chain(observed.shown_keys.clone());
         let warnings = warnings.chain([observed.server_warning.clone()]);
         let warnings = warnings.chain(self.report.verifications().warning());
         let warnings = warnings.chain(observed.row_warnings.iter().cloned());

@@ -44,6 +44,7 @@ impl Capture {
         self.log_proof.note_checkpoint(&mut self.progress);
         self.confirm_saved();
         self.stream.send_status().await?;
+        Box::pin(self.columns.on_tick(&self.session, &mut self.progress)).await?;
         let now = Instant::now();
         if self.timers.slot.fire(now, SLOT_INTERVAL) {
             self.check_slot().await?;
@@ -184,6 +185,7 @@ impl Capture {
             server_warning: self.server.warning(),
             early_table: self.copier.early_table(progress),
             values: self.router.warning(),
+            shown_keys: self.columns.warning(),
             controls: self.controls.warning(&self.settings, progress),
             unknown_table: self.requests.unknown_table(),
         };

@@ -48,7 +48,8 @@ impl SlotCheck<'_> {
                  start with a new slot, reset the offsets and remove slot.adopt"
             ));
         };
-        if self.has_other_owner(&system).await? {
+        let taken = slots_of_others(self.client, self.connector, &system, &[name]).await?;
+        if !taken.is_empty() {
             return refuse(format!(
                 "replication slot {name} belongs to another connector of this cluster, or to a deleted one that has kept \
                  it: set slot.name to another name"
@@ -153,33 +154,42 @@ impl SlotCheck<'_> {
         }
         Ok(())
     }
+}
 
-    /// Only the progress of a connector says which slot it has, and in which database cluster.
-    async fn has_other_owner(&self, system: &str) -> Result<bool, CaptureError> {
-        let name = &self.settings.slot;
-        let reads_another = |state: &ConnectorState| {
-            let phases = [ConnectorPhase::Copying, ConnectorPhase::Streaming];
-            phases.contains(&state.phase) && state.slot != *name
-        };
-        for (other, _) in self.client.admin().list_connector_details(true).await? {
-            if other.name == *self.connector || other.state.as_ref().is_some_and(reads_another) {
-                continue;
-            }
-            let slot = match Journal::<Progress>::peek(self.client, &journal_place(&other)).await {
-                // It has been deleted meanwhile.
-                Err(error) if error.code() == ErrorCode::UnknownTopic => continue,
-                progress => progress?.own_slot(),
-            };
-            let has_name = match slot.name.as_str() {
-                "" => other.state.is_none_or(|state| state.slot == *name),
-                own => own == name,
-            };
-            if slot.is_own && has_name && setup::is_same_system(system, &slot.system) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+/// Those of the slots that belong to other connectors of the cluster, including deleted ones. Only the progress of a connector says
+/// which slot it has, and in which database cluster.
+pub(crate) async fn slots_of_others<'a>(
+    client: &Client,
+    connector: &WorkName,
+    system: &str,
+    slots: &[&'a str],
+) -> Result<Vec<&'a str>, CaptureError> {
+    let reads_another = |state: &ConnectorState| {
+        let phases = [ConnectorPhase::Copying, ConnectorPhase::Streaming];
+        phases.contains(&state.phase) && !slots.contains(&state.slot.as_str())
+    };
+    let mut found = Vec::new();
+    if slots.is_empty() {
+        return Ok(found);
     }
+    for (other, _) in client.admin().list_connector_details(true).await? {
+        if other.name == *connector || other.state.as_ref().is_some_and(reads_another) {
+            continue;
+        }
+        let slot = match Journal::<Progress>::peek(client, &journal_place(&other)).await {
+            // It has been deleted meanwhile.
+            Err(error) if error.code() == ErrorCode::UnknownTopic => continue,
+            progress => progress?.own_slot(),
+        };
+        let has_name = |name: &&str| match slot.name.as_str() {
+            "" => (other.state.as_ref()).is_none_or(|state| state.slot == *name),
+            own => own == *name,
+        };
+        if slot.is_own && setup::is_same_system(system, &slot.system) {
+            found.extend(slots.iter().copied().filter(has_name));
+        }
+    }
+    Ok(found)
 }
 
 /// The slot, after a reader that is just leaving has confirmed its last position.

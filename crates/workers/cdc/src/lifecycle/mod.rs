@@ -10,7 +10,7 @@ use flotilla_postgres::{PostgresError, Session, quote_literal};
 use flotilla_protocol::connector_progress_topic;
 use flotilla_worker::{Incarnation, JournalPlace};
 
-pub(crate) use self::adoption::SlotCheck;
+pub(crate) use self::adoption::{SlotCheck, slots_of_others};
 pub(crate) use self::deletion::finish_deletion;
 pub(crate) use self::offsets::reply;
 

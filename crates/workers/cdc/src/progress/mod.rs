@@ -17,6 +17,7 @@ use self::stored::{HAS_EVIDENCE, Stored};
 pub(crate) use self::verified::{Verified, VerifiedEvent};
 use crate::continuity::{Continuity, Finding};
 use crate::copy_scope::{CopyNote, CopyScope, Rewind};
+use crate::hidden::HiddenColumns;
 
 /// The progress of a connector.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -77,6 +78,9 @@ pub(crate) struct Progress {
     #[n(16)]
     #[cbor(default)]
     pub(crate) control: Control,
+    #[n(17)]
+    #[cbor(default)]
+    pub(crate) hidden: HiddenColumns,
 }
 
 /// The progress of the copy of one table.
@@ -242,6 +246,9 @@ pub(crate) enum Event {
     Verified(#[n(0)] VerifiedEvent),
     #[n(16)]
     Control(#[n(0)] Control),
+    /// It is saved in another form, too.
+    #[n(17)]
+    Hidden(#[n(0)] HiddenColumns),
 }
 
 /// The saved state of the replication slot of a connector.
@@ -398,6 +405,7 @@ impl flotilla_worker::Progress for Progress {
             Event::Continuity(finding) => self.note(finding),
             Event::Verified(event) => self.verified.apply(event),
             Event::Control(control) => self.control.clone_from(control),
+            Event::Hidden(hidden) => self.hidden.clone_from(hidden),
             Event::CreateSlot { begins } => self.is_creating = *begins,
             Event::NoOutboxes { tables } => {
                 self.complete.retain(|table| !tables.contains(table));

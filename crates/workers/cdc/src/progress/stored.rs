@@ -5,6 +5,7 @@ use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use super::{Event, VerifiedEvent};
 use crate::continuity::Finding;
+use crate::hidden::HiddenColumns;
 
 /// Follows the entry of a takeover, where earlier releases ignore it. An owner without it moves the slot and saves no checkpoints.
 pub(super) const HAS_EVIDENCE: &[u8] = b"\x68evidence";
@@ -23,6 +24,8 @@ enum Carrier {
         finding: Option<Finding>,
         #[n(2)]
         verified: Option<VerifiedEvent>,
+        #[n(3)]
+        hidden: Option<HiddenColumns>,
     },
 }
 
@@ -32,9 +35,10 @@ impl<C> Encode<C> for Stored {
         encoder: &mut Encoder<W>,
         context: &mut C,
     ) -> Result<(), encode::Error<W::Error>> {
-        let (finding, verified) = match &self.0 {
-            Event::Continuity(finding) => (Some(finding.clone()), None),
-            Event::Verified(event) => (None, Some(event.clone())),
+        let (finding, verified, hidden) = match &self.0 {
+            Event::Continuity(finding) => (Some(finding.clone()), None, None),
+            Event::Verified(event) => (None, Some(event.clone()), None),
+            Event::Hidden(hidden) => (None, None, Some(hidden.clone())),
             event => return event.encode(encoder, context),
         };
         let tables = Vec::new();
@@ -42,6 +46,7 @@ impl<C> Encode<C> for Stored {
             tables,
             finding,
             verified,
+            hidden,
         }
         .encode(encoder, context)
     }
@@ -51,11 +56,15 @@ impl<'b, C> Decode<'b, C> for Stored {
     fn decode(decoder: &mut Decoder<'b>, context: &mut C) -> Result<Self, decode::Error> {
         let start = decoder.position();
         if let Ok(Carrier::Skip {
-            finding, verified, ..
+            finding,
+            verified,
+            hidden,
+            ..
         }) = Carrier::decode(decoder, context)
             && let Some(event) = finding
                 .map(Event::Continuity)
                 .or_else(|| verified.map(Event::Verified))
+                .or_else(|| hidden.map(Event::Hidden))
         {
             return Ok(Self(event));
         }
@@ -97,6 +106,7 @@ mod tests {
         };
         for event in [
             Event::Verified(truncate),
+            Event::Hidden(HiddenColumns::default()),
             Event::Skip {
                 tables: vec!["public.orders".to_owned()],
             },

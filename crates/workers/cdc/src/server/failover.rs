@@ -97,40 +97,38 @@ fn check_awaited(awaited: &str, standbys: &[StandbySlot]) -> Vec<ConnectorFindin
         .split(',')
         .map(|name| name.trim().trim_matches('"').to_lowercase());
     let awaited: Vec<_> = awaited.filter(|name| !name.is_empty()).collect();
-    let set_to = |standbys: Vec<&str>| {
-        let names = quote_literal(&standbys.join(", "));
-        format!("ALTER SYSTEM SET synchronized_standby_slots = {names}; {RELOAD}")
-    };
     let active = standbys.iter().filter(|standby| standby.is_active);
-    let names: Vec<_> = active
-        .clone()
-        .map(|standby| standby.name.as_str())
-        .collect();
-    let mut findings = Vec::new();
-    for name in awaited
-        .iter()
-        .filter(|name| !names.contains(&name.as_str()))
-    {
-        let message = format!(
-            "the database holds back new changes until a standby uses slot {name}, which is in synchronized_standby_slots: \
-             start that standby, or remove the slot from the setting"
-        );
-        let rest = names.iter().copied();
-        let rest = rest.filter(|name| awaited.iter().any(|awaited| awaited == name));
-        findings.push(warning(message, set_to(rest.collect())));
-    }
+    let is_used = |name: &&str| active.clone().any(|standby| standby.name == *name);
+    let (kept, unused): (Vec<_>, Vec<_>) = awaited.iter().map(String::as_str).partition(is_used);
     // Other physical slots may belong to backups, or to standbys that are not meant to be promoted.
-    let ahead = active.filter(|standby| awaited.is_empty() || standby.has_logical_slot);
+    let ahead = active.filter(|standby| kept.is_empty() || standby.has_logical_slot);
     let ahead = ahead.filter(|standby| !awaited.contains(&standby.name));
     let ahead: Vec<_> = ahead.map(|standby| standby.name.as_str()).collect();
+    // All findings have the same value, so that none undoes another.
+    let names = quote_literal(&[&kept[..], &ahead].concat().join(", "));
+    let sql = format!("ALTER SYSTEM SET synchronized_standby_slots = {names}; {RELOAD}");
+    let mut findings = Vec::new();
+    for name in unused {
+        let message = if standbys.iter().any(|standby| standby.name == name) {
+            format!(
+                "the database holds back new changes until a standby uses slot {name}, which is in \
+                 synchronized_standby_slots: start that standby, or remove the slot from the setting"
+            )
+        } else {
+            format!(
+                "the database holds back new changes, because synchronized_standby_slots has {name}, which is not the \
+                 physical slot of a standby: remove it from the setting"
+            )
+        };
+        findings.push(warning(message, &sql));
+    }
     if !ahead.is_empty() {
         let message = format!(
             "synchronized_standby_slots lacks {}, so the connector can run ahead of the standby, and would have to stop after a \
              failover",
             ahead.join(", ")
         );
-        let all = awaited.iter().map(String::as_str).chain(ahead);
-        findings.push(warning(message, set_to(all.collect())));
+        findings.push(warning(message, sql));
     }
     findings
 }
@@ -202,7 +200,7 @@ mod tests {
             ("", Some(("lacks a, backup,", "= 'a, backup';"))),
             ("backup", Some(("lacks a,", "= 'backup, a';"))),
             ("A, \"down\"", Some(("uses slot down", "= 'a';"))),
-            ("a,gone", Some(("uses slot gone", "= 'a';"))),
+            ("a,gone", Some(("has gone, which", "= 'a';"))),
         ] {
             let findings = check_awaited(awaited, &standbys);
             assert_eq!(findings.len(), usize::from(expected.is_some()), "{awaited}");
@@ -211,5 +209,8 @@ mod tests {
                 assert!(findings[0].sql.contains(sql), "{findings:?}");
             }
         }
+        let findings = check_awaited("gone", &standbys[..1]);
+        let has_one_remedy = findings.iter().all(|one| one.sql.contains("= 'a';"));
+        assert!(findings.len() == 2 && has_one_remedy, "{findings:?}");
     }
 }
