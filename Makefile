@@ -318,6 +318,12 @@ capture-failover: dev $(NODE_TARGET) ## Fail over to a standby of PostgreSQL 18 
 	@programs=$$(.ci/newest-postgres) && PG_BIN=$$programs FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_FAILOVERS=$(or $(FAILOVERS),10) \
 		$(INTEGRATION) --ignored --nocapture --test-threads 1 capture::database::failover
 
+.PHONY: capture-databases
+capture-databases: dev $(NODE_TARGET) ## Test change capture with virtual columns of PostgreSQL 18, slow queries and lost queries (PG_BIN=)
+	@.ci/deps postgresql
+	@programs=$$(.ci/newest-postgres) && PG_BIN=$$programs FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla \
+		$(INTEGRATION) --ignored --test-threads 1 capture::migrations capture::database::connector capture::database::silence
+
 .PHONY: capture-histories
 capture-histories: $(NODE_TARGET) ## Play 500 seeded histories of a database and its connector: topics equal tables, or it stops (HISTORIES=, SEED=)
 	@.ci/deps postgresql
@@ -328,7 +334,7 @@ capture-histories: $(NODE_TARGET) ## Play 500 seeded histories of a database and
 capture-verify: dev $(NODE_TARGET) ## Verify 5,000,000 rows with 10 planted differences, and compare the time with that of the copy (ROWS=)
 	@.ci/deps postgresql
 	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_VERIFY_ROWS=$(or $(ROWS),5000000) \
-		$(INTEGRATION) --ignored --nocapture large_table_has_exactly
+		$(INTEGRATION) --ignored --nocapture --test-threads 1 capture::verify
 
 .PHONY: chaos
 chaos: $(NODE_TARGET) ## Inject faults into a cluster for 10 minutes, and check the results of its clients (SECONDS=, CHAOS_ARGS="--seed 7"; power failures need root)

@@ -10,6 +10,7 @@ use flotilla_harness::postgres::Postgres;
 use serde_json::{Value, json};
 
 use crate::capture::changes::{TIMEOUT, connect, json, shop, status, wait_for_phase};
+use crate::capture::publications::wait_for_detail;
 use crate::push::delivery::{header, read, start_cluster, text};
 use crate::support::topics::{create, name};
 
@@ -156,8 +157,7 @@ async fn row_without_an_event_is_kept_and_reported() {
     })
     .await;
     assert_eq!(left, "outbox 1, outbox 2, archive 3");
-    let detail = wait_for_phase(&client, ConnectorPhase::Streaming).await;
-    assert!(detail.contains("topic shop_errors"), "{detail}");
+    wait_for_detail(&client, |detail| detail.contains("topic shop_errors")).await;
 
     let letters = read(&client, &name("shop_errors")).await;
     let (row, parts) = letters.split_first().unwrap();

@@ -6,6 +6,7 @@ mod continuity;
 mod copies;
 mod database;
 mod lifecycle;
+mod migrations;
 mod publications;
 mod second_decoder;
 mod starts;

@@ -24,7 +24,7 @@ const SCHEMA: &str = "
 const UPDATES: &str =
     "UPDATE base SET n = n + 1; UPDATE late_key SET n = n + 1; UPDATE events SET n = n + 1";
 
-async fn wait_for_detail(client: &Client, is_expected: impl Fn(&str) -> bool) -> String {
+pub(super) async fn wait_for_detail(client: &Client, is_expected: impl Fn(&str) -> bool) -> String {
     until("the state has the expected detail", TIMEOUT, async || {
         let state = status(client).await.state?;
         let is_starting = state.phase == ConnectorPhase::Starting;
@@ -34,7 +34,7 @@ async fn wait_for_detail(client: &Client, is_expected: impl Fn(&str) -> bool) ->
 }
 
 /// Runs what the doctor prints about tables and the publication.
-async fn follow_doctor(client: &Client, session: &Session) {
+pub(super) async fn follow_doctor(client: &Client, session: &Session) {
     let findings = client.admin().diagnose_connector(&shop()).await.unwrap();
     for finding in findings {
         if !finding.sql.is_empty() && !finding.sql.contains("ALTER SYSTEM") {

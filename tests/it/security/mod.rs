@@ -2,9 +2,9 @@
 
 pub(crate) mod access;
 mod audit;
+mod connectors;
 mod cost;
 mod costly_input;
-mod kept_slots;
 mod owners;
 mod quota_floods;
 mod quotas;

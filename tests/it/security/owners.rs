@@ -6,7 +6,7 @@ use std::fs;
 
 use flotilla_client::admin::{
     AccessChange, ApplyOptions, ConnectorChange, ConnectorPhase, Manifest, NewOwner,
-    RedriveOptions, SubscriptionPhase, SubscriptionRequest, SubscriptionSpec, VerifyOptions,
+    RedriveOptions, SubscriptionPhase, SubscriptionRequest, SubscriptionSpec,
 };
 use flotilla_client::{Client, ClientError, ErrorCode, ProducerRecord, Timestamp};
 use flotilla_harness::cluster::{Certificates, Cluster, ClusterOptions, CommandOutcome, flotilla};
@@ -20,7 +20,6 @@ use tempfile::TempDir;
 
 use super::tokens::client;
 use crate::capture::changes::{connect, shop, wait_for_phase};
-use crate::capture::verify::{plant, verification};
 use crate::push::delivery::{TIMEOUT, describe, publish, read, subscription, wait_for_state, work};
 use crate::support::topics::{create, name};
 
@@ -28,7 +27,7 @@ use crate::support::topics::{create, name};
 pub(super) struct Shared {
     cluster: Cluster,
     issuer: Issuer,
-    admin: Client,
+    pub(super) admin: Client,
     directory: TempDir,
 }
 
@@ -129,7 +128,7 @@ pub(super) fn pairs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
 }
 
 #[track_caller]
-fn assert_denied<T: Debug>(result: Result<T, ClientError>, reason: &str) {
+pub(super) fn assert_denied<T: Debug>(result: Result<T, ClientError>, reason: &str) {
     let error = result.unwrap_err();
     assert_eq!(error.code(), ErrorCode::PermissionDenied, "{error}");
     assert!(error.to_string().contains(reason), "{error}");
@@ -403,38 +402,6 @@ async fn connectors_work_with_the_rights_of_their_owners() {
         .alter_connector(&shop(), set("database.dbname", "other"))
         .await;
     assert_denied(moved, "stored database.password");
-}
-
-/// Goal: a verification needs a right on the connector, its keys need the right to consume, and repairs the right to publish.
-#[tokio::test(flavor = "multi_thread")]
-async fn verifications_show_keys_only_to_consumers_of_the_topic() {
-    let (shared, postgres) = tokio::join!(Shared::start(None), Postgres::start());
-    let table = "CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1)";
-    postgres.session().await.execute(table).await.unwrap();
-    connect(&shared.admin, &postgres, &[]).await;
-    wait_for_phase(&shared.admin, ConnectorPhase::Streaming).await;
-    plant(&shared.admin, "orders", r#"{"id":1}"#, None).await;
-    let operator = shared.key("operator", &["alter connector:shop"]).await;
-    let rights = ["describe connector:shop", "consume topic:orders"];
-    let reader = shared.key("reader", &rights).await.admin();
-
-    let mut options = VerifyOptions::default();
-    let hidden = verification(&operator, &options).await.tables.remove(0);
-    assert!(
-        hidden.has_hidden_keys && hidden.differences.is_empty() && hidden.counts.missing == 1,
-        "{hidden:?}"
-    );
-    let shown = reader.verification(&shop(), None).await.unwrap().unwrap();
-    assert_eq!(shown.tables[0].differences[0].key, r#"{"id":1}"#);
-    assert_denied(
-        reader.start_verification(&shop(), &options).await,
-        "alter connector:shop",
-    );
-    options.repairs = true;
-    assert_denied(
-        operator.admin().start_verification(&shop(), &options).await,
-        "publish",
-    );
 }
 
 async fn refuse_foreign_properties(team: &Client, own: &BTreeMap<String, String>) {

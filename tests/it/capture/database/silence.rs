@@ -25,29 +25,31 @@ fn impatient(postgres: &Postgres, port: u16) -> Source {
     }
 }
 
-/// Goal: each kind of wait ends if its connection is silent, and none ends because the server is busy or has nothing to send.
-#[tokio::test(flavor = "multi_thread")]
-async fn silent_connections_fail_and_busy_ones_do_not() {
+async fn start_with_slot() -> Postgres {
     let postgres = Postgres::start().await;
-    let prepare = "CREATE PUBLICATION everything FOR ALL TABLES; CREATE ROLE hurried LOGIN REPLICATION; \
-                   ALTER ROLE hurried SET statement_timeout = '1s'; ALTER ROLE hurried SET lock_timeout = '100ms'; \
-                   ALTER ROLE hurried SET idle_session_timeout = '1s'";
     let session = postgres.session().await;
-    session.execute(prepare).await.unwrap();
-    for slot in ["silent", "idle"] {
-        let create = format!("SELECT pg_create_logical_replication_slot('{slot}', 'pgoutput')");
-        session.execute(&create).await.unwrap();
+    for statement in [
+        "CREATE PUBLICATION everything FOR ALL TABLES",
+        "SELECT pg_create_logical_replication_slot('changes', 'pgoutput')",
+    ] {
+        session.execute(statement).await.unwrap();
     }
+    postgres
+}
+
+/// Goal: each kind of wait ends if its connection is silent, and a silent host is passed over.
+#[tokio::test(flavor = "multi_thread")]
+async fn silent_connections_fail() {
+    let postgres = start_with_slot().await;
     tokio::join!(
         Box::pin(silent_waits_fail(&postgres)),
-        Box::pin(long_waits_succeed(&postgres)),
         Box::pin(hosts_are_chosen(&postgres)),
     );
 }
 
-async fn stream(source: &Source, slot: &str) -> Replication {
+async fn stream(source: &Source) -> Replication {
     let start = StartReplication {
-        slot,
+        slot: "changes",
         publication: "everything",
         start: Lsn::default(),
         messages: true,
@@ -70,7 +72,7 @@ async fn silent_waits_fail(postgres: &Postgres) {
     let copying = Session::connect(&source).await.unwrap();
     let endless = "COPY (SELECT generate_series(1, 1e12::bigint), repeat('x', 10000)) TO STDOUT";
     let mut rows = copying.copy(endless).await.unwrap();
-    let streaming = stream(&source, "silent").await;
+    let streaming = stream(&source).await;
     relay.switch_to(postgres.port());
     let copy = async {
         loop {
@@ -87,14 +89,21 @@ async fn silent_waits_fail(postgres: &Postgres) {
     assert!(querying.is_closed());
 }
 
-async fn long_waits_succeed(postgres: &Postgres) {
+/// Goal: no wait ends because the server is busy or has nothing to send.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "depends on timing: `make capture-databases`"]
+async fn long_waits_succeed() {
+    let postgres = &start_with_slot().await;
+    let role = "CREATE ROLE hurried LOGIN REPLICATION; ALTER ROLE hurried SET statement_timeout = '1s'; \
+                ALTER ROLE hurried SET lock_timeout = '100ms'; ALTER ROLE hurried SET idle_session_timeout = '1s'";
+    postgres.session().await.execute(role).await.unwrap();
     let source = Source {
         user: "hurried".to_owned(),
         ..impatient(postgres, postgres.port())
     };
     let (writer, idle) =
         tokio::try_join!(Session::connect(&source), Session::connect(&source)).unwrap();
-    let idle_stream = stream(&source, "idle").await;
+    let idle_stream = stream(&source).await;
     writer
         .execute("BEGIN; SELECT pg_current_xact_id()")
         .await
