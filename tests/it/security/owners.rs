@@ -19,7 +19,7 @@ use flotilla_harness::postgres::Postgres;
 use tempfile::TempDir;
 
 use super::tokens::client;
-use crate::capture::changes::{connect, shop, wait_for_phase};
+use crate::capture::changes::{shop, wait_for_phase};
 use crate::push::delivery::{TIMEOUT, describe, publish, read, subscription, wait_for_state, work};
 use crate::support::topics::{create, name};
 

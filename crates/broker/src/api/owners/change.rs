@@ -151,7 +151,7 @@ pub(crate) fn authorize_request(
     )
 }
 
-/// Like [`authorize_request`], for a request that is not stored. `None` also if the caller is the owner already.
+/// Like [`authorize_request`], for a request that is not stored. Returns no command if the caller is the owner already.
 pub(crate) fn authorize_repetition(
     node: &Node,
     id: &WorkId,
