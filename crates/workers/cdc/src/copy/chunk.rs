@@ -123,8 +123,35 @@ impl Chunk {
         }
     }
 
+    /// The bound between this row and the previous one. `None` within a page of a table: nodes of format level 1 read only the
+    /// page of a bound, so they would leave out the rows of that page which belong to the earlier piece.
+    pub(super) fn bound_before(&self, index: usize) -> Option<Vec<String>> {
+        match self.places.get(index - 1..=index) {
+            Some([previous, next]) if previous.page != next.page => {
+                Some(Place::before_page(next.page).bound())
+            }
+            Some([previous, next]) if previous.table == next.table => None,
+            _ => Some(self.bound_of(index - 1)),
+        }
+    }
+
+    /// Leaves the rows of the last page to the next chunk, unless there are no others. See [`Self::bound_before`].
+    pub(super) fn end_before_last_page(&mut self) {
+        let Some(page) = self.places.last().map(|last| last.page) else {
+            return;
+        };
+        let count = self.places.partition_point(|place| place.page < page);
+        if count > 0 {
+            let surplus = self.rows.drain(count..).map(|row| row.memory());
+            self.bytes = self.bytes.saturating_sub(surplus.sum());
+            self.writers.truncate(count);
+            self.places.truncate(count);
+            self.end = Some(Place::before_page(page));
+        }
+    }
+
     /// The bound that ends a range with this row.
-    pub(super) fn bound_of(&self, index: usize) -> Vec<String> {
+    fn bound_of(&self, index: usize) -> Vec<String> {
         match self.places.get(index) {
             Some(place) => place.bound(),
             None => self.table.key_of(&self.rows[index]),

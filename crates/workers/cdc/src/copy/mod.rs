@@ -40,7 +40,7 @@ pub(crate) use window::{Selection, Window};
 
 use crate::progress::{Piece, TableProgress};
 
-/// Limits of a piece. Its events have to fit into one batch.
+/// Limits of a piece, so that its events fit into one batch. Without a key, it also has the rest of its last page.
 const PIECE_ROWS_MAX: usize = 1_000;
 const PIECE_BYTES_MAX: usize = 512 << 10;
 
@@ -88,8 +88,10 @@ pub(crate) fn pieces(chunk: &Chunk, last_piece: u64) -> Vec<(Piece, usize)> {
     };
     let (mut bytes, mut begin) = (0, 0);
     for (index, row) in chunk.rows.iter().enumerate() {
-        if bytes >= PIECE_BYTES_MAX || index - begin >= PIECE_ROWS_MAX {
-            add(chunk.bound_of(index - 1), begin..index);
+        if (bytes >= PIECE_BYTES_MAX || index - begin >= PIECE_ROWS_MAX)
+            && let Some(bound) = chunk.bound_before(index)
+        {
+            add(bound, begin..index);
             (bytes, begin) = (0, index);
         }
         bytes += row.size();
@@ -100,4 +102,60 @@ pub(crate) fn pieces(chunk: &Chunk, last_piece: u64) -> Vec<(Piece, usize)> {
         add(end, begin..chunk.rows.len());
     }
     pieces
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use flotilla_postgres::{Lsn, Row, VisibleTransactions};
+
+    use super::chunk::Place;
+    use super::*;
+    use crate::change::Table;
+    use crate::copy_scope::RowOrder;
+
+    /// Rows of a table without a key, 300 on each page.
+    fn chunk(rows: u16) -> Chunk {
+        let places = (0..rows).map(|index| Place {
+            page: u32::from(index / 300),
+            item: index % 300 + 1,
+            table: 7,
+        });
+        Chunk {
+            table: Arc::new(Table {
+                schema: "public".into(),
+                name: "visits".into(),
+                columns: Vec::new(),
+                key: Vec::new(),
+            }),
+            rows_estimated: 0,
+            range: ChunkRange::default(),
+            order: RowOrder::default(),
+            rows: vec![Row::default(); rows.into()],
+            bytes: 0,
+            writers: Vec::new(),
+            definers: Vec::new(),
+            places: places.collect(),
+            end: None,
+            is_last: false,
+            is_partial: false,
+            has_all_writes: true,
+            visible: VisibleTransactions::parse("10:10:").unwrap(),
+            seen_at: Lsn::default(),
+        }
+    }
+
+    #[test]
+    fn pieces_without_a_key_end_between_pages() {
+        let ends = |rows| {
+            let mut chunk = chunk(rows);
+            chunk.end_before_last_page();
+            let pieces = pieces(&chunk, 0).into_iter();
+            Vec::from_iter(pieces.map(|(piece, end)| format!("{} {end}", piece.end.join(","))))
+        };
+        assert_eq!(ends(2_000), ["4,0,0 1200", "6,0,0 1800"]);
+        // Otherwise the copy would not advance.
+        assert_eq!(ends(5), ["0,5,7 5"]);
+    }
 }

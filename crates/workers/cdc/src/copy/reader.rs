@@ -320,11 +320,13 @@ async fn read_rows(
         chunk.is_last = false;
         surplus_bytes += row.memory();
         if surplus_bytes >= CHUNK_BYTES_MAX {
+            chunk.end_before_last_page();
             return Ok(Outcome::Interrupted(chunk));
         }
     }
     if surplus_bytes > 0 || range.rows_max == Some(chunk.rows.len()) {
         chunk.is_last = false;
+        chunk.end_before_last_page();
     } else {
         chunk.end = end;
     }
