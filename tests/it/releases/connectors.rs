@@ -12,7 +12,14 @@ use crate::capture::changes::{TIMEOUT, connect, json, shop, wait_for_phase};
 use crate::push::delivery::read;
 use crate::support::topics::name;
 
-/// Goal: a connector beyond today's limits goes on, and keeps its defaults even after it is corrected.
+/// The publication sends the changes of `visits` under the name of its partition.
+const TABLES: &str = "CREATE TABLE orders (id int PRIMARY KEY);
+    CREATE TABLE visits (id int PRIMARY KEY) PARTITION BY RANGE (id);
+    CREATE TABLE visits_all PARTITION OF visits DEFAULT;
+    INSERT INTO visits VALUES (1);
+    CREATE PUBLICATION flotilla_shop FOR TABLE orders, visits";
+
+/// Goal: a connector beyond today's limits goes on without a second copy, and keeps its defaults even after it is corrected.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary of the last release: make test-upgrade"]
 async fn rolling_upgrade_keeps_the_configuration_of_a_connector() {
@@ -23,8 +30,7 @@ async fn rolling_upgrade_keeps_the_configuration_of_a_connector() {
     let starting = Cluster::start_prepared(options, |node| node.use_binary(released_binary()));
     let (mut cluster, postgres) = tokio::join!(starting, Postgres::start());
     let (client, session) = (cluster.client().await, postgres.session().await);
-    let table = session.execute("CREATE TABLE orders (id int PRIMARY KEY)");
-    table.await.unwrap();
+    session.execute(TABLES).await.unwrap();
     let groups = format!("(.*){}", "(x?)".repeat(40));
     let properties = [
         ("topic.creation.default.partitions", "1"),
@@ -55,6 +61,10 @@ async fn rolling_upgrade_keeps_the_configuration_of_a_connector() {
         assert_eq!(found.await, operations);
     };
     expect("TRUNCATE orders; INSERT INTO orders VALUES (1)", &["c"]).await;
+    wait_for_phase(&client, ConnectorPhase::Streaming).await;
+    let partition = name("shop.visits_all");
+    let copied = client.admin().describe_topic(&partition).await;
+    assert_eq!(copied.unwrap_err().code(), ErrorCode::UnknownTopic);
     let bootstrap = cluster.bootstrap_argument();
     let doctor = flotilla(&["doctor", &bootstrap], "").await.stdout;
     assert!(doctor.contains("transforms.route.regex"), "{doctor}");

@@ -59,6 +59,8 @@ pub(crate) struct Published {
     pub(crate) tables: Vec<String>,
     /// Those among them that it did not have before.
     pub(crate) added: Vec<String>,
+    /// Those among them that are partitions, each with the table at the top.
+    pub(crate) roots: Vec<(String, String)>,
     /// Selected tables that are not captured, and tables that the publication harms, with the reasons. Empty if there are none.
     pub(crate) left_out: String,
 }
@@ -123,8 +125,13 @@ pub(crate) async fn publish(
         session.execute(&create).await?;
     }
     let tables = sorted.captured.iter().map(|table| table.full_name());
+    let roots = sorted.captured.iter().filter_map(|table| {
+        let root = survey.catalog.lineage(table).skip(1).last()?;
+        Some((table.full_name(), root.full_name()))
+    });
     Ok(Published {
         tables: tables.collect(),
+        roots: roots.collect(),
         added,
         left_out,
     })

@@ -351,6 +351,15 @@ pub(super) fn needed_operations(settings: &ConnectorSettings, survey: &Survey) -
 
 /// Without saved marks, the tables that the progress knows count as captured without a gap.
 fn adopt_known(published: &Published, survey: &Survey, progress: &mut ProgressLog) {
+    // The earlier release has copied a partitioned table as a whole, even if the stream has its changes under other names.
+    let current = progress.current();
+    let partitions = published.roots.iter();
+    let copied =
+        partitions.filter(|(own, root)| current.copied.contains(root) && !current.knows(own));
+    let tables: Vec<_> = copied.map(|(own, _)| own.clone()).collect();
+    if !tables.is_empty() {
+        progress.apply(Event::Skip { tables });
+    }
     let current = progress.current();
     let findings = baseline::begin(&current.continuity, survey, |seen| {
         let is_known = current.knows(&seen.name) && !published.added.contains(&seen.name);
