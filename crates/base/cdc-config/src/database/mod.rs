@@ -18,7 +18,7 @@ pub(crate) fn read(reader: &mut Reader) -> Database {
     let mut database = Database {
         hosts,
         target,
-        has_failover_slot: reader.flag("slot.failover"),
+        has_failover_slot: has_failover_slot(reader),
         name: reader.required_text("database.dbname"),
         user: reader.required_text("database.user"),
         password: reader.text("database.password"),
@@ -50,6 +50,16 @@ pub(crate) fn read(reader: &mut Reader) -> Database {
     database
 }
 
+fn has_failover_slot(reader: &mut Reader) -> bool {
+    const NAME: &str = "slot.failover";
+    if !reader.is_lenient() {
+        return reader.flag(NAME);
+    }
+    // The earlier release has accepted any value.
+    let value = reader.known(NAME);
+    value.is_some_and(|value| value.eq_ignore_ascii_case("true"))
+}
+
 fn needs_channel_binding(reader: &mut Reader) -> bool {
     const NAME: &str = "database.channelBinding";
     if !reader.is_lenient() {
@@ -58,7 +68,8 @@ fn needs_channel_binding(reader: &mut Reader) -> bool {
     if reader.known(NAME) == Some("require") {
         reader.warn(
             NAME,
-            "has no effect on a connector of the earlier release: create it again",
+            "has no effect, because the configuration was stored before all nodes supported it: change any property when all \
+             nodes are upgraded",
         );
     }
     false

@@ -3,7 +3,10 @@
 use crate::expressions::Compiler;
 use crate::parse::{read_checked, read_unchecked};
 use crate::reader::Reader;
-use crate::{ConnectorSettings, Generation, Parsed, Properties, PropertyErrors, PropertyMessage};
+use crate::{
+    ConnectorSettings, Generation, HashedNames, Parsed, Properties, PropertyErrors,
+    PropertyMessage, PublicationMode,
+};
 
 impl Generation {
     /// [`ConnectorSettings::parse`] for a connector of this generation.
@@ -44,6 +47,54 @@ impl Generation {
             Err(errors) if self.check(connector, properties).is_ok() => errors.0,
             _ => Vec::new(),
         }
+    }
+
+    /// A setting with which the earlier release would stop the connector, or write to other topics. Any thread can run it.
+    pub fn later_setting(connector: &str, properties: &Properties) -> Option<&'static str> {
+        let mut reader = Self::Earlier.reader(properties, Compiler::only_checking());
+        let settings = read_unchecked(connector, &mut reader)?;
+        let (database, copies) = (&settings.database, &settings.copies);
+        let mode = settings.publication_mode;
+        let is_keywords =
+            |url: &str| !url.contains("://") && url.contains('=') && !url.starts_with("sealed:");
+        let later = [
+            (
+                settings.chain.is_some(),
+                "these transformations or converters",
+            ),
+            (
+                settings
+                    .outbox
+                    .is_some_and(|outbox| outbox.other_topics.is_some()),
+                "a negated predicate",
+            ),
+            (database.hosts.len() > 1, "several hosts"),
+            (
+                reader.known("database.url").is_some_and(is_keywords),
+                "a database.url with keywords",
+            ),
+            (database.key_password.is_some(), "database.sslpassword"),
+            (
+                mode == PublicationMode::NoTables,
+                "publication.autocreate.mode=no_tables",
+            ),
+            (
+                copies.via_partition_root == Some(true) && mode != PublicationMode::Disabled,
+                "publish.via.partition.root",
+            ),
+            (copies.tables.is_some(), "snapshot.include.collection.list"),
+            (
+                !copies.statements.is_empty(),
+                "snapshot.select.statement.overrides",
+            ),
+            (
+                settings.topics.hashed != HashedNames::None,
+                "topic.name.adjustment.mode",
+            ),
+        ];
+        later
+            .into_iter()
+            .find_map(|(is_used, name)| is_used.then_some(name))
     }
 
     fn reader(self, properties: &Properties, compiler: Compiler) -> Reader {
@@ -89,6 +140,29 @@ mod tests {
     }
 
     #[test]
+    fn settings_that_the_earlier_release_lacks_are_named() {
+        let later = |more: &[(&str, &str)]| Generation::later_setting("shop", &properties(more));
+        for property in [
+            ("database.url", "postgres://app@db1,db2/shop"),
+            ("database.url", "host=db user=app dbname=shop"),
+            ("key.converter", "StringConverter"),
+            ("publication.autocreate.mode", "no_tables"),
+            ("snapshot.include.collection.list", "public.orders"),
+            ("topic.name.adjustment.mode", "hash"),
+        ] {
+            assert!(later(&[property]).is_some(), "{property:?}");
+        }
+        let released = [
+            ("database.url", "postgres://app@db/shop?sslmode=require"),
+            ("key.converter", "StringConverter"),
+            ("outbox", "true"),
+            ("publish.via.partition.root", "false"),
+            ("slot.failover", "true"),
+        ];
+        assert_eq!(later(&released), None);
+    }
+
+    #[test]
     fn unchanged_configurations_are_exempt_from_later_checks() {
         let wide = [r"public\.\w{20}"; 30].join(",");
         let groups = "(.?)".repeat(40);
@@ -104,6 +178,7 @@ mod tests {
             vec![("table.include.list", wide.as_str())],
             vec![("database.url", "postgres://db:5432/shop@eu?user=app")],
             vec![("column.mask.with.70000.chars", "public.a.b")],
+            vec![("slot.failover", "yes")],
             router(&groups),
         ] {
             let properties = properties(&more);

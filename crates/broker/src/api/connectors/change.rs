@@ -6,7 +6,7 @@ use flotilla_state::metadata::{MetadataCommand, MetadataState, Work};
 use flotilla_types::{ErrorCode, WorkName};
 use tokio::time::Instant;
 
-use super::config::{Activity, Config, check, check_change};
+use super::config::{Activity, Config, check, check_change, check_level};
 use super::secrets::seal;
 use super::work_id;
 use crate::api::owners::{WrittenSecrets, authorize};
@@ -38,14 +38,15 @@ pub(super) async fn alter_connector(
     let written = WrittenSecrets::of_connector(&properties, Some(work));
     let keys = node.config.secret_keys.as_ref();
     let sealed = seal(keys, name, properties.clone(), &present.properties);
+    let level = state.format_level();
     // What the earlier release has accepted can be paused, and sent again.
     if !sealed.as_ref().is_ok_and(|new| *new == present.properties) {
         check_for(origin, name, &properties).await?;
+        check_level(name, &properties, level)?;
         if let Ok(sealed) = &sealed {
             check_change(name, &present, sealed, keys)?;
         }
     }
-    let level = state.format_level();
     let mut config = present.with_properties(sealed?, level);
     if let Some(paused) = request.paused {
         config.activity = Activity::of_request(paused, paused && request.stopped, level);

@@ -162,6 +162,23 @@ pub(crate) fn check(
     Ok(parsed.warnings)
 }
 
+/// Refuses new or changed properties that a node of the earlier release could not follow, because it can get the job at any time.
+pub(crate) fn check_level(
+    name: &WorkName,
+    properties: &Properties,
+    level: FormatLevel,
+) -> Result<(), ApiError> {
+    if level < LIFECYCLE_LEVEL
+        && let Some(setting) = Generation::later_setting(name.as_str(), properties)
+    {
+        let message = format!(
+            "not all nodes support {setting} yet: upgrade the nodes of the earlier release"
+        );
+        return Err(ApiError::new(ErrorCode::ConfigInvalid, message));
+    }
+    Ok(())
+}
+
 /// Refuses a change that keeps a stored secret which only unchanged configurations may have. [`check`] cannot read it, and
 /// the connector would stop. `sealed` are the new properties.
 pub(crate) fn check_change(

@@ -6,7 +6,7 @@ use flotilla_state::metadata::{FormatLevel, MetadataCommand, MetadataState, Work
 use flotilla_types::{ErrorCode, Timestamp, WorkName};
 
 use super::change::{check_for, existing, set_activity};
-use super::config::{Activity, Config, LIFECYCLE_LEVEL};
+use super::config::{Activity, Config, LIFECYCLE_LEVEL, check_level};
 use super::secrets::seal;
 use super::service::ConnectorService;
 use super::{deletion, messages, offsets, topics, work_id};
@@ -91,6 +91,7 @@ pub(super) async fn create_connector(
         offsets::require_support(node).await?;
     }
     let level = node.settled_format_level().await;
+    check_level(name, &request.properties, level)?;
     let wanted = Activity::of_request(request.paused, request.stopped, level);
     // It must not create a slot before it has its offset.
     let first = match request.offset {

@@ -25,7 +25,7 @@ mod verifications;
 use flotilla_state::metadata::{WorkId, WorkKind};
 use flotilla_types::WorkName;
 
-pub(crate) use config::{Activity, Config, check, check_change};
+pub(crate) use config::{Activity, Config, check, check_change, check_level};
 pub(crate) use creation::{NewConnector, creation};
 pub(crate) use deletion::{drop_slot, keeping};
 pub(crate) use secrets::seal;

@@ -11,7 +11,7 @@ use super::plan::{ChangeKind, Field, Plan, Rules, field};
 use super::wanted::{Wanted, WantedConnector};
 use super::work::{WorkStep, about};
 use crate::api::connectors::{
-    Activity, Config, NewConnector, check_change, creation, seal, topics, work_id,
+    Activity, Config, NewConnector, check_change, check_level, creation, seal, topics, work_id,
 };
 use crate::api::stored_work::{generation_of, is_deleted};
 
@@ -45,6 +45,7 @@ fn create(
     state: &MetadataState,
 ) -> Result<WorkStep, ApiError> {
     wanted.refusal.clone().map_or(Ok(()), Err)?;
+    check_level(name, &wanted.properties, rules.format_level)?;
     let properties = wanted.properties.clone();
     let properties = seal(rules.secret_keys, name, properties, &Properties::new())?;
     let mut fields = changed_fields(&Properties::new(), &properties);
@@ -83,6 +84,7 @@ fn update(
     let properties = seal(rules.secret_keys, name, properties, &before.properties)?;
     if properties != before.properties {
         wanted.refusal.clone().map_or(Ok(()), Err)?;
+        check_level(name, &wanted.properties, rules.format_level)?;
         check_change(name, &before, &properties, rules.secret_keys)?;
     }
     let mut after = before.with_properties(properties, rules.format_level);
