@@ -117,6 +117,41 @@ mod tests {
         }
     }
 
+    /// Release d548ed5 has saved these entries while it copied a table with a key, and then one without.
+    #[test]
+    fn progress_of_the_last_release_is_read() {
+        let entries: [&[u8]; 7] = [
+            b"\x01\x82\x01\x81\x81\x82\x00\x83s7723770124534126566\xf5mflotilla_shop",
+            b"\x01\x82\x01\x81\x81\x82\x07\x81\xf5",
+            b"\x01\x82\x01\x81\x82\x82\x03\x85\x82hpublic.ahpublic.b\x00\xf5`\x80\x82\x01\x81h730:730:",
+            b"\x01\x82\x01\x81\x81\x82\x05\x83\x81\x84\x01\x80\x81a1\x01\xf5hpublic.a",
+            b"\x01\x82\x01\x81\x81\x82\x02\x82wcdc_postgres-postgres_a\x03",
+            b"\x01\x82\x01\x81\x81\x82\x06\x81\x01",
+            b"\x01\x82\x01\x81\x81\x82\x05\x83\x81\x84\x02\x80\x81b64\x198\x80\xf4hpublic.b",
+        ];
+        let mut progress = Progress::default();
+        for bytes in entries {
+            let Some(Entry::Events(events)) =
+                <Progress as flotilla_worker::Progress>::decode(bytes)
+            else {
+                panic!("cannot read {bytes:?}");
+            };
+            for event in &events {
+                progress.apply(event);
+            }
+        }
+        assert!(progress.has_slot && progress.copied.contains("public.a"));
+        assert_eq!(
+            [&progress.slot_name, &progress.earlier],
+            ["flotilla_shop", "730:730:"]
+        );
+        assert_eq!(progress.partitions["cdc_postgres-postgres_a"], 3);
+        let copy = progress.copy_of("public.b").unwrap();
+        assert!(copy.with_slot && !copy.is_last);
+        assert_eq!(copy.after, ["64"]);
+        assert_eq!((copy.pieces[0].number, copy.pieces[0].rows), (2, 14_464));
+    }
+
     #[test]
     fn evidence_is_forgotten_when_an_earlier_release_has_owned_the_job() {
         let takeover = Entry::TakeOver(Incarnation(Timestamp::from_millis(7)));
