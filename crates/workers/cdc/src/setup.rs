@@ -175,6 +175,8 @@ pub(crate) fn creation_error(error: PostgresError) -> CaptureError {
         Some("53400") => CaptureError::Permanent(format!(
             "{error}: drop a slot that is not used, or increase max_replication_slots"
         )),
+        // Somebody has created it since the check. The next start says what to do with that slot.
+        Some("42710") => CaptureError::Transient(error.to_string()),
         _ => error.into(),
     }
 }
