@@ -66,8 +66,25 @@ impl TopicAccess {
                 "{topic} is an internal topic, to which no connector may write: choose another name"
             )));
         }
+        let refusal = self.lacking_right("publish", topic).await?;
+        refusal.map_or(Ok(()), |reason| Err(denied(reason)))
+    }
+
+    /// Why the connector may not read the topic, if that is so. The counts of a verification tell what the topic contains.
+    pub(crate) async fn refusal_to_read(
+        &self,
+        topic: &TopicName,
+    ) -> Result<Option<String>, CaptureError> {
+        self.lacking_right("consume", topic).await
+    }
+
+    async fn lacking_right(
+        &self,
+        action: &str,
+        topic: &TopicName,
+    ) -> Result<Option<String>, CaptureError> {
         let Some(owner) = &self.owner.principal else {
-            return Ok(());
+            return Ok(None);
         };
         let claims = owner.claims();
         let question = AccessQuestion {
@@ -76,14 +93,14 @@ impl TopicAccess {
             claims: claims
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .collect(),
-            action: "publish".to_owned(),
+            action: action.to_owned(),
             resource: format!("topic:{topic}"),
         };
         if self.client.admin().test_access(question).await?.allowed {
-            return Ok(());
+            return Ok(None);
         }
-        Err(denied(format!(
-            "its owner {owner} is not allowed to publish topic:{topic}: grant that, or choose another owner with \
+        Ok(Some(format!(
+            "its owner {owner} is not allowed to {action} topic:{topic}: grant that, or choose another owner with \
              `flotilla connector set-owner`"
         )))
     }

@@ -120,6 +120,9 @@ impl Run {
         if let Some(refusal) = self.access.refusal(&topic).await? {
             return Err(RunError::NotNow(refusal));
         }
+        if let Some(refusal) = self.access.refusal_to_read(&topic).await? {
+            return Err(RunError::NotNow(refusal));
+        }
         let mut renderer = Renderer::new(&self.settings, &table, &layout);
         let Some((reader, deletes)) = renderer.reader(&layout, &rows) else {
             let reason = "its rows cannot be written as events with a key and a value";
