@@ -27,6 +27,7 @@ const TABLES: &str = "
     INSERT INTO pages SELECT n, 0, repeat('x', 5000) FROM generate_series(1, 9) n;
     CREATE TABLE notes (text text);
     ALTER TABLE notes REPLICA IDENTITY FULL;
+    CREATE TABLE drafts (text text);
     CREATE TABLE outbox (id int PRIMARY KEY, aggregateid text, aggregatetype text, type text, payload text);
 ";
 
@@ -205,6 +206,7 @@ async fn find_planted_differences(nodes: u64) {
         "without the columns added",
         "unchanged large values in body",
         "an outbox",
+        "it is not captured",
     ] {
         assert!(result.to_string().contains(reason), "{reason}: {result}");
     }

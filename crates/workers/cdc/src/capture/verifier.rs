@@ -355,7 +355,7 @@ impl Verifier {
         }
         let is_incomplete = if order.tables.is_empty() {
             let mut tables = result.tables.iter();
-            result.outcome() == VerificationOutcome::Failed
+            [VerificationOutcome::Failed, VerificationOutcome::Refused].contains(&result.outcome())
                 || result.counts.is_some_and(|counts| counts.unverified > 0)
                 || tables.any(|table| table.outcome() == VerificationOutcome::Incomplete)
         } else {

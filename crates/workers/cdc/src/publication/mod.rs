@@ -137,6 +137,22 @@ pub(crate) async fn publish(
     })
 }
 
+/// The selected tables that cannot be captured, with the reasons. Without a list of tables, the user's own publication selects them.
+pub(crate) async fn uncaptured_tables(
+    session: &Session,
+    settings: &ConnectorSettings,
+) -> Result<Vec<(String, &'static str)>, PostgresError> {
+    let survey = Survey::take(session, settings).await?;
+    if !survey.publication.is_own && settings.selection.tables.is_none() {
+        return Ok(Vec::new());
+    }
+    let tables = survey.sort().left_out.into_iter();
+    let tables =
+        tables.filter(|(table, _)| !settings.is_only_for_signals(&table.schema, &table.name));
+    let tables = tables.map(|(table, obstacle)| (table.full_name(), obstacle.reason()));
+    Ok(tables.collect())
+}
+
 /// Whether the stream has the new rows of a table, as in `public.outbox`, under that name and from all its partitions.
 pub(crate) async fn sends_inserts(
     session: &Session,

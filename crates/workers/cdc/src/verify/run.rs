@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flotilla_cdc_config::ConnectorSettings;
 use flotilla_client::{OffsetSpec, TopicName};
 use flotilla_net::memory::budget;
-use flotilla_postgres::Source;
+use flotilla_postgres::{Session, Source};
 use flotilla_protocol::v1::{TableVerification, VerificationOutcome};
 
 use super::board::Assigned;
@@ -23,6 +23,7 @@ use crate::copy::Chunk;
 use crate::error::CaptureError;
 use crate::limits::VERIFICATION_KEYS_MAX;
 use crate::pipeline::layout;
+use crate::publication::uncaptured_tables;
 
 /// The buffers of the ranges, approximately. Chunks and fetched records have leases of their own.
 const MEMORY_BYTES: usize = 5 << 20;
@@ -97,7 +98,25 @@ impl Run {
             shared.keys_left -= result.differences.len();
             self.assigned.add(result);
         }
+        if self.assigned.order.tables.is_empty() {
+            // Closes its connection.
+            drop(shared);
+            Box::pin(self.add_uncaptured()).await?;
+        }
         Ok(settled)
+    }
+
+    /// The topics are not complete while a selected table has no events at all.
+    async fn add_uncaptured(&self) -> Result<(), CaptureError> {
+        let session = Session::connect(&self.source).await?;
+        for (name, reason) in uncaptured_tables(&session, &self.settings).await? {
+            if !self.tables.contains(&name) && !self.settings.is_outbox(&name) {
+                let reason = format!("it is not captured, because it {reason}");
+                let result = not_verified(&name, VerificationOutcome::Incomplete, &reason);
+                self.assigned.add(result);
+            }
+        }
+        Ok(())
     }
 
     async fn verify(&self, name: &str, shared: &mut Shared) -> Result<TableVerification, RunError> {
