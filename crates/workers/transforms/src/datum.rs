@@ -75,6 +75,19 @@ impl Datum {
         }
     }
 
+    /// The memory that a copy of it needs, approximately.
+    pub(crate) fn bytes(&self) -> usize {
+        let content = match &self.value {
+            Value::Scalar(Scalar::Text(text)) | Value::Json(text) => text.len(),
+            Value::Scalar(Scalar::Bytes(bytes)) => bytes.len(),
+            Value::Scalar(Scalar::Decimal(decimal)) => decimal.unscaled.len(),
+            Value::Null | Value::Scalar(_) => 0,
+            Value::Array(items) => items.iter().map(Self::bytes).sum(),
+            Value::Object(fields) => fields.iter().map(|field| field.datum.bytes()).sum(),
+        };
+        size_of::<Self>() + content
+    }
+
     /// Reads the fields of an object that is still JSON.
     pub(crate) fn open(&mut self) {
         let Value::Json(json) = &self.value else {

@@ -94,7 +94,8 @@ fn copy_to_headers(
     null_is_default: bool,
 ) -> Result<Datum, TransformError> {
     let mut fields = Fields::of(datum)?;
-    let mut bytes = 0;
+    let earlier = headers.iter().filter_map(|(_, value)| value.as_ref());
+    let mut bytes: usize = earlier.map(|value| value.len()).sum();
     for (field, name) in &settings.pairs {
         let mut datum = fields.require(field)?;
         if null_is_default {
@@ -102,12 +103,7 @@ fn copy_to_headers(
         }
         let value = header(&datum);
         bytes += value.as_ref().map_or(0, |value| value.len());
-        if bytes > TRANSFORM_GROWTH_BYTES_MAX {
-            let limit = TRANSFORM_GROWTH_BYTES_MAX >> 20;
-            return Err(TransformError::new(format!(
-                "the headers exceed {limit} MiB"
-            )));
-        }
+        check_growth("the headers", bytes)?;
         headers.push((name.clone(), value));
     }
     if !settings.removes_fields {
@@ -124,7 +120,7 @@ fn key_of(
     null_is_default: bool,
 ) -> Result<Datum, TransformError> {
     let value = Fields::of(value.clone())?.into_same();
-    let mut list: Vec<Field> = Vec::new();
+    let (mut list, mut bytes) = (Vec::new(), 0);
     for path in paths {
         let datum = edits::extract(value.clone(), path, null_is_default)?;
         if datum.is_null()
@@ -136,9 +132,19 @@ fn key_of(
             let message = format!("the required field `{}` is null", path.written);
             return Err(TransformError::new(message));
         }
+        bytes += datum.bytes();
+        check_growth("the fields of the key", bytes)?;
         let name = path.written.as_str().into();
         list.push(Field { name, datum });
     }
     let schema = value.schema.map(|_| edits::empty_struct());
     Fields { schema, list }.into_required()
+}
+
+fn check_growth(parts: &str, bytes: usize) -> Result<(), TransformError> {
+    if bytes > TRANSFORM_GROWTH_BYTES_MAX {
+        let limit = TRANSFORM_GROWTH_BYTES_MAX >> 20;
+        return Err(TransformError::new(format!("{parts} exceed {limit} MiB")));
+    }
+    Ok(())
 }

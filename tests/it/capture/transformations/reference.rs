@@ -177,9 +177,12 @@ fn records_cannot_grow_without_limit() {
     let (long, names) = ("x".repeat(100_000), vec!["a"; 200].join(","));
     let wide = format!("{{\"{long}\":{{{}}}}}", vec!["\"a\":1"; 200].join(","));
     assert!(apply("transforms t Flatten$Value", wide).contains("16 MiB"));
-    let copies =
-        format!("transforms t HeaderFrom$Value fields={names} headers={names} operation=copy");
-    assert!(apply(&copies, format!("{{\"a\":\"{long}\"}}")).contains("16 MiB"));
+    let half = vec!["a"; 100].join(",");
+    let copy = format!("HeaderFrom$Value fields={half} headers={half} operation=copy");
+    let headers = format!("transforms t {copy}\ntransforms u {copy}");
+    for lines in [headers, format!("transforms t ValueToKey fields={names}")] {
+        assert!(apply(&lines, format!("{{\"a\":\"{long}\"}}")).contains("16 MiB"));
+    }
 }
 
 proptest! {
