@@ -26,6 +26,11 @@ impl ResultRow {
         values.collect::<Result<_, _>>().map(Self)
     }
 
+    pub(crate) fn memory(&self) -> usize {
+        let texts: usize = self.0.iter().flatten().map(String::len).sum();
+        size_of::<Self>() + size_of_val(self.0.as_slice()) + texts
+    }
+
     /// `None` is NULL.
     pub fn value(&self, column: usize) -> Option<&str> {
         self.0.get(column)?.as_deref()

@@ -41,6 +41,8 @@ const NEWER_SETTINGS: &str = "SELECT set_config(name, '0', false) \
     FROM unnest(ARRAY['idle_session_timeout', 'transaction_timeout']) name WHERE current_setting(name, true) IS NOT NULL";
 /// Number of different notices that are kept until the caller takes them.
 const NOTICES_MAX: usize = 64;
+/// Limit of the memory of one result. Only the catalog is read this way, and the rows of tables are streamed.
+const RESULT_BYTES_MAX: usize = 256 << 20;
 
 pub(crate) struct Connection {
     wire: Wire,
@@ -102,11 +104,19 @@ impl Connection {
     /// Runs statements, and returns the rows of all of them. Cancel safe, but they may run anyway.
     pub(crate) async fn rows(&mut self, sql: &str) -> Result<Vec<ResultRow>, PostgresError> {
         self.request(sql).await?;
-        let mut rows = Vec::new();
+        let (mut rows, mut bytes) = (Vec::new(), 0);
         while let Some(frame) = self.response().await? {
-            if frame.tag == Frame::DATA_ROW {
-                rows.push(ResultRow::read(frame.body, &self.transcoder)?);
+            if frame.tag != Frame::DATA_ROW {
+                continue;
             }
+            let row = ResultRow::read(frame.body, &self.transcoder)?;
+            bytes += row.memory();
+            if bytes > RESULT_BYTES_MAX {
+                self.is_broken = true;
+                let reason = format!("a result of more than {} MiB", RESULT_BYTES_MAX >> 20);
+                return Err(PostgresError::Protocol(reason));
+            }
+            rows.push(row);
         }
         Ok(rows)
     }
