@@ -2,7 +2,7 @@
 
 use flotilla_cdc_config::{Generation, Properties};
 use flotilla_protocol::{ApiError, v1};
-use flotilla_state::metadata::{FormatLevel, MetadataCommand, MetadataState, WorkCommand};
+use flotilla_state::metadata::{FormatLevel, MetadataCommand, MetadataState, Work, WorkCommand};
 use flotilla_types::{ErrorCode, Timestamp, WorkName};
 
 use super::change::{check_for, existing, set_activity};
@@ -133,7 +133,7 @@ pub(super) async fn create_connector(
     if let Some(offset) = request.offset {
         if let Err(error) = offsets::change(service, name, Some(offset), origin).await {
             let deleted = before.work().get(&work_id(name.clone()));
-            return Err(undo(service, name, deleted.map(Config::read), error).await);
+            return Err(undo(service, name, deleted, error).await);
         }
         set_activity(node, name, wanted).await?;
     }
@@ -145,13 +145,17 @@ pub(super) async fn create_connector(
 async fn undo(
     service: &ConnectorService,
     name: &WorkName,
-    deleted: Option<Config>,
+    deleted: Option<&Work>,
     cause: ApiError,
 ) -> ApiError {
     let undone = match deleted {
         Some(deleted) => change_together(&service.node, |state| {
-            let present = existing(state, name)?;
-            let restore = deleted.clone().replacing(name, present);
+            let restore = WorkCommand::Configure {
+                id: work_id(name.clone()),
+                version: existing(state, name)?.version,
+                config: Config::read(deleted).into_entries(),
+                owner: deleted.owner.clone(),
+            };
             Ok(vec![MetadataCommand::Work(restore)])
         })
         .await
