@@ -147,16 +147,26 @@ async fn position(
     origin: &Origin,
 ) -> Result<Option<u64>, ApiError> {
     let is_supported = service.node.state().format_level() >= LIFECYCLE_LEVEL;
+    let mut failure = None;
     if is_supported && Config::read(work).activity.is_paused() {
         match questions::offset(&service.jobs, name, work.version, None).await {
             Ok(OffsetReply::At(lsn)) => return Ok(Some(lsn)),
             Ok(OffsetReply::NoSlot) => return Ok(None),
-            Ok(OffsetReply::Failed(_)) | Err(_) => {}
+            Ok(OffsetReply::Failed(reason)) => failure = Some(reason),
+            Err(error) => failure = Some(error.message),
         }
     }
     let mut states = work_states(&service.jobs, origin, v1::ConnectorState::from_bytes).await?;
     let state = states.remove(connector_progress_topic(name).as_str());
-    Ok(state.and_then(|state| parse_lsn(&state.confirmed_lsn)))
+    match (
+        state.and_then(|state| parse_lsn(&state.confirmed_lsn)),
+        failure,
+    ) {
+        (None, Some(reason)) => Err(errors::invalid(format!(
+            "the offset of connector {name} is unknown: {reason}"
+        ))),
+        (reported, _) => Ok(reported),
+    }
 }
 
 /// Debezium's name for the database.
