@@ -19,7 +19,14 @@ pub(super) enum Signal {
 /// A regular expression for tables.
 pub(super) struct Selector {
     pub(super) text: String,
-    pub(super) pattern: NamePattern,
+    pattern: NamePattern,
+}
+
+impl Selector {
+    /// A name can have characters that are special in a regular expression.
+    pub(super) fn matches(&self, table: &str) -> bool {
+        self.text == table || self.pattern.matches(table)
+    }
 }
 
 impl Signal {
@@ -133,6 +140,11 @@ mod tests {
             (selector.text.as_str(), filter.as_str()),
             ("public.a", "id > 1")
         );
+    }
+
+    #[test]
+    fn a_name_with_special_characters_matches_itself() {
+        assert!(selectors(&["public.a$b"]).unwrap()[0].matches("public.a$b"));
     }
 
     #[test]

@@ -84,17 +84,21 @@ fn copies(
     let selects = |selector: &Selector, table: &str| {
         let is_special =
             settings.is_outbox(table) || settings.lifecycle.signal_table.as_deref() == Some(table);
-        selector.text == table || (!is_special && selector.pattern.matches(table))
+        selector.text == table || (!is_special && selector.matches(table))
     };
-    let is_vain = |selector: &&Selector| !progress.tables().any(|table| selects(selector, table));
-    if let Some(selector) = selectors.iter().find(is_vain) {
+    let selects_nothing =
+        |selector: &&Selector| !progress.tables().any(|table| selects(selector, table));
+    // A misspelt name in a condition must not copy all rows.
+    let mut restricted = conditions.iter().map(|(selector, _)| selector);
+    let unknown = restricted.find(|one| !progress.tables().any(|table| one.matches(table)));
+    if let Some(selector) = selectors.iter().find(selects_nothing).or(unknown) {
         return Err(format!("`{}` matches no captured table", selector.text));
     }
     let mut events = Vec::new();
     for table in progress.tables() {
         if selectors.iter().any(|selector| selects(selector, table)) {
             let mut conditions = conditions.iter();
-            let condition = conditions.find(|(selector, _)| selector.pattern.matches(table));
+            let condition = conditions.find(|(selector, _)| selector.matches(table));
             let condition = condition.map(|(_, filter)| filter.as_str());
             let condition = condition.filter(|filter| !filter.trim().is_empty());
             events.extend(requested_copy(settings, progress, table, condition)?);
@@ -107,7 +111,7 @@ fn copies(
 fn stops(progress: &Progress, selectors: &[Selector]) -> Vec<Event> {
     let copies = progress.copies.iter().filter(|copy| copy.scope.is_optional);
     let selected = copies.filter(|copy| {
-        selectors.is_empty() || selectors.iter().any(|one| one.pattern.matches(&copy.table))
+        selectors.is_empty() || selectors.iter().any(|one| one.matches(&copy.table))
     });
     selected.map(abandoned).collect()
 }
