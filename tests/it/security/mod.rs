@@ -12,3 +12,4 @@ mod teams;
 mod text_and_files;
 mod tls;
 pub(crate) mod tokens;
+mod write_only;
