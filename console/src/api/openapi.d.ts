@@ -102,6 +102,7 @@ export interface components {
             lag_bytes?: number | null;
             /** Format: double */
             lag_seconds?: number | null;
+            last_verification?: components["schemas"]["VerificationBody"] | null;
             name: string;
             /** Format: int64 */
             node?: number | null;
@@ -192,6 +193,9 @@ export interface components {
             size_bytes: number;
             truncated: boolean;
         };
+        FoundVerificationBody: {
+            verification?: components["schemas"]["VerificationBody"] | null;
+        };
         GraphBody: {
             edges: components["schemas"]["EdgeBody"][];
         };
@@ -252,6 +256,11 @@ export interface components {
             created_at_ms: number;
             id: string;
             name: string;
+        };
+        KeyDifferenceBody: {
+            fields: string[];
+            key: string;
+            kind: string;
         };
         KeysBody: {
             keys: components["schemas"]["KeyBody"][];
@@ -385,6 +394,12 @@ export interface components {
             replicas?: number[][] | null;
             /** Format: int32 */
             replication_factor?: number | null;
+        };
+        NewVerificationBody: {
+            repair?: boolean;
+            /** Format: int64 */
+            rows_per_second?: number | null;
+            tables?: string[];
         };
         NodeBody: {
             address: string;
@@ -780,6 +795,15 @@ export interface components {
             rows_estimated: number;
             table: string;
         };
+        TableVerificationBody: {
+            counts: components["schemas"]["VerificationCountsBody"];
+            differences: components["schemas"]["KeyDifferenceBody"][];
+            keys_hidden: boolean;
+            notes: string[];
+            outcome: string;
+            table: string;
+            topic: string;
+        };
         TestBody: {
             accepted: boolean;
             detail: string;
@@ -845,6 +869,43 @@ export interface components {
         TracesBody: {
             messages: components["schemas"]["MessageTraceBody"][];
             searched?: components["schemas"]["SearchedBody"] | null;
+        };
+        VerificationBody: {
+            automatic: boolean;
+            counts: components["schemas"]["VerificationCountsBody"];
+            detail: string;
+            finished_at?: string | null;
+            id: string;
+            outcome: string;
+            repair: boolean;
+            started_at?: string | null;
+            tables: components["schemas"]["TableVerificationBody"][];
+            /** Format: int32 */
+            tables_omitted: number;
+        };
+        VerificationCountsBody: {
+            /** Format: int64 */
+            changed: number;
+            /** Format: int64 */
+            different: number;
+            /** Format: int64 */
+            equal: number;
+            /** Format: int64 */
+            expired: number;
+            /** Format: int64 */
+            left_over: number;
+            /** Format: int64 */
+            missing: number;
+            /** Format: int64 */
+            records: number;
+            /** Format: int64 */
+            repaired: number;
+            /** Format: int64 */
+            rows: number;
+            /** Format: int64 */
+            skipped: number;
+            /** Format: int64 */
+            unverified: number;
         };
     };
     responses: never;
