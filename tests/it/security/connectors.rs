@@ -1,6 +1,6 @@
 //! The verifications and the replication slot of a connector, with the keys of several teams.
 
-use flotilla_client::admin::{ConnectorPhase, VerifyOptions};
+use flotilla_client::admin::{ConnectorOffset, ConnectorPhase, NewConnector, VerifyOptions};
 use flotilla_client::{Client, ErrorCode, WorkName};
 use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
@@ -48,6 +48,13 @@ async fn repairs_and_kept_slots_belong_to_the_owner() {
         findings.find(|finding| finding.message.contains("belongs to another connector"))
     });
     assert_eq!(finding.await.sql, "");
+
+    phase("a refused offset of the administrator leaves the slot with its owner");
+    let mut new = NewConnector::new(shop.clone(), properties.clone());
+    new.offset = Some(ConnectorOffset::new(1));
+    let refused = shared.admin.admin().create_connector_with(new).await;
+    let error = refused.unwrap_err().to_string();
+    assert!(error.contains("is not created"), "{error}");
     let continued = admin.create_connector(&shop, properties, false);
     continued.await.unwrap();
 }
@@ -69,9 +76,18 @@ async fn check_verifications(shared: &Shared, team: &Client) {
     let refused = reader.start_verification(&shop(), &options).await;
     assert_denied(refused, "alter connector:shop");
 
-    phase("a repair needs the right to publish. The later phases need its caller to be the owner");
+    phase(
+        "a repair needs the rights to publish and to consume. The later phases need its caller to be the owner",
+    );
     options.repairs = true;
     let refused = operator.admin().start_verification(&shop(), &options).await;
     assert_denied(refused, "publish");
+    let rights = ["alter connector:shop", "publish topic:*"];
+    let writer = shared.key("writer", &rights).await;
+    let unread = verification(&writer, &options).await.tables.remove(0);
+    assert!(
+        unread.counts.records == 0 && unread.notes[0].contains("consume topic:orders"),
+        "{unread:?}"
+    );
     assert_eq!(verification(team, &options).await.counts.repaired, 1);
 }

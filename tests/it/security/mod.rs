@@ -12,4 +12,3 @@ mod teams;
 mod text_and_files;
 mod tls;
 pub(crate) mod tokens;
-mod write_only;
