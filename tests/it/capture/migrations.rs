@@ -75,6 +75,12 @@ async fn renamed_columns_leave_no_keys_and_stay_hidden() {
         session.execute(change).await.unwrap();
         let detail = wait_for_phase(&client, ConnectorPhase::Stopped).await;
         assert!(detail.contains(&format!("show it as {shown}")), "{detail}");
+        let findings = client.admin().diagnose_connector(&shop()).await.unwrap();
+        assert!(
+            findings
+                .iter()
+                .any(|finding| detail.contains(&finding.message))
+        );
         set(
             &client,
             EXCLUDED,

@@ -4,13 +4,14 @@ use flotilla_cdc_config::ConnectorSettings;
 use flotilla_client::Client;
 use flotilla_client::admin::ConnectorFinding;
 use flotilla_postgres::{LOG_END, PostgresError, Session, Source, quote_literal};
+use flotilla_worker::Journal;
 
 use crate::access::OwnedConnector;
 use crate::error::CaptureError;
 pub(crate) use crate::finding::error;
 use crate::finding::{ok, warning};
-use crate::lifecycle::slots_of_others;
-use crate::progress::OwnSlot;
+use crate::lifecycle::{journal_place, slots_of_others};
+use crate::progress::{OwnSlot, Progress};
 use crate::{hidden, publication, server, setup};
 
 struct LogicalSlot {
@@ -38,8 +39,16 @@ pub(crate) async fn diagnose(
         check_settings(&session, &mut findings).await?;
         Box::pin(server::diagnose(&session, source, settings, &mut findings)).await?;
         findings.extend(publication::diagnose(&session, settings).await?);
-        let keys = hidden::key_warning(settings, &hidden::all_columns(&session, settings).await?);
-        findings.extend(keys.map(|message| warning(message, "")));
+        let system = setup::system_of(&session).await?;
+        let columns = hidden::all_columns(&session, settings).await?;
+        if !columns.is_empty() {
+            let saved = Journal::<Progress>::peek(client, &journal_place(&connector.work)).await?;
+            let known = saved.hidden.still_hidden(settings, &system);
+            let renamed = known.check(settings, &columns).err();
+            findings.extend(renamed.map(|reason| error(reason.to_string(), "")));
+            let keys = hidden::key_warning(settings, &columns);
+            findings.extend(keys.map(|message| warning(message, "")));
+        }
         let slots = read_slots(&session).await?;
         let adopts = connector
             .details
@@ -53,7 +62,6 @@ pub(crate) async fn diagnose(
             .filter(|other| !own.contains(&other.name.as_str()));
         let idle: Vec<_> = others.filter(|other| !other.is_active).collect();
         let names: Vec<_> = idle.iter().map(|other| other.name.as_str()).collect();
-        let system = setup::system_of(&session).await?;
         let taken = slots_of_others(client, &connector.work.name, &system, &names).await?;
         findings.extend(idle.iter().map(|other| other.idle_warning(&taken)));
         Ok::<_, CaptureError>(())

@@ -25,9 +25,8 @@ pub(super) struct ColumnGuard {
 
 impl ColumnGuard {
     pub(super) fn new(settings: Arc<ConnectorSettings>, progress: &Progress) -> Self {
-        let database = format!("{}/{}", progress.system, settings.database.name);
         Self {
-            hidden: progress.hidden.still_hidden(&settings, database),
+            hidden: progress.hidden.still_hidden(&settings, &progress.system),
             settings,
             timer: Timer::at(Instant::now()),
             warning: None,

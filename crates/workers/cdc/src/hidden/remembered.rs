@@ -32,8 +32,9 @@ struct Place {
 }
 
 impl HiddenColumns {
-    /// Those that the present rules match. None if they are of another database.
-    pub(crate) fn still_hidden(&self, settings: &ConnectorSettings, database: String) -> Self {
+    /// Those that the present rules match. None if they are of another database. `system` identifies its cluster.
+    pub(crate) fn still_hidden(&self, settings: &ConnectorSettings, system: &str) -> Self {
+        let database = format!("{system}/{}", settings.database.name);
         let mut columns = self.columns.clone();
         columns.retain(|name, _| database == self.database && is_named_by_rule(settings, name));
         Self { database, columns }

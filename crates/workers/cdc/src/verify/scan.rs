@@ -84,7 +84,7 @@ impl Scan {
                 .map(payload)
                 .filter(|key| *key != b"null");
             let reading = self.reader.read(record, key, &mut self.checksums);
-            if let (Some(whole), Some(key), Meaning::Row { .. }) =
+            if let (Some(whole), Some(key), Meaning::Row { .. } | Meaning::Unreadable) =
                 (&record.key, key, &reading.meaning)
             {
                 self.former_keys.note(whole, key);
