@@ -118,7 +118,7 @@ async fn log_in(
             Frame::READY if login.binding.is_some() || login.scram.is_some() => {
                 return Err(out_of_order());
             }
-            Frame::READY => return Ok(wire),
+            Frame::READY => return Ok(wire.logged_in()),
             AUTHENTICATION => login.respond(read_request(&frame)?, &mut message)?,
             _ => {}
         }

@@ -11,6 +11,8 @@ use crate::{Host, PostgresError};
 
 /// More than PostgreSQL can put into one message.
 const FRAME_BYTES_MAX: usize = 1 << 30;
+/// The limit until the server has accepted the login. Whatever listens at the address can send these messages.
+const LOGIN_FRAME_BYTES_MAX: usize = 64 << 10;
 const BUFFER_BYTES: usize = 256 << 10;
 /// A buffer is used until less than this is free, because each value that is kept keeps its whole buffer.
 const READ_BYTES_MIN: usize = 16 << 10;
@@ -22,6 +24,7 @@ pub(super) struct Wire {
     received: BytesMut,
     /// Output that is not sent yet.
     sending: BytesMut,
+    frame_bytes_max: usize,
     host: String,
 }
 
@@ -49,8 +52,15 @@ impl Wire {
             socket,
             received: BytesMut::new(),
             sending: BytesMut::new(),
+            frame_bytes_max: LOGIN_FRAME_BYTES_MAX,
             host: host.to_string(),
         }
+    }
+
+    /// Accepts messages of any size from now on.
+    pub(super) fn logged_in(mut self) -> Self {
+        self.frame_bytes_max = FRAME_BYTES_MAX;
+        self
     }
 
     /// The kind of the next message, which may be incomplete.
@@ -64,7 +74,7 @@ impl Wire {
             return Ok(None);
         };
         let length = u32::from_be_bytes([header[1], header[2], header[3], header[4]]) as usize;
-        if !(4..=FRAME_BYTES_MAX).contains(&length) {
+        if !(4..=self.frame_bytes_max).contains(&length) {
             let message = format!("a message of {length} bytes");
             return Err(PostgresError::Protocol(message));
         }
