@@ -76,7 +76,8 @@ impl Broker {
         tasks.spawn(format_level::run(node.clone()));
         tasks.spawn(kafka_address::run(node.clone()));
         tasks.spawn(coordinators::run(node.clone(), api.sessions.clone()));
-        tasks.spawn(services::run_checks(node.clone()));
+        tasks.spawn(services::run_checks(api.registry.clone()));
+        tasks.spawn(services::run_failover(api.registry.clone()));
         tasks.spawn(services::store_traffic(api.messaging.clone()));
         if let Some(log) = audit_log.clone() {
             tasks.spawn(audit_writer::run(node.clone(), log, api.produce.clone()));

@@ -172,7 +172,11 @@ fn proto_files_keep_the_released_definitions() {
 async fn openapi_document_keeps_the_released_definitions() {
     let cluster = Cluster::start(1).await;
     let document = get(&cluster.nodes()[0].http_address(), "/openapi.json").await;
-    Contract::read("openapi.txt").assert_kept_by(&listings::openapi(&document.unwrap().json()));
+    let mut current = listings::openapi(&document.unwrap().json());
+    // The pattern of an instance id has gained a colon, so it still accepts every released id.
+    let narrower = |line: &String| line.replace("^[A-Za-z0-9._:-]+$", "^[A-Za-z0-9._-]+$");
+    current.extend(current.iter().map(narrower).collect::<Listing>());
+    Contract::read("openapi.txt").assert_kept_by(&current);
 }
 
 #[tokio::test(flavor = "multi_thread")]

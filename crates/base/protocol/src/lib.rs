@@ -34,8 +34,8 @@ pub mod topics;
 mod trace_parent;
 
 pub use api_error::{
-    ApiError, ErrorFacts, LeaderHint, MissingMajority, OffsetRange, ReadMode, RefusedRecord,
-    with_bare_detail,
+    ApiError, ErrorFacts, ErrorReason, LeaderHint, MissingMajority, OffsetRange, ReadMode,
+    RefusedRecord, with_bare_detail,
 };
 pub use connector_question::{
     ConnectorQuestion, OffsetQuestion, OffsetReply, VerificationQuestion,

@@ -51,7 +51,7 @@ pub(crate) fn write(code: Code, reason: ErrorCode, mut detail: v1::ErrorDetail) 
     let info = ErrorInfo {
         reason: reason.as_str().to_owned(),
         domain: DOMAIN.to_owned(),
-        metadata: quota_metadata(&detail),
+        metadata: metadata(&detail),
     };
     let retry_after = Duration::from_millis(detail.retry_after_ms.into());
     let retry_after = retry_after
@@ -93,10 +93,11 @@ pub fn expects_bare_detail(request: &HeaderMap) -> bool {
     agent.is_some_and(|agent| agent.starts_with(EARLIER_USER_AGENT))
 }
 
-fn quota_metadata(detail: &v1::ErrorDetail) -> HashMap<String, String> {
+fn metadata(detail: &v1::ErrorDetail) -> HashMap<String, String> {
     let quota = detail.exceeded_quota.iter();
     let entries = quota.flat_map(|key| [("reason", QUOTA_EXCEEDED), ("quota", key.as_str())]);
     entries
+        .chain(detail.reason.as_deref().map(|reason| ("reason", reason)))
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .collect()
 }

@@ -15,6 +15,11 @@ pub const ALL_INSTANCES: &str = "*";
 /// The partition of an inbox that every instance reads.
 pub const INSTANCES_PARTITION: PartitionIndex = PartitionIndex::new(0);
 
+/// The error that an instance of the Rust library reports until all services of its process have started. Nodes recognise it.
+pub const STARTING: &str = "it is starting";
+/// The error that an instance of the Rust library reports while it finishes its messages. Nodes recognise it.
+pub const STOPPING: &str = "it is stopping";
+
 /// Requests with the same number go to the same partition of an inbox.
 pub fn request_slot(id: &str) -> u32 {
     partition_of_key(id.as_bytes(), REQUEST_SLOTS).get()

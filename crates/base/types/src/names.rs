@@ -15,7 +15,7 @@ macro_rules! name {
 
         impl $name {
             pub fn parse(text: &str) -> Result<Self, NameError> {
-                match check(text, $kind.bytes_max()) {
+                match check(text, $kind) {
                     Ok(()) => Ok(Self(Arc::from(text))),
                     Err(fault) => Err(NameError { kind: $kind, fault }),
                 }
@@ -68,7 +68,7 @@ name! {
     ServiceType, NameKind::Service
 }
 name! {
-    /// Id of an instance of a service. It is unique among the instances of one type.
+    /// Id of an instance of a service. It is unique among the instances of one type. It can also have `:`, as in `host:port`.
     InstanceId, NameKind::Instance
 }
 
@@ -159,11 +159,12 @@ impl fmt::Display for NameFault {
     }
 }
 
-fn check(text: &str, bytes_max: usize) -> Result<(), NameFault> {
+fn check(text: &str, kind: NameKind) -> Result<(), NameFault> {
+    let bytes_max = kind.bytes_max();
     if text.is_empty() {
         return Err(NameFault::Empty);
     }
-    if let Some(found) = text.chars().find(|character| !is_allowed(*character)) {
+    if let Some(found) = text.chars().find(|character| !is_allowed(*character, kind)) {
         return Err(NameFault::Character { found });
     }
     if text.len() > bytes_max {
@@ -178,8 +179,10 @@ fn check(text: &str, bytes_max: usize) -> Result<(), NameFault> {
     Ok(())
 }
 
-fn is_allowed(character: char) -> bool {
-    character.is_ascii_alphanumeric() || matches!(character, '.' | '_' | '-')
+fn is_allowed(character: char, kind: NameKind) -> bool {
+    character.is_ascii_alphanumeric()
+        || matches!(character, '.' | '_' | '-')
+        || (character == ':' && kind == NameKind::Instance)
 }
 
 #[cfg(test)]
@@ -194,6 +197,13 @@ mod tests {
     fn names_that_could_leave_a_directory_are_refused() {
         assert_eq!(fault(".."), Some(NameFault::Dots));
         assert_eq!(fault("../x"), Some(NameFault::Character { found: '/' }));
+    }
+
+    #[test]
+    fn only_the_id_of_an_instance_can_have_a_colon() {
+        assert!(InstanceId::parse("10.0.0.7:9000").is_ok());
+        assert!(ServiceType::parse("auth:1").is_err());
+        assert_eq!(fault("a:b"), Some(NameFault::Character { found: ':' }));
     }
 
     #[test]

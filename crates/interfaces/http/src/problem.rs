@@ -7,7 +7,7 @@ use axum::Json;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use flotilla_client::{ApiError, ClientError, ErrorCode, QUOTA_EXCEEDED, QuotaKind};
+use flotilla_client::{ApiError, ClientError, ErrorCode, ErrorReason, QUOTA_EXCEEDED, QuotaKind};
 use flotilla_ingress::{AuthenticationError, told_errors};
 use flotilla_types::{ErrorChain, NameError};
 use serde::Serialize;
@@ -75,7 +75,7 @@ pub(crate) struct ProblemBody {
     /// If true, the same request can succeed later. Repeat a publish request without a message id only if `definite` is
     /// also true.
     retryable: bool,
-    /// `QUOTA_EXCEEDED` if a quota is the reason for the error.
+    /// The exact cause if `code` is only the nearest one, such as `QUOTA_EXCEEDED` or `NO_HEALTHY_INSTANCE`.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<&'static str>,
     /// The key of that quota, such as `write_bytes_per_second`.
@@ -225,6 +225,16 @@ impl Problem {
         }
     }
 
+    fn give_reason(&mut self, reason: ErrorReason) {
+        self.body.reason = Some(reason.as_str());
+        if reason == ErrorReason::NoHealthyInstance {
+            self.status = StatusCode::SERVICE_UNAVAILABLE;
+            self.body.status = self.status.as_u16();
+            self.body.title = "no healthy instance".into();
+            self.body.retryable = true;
+        }
+    }
+
     /// Marks that a part of the request was applied before the error.
     pub(crate) fn partly_applied(mut self) -> Self {
         self.body.definite = false;
@@ -261,6 +271,9 @@ impl From<&ClientError> for Problem {
         let mut problem = Self::of_code(error.code(), ErrorChain(error).to_string());
         problem.body.definite = error.is_definite();
         problem.body.retryable = error.is_retryable();
+        if let Some(reason) = error.reason() {
+            problem.give_reason(reason);
+        }
         if let Some(kind) = error.exceeded_quota() {
             problem.blame_quota(kind, error.api_error().and_then(ApiError::retry_after));
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flotilla_batch::BatchError;
 use flotilla_config::QuotaKind;
-use flotilla_protocol::{ApiError, MissingMajority};
+use flotilla_protocol::{ApiError, ErrorReason, MissingMajority};
 use flotilla_types::ErrorCode;
 
 /// Why an operation failed.
@@ -99,6 +99,11 @@ impl ClientError {
     /// Set if the operation needs a majority that is not reachable.
     pub fn missing_majority(&self) -> Option<&MissingMajority> {
         self.api_error()?.missing_majority()
+    }
+
+    /// The exact cause, if the code is only the nearest one.
+    pub fn reason(&self) -> Option<ErrorReason> {
+        self.api_error()?.reason()
     }
 
     /// Set if a quota is the reason for the error.

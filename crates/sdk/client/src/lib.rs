@@ -134,8 +134,8 @@ pub use flotilla_dial::{ClientTls, ClientTlsFiles, KeyFiles, TlsError};
 pub use flotilla_kbroker_config::{KavakConfig, KavakError};
 pub use flotilla_protocol::QUOTA_EXCEEDED;
 pub use flotilla_protocol::{
-    ApiError, ErrorFacts, LeaderHint, MESSAGE_ID_HEADER, MissingMajority, OffsetRange, OffsetSpec,
-    TraceParent, dead_letter_topic,
+    ApiError, ErrorFacts, ErrorReason, LeaderHint, MESSAGE_ID_HEADER, MissingMajority, OffsetRange,
+    OffsetSpec, TraceParent, dead_letter_topic,
 };
 pub use flotilla_types::{
     ErrorCode, FencingToken, Generation, GroupId, InstanceId, JobName, MemberId, NodeDuty, NodeId,

@@ -5,6 +5,7 @@
 //! transport failed, and the outcome of the call is unknown.
 
 mod missing_majority;
+mod reason;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use prost::Message;
 use tonic::{Code, Status};
 
 pub use self::missing_majority::{MissingMajority, ReadMode};
+pub use self::reason::ErrorReason;
 use crate::{rich_status, v1};
 
 /// Why a request was refused or failed.
@@ -31,6 +33,7 @@ pub struct ApiError {
     exceeded_quota: Option<QuotaKind>,
     /// 0 if unknown, as on the wire.
     retry_after_ms: u32,
+    reason: Option<ErrorReason>,
 }
 
 /// A record of a request with several that a node refuses.
@@ -80,7 +83,19 @@ impl ApiError {
             missing_majority: None,
             exceeded_quota: None,
             retry_after_ms: 0,
+            reason: None,
         }
+    }
+
+    #[must_use]
+    pub fn with_reason(mut self, reason: ErrorReason) -> Self {
+        self.reason = Some(reason);
+        self
+    }
+
+    /// The exact cause, if the code is only the nearest one.
+    pub fn reason(&self) -> Option<ErrorReason> {
+        self.reason
     }
 
     #[must_use]
@@ -235,6 +250,7 @@ impl From<ApiError> for v1::ErrorDetail {
             missing_node_ids,
             exceeded_quota: error.exceeded_quota.map(|kind| kind.to_string()),
             retry_after_ms: error.retry_after_ms,
+            reason: error.reason.map(|reason| reason.as_str().to_owned()),
             refused_records: error
                 .refused_records
                 .iter()
@@ -259,6 +275,7 @@ impl From<v1::ErrorDetail> for ApiError {
             missing_majority: MissingMajority::of(missing).map(Arc::new),
             exceeded_quota: (detail.exceeded_quota).and_then(|key| QuotaKind::parse(&key).ok()),
             retry_after_ms: detail.retry_after_ms,
+            reason: detail.reason.as_deref().and_then(ErrorReason::parse),
             message: detail.message,
             facts,
             refused_records: detail.refused_records.into_iter().map(Into::into).collect(),

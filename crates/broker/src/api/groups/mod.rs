@@ -5,6 +5,7 @@
 
 mod commit;
 mod describe;
+mod inbox_members;
 mod kafka;
 mod membership;
 mod messages;
@@ -15,5 +16,8 @@ mod service;
 mod settle;
 mod topic_access;
 
-pub(crate) use rebalance::rebalance;
+pub(crate) use inbox_members::{
+    Standing, Standings, UNCHECKED, registry_here, service_of_inbox_group,
+};
+pub(crate) use rebalance::{rebalance, rebalance_inbox};
 pub(crate) use service::GroupService;

@@ -1,7 +1,7 @@
 //! Assigns partitions to members. The leader of the coordinator computes an assignment and proposes it. The
 //! assignment is applied only if the membership has not changed in the meantime.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flotilla_raft::Coordinator;
@@ -12,13 +12,13 @@ use flotilla_state::groups::{
 use flotilla_state::metadata::{MetadataState, Topic};
 use flotilla_types::{GroupId, MemberId, PartitionId, PartitionIndex};
 
+use super::inbox_members::{MemberHealth, Shares, Standings, withhold};
 use super::pattern_rights::PatternRights;
 use super::patterns::{Matches, Searches};
 use super::settle::{Newcomer, settle};
 use crate::api::sessions::Sessions;
 use crate::core::node::Node;
 
-type Shares = BTreeMap<MemberId, BTreeSet<PartitionId>>;
 type Subscriptions = Vec<(MemberId, Subscription)>;
 
 /// Assigns a group's partitions to its members, if that changes anything. Before that, it stores the start
@@ -29,6 +29,30 @@ pub(crate) async fn rebalance(
     coordinator: &Coordinator,
     id: &GroupId,
     newcomer: Option<Newcomer<'_>>,
+) -> bool {
+    let health = MemberHealth::read(node, id);
+    assign(node, sessions, coordinator, id, newcomer, health).await
+}
+
+/// Like [`rebalance`], for the group of an inbox whose instances have these standings.
+pub(crate) async fn rebalance_inbox(
+    node: &Node,
+    sessions: &Sessions,
+    coordinator: &Coordinator,
+    id: &GroupId,
+    standings: Standings,
+) -> bool {
+    let health = MemberHealth::Known(standings);
+    assign(node, sessions, coordinator, id, None, health).await
+}
+
+async fn assign(
+    node: &Node,
+    sessions: &Sessions,
+    coordinator: &Coordinator,
+    id: &GroupId,
+    newcomer: Option<Newcomer<'_>>,
+    health: MemberHealth,
 ) -> bool {
     // The same metadata is used for both steps, so that every assigned partition has a start offset.
     let metadata = node.state();
@@ -60,23 +84,32 @@ pub(crate) async fn rebalance(
             subscriptions,
             current,
             range_order(group),
+            health.of_members(group),
         ))
     });
-    let Some((based_on, subscriptions, current, range_order)) = read else {
+    let Some((based_on, subscriptions, current, range_order, standings)) = read else {
         return true;
     };
     // A member that has joined in the meantime must not lose what its own call has assigned to it.
     let rights = PatternRights::of(node, sessions, coordinator, id);
-    let Some(wanted) = wanted(&metadata, &subscriptions, &rights, &matches) else {
+    let Some(mut wanted) = wanted(&metadata, &subscriptions, &rights, &matches) else {
         return false;
     };
+    withhold(&mut wanted, &current, &standings);
     let shares = match range_order {
         Some(order) => assignment::assign_ranges(&wanted, &Vec::from_iter(&order)),
         None => assignment::assign(&wanted, &current),
     };
-    if shares == current {
-        return true;
-    }
+    shares == current || propose(node, coordinator, id, based_on, shares).await
+}
+
+async fn propose(
+    node: &Node,
+    coordinator: &Coordinator,
+    id: &GroupId,
+    based_on: u64,
+    shares: Shares,
+) -> bool {
     let targets = shares
         .into_iter()
         .map(|(member, partitions)| (member, partitions.into_iter().collect()));

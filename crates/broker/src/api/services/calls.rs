@@ -65,6 +65,16 @@ pub(super) async fn call(
     let deadline_ms = node.now().as_millis().saturating_add(timeout_ms.into());
     let route = Route::open(messaging, &message, origin).await?;
     let instance = message.instance.clone();
+    let available = messaging
+        .availability
+        .require(&messaging.registry, &route.to, &instance);
+    if let Err(refusal) = available.await {
+        let counts = Counts::of_call(began.elapsed(), true);
+        messaging
+            .traffic
+            .add(route.edge(v1::TrafficKind::Call), counts);
+        return Err(refusal);
+    }
     let exchange = timeout_at(
         began + Duration::from_millis(timeout_ms.into()),
         exchange(messaging, &route, message, deadline_ms),

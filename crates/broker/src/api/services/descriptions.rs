@@ -130,10 +130,6 @@ fn instance_message(id: &str, instance: &Instance) -> v1::ServiceInstance {
         }),
         lease_ms: instance.lease_ms,
         registered_at_ms: instance.registered_at_ms,
-        error: instance
-            .error
-            .as_ref()
-            .or(instance.check_error.as_ref())
-            .cloned(),
+        error: instance.problem().map(str::to_owned),
     }
 }

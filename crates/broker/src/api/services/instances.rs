@@ -8,20 +8,25 @@ use flotilla_state::groups::services::{
     Instance, Service, ServiceCommand, ServiceRejection, Services,
 };
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome};
-use flotilla_types::ServiceType;
+use flotilla_state::metadata::FormatLevel;
 use flotilla_types::limits::{SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
+use flotilla_types::{ErrorCode, ServiceType};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::descriptions::{VersionRange, read_description, read_error, read_key, service_message};
 use super::inbox;
 use super::service::RegistryService;
+use crate::api::groups::UNCHECKED;
 use crate::api::sessions::{Session, read_session_timeout};
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+
+/// From this format level on, an instance awaits its first check, and its id can have a colon.
+const LEVEL: FormatLevel = FormatLevel::new(2);
 
 /// The sessions of all instances, with their leases in milliseconds.
 pub(crate) fn leases(services: &Services) -> impl Iterator<Item = (Session, u32)> {
@@ -75,13 +80,25 @@ impl CoordinatorCall for v1::RegisterInstanceRequest {
         })?;
         let key = read_key(self.lease)?;
         let instance = key.id.clone();
+        let description = read_description(self.description)?;
+        if instance.contains(':') {
+            let required = node.require_level(LEVEL, "a colon in the id of an instance");
+            // Clients would retry until their deadline.
+            (required.await).map_err(|error| errors::invalid(error.message))?;
+        }
+        let has_check = description.check.is_some();
+        let awaits_check = has_check && node.state().format_level() >= LEVEL;
         let command = ServiceCommand::Register {
             key,
-            description: read_description(self.description)?,
+            description,
             lease_ms,
             error: read_error(self.error),
+            unchecked: awaits_check.then(|| UNCHECKED.to_owned()),
         };
         propose(node, coordinator, &service, command).await?;
+        if has_check {
+            registry.has_new_check.notify_one();
+        }
         tracing::info!(%service, instance, "an instance of a service is registered");
         Ok(v1::RegisterInstanceResponse { lease_ms })
     }
@@ -198,6 +215,19 @@ impl CoordinatorCall for v1::DeregisterInstanceRequest {
     ) -> Result<Self::Response, ApiError> {
         let node = &registry.node;
         let key = read_key(self.lease)?;
+        let is_of_another = coordinator.look(|state| {
+            let known = state.services().service(service.as_str());
+            let instance = known.and_then(|known| known.instances.get(&key.id));
+            instance.is_some_and(|instance| instance.registration_id != key.registration_id)
+        });
+        if is_of_another {
+            let message = format!(
+                "instance {} of service {service} is not removed, because it has another registration_id: use the one \
+                 from its registration, or wait until its lease has ended",
+                key.id
+            );
+            return Err(ApiError::new(ErrorCode::InstanceExists, message));
+        }
         propose(
             node,
             coordinator,

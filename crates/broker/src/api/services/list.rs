@@ -104,7 +104,7 @@ pub(super) async fn list(
 
 impl SharedList {
     /// A list whose collection begins after this call, so that it has every change that the caller may know of.
-    async fn next(&self, node: &Node) -> Collected {
+    pub(super) async fn next(&self, node: &Node) -> Collected {
         let asked_at = Instant::now();
         let mut last = self.0.lock().await;
         if let Some((began_at, collected)) = &*last {

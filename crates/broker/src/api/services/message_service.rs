@@ -6,6 +6,7 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{InstanceId, ServiceType};
 
+use super::availability::Availability;
 use super::replies::Replies;
 use super::service::RegistryService;
 use super::traffic::{self, Traffic};
@@ -23,6 +24,7 @@ pub(crate) struct MessageService {
     pub(super) produce: ProduceService,
     pub(super) replies: Arc<Replies>,
     pub(super) traffic: Traffic,
+    pub(super) availability: Availability,
 }
 
 impl MessageService {
@@ -39,6 +41,7 @@ impl MessageService {
             produce,
             replies: Arc::default(),
             traffic: Traffic::default(),
+            availability: Availability::default(),
         }
     }
 }

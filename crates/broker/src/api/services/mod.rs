@@ -12,10 +12,12 @@
 //! of groups: see [`crate::core::coordinators`]. Only nodes write to an inbox, so that the sender of a message is the one that they
 //! have authorized.
 
+mod availability;
 mod calls;
 mod check;
 mod checks;
 mod descriptions;
+mod failover;
 mod inbox;
 mod instances;
 mod list;
@@ -26,6 +28,7 @@ mod service;
 mod traffic;
 
 pub(crate) use checks::run as run_checks;
+pub(crate) use failover::run as run_failover;
 pub(crate) use instances::leases;
 pub(crate) use message_service::MessageService;
 pub(crate) use service::RegistryService;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_protocol::{ApiError, v1};
+use tokio::sync::Notify;
 use tonic::Response;
 
 use super::list::{SharedList, list};
@@ -15,6 +16,8 @@ pub(crate) struct RegistryService {
     pub(super) node: Arc<Node>,
     pub(super) sessions: Arc<Sessions>,
     pub(super) list: SharedList,
+    /// Signals that an instance with a check has registered.
+    pub(super) has_new_check: Notify,
 }
 
 impl RegistryService {
@@ -23,6 +26,7 @@ impl RegistryService {
             node,
             sessions,
             list: SharedList::default(),
+            has_new_check: Notify::new(),
         }
     }
 }

@@ -102,7 +102,8 @@ impl ServiceMessages {
     }
 
     /// Stores a request, and waits for its reply, for at most 60 seconds. If the node fails in the meantime, another one returns
-    /// the reply. Without a reply in time, the call fails with `TIMEOUT`.
+    /// the reply. Without a reply in time, the call fails with `TIMEOUT`. If all instances are unhealthy, it fails at once with
+    /// [`ErrorReason::NoHealthyInstance`](crate::ErrorReason::NoHealthyInstance).
     pub async fn call(
         &self,
         request: ServiceMessage,

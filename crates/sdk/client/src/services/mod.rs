@@ -114,7 +114,8 @@ impl ServiceRegistry {
         self.core.call(Repeat::Always, send).await.map(drop)
     }
 
-    /// Removes an instance at once. It is not an error if its lease has already ended.
+    /// Removes an instance at once. It is not an error if its lease has already ended, unless another registration has its id:
+    /// that fails with `INSTANCE_EXISTS`.
     pub async fn release_lease(&self, lease: &InstanceLease) -> Result<(), ClientError> {
         let send = |channel, timeout| {
             let lease = Some(lease.to_message());

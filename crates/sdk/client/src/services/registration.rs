@@ -82,7 +82,11 @@ impl Registration {
         self.renewal.abort();
         // Otherwise the task could register the instance again.
         let _ = self.renewal.await;
-        self.registry.release_lease(&self.lease).await
+        match self.registry.release_lease(&self.lease).await {
+            // The lease has ended, and another process has taken the id.
+            Err(error) if error.code() == ErrorCode::InstanceExists => Ok(()),
+            released => released,
+        }
     }
 }
 

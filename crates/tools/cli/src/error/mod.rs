@@ -128,7 +128,10 @@ impl CommandError {
 
     pub(crate) fn exit(&self) -> Exit {
         match self {
-            Self::Cluster { source, .. } => Exit::of(source.code()),
+            Self::Cluster { source, .. } => match source.reason() {
+                Some(flotilla_client::ErrorReason::NoHealthyInstance) => Exit::Unavailable,
+                _ => Exit::of(source.code()),
+            },
             Self::Usage { .. } | Self::File { .. } => Exit::Usage,
             Self::Exists { .. } => Exit::Conflict,
             Self::Input { .. }

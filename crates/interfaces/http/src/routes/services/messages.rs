@@ -111,7 +111,8 @@ pub(crate) async fn send(
 
 /// Call a service, and wait for its reply.
 ///
-/// The response header `Flotilla-Instance` has the id of the instance that has replied.
+/// The response header `Flotilla-Instance` has the id of the instance that has replied. If all instances are unhealthy, the status
+/// is 503, with the reason `NO_HEALTHY_INSTANCE`.
 #[utoipa::path(
     post,
     operation_id = "call_service",

@@ -187,7 +187,7 @@ pub(crate) async fn delete(
     tag = "services",
     params(
         ("type" = String, Path, description = "Type of the service", max_length = 200, pattern = "^[A-Za-z0-9._-]+$"),
-        ("id" = String, Path, description = "Id of the instance", max_length = 200, pattern = "^[A-Za-z0-9._-]+$"),
+        ("id" = String, Path, description = "Id of the instance", max_length = 200, pattern = "^[A-Za-z0-9._:-]+$"),
     ),
     request_body = NewInstanceBody,
     responses(
@@ -233,7 +233,7 @@ pub(crate) async fn register(
     tag = "services",
     params(
         ("type" = String, Path, description = "Type of the service", max_length = 200, pattern = "^[A-Za-z0-9._-]+$"),
-        ("id" = String, Path, description = "Id of the instance", max_length = 200, pattern = "^[A-Za-z0-9._-]+$"),
+        ("id" = String, Path, description = "Id of the instance", max_length = 200, pattern = "^[A-Za-z0-9._:-]+$"),
     ),
     request_body = RenewalBody,
     responses(
@@ -256,6 +256,8 @@ pub(crate) async fn renew(
 }
 
 /// Remove an instance before its lease ends.
+///
+/// If the instance has another `registration_id`, it stays, and the error is `INSTANCE_EXISTS`.
 #[utoipa::path(
     delete,
     operation_id = "deregister_instance",
@@ -263,7 +265,7 @@ pub(crate) async fn renew(
     tag = "services",
     params(
         ("type" = String, Path, description = "Type of the service", max_length = 200, pattern = "^[A-Za-z0-9._-]+$"),
-        ("id" = String, Path, description = "Id of the instance", max_length = 200, pattern = "^[A-Za-z0-9._-]+$"),
+        ("id" = String, Path, description = "Id of the instance", max_length = 200, pattern = "^[A-Za-z0-9._:-]+$"),
         RegistrationQuery,
     ),
     responses(

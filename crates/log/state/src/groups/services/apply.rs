@@ -22,9 +22,18 @@ impl Services {
                 description,
                 lease_ms,
                 error,
+                unchecked,
             } => {
                 self.admit(service, key)?;
                 let known = self.instance(name, key);
+                let check_error = match known {
+                    Some(known)
+                        if unchecked.is_some() && known.description.check == description.check =>
+                    {
+                        known.check_error.clone()
+                    }
+                    _ => unchecked.clone(),
+                };
                 let instance = Instance {
                     registration_id: key.registration_id.clone(),
                     registered: self.revision + 1,
@@ -33,7 +42,7 @@ impl Services {
                     lease_ms: *lease_ms,
                     description: description.clone(),
                     error: error.clone(),
-                    check_error: None,
+                    check_error,
                 };
                 self.change(name, now).insert(key.id.clone(), instance);
             }

@@ -24,6 +24,20 @@ fn register(key: InstanceKey) -> ServiceCommand {
         description: InstanceDescription::default(),
         lease_ms: 1_000,
         error: None,
+        unchecked: None,
+    }
+}
+
+fn register_with_check(key: InstanceKey, check: &str) -> ServiceCommand {
+    ServiceCommand::Register {
+        key,
+        description: InstanceDescription {
+            check: Some(check.to_owned()),
+            ..InstanceDescription::default()
+        },
+        lease_ms: 1_000,
+        error: None,
+        unchecked: Some("unchecked".to_owned()),
     }
 }
 
@@ -38,6 +52,7 @@ fn commands() -> impl Strategy<Value = ServiceCommand> {
     let keys = || ("[ab]", "[xy]").prop_map(|(id, registration)| key(&id, &registration));
     prop_oneof![
         keys().prop_map(register),
+        (keys(), "[uv]").prop_map(|(key, check)| register_with_check(key, &check)),
         (keys(), prop::option::of("ill"))
             .prop_map(|(key, error)| ServiceCommand::Report { key, error }),
         keys().prop_map(|key| ServiceCommand::Deregister { key }),
@@ -69,6 +84,39 @@ fn an_expiry_does_not_end_a_later_registration() {
     )
     .unwrap();
     assert!(services.instance("auth", &own).is_some());
+}
+
+#[test]
+fn a_registration_keeps_the_result_of_the_same_check_only() {
+    let mut services = Services::default();
+    let own = key("a", "x");
+    let error_after = |services: &mut Services, command| {
+        apply(services, &command).unwrap();
+        services.instance("auth", &own).unwrap().check_error.clone()
+    };
+    for (check, result) in [("u", None), ("v", Some("refused".to_owned()))] {
+        let registration = || register_with_check(own.clone(), check);
+        assert_eq!(
+            error_after(&mut services, registration()).unwrap(),
+            "unchecked"
+        );
+        let checked = ServiceCommand::Checked {
+            id: own.id.clone(),
+            registered: services.instance("auth", &own).unwrap().registered,
+            error: result.clone(),
+        };
+        assert_eq!(error_after(&mut services, checked), result);
+        assert_eq!(error_after(&mut services, registration()), result);
+    }
+    assert_eq!(error_after(&mut services, register(own.clone())), None);
+}
+
+#[test]
+fn a_registration_of_format_level_1_is_decoded() {
+    // [0, [["a", "x"], ["", "", [], {}], 1000]]
+    let released = b"\x82\x00\x83\x82\x61a\x61x\x84\x60\x60\x80\xa0\x19\x03\xe8";
+    let decoded: ServiceCommand = minicbor::decode(released).unwrap();
+    assert_eq!(decoded, register(key("a", "x")));
 }
 
 #[test]

@@ -20,6 +20,10 @@ pub enum ServiceCommand {
         lease_ms: u32,
         #[n(3)]
         error: Option<String>,
+        /// The error of the check until its first result. A repeated registration with the same check keeps the last result.
+        /// Without it, the check counts as passed. From format level 2 on.
+        #[n(4)]
+        unchecked: Option<String>,
     },
     /// The health of an instance has changed.
     #[n(1)]

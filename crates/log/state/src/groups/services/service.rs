@@ -49,7 +49,7 @@ pub struct Instance {
     /// What the instance reports. `None` if it is healthy.
     #[n(5)]
     pub error: Option<String>,
-    /// Why its check fails. `None` if it passes, or if there is none.
+    /// Why its check fails, or that it has not run yet. `None` if it passes, or if there is none.
     #[n(6)]
     pub check_error: Option<String>,
 }
@@ -77,6 +77,13 @@ pub struct InstanceKey {
     pub id: String,
     #[n(1)]
     pub registration_id: String,
+}
+
+impl Instance {
+    /// Why the instance is unhealthy, by its own report or by its check.
+    pub fn problem(&self) -> Option<&str> {
+        self.error.as_deref().or(self.check_error.as_deref())
+    }
 }
 
 impl Services {
