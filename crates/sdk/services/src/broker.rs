@@ -13,7 +13,7 @@ use crate::instance::Instance;
 use crate::lifecycle::Running;
 use crate::ports::Addresses;
 use crate::receiving::LocalQueues;
-use crate::router::Router;
+use crate::router::{LocalInbox, Router};
 use crate::services::Services;
 use crate::{
     CallError, CallOptions, Config, Context, LifecycleError, Message, RegisterError, Service,
@@ -73,13 +73,14 @@ impl Broker {
             return Err(RegisterError::Exists(kind));
         }
         let router = &self.services.router;
+        let instance = Instance::new(service, Context::new(kind.clone(), Arc::clone(router)));
         if router.cluster.is_none() {
-            router
-                .queues
-                .lock()
-                .insert(kind.clone(), queues.add(kind.clone()));
+            let inbox = LocalInbox {
+                queue: queues.add(kind.clone()),
+                health: instance.probe.watch(),
+            };
+            router.queues.lock().insert(kind, inbox);
         }
-        let instance = Instance::new(service, Context::new(kind, Arc::clone(router)));
         self.services.add(instance);
         Ok(())
     }

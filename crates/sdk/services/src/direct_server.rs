@@ -56,6 +56,12 @@ impl DirectCalls for DirectServer {
         let instance = instance.ok_or_else(|| {
             Status::unavailable(format!("service {} is not running here", request.to))
         })?;
+        if instance.probe.last_result() != Some(Ok(())) {
+            return Err(Status::unavailable(format!(
+                "instance {} of service {} is unhealthy",
+                router.instance, request.to
+            )));
+        }
         let _room = self.room.try_acquire().map_err(|_| {
             Status::unavailable(format!("{CALLS_MAX} calls are already in progress"))
         })?;

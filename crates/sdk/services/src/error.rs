@@ -4,7 +4,7 @@ use std::any::Any;
 use std::io;
 use std::time::Duration;
 
-use flotilla_client::{ClientError, ErrorCode, ServiceError, ServiceType};
+use flotilla_client::{ClientError, ErrorCode, ErrorReason, ServiceError, ServiceType};
 use flotilla_types::NameError;
 
 /// An error of a service or of its handler.
@@ -124,6 +124,13 @@ pub enum CallError {
     Name(#[from] NameError),
     #[error("the payload cannot be written as JSON")]
     Payload(#[from] serde_json::Error),
+    /// Every instance that could handle the request is unhealthy.
+    #[error("service {service} is unhealthy")]
+    Unhealthy {
+        service: ServiceType,
+        #[source]
+        source: BoxError,
+    },
 }
 
 impl CallError {
@@ -138,6 +145,10 @@ impl CallError {
     pub(crate) fn of_cluster(service: ServiceType, error: ClientError) -> Self {
         match error.code() {
             ErrorCode::UnknownService => Self::UnknownService(service),
+            _ if error.reason() == Some(ErrorReason::NoHealthyInstance) => Self::Unhealthy {
+                service,
+                source: Box::new(error),
+            },
             _ => Self::Cluster {
                 service,
                 source: Box::new(error),

@@ -1,4 +1,4 @@
-//! Calls the `health` of a service, which may hang or panic.
+//! Calls the `health` of a service, which may hang or panic, and keeps the last result.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,32 +6,124 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument;
 
 use crate::Service;
 use crate::error::{TimedOut, described, guarded};
 
-pub(crate) const HEALTH_INTERVAL: Duration = Duration::from_secs(2);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
+/// Minimum time between the checks that failed handlers cause.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// `Err` says why a service is unhealthy.
 pub(crate) type Health = Result<(), String>;
 
-/// The last call. Callers share one that is in progress, so a call that blocks its thread never takes a second one.
+/// The result of the last check.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum HealthState {
+    #[default]
+    Unchecked,
+    /// The token is cancelled by the next check that fails.
+    Healthy(CancellationToken),
+    Unhealthy(String),
+}
+
 #[derive(Default)]
-pub(crate) struct HealthProbe(Mutex<Option<Shared<BoxFuture<'static, Health>>>>);
+pub(crate) struct HealthProbe {
+    /// Callers share a call that is in progress, so a call that blocks its thread never takes a second one.
+    last_call: Mutex<Option<Shared<BoxFuture<'static, Health>>>>,
+    state: watch::Sender<HealthState>,
+    has_failed_handler: Notify,
+}
 
 impl HealthProbe {
     pub(crate) async fn check(&self, service: &Arc<dyn Service>) -> Health {
         let call = {
-            let mut last = self.0.lock();
+            let mut last = self.last_call.lock();
             last.take_if(|call| call.clone().now_or_never().is_some());
             last.get_or_insert_with(|| call(Arc::clone(service)).boxed().shared())
                 .clone()
         };
-        let in_time = tokio::time::timeout(HEALTH_TIMEOUT, call).await;
-        in_time.unwrap_or_else(|_| Err(timeout_message()))
+        let in_time = timeout(HEALTH_TIMEOUT, call).await;
+        let health = in_time.unwrap_or_else(|_| Err(timeout_message()));
+        self.state.send_if_modified(|state| state.update(&health));
+        health
+    }
+
+    /// As [`check`](Self::check), but not with a call that has begun earlier.
+    pub(crate) async fn check_anew(&self, service: &Arc<dyn Service>) -> Health {
+        let earlier = self.last_call.lock().clone();
+        if let Some(earlier) = earlier {
+            let _ = timeout(HEALTH_TIMEOUT, earlier).await;
+        }
+        self.check(service).await
+    }
+
+    pub(crate) fn watch(&self) -> watch::Receiver<HealthState> {
+        self.state.subscribe()
+    }
+
+    /// Waits until the service is healthy. The token is cancelled when that ends.
+    pub(crate) async fn wait_healthy(&self) -> CancellationToken {
+        let mut state = self.watch();
+        loop {
+            if let HealthState::Healthy(period) = &*state.borrow_and_update() {
+                return period.clone();
+            }
+            let changed = state.changed().await;
+            changed.expect("invariant: this probe has the sender");
+        }
+    }
+
+    /// `None` before the first check.
+    pub(crate) fn last_result(&self) -> Option<Health> {
+        self.state.borrow().result()
+    }
+
+    pub(crate) fn on_failed_handler(&self) {
+        self.has_failed_handler.notify_one();
+    }
+
+    /// Checks at this interval, and sooner after a handler has failed. Runs until it is dropped.
+    pub(crate) async fn keep_checking(&self, service: &Arc<dyn Service>, interval: Duration) {
+        loop {
+            let early = async {
+                sleep(RECHECK_INTERVAL).await;
+                self.has_failed_handler.notified().await;
+            };
+            let _ = timeout(interval, early).await;
+            let _ = self.check(service).await;
+        }
+    }
+}
+
+impl HealthState {
+    /// `None` before the first check.
+    pub(crate) fn result(&self) -> Option<Health> {
+        match self {
+            Self::Unchecked => None,
+            Self::Healthy(_) => Some(Ok(())),
+            Self::Unhealthy(error) => Some(Err(error.clone())),
+        }
+    }
+
+    /// Returns whether the state has changed.
+    fn update(&mut self, health: &Health) -> bool {
+        if self.result().as_ref() == Some(health) {
+            return false;
+        }
+        if let Self::Healthy(period) = self {
+            period.cancel();
+        }
+        *self = match health {
+            Ok(()) => Self::Healthy(CancellationToken::new()),
+            Err(error) => Self::Unhealthy(error.clone()),
+        };
+        true
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use flotilla_protocol::services::{STARTING, STOPPING};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::{Instrument, Span, info_span};
@@ -17,7 +18,7 @@ pub(crate) struct Instance {
     pub(crate) service: Arc<dyn Service>,
     pub(crate) context: Context,
     phase: Mutex<Phase>,
-    probe: HealthProbe,
+    pub(crate) probe: HealthProbe,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,8 +60,8 @@ impl Instance {
                     .instrument(self.span())
                     .await
             }
-            Phase::Starting => Err("it is starting".to_owned()),
-            Phase::Stopping => Err("it is stopping".to_owned()),
+            Phase::Starting => Err(STARTING.to_owned()),
+            Phase::Stopping => Err(STOPPING.to_owned()),
             Phase::Stopped => Err("it has stopped".to_owned()),
         };
         self.context
@@ -68,6 +69,12 @@ impl Instance {
             .meters
             .on_health(self.context.service_type(), health.is_ok());
         health
+    }
+
+    /// Whether a check that begins now passes. It also runs while the service stops.
+    pub(crate) async fn is_still_healthy(&self) -> bool {
+        let checking = self.probe.check_anew(&self.service);
+        checking.instrument(self.span()).await.is_ok()
     }
 
     /// Runs the handler once. Only a request has a deadline.
@@ -107,6 +114,7 @@ impl Instance {
             .filter(|error| !error.is::<ServiceError>())
         {
             tracing::warn!(parent: &span, error = described(error), "a handler has failed");
+            self.probe.on_failed_handler();
         }
         router.meters.on_handled(
             self.context.service_type(),

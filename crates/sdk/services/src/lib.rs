@@ -55,6 +55,7 @@ mod json;
 mod lifecycle;
 mod local_message;
 mod meters;
+mod monitor;
 mod order;
 mod ports;
 mod receiving;

@@ -1,7 +1,7 @@
 //! Starts and stops the services of a process.
 //!
 //! ```text
-//!   start   HTTP port ─ register all as starting ─ for each: start, receive ─ gRPC port ─ report their health
+//!   start   HTTP port ─ register all as starting ─ for each: start, check, receive ─ gRPC port ─ report their health
 //!   stop    report all as stopping ─ gRPC port ─ for each in reverse: finish messages, stop, deregister ─ HTTP port
 //! ```
 //!
@@ -15,14 +15,13 @@ use flotilla_protocol::limits::INSTANCE_DESCRIPTION_BYTES_MAX;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
-use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use tracing::{Instrument, info, warn};
 
 use crate::LifecycleError;
 use crate::error::guarded;
-use crate::health::HEALTH_INTERVAL;
 use crate::instance::{Instance, Phase};
+use crate::monitor::{monitor, report_traffic};
 use crate::order::start_order;
 use crate::ports::{Addresses, Ports};
 use crate::receiving::{LocalQueues, Receiver};
@@ -215,10 +214,11 @@ impl Member {
             source,
         })?;
         instance.enter(Phase::Running);
+        // The receiver starts no handler before a check has passed.
+        let _ = instance.health().await;
         self.receiver = Some(match self.in_cluster.as_ref().zip(inbox) {
             Some((joined, inbox)) => {
                 Receiver::of_cluster(Arc::clone(instance), &joined.client, inbox)
-                    .map_err(|source| self.failed(source))?
             }
             None => Receiver::of_queue(Arc::clone(instance), queues.take(&service)),
         });
@@ -320,50 +320,5 @@ impl Member {
             service: self.instance.context.service_type().clone(),
             source: Box::new(source),
         }
-    }
-}
-
-async fn monitor(
-    instance: Arc<Instance>,
-    registration: Option<Arc<Registration>>,
-    reporter: HealthReporter,
-) {
-    let mut was_healthy = true;
-    loop {
-        let health = instance.health().await;
-        match &health {
-            Err(error) if was_healthy => warn!(error, "the service is unhealthy"),
-            Ok(()) if !was_healthy => info!("the service is healthy again"),
-            _ => {}
-        }
-        was_healthy = health.is_ok();
-        let status = if was_healthy {
-            ServingStatus::Serving
-        } else {
-            ServingStatus::NotServing
-        };
-        reporter
-            .set_service_status(instance.context.service_type().as_str(), status)
-            .await;
-        if let Some(registration) = &registration {
-            registration.report_health(health);
-        }
-        let _ = tokio::join!(
-            sleep(HEALTH_INTERVAL),
-            timeout(HEALTH_INTERVAL, report_traffic(&instance))
-        );
-    }
-}
-
-async fn report_traffic(instance: &Instance) {
-    let (service, router) = (instance.context.service_type(), &instance.context.router);
-    let traffic = router.meters.take_unreported(service);
-    if let Some(cluster) = router.cluster.as_ref().filter(|_| !traffic.is_empty())
-        && let Err(error) = cluster
-            .service_messages()
-            .report_traffic(service, &traffic)
-            .await
-    {
-        tracing::debug!(%error, "the graph of services lacks the last seconds of this instance");
     }
 }

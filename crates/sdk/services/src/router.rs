@@ -8,10 +8,11 @@ use flotilla_client::{Client, ErrorCode, ServiceReply, TrafficKind};
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::direct_calls_client::DirectCallsClient;
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::direct::OnlyInstance;
+use crate::health::HealthState;
 use crate::local_message::LocalMessage;
 use crate::meters::Meters;
 use crate::scope::{outgoing_trace, time_left};
@@ -28,9 +29,16 @@ pub(crate) struct Router {
     pub(crate) cluster: Option<Client>,
     pub(crate) meters: Arc<Meters>,
     /// The queues of the services, if there is no cluster.
-    pub(crate) queues: Mutex<HashMap<ServiceType, mpsc::Sender<LocalMessage>>>,
+    pub(crate) queues: Mutex<HashMap<ServiceType, LocalInbox>>,
     /// For direct calls, by sender and addressee.
     channels: Mutex<HashMap<(Option<ServiceType>, ServiceType), ServiceChannel>>,
+}
+
+/// A service of this process, as its senders see it.
+#[derive(Clone)]
+pub(crate) struct LocalInbox {
+    pub(crate) queue: mpsc::Sender<LocalMessage>,
+    pub(crate) health: watch::Receiver<HealthState>,
 }
 
 impl Router {
@@ -184,16 +192,22 @@ impl Router {
         reply.await.map_err(|_| CallError::NotRunning(service))
     }
 
-    /// Waits while the queue is full.
+    /// Waits while the queue is full. A request for an unhealthy service fails at once.
     async fn enqueue(&self, local: LocalMessage) -> Result<(), CallError> {
         let service = local.message.to.clone();
-        let queue = self.queues.lock().get(&service).cloned();
-        let queue = queue.ok_or_else(|| CallError::UnknownService(service.clone()))?;
+        let inbox = self.queues.lock().get(&service).cloned();
+        let inbox = inbox.ok_or_else(|| CallError::UnknownService(service.clone()))?;
         let is_for_another =
             matches!(&local.message.recipient, Recipient::Instance(id) if *id != self.instance);
-        if is_for_another || queue.send(local).await.is_err() {
+        if is_for_another || inbox.queue.is_closed() {
             return Err(CallError::NotRunning(service));
         }
-        Ok(())
+        let health = inbox.health.borrow().result();
+        if let (Some(_), Some(Err(cause))) = (&local.request, health) {
+            let source = cause.into();
+            return Err(CallError::Unhealthy { service, source });
+        }
+        let sent = inbox.queue.send(local).await;
+        sent.map_err(|_| CallError::NotRunning(service))
     }
 }

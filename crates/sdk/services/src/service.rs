@@ -12,7 +12,8 @@ pub trait Service: Any + Send + Sync {
     /// The name that all instances of the service share, such as `auth`: 1 to 200 of `A-Z a-z 0-9 . _ -`.
     fn service_type(&self) -> &str;
 
-    /// Prepares the service, and adds its handlers with [`Context::handle`]. Messages arrive after it has returned.
+    /// Prepares the service, and adds its handlers with [`Context::handle`]. Messages arrive after it has returned, and
+    /// [`health`](Self::health) has passed.
     async fn start(&self, context: &Context) -> Result<(), BoxError>;
 
     /// Called after the last handler has ended.
@@ -20,7 +21,8 @@ pub trait Service: Any + Send + Sync {
         Ok(())
     }
 
-    /// Checks what the service depends on, such as its database. It is called every 2 seconds, with a timeout of 2 seconds.
+    /// Checks what the service depends on, such as its database. It is called every 2 seconds, after a handler has failed, and
+    /// before a message becomes a dead letter, with a timeout of 2 seconds. While it fails, this instance gets no messages or calls.
     async fn health(&self) -> Result<(), BoxError> {
         Ok(())
     }

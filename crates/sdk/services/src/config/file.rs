@@ -89,6 +89,8 @@ struct Flotilla {
     call_timeout_ms: Option<u32>,
     start_timeout_ms: Option<u32>,
     stop_timeout_ms: Option<u32>,
+    health_interval_ms: Option<u32>,
+    failover_timeout_ms: Option<u32>,
 }
 
 #[derive(Deserialize)]
@@ -238,6 +240,18 @@ fn set_limits(config: &mut Config, own: &Flotilla) -> Result<(), String> {
             own.stop_timeout_ms,
             1..=u32::MAX,
             &mut config.stop_timeout,
+        ),
+        (
+            "health_interval_ms",
+            own.health_interval_ms,
+            1..=u32::MAX,
+            &mut config.health_interval,
+        ),
+        (
+            "failover_timeout_ms",
+            own.failover_timeout_ms,
+            1..=u32::MAX,
+            &mut config.failover_timeout,
         ),
     ] {
         *duration = within(key, written, range)?

@@ -47,6 +47,11 @@ pub struct Config {
     pub start_timeout: Duration,
     /// Timeout for finishing calls, for finishing the messages of a service, and for its `stop`, each. Default 10 seconds.
     pub stop_timeout: Duration,
+    /// Time between two calls of the `health` of a service. Default 2 seconds.
+    pub health_interval: Duration,
+    /// How long running handlers can continue when their instance becomes unhealthy. Then they are dropped, and other instances
+    /// get their messages. Default 500 ms.
+    pub failover_timeout: Duration,
     source: Source,
 }
 
@@ -112,6 +117,8 @@ impl Default for Config {
             direct_calls: CallOptions::default(),
             start_timeout: Duration::from_secs(60),
             stop_timeout: Duration::from_secs(10),
+            health_interval: Duration::from_secs(2),
+            failover_timeout: Duration::from_millis(500),
             source: Source::default(),
         }
     }

@@ -16,24 +16,29 @@ pub(super) enum Outcome {
         reason: String,
         attempts: u32,
     },
-    /// The message was to be tried again.
+    /// The message is to be tried again, by this instance or by another one.
     Interrupted,
 }
 
-/// `interrupt` ends only the pauses between attempts.
+/// No attempt begins after `healthy` is cancelled. `interrupt` ends only the pauses between attempts.
 pub(super) async fn try_message(
     instance: &Instance,
     message: &Message,
+    healthy: &CancellationToken,
     interrupt: &CancellationToken,
 ) -> Outcome {
     let config = instance.context.config();
     let (mut attempts, mut pause) = (0, config.backoff_min);
-    loop {
+    while !healthy.is_cancelled() {
         attempts += 1;
         let Err(error) = instance.handle(message.clone(), None).await else {
             return Outcome::Handled;
         };
         if error.is::<ServiceError>() || attempts >= config.max_attempts {
+            // A failure of the instance must not be blamed on the message.
+            if !instance.is_still_healthy().await || healthy.is_cancelled() {
+                return Outcome::Interrupted;
+            }
             let mut reason = described(&error);
             reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
             return Outcome::Failed { reason, attempts };
@@ -47,4 +52,5 @@ pub(super) async fn try_message(
         }
         pause = pause.saturating_mul(2);
     }
+    Outcome::Interrupted
 }

@@ -9,20 +9,18 @@ use std::time::Duration;
 
 use flotilla_client::{
     Client, ClientError, Consumer, ConsumerConfig, ConsumerRecord, GroupConfig, GroupConsumer,
-    Inbox, InboxMessage, Offset, OutOfRange, PartitionIndex, PartitionName, ServiceReply,
-    Subscription,
+    Inbox, InboxMessage, Offset, OutOfRange, PartitionIndex, PartitionName, Subscription,
 };
 use flotilla_types::ErrorChain;
-use flotilla_types::limits::RECORD_BYTES_DEFAULT;
-use tokio::time::{self, Instant, MissedTickBehavior, interval, sleep};
+use tokio::time::{self, Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use super::attempts::{Outcome, try_message};
 use super::dispatcher::Dispatcher;
 use super::ledger::Ledger;
+use super::work::Work;
+use crate::Recipient;
 use crate::instance::Instance;
-use crate::{Message, Recipient, ServiceError};
 
 const COMMIT_INTERVAL: Duration = Duration::from_millis(200);
 /// Timeout for a call to the cluster, during which no messages are taken.
@@ -37,6 +35,21 @@ const OWN: PartitionIndex = Inbox::INSTANCES_PARTITION;
 
 /// A number for each time that this instance gets a partition.
 type Turn = u64;
+
+/// An inbox whose `start` is the first unfinished record of the partition that every instance reads.
+pub(super) struct Bookmark {
+    pub(super) inbox: Inbox,
+    /// When the clock of the inbox was compared with that of the cluster.
+    pub(super) opened_at: Instant,
+}
+
+/// One period in which an instance reads its inbox.
+pub(super) struct Period {
+    /// Cancelled when the instance becomes unhealthy.
+    pub(super) healthy: CancellationToken,
+    /// Cancelled with `healthy`, and when the service stops.
+    pub(super) end: CancellationToken,
+}
 
 pub(super) struct InboxReader {
     instance: Arc<Instance>,
@@ -54,25 +67,16 @@ pub(super) struct InboxReader {
     /// The last offset that was committed to the group of this instance.
     own_committed: Option<Offset>,
     dispatcher: Dispatcher<(Turn, Option<bytes::Bytes>), (PartitionIndex, Turn, Offset)>,
-    stop: CancellationToken,
+    period: Period,
 }
 
 struct Held {
     turn: Turn,
     ledger: Ledger,
     committed: Option<Offset>,
-    /// Cancelled when the partition is lost.
+    /// Cancelled when the partition is lost, or the instance becomes unhealthy.
     lost: CancellationToken,
-    /// Cancelled when the partition is lost, or the service stops.
-    interrupt: CancellationToken,
-}
-
-/// One record, and what its handling needs.
-struct Work {
-    instance: Arc<Instance>,
-    inbox: Arc<Inbox>,
-    record: ConsumerRecord,
-    lost: CancellationToken,
+    /// Cancelled with `lost`, and when the service stops.
     interrupt: CancellationToken,
 }
 
@@ -80,8 +84,8 @@ impl InboxReader {
     pub(super) fn new(
         instance: Arc<Instance>,
         client: Client,
-        inbox: Inbox,
-        stop: CancellationToken,
+        Bookmark { inbox, opened_at }: Bookmark,
+        period: Period,
     ) -> Result<Self, ClientError> {
         let group = client.group_consumer(GroupConfig {
             client_name: instance.context.instance_id().to_string(),
@@ -98,10 +102,10 @@ impl InboxReader {
         })?;
         inbox.assign(&mut own, inbox.start);
         Ok(Self {
-            held: BTreeMap::from([(OWN, Held::new(0, inbox.start, &stop))]),
+            held: BTreeMap::from([(OWN, Held::new(0, inbox.start, &period))]),
             own_committed: None,
             inbox: Arc::new(inbox),
-            opened_at: Instant::now(),
+            opened_at,
             paused_until: [None; 2],
             turns: 0,
             dispatcher: Dispatcher::new(),
@@ -109,26 +113,27 @@ impl InboxReader {
             client,
             group,
             own,
-            stop,
+            period,
         })
     }
 
-    pub(super) async fn run(mut self) {
+    /// Reads until the period ends, and then leaves the group.
+    pub(super) async fn run(mut self) -> Bookmark {
         let mut ticks = interval(COMMIT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        while !self.stop.is_cancelled() {
+        while !self.period.end.is_cancelled() {
             let room = self.dispatcher.room().min(POLL_MAX);
             let [reads_group, reads_own] =
                 self.paused_until.map(|until| until.is_none() && room > 0);
             tokio::select! {
-                () = self.stop.cancelled() => {}
+                () = self.period.end.cancelled() => {}
                 Some(ended) = self.dispatcher.next() => self.on_ended(ended),
                 polled = self.group.poll(room), if reads_group => self.on_group(polled).await,
                 polled = self.own.poll(room), if reads_own => self.on_own(polled).await,
                 _ = ticks.tick() => self.on_tick(reads_group).await,
             }
         }
-        self.finish().await;
+        self.finish().await
     }
 
     fn on_ended(&mut self, ended: Option<(PartitionIndex, Turn, Offset)>) {
@@ -239,6 +244,7 @@ impl InboxReader {
             record,
             lost: held.lost.clone(),
             interrupt: held.interrupt.clone(),
+            healthy: self.period.healthy.clone(),
         };
         self.dispatcher.add(key, bytes, async move {
             work.run(read).await.map(|()| (partition, turn, offset))
@@ -277,7 +283,7 @@ impl InboxReader {
         self.turns += 1;
         if let Some(lost) = self
             .held
-            .insert(partition, Held::new(self.turns, start, &self.stop))
+            .insert(partition, Held::new(self.turns, start, &self.period))
         {
             self.dispatcher.retain_keys(|(turn, _)| *turn != lost.turn);
         }
@@ -297,24 +303,20 @@ impl InboxReader {
                 .and_modify(|held| held.committed = Some(offset));
         }
         let position = self.held[&OWN].ledger.position();
-        if self.instance.context.config().instance_id.is_some()
-            && self.own_committed != Some(position)
-        {
-            let offsets =
-                BTreeMap::from([(PartitionName::new(self.inbox.topic.clone(), OWN), position)]);
-            let outcomes = self
-                .client
-                .admin()
-                .commit_offsets(&self.inbox.instance_group, &offsets)
-                .await?;
-            outcomes.into_iter().try_for_each(|(_, outcome)| outcome)?;
+        if self.own_committed != Some(position) {
+            commit_own(&self.instance, &self.client, &self.inbox, position).await?;
             self.own_committed = Some(position);
         }
         Ok(())
     }
 
-    async fn finish(mut self) {
-        let timeout = self.instance.context.config().stop_timeout;
+    async fn finish(mut self) -> Bookmark {
+        let config = self.instance.context.config();
+        let timeout = if self.period.healthy.is_cancelled() {
+            config.failover_timeout
+        } else {
+            config.stop_timeout
+        };
         let finishing = async {
             while let Some(ended) = self.dispatcher.next().await {
                 self.on_ended(ended);
@@ -323,10 +325,16 @@ impl InboxReader {
         if time::timeout(timeout, finishing).await.is_err() {
             warn!(
                 messages = self.dispatcher.len(),
-                "the service stops with unfinished messages: they are delivered again"
+                "the instance gives up unfinished messages: they are delivered again"
             );
         }
         self.dispatcher = Dispatcher::new();
+        let mut bookmark = Bookmark {
+            inbox: Inbox::clone(&self.inbox),
+            opened_at: self.opened_at,
+        };
+        // The offset of the group moves on, past what is addressed to this instance.
+        bookmark.inbox.start = self.held[&OWN].ledger.position();
         let leaving = async {
             let committed = self.commit().await;
             committed.and(self.group.leave().await)
@@ -334,7 +342,26 @@ impl InboxReader {
         if !matches!(time::timeout(LEAVE_TIMEOUT, leaving).await, Ok(Ok(()))) {
             warn!("cannot commit the last offsets: some messages are delivered again");
         }
+        bookmark
     }
+}
+
+/// Stores the position in the partition that every instance reads. An instance with a random id never comes back to use it.
+pub(super) async fn commit_own(
+    instance: &Instance,
+    client: &Client,
+    inbox: &Inbox,
+    position: Offset,
+) -> Result<(), ClientError> {
+    if instance.context.config().instance_id.is_none() {
+        return Ok(());
+    }
+    let offsets = BTreeMap::from([(PartitionName::new(inbox.topic.clone(), OWN), position)]);
+    let admin = client.admin();
+    let outcomes = admin
+        .commit_offsets(&inbox.instance_group, &offsets)
+        .await?;
+    outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
 }
 
 fn has_expired(read: &InboxMessage) -> bool {
@@ -344,13 +371,13 @@ fn has_expired(read: &InboxMessage) -> bool {
 }
 
 impl Held {
-    fn new(turn: Turn, start: Offset, stop: &CancellationToken) -> Self {
+    fn new(turn: Turn, start: Offset, period: &Period) -> Self {
         Self {
             turn,
             ledger: Ledger::starting_at(start),
             committed: None,
-            lost: CancellationToken::new(),
-            interrupt: stop.child_token(),
+            lost: period.healthy.child_token(),
+            interrupt: period.end.child_token(),
         }
     }
 }
@@ -359,94 +386,5 @@ impl Drop for Held {
     fn drop(&mut self) {
         self.lost.cancel();
         self.interrupt.cancel();
-    }
-}
-
-impl Work {
-    /// `None` if the record is left for the next owner of its partition.
-    async fn run(self, read: Result<InboxMessage, ClientError>) -> Option<()> {
-        if self.lost.is_cancelled() {
-            return None;
-        }
-        match read {
-            Ok(InboxMessage {
-                message,
-                request: Some((correlation_id, deadline)),
-                ..
-            }) => {
-                self.handle_request(message, &correlation_id, deadline)
-                    .await;
-                Some(())
-            }
-            Ok(InboxMessage { message, .. }) => {
-                match try_message(&self.instance, &message, &self.interrupt).await {
-                    Outcome::Handled => Some(()),
-                    Outcome::Failed { reason, attempts } => {
-                        self.dead_letter(Some(message), &reason, attempts).await
-                    }
-                    Outcome::Interrupted => None,
-                }
-            }
-            Err(error) => {
-                self.dead_letter(
-                    None,
-                    &format!("the record is not a message for a service: {error}"),
-                    0,
-                )
-                .await
-            }
-        }
-    }
-
-    async fn handle_request(&self, request: Message, correlation_id: &str, deadline: Instant) {
-        let result = self
-            .instance
-            .handle_request(request, deadline)
-            .await
-            .and_then(|payload| match payload.len() {
-                ..=RECORD_BYTES_DEFAULT => Ok(payload),
-                bytes => Err(ServiceError::new(
-                    ServiceError::INTERNAL,
-                    format!("the reply has {bytes} bytes, and 1 MiB is allowed"),
-                )),
-            });
-        let reply = ServiceReply {
-            instance: self.instance.context.instance_id().clone(),
-            result,
-        };
-        if deadline > Instant::now()
-            && let Err(error) = self
-                .inbox
-                .reply((self.record.partition, correlation_id), reply, deadline)
-                .await
-        {
-            warn!(error = %ErrorChain(&error), "cannot send a reply");
-        }
-    }
-
-    /// Tries until the letter is stored, because the message would otherwise be lost.
-    async fn dead_letter(
-        &self,
-        message: Option<Message>,
-        reason: &str,
-        attempts: u32,
-    ) -> Option<()> {
-        while let Err(error) = self.inbox.dead_letter(&self.record, reason, attempts).await {
-            warn!(error = %ErrorChain(&error), "cannot store a dead letter: trying again");
-            self.interrupt
-                .run_until_cancelled(sleep(RETRY_DELAY))
-                .await?;
-        }
-        let (from, message_id) = message.map_or((None, None), |message| (message.from, message.id));
-        warn!(
-            message_id,
-            reason, attempts, "a message is now a dead letter"
-        );
-        let context = &self.instance.context;
-        context
-            .router
-            .meters
-            .on_dead_letter(from, context.service_type());
-        Some(())
     }
 }

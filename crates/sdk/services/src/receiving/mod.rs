@@ -6,16 +6,20 @@
 //!   queue ─────┼───────┘                └── requests at once ── reply
 //!           ledger: what is finished, and can be committed
 //! ```
+//!
+//! No handler starts before the first health check has passed, or while the last one has failed.
 
 mod attempts;
 mod cluster;
 mod dispatcher;
+mod failover;
 mod ledger;
 mod queue;
+mod work;
 
 use std::sync::Arc;
 
-use flotilla_client::{Client, ClientError, Inbox};
+use flotilla_client::{Client, Inbox};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -33,25 +37,35 @@ pub(crate) struct Receiver {
 }
 
 impl Receiver {
-    pub(crate) fn of_cluster(
-        instance: Arc<Instance>,
-        client: &Client,
-        inbox: Inbox,
-    ) -> Result<Self, ClientError> {
-        let (stop, span) = (CancellationToken::new(), instance.span());
-        let reader = cluster::InboxReader::new(instance, client.clone(), inbox, stop.clone())?;
-        Ok(Self {
-            stop,
-            task: AbortOnDropHandle::new(tokio::spawn(reader.run().instrument(span))),
-        })
+    pub(crate) fn of_cluster(instance: Arc<Instance>, client: &Client, inbox: Inbox) -> Self {
+        let stop = CancellationToken::new();
+        let receiving = failover::run(Arc::clone(&instance), client.clone(), inbox, stop.clone());
+        Self::spawn(instance, receiving, stop)
     }
 
     pub(crate) fn of_queue(instance: Arc<Instance>, queue: mpsc::Receiver<LocalMessage>) -> Self {
-        let (stop, span) = (CancellationToken::new(), instance.span());
-        let receiving = queue::run(instance, queue, stop.clone()).instrument(span);
+        let stop = CancellationToken::new();
+        let receiving = queue::run(Arc::clone(&instance), queue, stop.clone());
+        Self::spawn(instance, receiving, stop)
+    }
+
+    /// The health checks run here, because messages depend on them while other services start, and while this one stops.
+    fn spawn(
+        instance: Arc<Instance>,
+        receiving: impl Future<Output = ()> + Send + 'static,
+        stop: CancellationToken,
+    ) -> Self {
+        let span = instance.span();
+        let task = async move {
+            let interval = instance.context.config().health_interval;
+            tokio::select! {
+                () = receiving => {}
+                () = instance.probe.keep_checking(&instance.service, interval) => {}
+            }
+        };
         Self {
             stop,
-            task: AbortOnDropHandle::new(tokio::spawn(receiving)),
+            task: AbortOnDropHandle::new(tokio::spawn(task.instrument(span))),
         }
     }
 

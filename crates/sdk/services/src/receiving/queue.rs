@@ -1,4 +1,4 @@
-//! The inbox of a service in a process without a cluster.
+//! The inbox of a service in a process without a cluster. Its messages wait while the service is unhealthy.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,9 +9,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::attempts::{Outcome, try_message};
 use super::dispatcher::Dispatcher;
-use crate::ServiceType;
 use crate::instance::Instance;
 use crate::local_message::LocalMessage;
+use crate::{Message, ServiceType};
 
 /// Senders wait while a service has this many messages in its queue.
 const QUEUE_MAX: usize = 1_024;
@@ -85,29 +85,35 @@ async fn receive(
 }
 
 async fn handle(instance: &Instance, LocalMessage { message, request }: LocalMessage) {
-    match request {
-        // Fails if the caller no longer waits.
-        Some((caller, deadline)) if !caller.is_closed() => {
-            drop(caller.send(instance.handle_request(message, deadline).await))
-        }
-        Some(_) => {}
-        None => {
-            if let Outcome::Failed { reason, attempts } =
-                try_message(instance, &message, &CancellationToken::new()).await
-            {
-                let message_type = message.message_type;
-                tracing::error!(
-                    message_type,
-                    reason,
-                    attempts,
-                    "a message is dropped, because there is no cluster for dead letters"
-                );
-                instance
-                    .context
-                    .router
-                    .meters
-                    .on_dead_letter(message.from, &message.to);
-            }
-        }
+    let Some((mut caller, deadline)) = request else {
+        return handle_message(instance, message).await;
+    };
+    tokio::select! {
+        biased;
+        () = caller.closed() => return,
+        _ = instance.probe.wait_healthy() => {}
     }
+    // Fails if the caller no longer waits.
+    drop(caller.send(instance.handle_request(message, deadline).await));
+}
+
+/// The attempts start again when the service has recovered.
+async fn handle_message(instance: &Instance, message: Message) {
+    let (reason, attempts) = loop {
+        let healthy = instance.probe.wait_healthy().await;
+        match try_message(instance, &message, &healthy, &healthy).await {
+            Outcome::Handled => return,
+            Outcome::Failed { reason, attempts } => break (reason, attempts),
+            Outcome::Interrupted => {}
+        }
+    };
+    let message_type = message.message_type;
+    tracing::error!(
+        message_type,
+        reason,
+        attempts,
+        "a message is dropped, because there is no cluster for dead letters"
+    );
+    let meters = &instance.context.router.meters;
+    meters.on_dead_letter(message.from, &message.to);
 }
