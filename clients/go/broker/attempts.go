@@ -34,9 +34,7 @@ func (i *instance) tryMessage(ctx, retries, healthy context.Context, newMessage 
 		case ctx.Err() != nil:
 			// The cancellation may have caused the failure.
 			return outcome{}
-		case errors.As(err, &permanentError{}):
-			return outcome{true, err, attempt}
-		case attempt >= config.MaxAttempts:
+		case attempt >= config.MaxAttempts || errors.As(err, &permanentError{}):
 			// A failure of the instance must not be blamed on the message.
 			i.health.checkAnew()
 			if healthy.Err() == nil {

@@ -164,14 +164,16 @@ func (s *flotillaSection) applyNumbers(config *Config) error {
 		min, max int64
 		set      func(int64)
 	}{
-		"max_attempts":       {1, math.MaxInt32, func(value int64) { config.MaxAttempts = int(value) }},
-		"lease_ms":           {1000, 1_800_000, duration(&config.Lease)},
-		"backoff_min_ms":     {1, math.MaxUint32, duration(&config.BackoffMin)},
-		"backoff_max_ms":     {1, math.MaxUint32, duration(&config.BackoffMax)},
-		"handler_timeout_ms": {1, math.MaxUint32, duration(&config.HandlerTimeout)},
-		"call_timeout_ms":    {1, callMax.Milliseconds(), duration(&config.CallTimeout)},
-		"start_timeout_ms":   {1, math.MaxUint32, duration(&config.StartTimeout)},
-		"stop_timeout_ms":    {1, math.MaxUint32, duration(&config.DrainTimeout)},
+		"max_attempts":        {1, math.MaxInt32, func(value int64) { config.MaxAttempts = int(value) }},
+		"lease_ms":            {1000, 1_800_000, duration(&config.Lease)},
+		"backoff_min_ms":      {1, math.MaxUint32, duration(&config.BackoffMin)},
+		"backoff_max_ms":      {1, math.MaxUint32, duration(&config.BackoffMax)},
+		"handler_timeout_ms":  {1, math.MaxUint32, duration(&config.HandlerTimeout)},
+		"call_timeout_ms":     {1, callMax.Milliseconds(), duration(&config.CallTimeout)},
+		"start_timeout_ms":    {1, math.MaxUint32, duration(&config.StartTimeout)},
+		"stop_timeout_ms":     {1, math.MaxUint32, duration(&config.DrainTimeout)},
+		"health_interval_ms":  {1, math.MaxUint32, duration(&config.HealthInterval)},
+		"failover_timeout_ms": {1, math.MaxUint32, duration(&config.FailoverTimeout)},
 	}
 	for key, node := range s.Numbers {
 		setting, isKnown := settings[key]

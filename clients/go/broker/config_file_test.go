@@ -67,12 +67,13 @@ func TestConfigFileIsReadInAnyEncoding(t *testing.T) {
 func TestConfigFileSetsTheClusterUnlessTheEnvironmentDoes(t *testing.T) {
 	const text = "flotilla:\n  bootstrap: [a:1, b:2]\n  token_file: token\n  tls: true\n  instance_id: one\n  metadata: {zone: 1}\n" +
 		"  max_attempts: 7\n  lease_ms: 2000\n  backoff_min_ms: 3\n  backoff_max_ms: 4\n  handler_timeout_ms: 5\n" +
-		"  call_timeout_ms: 6\n  start_timeout_ms: 7\n  stop_timeout_ms: \"8\"\n"
+		"  call_timeout_ms: 6\n  start_timeout_ms: 7\n  stop_timeout_ms: \"8\"\n  health_interval_ms: 9\n  failover_timeout_ms: 10\n"
 	c, err := load(t, text)
 	must(t, err)
 	must(t, differs([]any{c.Bootstrap, c.Token, c.TLS != nil, c.InstanceID, c.Metadata}, "[[a:1 b:2] secret true one map[zone:1]]"))
 	must(t, differs([]any{c.MaxAttempts, c.Lease, c.BackoffMin, c.BackoffMax, c.HandlerTimeout, c.CallTimeout, c.StartTimeout, c.DrainTimeout},
 		"[7 2s 3ms 4ms 5ms 6ms 7ms 8ms]"))
+	must(t, differs([]any{c.HealthInterval, c.FailoverTimeout}, "[9ms 10ms]"))
 	c, err = load(t, text, "FLOTILLA_BOOTSTRAP=c:3, d:4", "FLOTILLA_TOKEN=other", "FLOTILLA_INSTANCE_ID=two")
 	must(t, err)
 	must(t, differs([]any{c.Bootstrap, c.Token, c.InstanceID}, "[[c:3 d:4] other two]"))

@@ -15,8 +15,8 @@ import (
 // ErrStopped is the error of operations after [Broker.Stop].
 var ErrStopped = errors.New("the broker has stopped")
 
-// ErrUnavailable is the error of a direct call that no instance has answered. Without a cluster, it is also that of a call to an
-// unhealthy service, and of anything that is sent to a stopped one.
+// ErrUnavailable is the error of a direct call that no instance has answered, and of a call to a service whose instances are all
+// unhealthy. Without a cluster, it is also that of anything that is sent to a stopped service.
 var ErrUnavailable = errors.New("the service is unavailable")
 
 // The codes of a [ServiceError] that the libraries use.
@@ -61,7 +61,7 @@ type ClusterError struct {
 	Retryable bool
 	// Definite is true if the operation was certainly not applied.
 	Definite bool
-	// cause is the error of the context that has ended the retries.
+	// cause is the error of the context that has ended the retries, or ErrUnavailable.
 	cause error
 }
 
@@ -72,7 +72,8 @@ func (e *ClusterError) Error() string {
 	return e.Code + ": " + e.Message
 }
 
-// Unwrap returns the error of the context if it has ended the retries, and context.DeadlineExceeded for a TIMEOUT.
+// Unwrap returns the error of the context if it has ended the retries, context.DeadlineExceeded for a TIMEOUT, and
+// [ErrUnavailable] if no instance is healthy.
 func (e *ClusterError) Unwrap() error {
 	if e.cause == nil && e.Code == codeName(pb.ErrorCode_ERROR_CODE_TIMEOUT) {
 		return context.DeadlineExceeded
@@ -88,6 +89,9 @@ func clusterError(node string, err error) *ClusterError {
 		var detail pb.ErrorDetail
 		if packed.UnmarshalTo(&detail) == nil {
 			result.Code, result.Retryable, result.Definite = codeName(detail.Code), detail.Retryable, detail.Definite
+			if detail.GetReason() == "NO_HEALTHY_INSTANCE" {
+				result.cause = ErrUnavailable
+			}
 			return result
 		}
 	}

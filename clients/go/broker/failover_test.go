@@ -133,3 +133,34 @@ func TestRequestThatHangsOnAnUnhealthyInstanceGoesToAnother(t *testing.T) {
 	startPatient(t, broker.Config{}, name, false).handled.await(t, "work")
 	must(t, receive(t, result))
 }
+
+func TestRequestThatFailsOnAnInstanceKnownToBeUnhealthyGoesToAnother(t *testing.T) {
+	t.Parallel()
+	name, events, release := newType("doomed"), &journal{}, make(chan struct{})
+	config := broker.Config{FailoverTimeout: time.Hour, HealthInterval: 20 * time.Millisecond}
+	b := newBroker(t, config, &service{name: name, health: func() error { return differs(len(events.list()), 0) }})
+	b.Handle(name, "note", func(ctx context.Context, message *broker.Message) error {
+		events.handle(ctx, message)
+		<-release
+		return errors.New("no database")
+	})
+	must(t, b.Start(background))
+	result := make(chan error, 1)
+	go func() {
+		_, err := b.Call(background, note(name, "", "work"))
+		result <- err
+	}()
+	awaitReport(t, b, name, false)
+	close(release)
+	startPatient(t, broker.Config{}, name, false).handled.await(t, "work")
+	must(t, receive(t, result))
+}
+
+func TestCallFailsAtOnceWithoutAHealthyInstance(t *testing.T) {
+	t.Parallel()
+	name := newType("down")
+	sick := startPatient(t, broker.Config{}, name, true)
+	if _, err := sick.Call(background, note(name, "", "call")); !errors.Is(err, broker.ErrUnavailable) {
+		t.Errorf("returned %v", err)
+	}
+}

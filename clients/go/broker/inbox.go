@@ -67,18 +67,23 @@ func (in *inbox) handleMessage(ctx, retries, healthy context.Context, partition 
 	return result.isFinished
 }
 
-// handleRequest makes one attempt, unless the caller has stopped waiting.
-func (in *inbox) handleRequest(ctx context.Context, record *pb.FetchedRecord) {
+// handleRequest makes one attempt, unless the caller has stopped waiting. It returns false if another instance has to reply.
+func (in *inbox) handleRequest(ctx, healthy context.Context, record *pb.FetchedRecord) bool {
 	ctx, cancel := context.WithDeadline(WithTraceparent(ctx, header(record, "traceparent")), in.deadline(record))
 	defer cancel()
 	if ctx.Err() != nil {
-		return
+		return true
 	}
 	reply := in.instance.respond(ctx, messageOf(record, in.service))
+	// A failure that comes after the instance has turned out unhealthy is not the result.
+	if reply.Error != nil && healthy.Err() != nil && header(record, "service-instance") == "" {
+		return false
+	}
 	// After an abort, the next owner of the partition replies. The error of the canceled handler must not come first.
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		in.reply(ctx, record, reply)
 	}
+	return true
 }
 
 func (in *inbox) reply(ctx context.Context, record *pb.FetchedRecord, reply *pb.ServiceReply) {

@@ -15,8 +15,9 @@ const farewellLimit = 2 * time.Second
 
 var (
 	errNotStarted = errors.New("not started")
-	errStarting   = errors.New("starting")
-	errStopping   = errors.New("stopping")
+	// The nodes recognise the texts of these two.
+	errStarting = errors.New("starting")
+	errStopping = errors.New("stopping")
 )
 
 // instance is a service of this process while it is registered.
@@ -60,16 +61,16 @@ func (i *instance) start(ctx context.Context) error {
 	}
 	i.health.override(nil)
 	i.health.check(healthWait)
+	state := i.health.state()
+	if i.lease != nil {
+		// While the registry says "starting", the group assigns no partitions to this instance.
+		i.lease.renew(ctx)
+	}
 	if err := i.startReceiving(ctx); err != nil {
 		return err
 	}
-	state := i.health.state()
 	i.showHealth(state.problem)
 	i.monitor = startTask(func(ctx context.Context) { i.watchHealth(ctx, state) })
-	if i.lease != nil {
-		// Without this, the registry would say "starting" until the next renewal.
-		i.lease.renew(ctx)
-	}
 	return nil
 }
 

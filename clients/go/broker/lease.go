@@ -65,7 +65,9 @@ func (l *lease) renewSoon() { signal(l.wake) }
 func (l *lease) release() {
 	l.renewals.stop()
 	request := &pb.DeregisterInstanceRequest{Lease: l.id}
-	if _, err := l.registry.DeregisterInstance(context.Background(), request, limits{total: farewellLimit, attempt: farewellLimit / 2}); err != nil {
+	_, err := l.registry.DeregisterInstance(context.Background(), request, limits{total: farewellLimit, attempt: farewellLimit / 2})
+	// With INSTANCE_EXISTS, the lease has ended, and another process has taken the id.
+	if err != nil && !hasCode(err, pb.ErrorCode_ERROR_CODE_INSTANCE_EXISTS) {
 		l.logger.Warn("cannot deregister the instance; it stays listed until its lease ends", "service", l.id.Type, "error", err)
 	}
 }

@@ -44,8 +44,11 @@ func (r *localRouter) add(service ServiceType) {
 
 // checkInstance refuses what the registry would refuse.
 func (r *localRouter) checkInstance(service Service) error {
-	if err := checkNames(string(service.Type()), r.broker.instanceID); err != nil {
+	if err := checkNames(string(service.Type())); err != nil {
 		return err
+	}
+	if id := r.broker.instanceID; checkNames(strings.ReplaceAll(id, ":", "-")) != nil {
+		return localError(pb.ErrorCode_ERROR_CODE_INVALID_ARGUMENT, "the instance id %q is invalid: use 1 to %d characters of A-Z a-z 0-9 . _ - :", id, nameBytesMax)
 	}
 	if _, err := versions.Parse(versionOf(service)); err != nil {
 		return localError(pb.ErrorCode_ERROR_CODE_INVALID_ARGUMENT, "%v", err)

@@ -137,11 +137,11 @@ func (r *reader) advance(next uint64) {
 }
 
 func (r *reader) runRequest(record *pb.FetchedRecord) {
-	r.inbox.handleRequest(r.handling, record)
+	isFinished := r.inbox.handleRequest(r.handling, r.healthy, record)
 	r.mutex.Lock()
 	defer r.mutex.Unlock()
 	// After an abort, the reply may be missing, as after a crash.
-	if r.handling.Err() == nil {
+	if isFinished && r.handling.Err() == nil {
 		delete(r.unfinished, record.Offset)
 	}
 	<-r.inbox.slots

@@ -47,7 +47,7 @@ func (b *Broker) SendMessageContext(ctx context.Context, message *Message) error
 // it waits for Config.CallTimeout. The handler gets the deadline in its context.
 //
 // An error of the service is a [*ServiceError]. If no reply arrives in time, the error matches context.DeadlineExceeded, and
-// the request may have been handled.
+// the request may have been handled. If all instances are unhealthy, the call fails at once with [ErrUnavailable].
 func (b *Broker) Call(ctx context.Context, message *Message) (*Reply, error) {
 	wire, err := message.toWire(ctx)
 	if err != nil {

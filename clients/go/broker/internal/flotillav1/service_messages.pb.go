@@ -8,8 +8,10 @@
 //      instances. It skips those for other instances.
 //   3. It joins the consumer group `group`, starting at `earliest`. The other partitions have the records for any one instance.
 //      If the group assigns partition 0 to it, it commits the position of step 2 for this partition.
+//      Its `client_name` is the id of the instance. The group then assigns it no partitions while it is unhealthy.
 //   4. It handles messages with the same key in order. It answers a request with `ReplyToCall`, unless its deadline has passed.
 //   5. It writes a message that it cannot handle to `dead_letter_topic`, and only then commits an offset above it.
+//   6. While it is unhealthy, it does not read partition 0, and writes no dead letters.
 //
 // The value of a record is the payload. The nodes write these headers:
 //

@@ -8,8 +8,10 @@
 //      instances. It skips those for other instances.
 //   3. It joins the consumer group `group`, starting at `earliest`. The other partitions have the records for any one instance.
 //      If the group assigns partition 0 to it, it commits the position of step 2 for this partition.
+//      Its `client_name` is the id of the instance. The group then assigns it no partitions while it is unhealthy.
 //   4. It handles messages with the same key in order. It answers a request with `ReplyToCall`, unless its deadline has passed.
 //   5. It writes a message that it cannot handle to `dead_letter_topic`, and only then commits an offset above it.
+//   6. While it is unhealthy, it does not read partition 0, and writes no dead letters.
 //
 // The value of a record is the payload. The nodes write these headers:
 //
@@ -64,7 +66,8 @@ type ServiceMessagesClient interface {
 	SendServiceMessages(ctx context.Context, in *SendServiceMessagesRequest, opts ...grpc.CallOption) (*SendServiceMessagesResponse, error)
 	// Stores a request, and waits for its reply. The call can be repeated with the same `id` on any node: the request is stored
 	// once, and a reply that has arrived in the meantime is returned. If an instance crashes, another one can handle the request
-	// again. Fails with UNKNOWN_SERVICE or TIMEOUT.
+	// again. Fails with UNKNOWN_SERVICE or TIMEOUT. Fails with UNKNOWN_INSTANCE and the reason `NO_HEALTHY_INSTANCE`, and stores
+	// nothing, if instances are registered and all of them are unhealthy, or if the addressed one is.
 	CallService(ctx context.Context, in *CallServiceRequest, opts ...grpc.CallOption) (*CallServiceResponse, error)
 	// Creates the topics of a service if necessary, and tells an instance how to read them. Fails with UNKNOWN_SERVICE.
 	OpenInbox(ctx context.Context, in *OpenInboxRequest, opts ...grpc.CallOption) (*OpenInboxResponse, error)
@@ -149,7 +152,8 @@ type ServiceMessagesServer interface {
 	SendServiceMessages(context.Context, *SendServiceMessagesRequest) (*SendServiceMessagesResponse, error)
 	// Stores a request, and waits for its reply. The call can be repeated with the same `id` on any node: the request is stored
 	// once, and a reply that has arrived in the meantime is returned. If an instance crashes, another one can handle the request
-	// again. Fails with UNKNOWN_SERVICE or TIMEOUT.
+	// again. Fails with UNKNOWN_SERVICE or TIMEOUT. Fails with UNKNOWN_INSTANCE and the reason `NO_HEALTHY_INSTANCE`, and stores
+	// nothing, if instances are registered and all of them are unhealthy, or if the addressed one is.
 	CallService(context.Context, *CallServiceRequest) (*CallServiceResponse, error)
 	// Creates the topics of a service if necessary, and tells an instance how to read them. Fails with UNKNOWN_SERVICE.
 	OpenInbox(context.Context, *OpenInboxRequest) (*OpenInboxResponse, error)

@@ -196,6 +196,7 @@ type InstanceDescription struct {
 	Metadata  map[string]string `protobuf:"bytes,4,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key,proto3" protobuf_val:"bytes,2,opt,name=value,proto3"`
 	// How the cluster checks the instance: `http://HOST:PORT/PATH`, the same with `https`, `tcp://HOST:PORT`, or `grpc://HOST:PORT`
 	// with an optional `/SERVICE` for gRPC's health checking protocol. Empty means no check. A check does not renew the lease.
+	// The instance is unhealthy until its check has passed.
 	Check string `protobuf:"bytes,5,opt,name=check,proto3" json:"check,omitempty"`
 }
 
@@ -273,9 +274,9 @@ type InstanceLease struct {
 	unknownFields protoimpl.UnknownFields
 
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
-	// Unique among the instances of the type. Same characters as in `type`.
+	// Unique among the instances of the type. Same characters as in `type`, and `:`.
 	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// Chosen by the process. It must be unique, for example a random UUID. Same characters as in `type`.
+	// Chosen by the process. It must be unique, for example a random UUID. Same characters as in `id`.
 	RegistrationId string `protobuf:"bytes,3,opt,name=registration_id,json=registrationId,proto3" json:"registration_id,omitempty"`
 }
 

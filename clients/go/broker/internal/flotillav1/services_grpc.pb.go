@@ -42,7 +42,7 @@ type ServicesClient interface {
 	// Renews the lease, and reports the health. Call it after a third of the lease. Fails with UNKNOWN_INSTANCE if the
 	// lease has ended; the instance must then register again.
 	RenewInstance(ctx context.Context, in *RenewInstanceRequest, opts ...grpc.CallOption) (*RenewInstanceResponse, error)
-	// Removes an instance at once. The call is idempotent.
+	// Removes an instance at once. The call is idempotent. Fails with INSTANCE_EXISTS if another registration has this instance id.
 	DeregisterInstance(ctx context.Context, in *DeregisterInstanceRequest, opts ...grpc.CallOption) (*DeregisterInstanceResponse, error)
 	// Returns one service. Fails with UNKNOWN_SERVICE.
 	GetService(ctx context.Context, in *GetServiceRequest, opts ...grpc.CallOption) (*GetServiceResponse, error)
@@ -126,7 +126,7 @@ type ServicesServer interface {
 	// Renews the lease, and reports the health. Call it after a third of the lease. Fails with UNKNOWN_INSTANCE if the
 	// lease has ended; the instance must then register again.
 	RenewInstance(context.Context, *RenewInstanceRequest) (*RenewInstanceResponse, error)
-	// Removes an instance at once. The call is idempotent.
+	// Removes an instance at once. The call is idempotent. Fails with INSTANCE_EXISTS if another registration has this instance id.
 	DeregisterInstance(context.Context, *DeregisterInstanceRequest) (*DeregisterInstanceResponse, error)
 	// Returns one service. Fails with UNKNOWN_SERVICE.
 	GetService(context.Context, *GetServiceRequest) (*GetServiceResponse, error)
