@@ -254,6 +254,10 @@ bench-quotas: dev $(NODE_TARGET) ## Flood a node through each interface under a 
 bench-cost: dev $(NODE_TARGET) ## Send a node the costliest filters, payloads and expressions, and measure the latency of others, in 3 minutes
 	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(INTEGRATION) --ignored --nocapture costly_input_does_not
 
+.PHONY: bench-failover
+bench-failover: dev $(NODE_TARGET) ## Make one of two instances of a service unhealthy under load, and measure for how long calls fail, in 2 minutes
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(INTEGRATION) --ignored --nocapture failover_under_load
+
 .PHONY: test-clients
 test-clients: dev ## Build the examples in Go, Java, Node.js and Python, and run them with a node
 	@examples/languages/test $(BINARY)

@@ -492,7 +492,9 @@ async fn the_cluster_checks_instances() {
                 .healthy()
                 .map(|one| one.id.as_str())
                 .eq(expected.iter().copied());
-            is_expected.then_some(found)
+            let mut errors = found.instances.iter().filter_map(|one| one.error.as_ref());
+            let are_checked = errors.all(|error| error.contains("fails"));
+            (is_expected && are_checked).then_some(found)
         })
         .await
     };
