@@ -102,12 +102,14 @@ async fn run_round(caller: &Broker, load: &Load, patient: &Patient) -> Duration 
         })
         .await;
     }
+    // The load runs for a fixed time in each state.
     sleep(HEALTHY_TIME).await;
     patient.fall_ill();
     let reported_at = until("it is checked", TIMEOUT, async || {
         *patient.reported_at.lock()
     })
     .await;
+    // Late failures are what is measured, so no condition can end this.
     sleep(ILL_TIME).await;
     patient.recover();
     let last = load.failures.lock().last().copied();

@@ -14,23 +14,11 @@ use tracing::Instrument;
 
 use crate::Service;
 use crate::error::{TimedOut, described, guarded};
+use crate::health_state::{Health, HealthState};
 
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
 /// Minimum time between the checks that failed handlers cause.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
-
-/// `Err` says why a service is unhealthy.
-pub(crate) type Health = Result<(), String>;
-
-/// The result of the last check.
-#[derive(Clone, Debug, Default)]
-pub(crate) enum HealthState {
-    #[default]
-    Unchecked,
-    /// The token is cancelled by the next check that fails.
-    Healthy(CancellationToken),
-    Unhealthy(String),
-}
 
 #[derive(Default)]
 pub(crate) struct HealthProbe {
@@ -98,32 +86,6 @@ impl HealthProbe {
             let _ = timeout(interval, early).await;
             let _ = self.check(service).await;
         }
-    }
-}
-
-impl HealthState {
-    /// `None` before the first check.
-    pub(crate) fn result(&self) -> Option<Health> {
-        match self {
-            Self::Unchecked => None,
-            Self::Healthy(_) => Some(Ok(())),
-            Self::Unhealthy(error) => Some(Err(error.clone())),
-        }
-    }
-
-    /// Returns whether the state has changed.
-    fn update(&mut self, health: &Health) -> bool {
-        if self.result().as_ref() == Some(health) {
-            return false;
-        }
-        if let Self::Healthy(period) = self {
-            period.cancel();
-        }
-        *self = match health {
-            Ok(()) => Self::Healthy(CancellationToken::new()),
-            Err(error) => Self::Unhealthy(error.clone()),
-        };
-        true
     }
 }
 

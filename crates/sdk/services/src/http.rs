@@ -12,7 +12,7 @@ use flotilla_client::ServiceHealth;
 use serde::Serialize;
 
 use crate::ServiceType;
-use crate::health::Health;
+use crate::health_state::Health;
 use crate::services::Services;
 
 #[derive(Serialize)]

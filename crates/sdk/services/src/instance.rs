@@ -10,7 +10,8 @@ use tokio::time::Instant;
 use tracing::{Instrument, Span, info_span};
 
 use crate::error::{TimedOut, described, guarded};
-use crate::health::{Health, HealthProbe};
+use crate::health::HealthProbe;
+use crate::health_state::Health;
 use crate::scope::Scope;
 use crate::{BoxError, Context, Message, Service, ServiceError};
 

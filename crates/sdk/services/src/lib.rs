@@ -49,6 +49,7 @@ mod error;
 mod factory;
 mod handlers;
 mod health;
+mod health_state;
 mod http;
 mod instance;
 mod json;

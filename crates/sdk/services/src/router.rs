@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::direct::OnlyInstance;
-use crate::health::HealthState;
+use crate::health_state::HealthState;
 use crate::local_message::LocalMessage;
 use crate::meters::Meters;
 use crate::scope::{outgoing_trace, time_left};

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 
 use crate::ServiceType;
-use crate::health::Health;
+use crate::health_state::Health;
 use crate::instance::Instance;
 use crate::router::Router;
 
