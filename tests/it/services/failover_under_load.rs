@@ -1,5 +1,7 @@
 //! Measures for how long calls fail when one of two instances turns unhealthy under load. `make bench-failover` runs it.
 
+#![allow(clippy::print_stdout, reason = "the figures are its output")]
+
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -147,10 +149,10 @@ async fn measure_nodes(client: &Client) {
 impl Load {
     async fn run(&self, caller: &Broker) {
         let through_cluster = (0..CALLERS).map(|_| {
-            self.repeat(async || caller.call(message("profile", "who", "")).await.is_ok())
+            self.repeat(async move || caller.call(message("profile", "who", "")).await.is_ok())
         });
         let direct = (0..CALLERS).map(|_| {
-            self.repeat(async || {
+            self.repeat(async move || {
                 caller
                     .call_direct(message("profile", "who", ""))
                     .await

@@ -101,13 +101,14 @@ async fn follow_list(registry: &RegistryService) {
             continue;
         }
         let services = list.as_deref().unwrap_or_default();
-        let due = inboxes.into_iter().filter_map(|inbox| {
+        let mut due = Vec::new();
+        for inbox in inboxes {
             let found = services.binary_search_by(|one| one.r#type.cmp(&inbox.service));
             let service = found.ok().map(|position| &services[position]);
-            let inbox = assigned.due(inbox, service.map(|known| known.revision))?;
-            Some((inbox, service.map(Standings::of_listed).unwrap_or_default()))
-        });
-        let due = due.collect();
+            if let Some(inbox) = assigned.due(inbox, service.map(|known| known.revision)) {
+                due.push((inbox, service.map(Standings::of_listed).unwrap_or_default()));
+            }
+        }
         assigned.assign(registry, due).await;
     }
 }

@@ -45,7 +45,8 @@ pub(super) async fn run(
         {
             Ok(reader) => reader,
             Err(cause) => {
-                return error!(error = %ErrorChain(&cause), "the instance cannot receive messages");
+                error!(error = %ErrorChain(&cause), "the instance cannot receive messages");
+                return;
             }
         };
         let mut reading = pin!(reader.run());

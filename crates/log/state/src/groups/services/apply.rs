@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use flotilla_types::{ServiceType, Timestamp};
 
-use super::{Instance, InstanceKey, ServiceCommand, ServiceRejection, Services};
+use super::{
+    Instance, InstanceDescription, InstanceKey, ServiceCommand, ServiceRejection, Services,
+};
 use crate::limits::{COORDINATOR_INSTANCES_MAX, COORDINATOR_SERVICES_MAX};
 use crate::recovery::jump;
 
@@ -26,14 +28,6 @@ impl Services {
             } => {
                 self.admit(service, key)?;
                 let known = self.instance(name, key);
-                let check_error = match known {
-                    Some(known)
-                        if unchecked.is_some() && known.description.check == description.check =>
-                    {
-                        known.check_error.clone()
-                    }
-                    _ => unchecked.clone(),
-                };
                 let instance = Instance {
                     registration_id: key.registration_id.clone(),
                     registered: self.revision + 1,
@@ -42,7 +36,7 @@ impl Services {
                     lease_ms: *lease_ms,
                     description: description.clone(),
                     error: error.clone(),
-                    check_error,
+                    check_error: check_error(known, description, unchecked.as_deref()),
                 };
                 self.change(name, now).insert(key.id.clone(), instance);
             }
@@ -141,5 +135,18 @@ impl Services {
                 Ok(())
             }
         }
+    }
+}
+
+/// The result of the check with which a registration begins.
+fn check_error(
+    known: Option<&Instance>,
+    description: &InstanceDescription,
+    unchecked: Option<&str>,
+) -> Option<String> {
+    let unchecked = unchecked?;
+    match known.filter(|known| known.description.check == description.check) {
+        Some(known) => known.check_error.clone(),
+        None => Some(unchecked.to_owned()),
     }
 }
