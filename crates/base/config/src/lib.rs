@@ -2,7 +2,10 @@
 //!
 //! This crate does no I/O. The settings of a node are in `crates/tools/server`.
 
+mod delivery_options;
 mod delivery_order;
+mod endpoint_options;
+mod fixed_header;
 mod key_table;
 pub mod limits;
 mod message_format;
@@ -10,15 +13,20 @@ mod quota;
 mod retry_policy;
 mod subscription_config;
 mod subscription_secret;
+mod subscription_settings;
 mod subscription_values;
 mod topic_config;
 mod topic_profile;
 
+pub use delivery_options::DeliveryOptions;
 pub use delivery_order::DeliveryOrder;
+pub use endpoint_options::{ClientAuthentication, EndpointOptions, HeaderEncoding};
+pub use fixed_header::FixedHeader;
 pub use message_format::MessageFormat;
 pub use quota::{QuotaError, QuotaKind, QuotaLimits, QuotaSubject};
 pub use retry_policy::RetryPolicy;
 pub use subscription_config::{SubscriptionConfig, SubscriptionConfigError};
 pub use subscription_secret::SubscriptionSecret;
+pub use subscription_settings::{SubscriptionSettings, SubscriptionSettingsError};
 pub use topic_config::{CleanupPolicy, TopicConfig, TopicConfigError, Visibility};
 pub use topic_profile::{TopicProfile, TopicProfileError};

@@ -24,6 +24,8 @@ pub const PAUSE_AFTER_MS_MAX: u32 = 30 * 24 * 60 * 60 * 1_000;
 pub const SUBSCRIPTION_IN_FLIGHT_MAX: u32 = 1_024;
 /// Maximum number of secrets that sign the messages of a subscription.
 pub const SECRETS_PER_SUBSCRIPTION_MAX: usize = 4;
+/// Maximum number of fixed headers of a subscription.
+pub const FIXED_HEADERS_MAX: usize = 16;
 
 /// Maximum value of a quota. JavaScript and Kafka's protocol represent all numbers up to this one exactly.
 pub const QUOTA_VALUE_MAX: u64 = 1 << 53;

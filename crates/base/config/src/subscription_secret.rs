@@ -35,6 +35,14 @@ impl SubscriptionSecret {
         })
     }
 
+    /// Like [`parse`](Self::parse), for a secret that can have spaces, such as a password.
+    pub(crate) fn parse_phrase(text: &str) -> Option<Self> {
+        Self::read(text, |text| {
+            let is_fit = |c: char| !c.is_control() && !matches!(c, ':' | ',');
+            text.chars().all(is_fit) && !text.starts_with("${")
+        })
+    }
+
     /// Reads certificates or a key in PEM format.
     pub fn parse_pem(text: &str) -> Option<Self> {
         Self::read(text, |text| text.contains(PEM))

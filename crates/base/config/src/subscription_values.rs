@@ -6,10 +6,11 @@ use flotilla_types::limits::FILTER_BYTES_MAX;
 
 use crate::key_table::Syntax;
 use crate::limits::{
-    DELIVERY_ATTEMPTS_MAX, DELIVERY_TIMEOUT_MS_MAX, ENDPOINT_BYTES_MAX, PAUSE_AFTER_MS_MAX,
-    RETRY_DELAY_MS_MAX, SECRETS_PER_SUBSCRIPTION_MAX, SUBSCRIPTION_IN_FLIGHT_MAX,
+    DELIVERY_ATTEMPTS_MAX, DELIVERY_TIMEOUT_MS_MAX, ENDPOINT_BYTES_MAX, FIXED_HEADERS_MAX,
+    PAUSE_AFTER_MS_MAX, RETRY_DELAY_MS_MAX, SECRETS_PER_SUBSCRIPTION_MAX,
+    SUBSCRIPTION_IN_FLIGHT_MAX,
 };
-use crate::{DeliveryOrder, MessageFormat, RetryPolicy, SubscriptionSecret};
+use crate::{DeliveryOrder, FixedHeader, MessageFormat, RetryPolicy, SubscriptionSecret};
 
 const OFF: &str = "off";
 
@@ -42,6 +43,14 @@ pub(crate) const FORMAT: Syntax<MessageFormat> =
         format.as_str().to_owned()
     });
 
+pub(crate) const HEADERS: Syntax<Vec<FixedHeader>> = Syntax::new(
+    "up to 16 of NAME=SECRET with commas between, such as X-Api-Key=file:api-key, or off; a name occurs once, and is not \
+     one that the node sets, such as Host, Content-Type or X-KB-*",
+    headers,
+    |headers| print_list(headers, FixedHeader::to_string),
+)
+.secret();
+
 pub(crate) const IN_FLIGHT_COUNT: Syntax<u32> = Syntax::new(
     "a number from 1 to 1024",
     |text| number(text, SUBSCRIPTION_IN_FLIGHT_MAX),
@@ -53,6 +62,12 @@ pub(crate) const ORDERING: Syntax<DeliveryOrder> =
         order.as_str().to_owned()
     });
 
+pub(crate) const OUTAGE_COUNT_OR_OFF: Syntax<Option<u32>> = Syntax::new(
+    "a number from 2 to 1000, or off",
+    |text| optional(text, |text| number(text, 1_000).filter(|count| *count > 1)),
+    print_optional,
+);
+
 pub(crate) const PAUSE_AFTER_OR_OFF: Syntax<Option<Duration>> = Syntax::new(
     "milliseconds from 1 to 2592000000, or off",
     |text| optional(text, |text| millis(text, PAUSE_AFTER_MS_MAX)),
@@ -63,6 +78,13 @@ pub(crate) const PAUSE_AFTER_OR_OFF: Syntax<Option<Duration>> = Syntax::new(
 pub(crate) const PEM_OR_OFF: Syntax<Option<SubscriptionSecret>> = Syntax::new(
     "file:NAME, env:FLOTILLA_SECRET_NAME, text in PEM format, or off",
     |text| optional(text, SubscriptionSecret::parse_pem),
+    print_optional,
+)
+.secret();
+
+pub(crate) const PHRASE_OR_OFF: Syntax<Option<SubscriptionSecret>> = Syntax::new(
+    "file:NAME, env:FLOTILLA_SECRET_NAME, a secret without commas and colons, or off",
+    |text| optional(text, SubscriptionSecret::parse_phrase),
     print_optional,
 )
 .secret();
@@ -95,7 +117,8 @@ pub(crate) const SECRET_OR_OFF: Syntax<Option<SubscriptionSecret>> = Syntax::new
 pub(crate) const SECRETS: Syntax<Vec<SubscriptionSecret>> = Syntax::new("up to 4 of file:NAME, env:FLOTILLA_SECRET_NAME or secrets such as whsec_..., with commas between, or off", |text| list(text, SECRETS_PER_SUBSCRIPTION_MAX, SubscriptionSecret::parse), |secrets| print_list(secrets, SubscriptionSecret::to_string)).secret();
 
 pub(crate) const URL: Syntax<String> = Syntax::new(
-    "a URL that begins with http:// or https://, without a user name, of up to 2048 bytes",
+    "a URL that begins with http:// or https://, without a user name, of up to 2048 bytes; basic_user and \
+     basic_password set a login",
     url,
     String::clone,
 );
@@ -103,6 +126,12 @@ pub(crate) const URL: Syntax<String> = Syntax::new(
 pub(crate) const URL_OR_OFF: Syntax<Option<String>> = Syntax::new(
     "a URL that begins with http:// or https://, without a user name, of up to 2048 bytes, or off",
     |text| optional(text, url),
+    print_optional,
+);
+
+pub(crate) const USER_OR_OFF: Syntax<Option<String>> = Syntax::new(
+    "up to 255 printable characters without a colon, or off",
+    |text| optional(text, |text| words(text).filter(|user| !user.contains(':'))),
     print_optional,
 );
 
@@ -149,6 +178,14 @@ fn list<T>(text: &str, max: usize, parse: impl Fn(&str) -> Option<T>) -> Option<
     let items = text.split(',').map(|item| parse(item.trim()));
     let items: Option<Vec<_>> = items.collect();
     items.filter(|items| items.len() <= max)
+}
+
+/// Sorted, so that each `********` keeps its stored secret in whatever order the headers are written.
+fn headers(text: &str) -> Option<Vec<FixedHeader>> {
+    let mut headers = list(text, FIXED_HEADERS_MAX, FixedHeader::parse)?;
+    headers.sort_by_key(|header| header.name.to_ascii_lowercase());
+    let is_repeated = |pair: &[FixedHeader]| pair[0].name.eq_ignore_ascii_case(&pair[1].name);
+    (!headers.windows(2).any(is_repeated)).then_some(headers)
 }
 
 fn expression(text: &str) -> Option<String> {

@@ -6,6 +6,7 @@
 
 mod name;
 mod reference;
+mod signing;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -20,6 +21,7 @@ use flotilla_encoding::read_text;
 
 pub use name::{file_secret_name, has_secret, variable_secret_name};
 pub use reference::{find_secret_file, read_secret_file, read_secret_variable};
+pub use signing::{check_signing_secret, signing_key};
 
 /// What an encrypted secret begins with. The format is `sealed:1:KEY:NONCE_AND_TEXT`.
 const MARK: &str = "sealed:1:";

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use flotilla_client::WorkName;
 use flotilla_client::admin::{
-    DeliveryAttempt, SubscriptionDescription, SubscriptionState, TestResult, WorkOwner,
+    DeliveryAttempt, DetailedSubscription, SubscriptionDescription, SubscriptionState, TestResult,
+    WorkOwner,
 };
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
@@ -88,10 +89,20 @@ pub struct TestBody {
 
 impl SubscriptionBody {
     /// The command line prints no `open_requests`.
-    pub fn for_cli(subscription: &SubscriptionDescription) -> Self {
+    pub fn for_cli(subscription: impl Into<Self>) -> Self {
         Self {
             open_requests: None,
-            ..Self::from(subscription)
+            ..subscription.into()
+        }
+    }
+}
+
+impl From<&DetailedSubscription> for SubscriptionBody {
+    fn from(subscription: &DetailedSubscription) -> Self {
+        let config = subscription.settings().entries().into_iter();
+        Self {
+            config: config.map(|(key, value)| (key.to_owned(), value)).collect(),
+            ..Self::from(&subscription.work)
         }
     }
 }

@@ -28,6 +28,7 @@ pub use crate::administration::{
     ConnectorActivity, ConnectorDetails, ConnectorOffset, KeptSlot, NewConnector, OffsetChange,
     PartialTransaction,
 };
+pub use crate::administration::{DetailedSubscription, SubscriptionDetails};
 pub use crate::administration::{
     DifferenceKind, KeyDifference, TableVerification, Verification, VerificationCounts,
     VerificationOutcome, VerifyOptions,

@@ -127,7 +127,9 @@ pub use stale_reads::StaleReads;
 pub use flotilla_batch::{Compression, Header};
 pub use flotilla_config::TopicConfig;
 pub use flotilla_config::{
-    DeliveryOrder, MessageFormat, RetryPolicy, SubscriptionConfig, SubscriptionSecret,
+    ClientAuthentication, DeliveryOptions, DeliveryOrder, EndpointOptions, FixedHeader,
+    HeaderEncoding, MessageFormat, RetryPolicy, SubscriptionConfig, SubscriptionSecret,
+    SubscriptionSettings, SubscriptionSettingsError,
 };
 pub use flotilla_config::{QuotaError, QuotaKind, QuotaLimits};
 pub use flotilla_dial::{ClientTls, ClientTlsFiles, KeyFiles, TlsError};

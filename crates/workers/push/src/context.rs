@@ -1,6 +1,6 @@
 //! The clients, the clock and the names that all parts of a delivery use.
 
-use flotilla_client::admin::{Owned, SubscriptionDescription};
+use flotilla_client::admin::DetailedSubscription;
 use flotilla_client::{Client, Timestamp, TopicName};
 use flotilla_net::OutboundClient;
 use flotilla_otlp::Tracer;
@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use crate::progress::Origin;
 
-pub(crate) type OwnedSubscription = Owned<SubscriptionDescription>;
+pub(crate) type OwnedSubscription = DetailedSubscription;
 
 /// Does not change while a delivery runs.
 pub(crate) struct Context {

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use flotilla_client::admin::SubscriptionDescription;
-use flotilla_client::{Principal, SubscriptionConfig};
+use flotilla_client::admin::{SubscriptionDescription, SubscriptionDetails};
+use flotilla_client::{DeliveryOptions, Principal, SubscriptionConfig};
 use flotilla_filter::{Filter, FilterError};
 use tokio::sync::watch;
 
@@ -15,6 +15,7 @@ pub(crate) struct Settings {
     updates: watch::Receiver<OwnedSubscription>,
     /// The latest applied value of `updates`.
     subscription: SubscriptionDescription,
+    details: SubscriptionDetails,
     /// The owner at the start of the delivery. `None` for the administrators.
     owner: Option<Principal>,
     /// Why the owner may not run this version of the subscription.
@@ -50,6 +51,7 @@ impl Settings {
         Self {
             updates,
             subscription: owned.work,
+            details: owned.details,
             owner: owned.owner.principal,
             refusal: owned.owner.refusal,
             recipients,
@@ -61,6 +63,10 @@ impl Settings {
 
     pub(crate) fn subscription(&self) -> &SubscriptionDescription {
         &self.subscription
+    }
+
+    pub(crate) fn delivery(&self) -> &DeliveryOptions {
+        &self.details.delivery
     }
 
     /// The latest configuration that could be loaded. It can be older than that of [`subscription`](Self::subscription).
@@ -96,6 +102,7 @@ impl Settings {
             return Update::OtherOwner;
         }
         self.subscription = owned.work;
+        self.details = owned.details;
         self.refusal = owned.owner.refusal;
         Update::Applied
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_config::SubscriptionConfig;
+use flotilla_config::SubscriptionSettings;
 use flotilla_protocol::{ApiError, dead_letter_topic, schedule_dead_letter_topic};
 use flotilla_state::metadata::{MetadataCommand, MetadataState, Work, WorkCommand, WorkKind};
 use flotilla_types::{TopicName, WorkName};
@@ -110,16 +110,12 @@ fn update(
              changed: specify {topic}, or create a new subscription"
         )));
     }
-    let after = SubscriptionConfig {
-        is_paused: if wanted.named_keys.contains("paused") {
-            wanted.config.is_paused
-        } else {
-            before.is_paused
-        },
-        ..wanted.config.clone()
-    };
+    let mut after = wanted.config.clone();
+    if !wanted.named_keys.contains("paused") {
+        after.config.is_paused = before.config.is_paused;
+    }
     let after = seal(name, after, Some(&before), rules.secret_keys)?;
-    let shown = |config: &SubscriptionConfig| hide(config.clone()).entries();
+    let shown = |config: &SubscriptionSettings| hide(config.clone()).entries();
     let pairs = before.entries().into_iter().zip(after.entries());
     let shown_pairs = shown(&before).into_iter().zip(shown(&after));
     let different = pairs.zip(shown_pairs);

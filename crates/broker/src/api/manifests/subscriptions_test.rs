@@ -66,7 +66,7 @@ pub(super) fn topic_names(state: &MetadataState) -> Vec<&str> {
 
 fn config_of(state: &MetadataState, name: &str) -> flotilla_config::SubscriptionConfig {
     let id = work_id(WorkName::parse(name).unwrap());
-    read_work(state.work().get(&id).unwrap()).unwrap().1
+    read_work(state.work().get(&id).unwrap()).unwrap().1.config
 }
 
 #[test]

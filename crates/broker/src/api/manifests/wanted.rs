@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_cdc_config::{Generation, Properties};
-use flotilla_config::{QuotaLimits, QuotaSubject, SubscriptionConfig, TopicConfig};
+use flotilla_config::{QuotaLimits, QuotaSubject, SubscriptionSettings, TopicConfig};
 use flotilla_protocol::topics::parse_config;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::limits::WORK_CONFIG_BYTES_MAX;
@@ -45,7 +45,7 @@ pub(super) struct WantedTopic {
 pub(super) struct WantedSubscription {
     pub(super) topic: TopicName,
     /// The complete configuration: keys that the manifest does not name have their default.
-    pub(super) config: SubscriptionConfig,
+    pub(super) config: SubscriptionSettings,
     pub(super) named_keys: BTreeSet<String>,
 }
 

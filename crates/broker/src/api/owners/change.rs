@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flotilla_cdc_config::{HIDDEN, Properties, holds_secret};
-use flotilla_config::{SubscriptionConfig, SubscriptionSecret};
+use flotilla_config::{SubscriptionSecret, SubscriptionSettings};
 use flotilla_protocol::{ApiError, dead_letter_topic};
 use flotilla_secrets::is_sealed;
 use flotilla_state::metadata::{
@@ -16,6 +16,7 @@ use super::needs::{Need, needs};
 use super::rights::Rights;
 use super::status::owner_of;
 use crate::api::stored_work::{is_deleted, is_property};
+use crate::api::subscriptions::check_signing_references;
 use crate::core::errors;
 use crate::core::metadata::OWNERS_LEVEL;
 use crate::core::node::Node;
@@ -24,7 +25,15 @@ use crate::core::origin::Origin;
 /// The keys of a subscription that decide who receives its secrets.
 const RECIPIENT_KEYS: [&str; 3] = ["endpoint", "oauth_token_url", "tls_ca"];
 /// With the secrets and the keys above, these decide which data is sent, and with which authority.
-const CONTENT_KEYS: [&str; 3] = ["filter", "oauth_client_id", "oauth_scope"];
+const CONTENT_KEYS: [&str; 7] = [
+    "basic_user",
+    "filter",
+    "oauth_audience",
+    "oauth_client_auth",
+    "oauth_client_id",
+    "oauth_resource",
+    "oauth_scope",
+];
 
 /// The secrets in a configuration as its caller has written it, apart from references.
 #[derive(Clone, Debug, Default)]
@@ -36,7 +45,7 @@ pub(crate) struct WrittenSecrets {
 }
 
 impl WrittenSecrets {
-    pub(crate) fn of_subscription(config: &SubscriptionConfig) -> Self {
+    pub(crate) fn of_subscription(config: &SubscriptionSettings) -> Self {
         let mut written = Self::default();
         for (key, secret) in config.clone().secrets_mut() {
             match secret {
@@ -115,6 +124,9 @@ pub(crate) fn authorize(
         _ => return Ok(()),
     };
     Rights::of(node, &caller).require(needs(node, state, id, &draft))?;
+    if id.kind == WorkKind::Subscription {
+        check_signing_references(&draft, state.work().get(id), &node.config.secrets_directory)?;
+    }
     if node.state().format_level() >= OWNERS_LEVEL {
         *owner = draft.owner;
     } else if state.work().get(id).is_none() {
@@ -241,7 +253,7 @@ fn redirected(
         WorkKind::Subscription => {
             let moves = changed.clone().any(|key| RECIPIENT_KEYS.contains(&key));
             let is_content =
-                |key| CONTENT_KEYS.contains(&key) || SubscriptionConfig::is_secret(key);
+                |key| CONTENT_KEYS.contains(&key) || SubscriptionSettings::is_secret(key);
             (moves, moves || changed.any(is_content))
         }
         // Most properties decide what is read with the password, or where that is written.

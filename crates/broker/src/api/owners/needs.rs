@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use flotilla_cdc_config::{OnError, PlaceholderSource, Properties, TopicPatterns, placeholders};
-use flotilla_config::{SubscriptionConfig, SubscriptionSecret};
+use flotilla_config::{SubscriptionSecret, SubscriptionSettings};
 use flotilla_protocol::{dead_letter_topic, progress_topic, schedule_dead_letter_topic};
 use flotilla_secrets::{connector_place, file_secret_name, is_sealed, variable_secret_name};
 use flotilla_state::access::{AccessAction, Resource};
@@ -102,7 +102,7 @@ fn subscription_needs(
         .map(|(key, value)| (key.as_str(), value.as_str()));
     let entries = entries.filter(|(key, _)| ![TOPIC, START].contains(key));
     // A subscription that cannot be read is not delivered either.
-    let mut config = SubscriptionConfig::parse(entries).unwrap_or_default();
+    let mut config = SubscriptionSettings::parse(entries).unwrap_or_default();
     for (_, secret) in config.secrets_mut() {
         needs.extend(match secret {
             SubscriptionSecret::File(path) => Some(file(node, path)),

@@ -96,7 +96,14 @@ pub(crate) fn owner_message(
 
 /// Increases whenever work of this kind or the rights of its owners may have changed.
 pub(crate) fn watched_version(node: &Node, state: &MetadataState, kind: WorkKind) -> u64 {
-    let work = state.work().version();
+    let work = match kind {
+        // The ids of messages depend on the format level.
+        WorkKind::Subscription => state
+            .work()
+            .version()
+            .saturating_add(state.format_level().get().into()),
+        WorkKind::Connector => state.work().version(),
+    };
     if node.authenticator.is_none() {
         return work;
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_config::SubscriptionConfig;
+use flotilla_config::SubscriptionSettings;
 use flotilla_filter::Filter;
 use flotilla_protocol::v1::subscription_request::rewind::To;
 use flotilla_protocol::v1::subscription_request::{Kind, Mode, Redrive, Test};
@@ -15,6 +15,7 @@ use super::hide;
 use crate::api::owners::{owner_message, owner_of};
 use crate::api::stored_work::{START, TOPIC};
 use crate::core::errors;
+use crate::core::metadata::PUSH_OPTIONS_LEVEL;
 use crate::core::node::Node;
 
 /// Options of a redrive.
@@ -28,8 +29,12 @@ pub(crate) struct Source {
 }
 
 /// The entries that are stored in the metadata.
-pub(crate) fn write_work(source: &Source, config: &SubscriptionConfig) -> BTreeMap<String, String> {
-    let entries = config.entries().into_iter();
+pub(crate) fn write_work(
+    source: &Source,
+    settings: &SubscriptionSettings,
+) -> BTreeMap<String, String> {
+    let entries = settings.config.entries().into_iter();
+    let entries = entries.chain(settings.changed_later_entries());
     let entries = entries.map(|(key, value)| (key.to_owned(), value));
     let fixed = [
         (TOPIC.to_owned(), source.topic.to_string()),
@@ -38,7 +43,7 @@ pub(crate) fn write_work(source: &Source, config: &SubscriptionConfig) -> BTreeM
     entries.chain(fixed).collect()
 }
 
-pub(crate) fn read_work(work: &Work) -> Result<(Source, SubscriptionConfig), ApiError> {
+pub(crate) fn read_work(work: &Work) -> Result<(Source, SubscriptionSettings), ApiError> {
     let unreadable = |what: &str| {
         let message =
             format!("the {what} of the subscription cannot be read: is the node up to date?");
@@ -50,7 +55,7 @@ pub(crate) fn read_work(work: &Work) -> Result<(Source, SubscriptionConfig), Api
     let entries = work.config.iter();
     let entries = entries.filter(|(key, _)| ![TOPIC, START].contains(&key.as_str()));
     let config =
-        SubscriptionConfig::parse(entries.map(|(key, value)| (key.as_str(), value.as_str())))
+        SubscriptionSettings::parse(entries.map(|(key, value)| (key.as_str(), value.as_str())))
             .map_err(|_| unreadable("configuration"))?;
     let source = Source {
         topic,
@@ -67,9 +72,10 @@ pub(super) fn subscription(
     work: &Work,
     sealed: bool,
 ) -> Result<v1::PushSubscription, ApiError> {
-    let (source, config) = read_work(work)?;
-    let config = if sealed { config } else { hide(config) };
-    let entries = config.entries().into_iter();
+    let (source, settings) = read_work(work)?;
+    let settings = if sealed { settings } else { hide(settings) };
+    let entries = settings.config.entries().into_iter();
+    let later = settings.changed_later_entries().into_iter();
     let requests = work.requests.iter().filter_map(|(number, text)| {
         let request = read_request(text)?;
         Some((*number, request))
@@ -80,6 +86,8 @@ pub(super) fn subscription(
         config: entries
             .map(|(key, value)| (key.to_owned(), value))
             .collect(),
+        later_config: later.map(|(key, value)| (key.to_owned(), value)).collect(),
+        has_unique_ids: state.format_level() >= PUSH_OPTIONS_LEVEL,
         version: work.version,
         creator: owner_of(node, work).to_string(),
         owner: Some(owner_message(node, state, id, work, sealed)),

@@ -17,7 +17,7 @@ mod trace;
 
 use std::collections::BTreeMap;
 
-use flotilla_config::{SubscriptionConfig, SubscriptionConfigError};
+use flotilla_config::{SubscriptionSettings, SubscriptionSettingsError};
 use flotilla_filter::Filter;
 use flotilla_net::check_url;
 use flotilla_protocol::ApiError;
@@ -26,7 +26,7 @@ use flotilla_types::{ErrorCode, WorkName};
 
 pub(crate) use create::start_offsets;
 pub(crate) use messages::{Source, read_work, write_work};
-pub(crate) use secrets::{hide, seal};
+pub(crate) use secrets::{check_signing_references, hide, seal};
 pub(crate) use service::SubscriptionService;
 pub(crate) use topics::DEAD_LETTER_RETENTION_MS;
 pub(crate) use topics::{has_dead_letters, refuse_compacted_dead_letters, refuse_compaction};
@@ -34,26 +34,31 @@ pub(crate) use topics::{has_dead_letters, refuse_compacted_dead_letters, refuse_
 /// Reads the configuration of a new subscription.
 pub(crate) fn parse_config(
     entries: &BTreeMap<String, String>,
-) -> Result<SubscriptionConfig, ApiError> {
+) -> Result<SubscriptionSettings, ApiError> {
     let entries = entries.iter();
     let entries = entries.map(|(key, value)| (key.as_str(), value.as_str()));
-    let config = checked(SubscriptionConfig::parse(entries))?;
+    let config = checked(SubscriptionSettings::parse(entries))?;
     check_filter(&config)?;
     check_endpoint(&config)?;
     Ok(config)
 }
 
 /// Only of a new endpoint, so that a subscription with an invalid one can still be paused.
-fn check_endpoint(config: &SubscriptionConfig) -> Result<(), ApiError> {
-    check_url(&config.endpoint).map_err(|error| {
+fn check_endpoint(settings: &SubscriptionSettings) -> Result<(), ApiError> {
+    check_url(&settings.config.endpoint).map_err(|error| {
         let message = format!("invalid endpoint: {error}");
         ApiError::new(ErrorCode::ConfigInvalid, message)
     })
 }
 
-/// Only of a new filter, for the same reason. `SubscriptionConfig` contains it as text.
-fn check_filter(config: &SubscriptionConfig) -> Result<(), ApiError> {
-    let parsed = config.filter.as_deref().map(Filter::parse).transpose();
+/// Only of a new filter, for the same reason. `SubscriptionSettings` contains it as text.
+fn check_filter(settings: &SubscriptionSettings) -> Result<(), ApiError> {
+    let parsed = settings
+        .config
+        .filter
+        .as_deref()
+        .map(Filter::parse)
+        .transpose();
     parsed.map(drop).map_err(|error| {
         let message = format!("invalid filter: {error}");
         ApiError::new(ErrorCode::ConfigInvalid, message)
@@ -61,8 +66,8 @@ fn check_filter(config: &SubscriptionConfig) -> Result<(), ApiError> {
 }
 
 fn checked(
-    config: Result<SubscriptionConfig, SubscriptionConfigError>,
-) -> Result<SubscriptionConfig, ApiError> {
+    config: Result<SubscriptionSettings, SubscriptionSettingsError>,
+) -> Result<SubscriptionSettings, ApiError> {
     config.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.to_string()))
 }
 

@@ -1,19 +1,27 @@
 //! Encrypts the secrets of subscriptions before they are stored, and hides them from users.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
-use flotilla_config::{SubscriptionConfig, SubscriptionSecret};
+use flotilla_config::{SubscriptionSecret, SubscriptionSettings};
 use flotilla_protocol::ApiError;
-use flotilla_secrets::{SecretKeys, subscription_place};
+use flotilla_secrets::{
+    SecretKeys, check_signing_secret, read_secret_file, read_secret_variable, subscription_place,
+};
+use flotilla_state::metadata::Work;
 use flotilla_types::{ErrorCode, WorkName};
+
+use super::messages::read_work;
+
+const SIGNING_SECRETS: &str = "signing_secrets";
 
 /// Encrypts the secrets of a configuration. Those that are hidden or unchanged stay as they are in `present`.
 pub(crate) fn seal(
     name: &WorkName,
-    mut config: SubscriptionConfig,
-    present: Option<&SubscriptionConfig>,
+    mut config: SubscriptionSettings,
+    present: Option<&SubscriptionSettings>,
     keys: Option<&SecretKeys>,
-) -> Result<SubscriptionConfig, ApiError> {
+) -> Result<SubscriptionSettings, ApiError> {
     let stored = present.map(stored).unwrap_or_default();
     let mut hidden_count = BTreeMap::<_, usize>::new();
     for (key, secret) in config.secrets_mut() {
@@ -38,6 +46,10 @@ pub(crate) fn seal(
                 let is_same =
                     |known: &&String| keys.open(&place, known).is_ok_and(|known| known == *text);
                 let same = known.iter().find(is_same);
+                if key == SIGNING_SECRETS && same.is_none() {
+                    check_signing_secret(text)
+                        .map_err(|problem| invalid(format!("a secret in {key} {problem}")))?;
+                }
                 keys.seal_again(&place, text, same.map(String::as_str))
             }
         };
@@ -51,8 +63,31 @@ pub(crate) fn seal(
     }
 }
 
+/// Refuses a new reference to an ambiguous signing secret. The caller must be allowed to use the secret. One that this node
+/// cannot read yet is accepted: the state of the subscription reports it.
+pub(crate) fn check_signing_references(
+    wanted: &Work,
+    present: Option<&Work>,
+    directory: &Path,
+) -> Result<(), ApiError> {
+    let secrets_of = |work| read_work(work).map(|(_, settings)| settings.config.signing_secrets);
+    let known = present.map(secrets_of).transpose()?.unwrap_or_default();
+    for secret in secrets_of(wanted)? {
+        let text = match &secret {
+            _ if known.contains(&secret) => continue,
+            SubscriptionSecret::File(name) => read_secret_file(name, directory),
+            SubscriptionSecret::Variable(name) => read_secret_variable(name),
+            _ => continue,
+        };
+        if let Ok(Err(problem)) = text.map(|text| check_signing_secret(&text)) {
+            return Err(invalid(format!("the signing secret {secret} {problem}")));
+        }
+    }
+    Ok(())
+}
+
 /// The configuration as users see it.
-pub(crate) fn hide(mut config: SubscriptionConfig) -> SubscriptionConfig {
+pub(crate) fn hide(mut config: SubscriptionSettings) -> SubscriptionSettings {
     for (_, secret) in config.secrets_mut() {
         if matches!(secret, SubscriptionSecret::Sealed(_)) {
             *secret = SubscriptionSecret::Hidden;
@@ -62,7 +97,7 @@ pub(crate) fn hide(mut config: SubscriptionConfig) -> SubscriptionConfig {
 }
 
 /// The encrypted secrets by key.
-fn stored(config: &SubscriptionConfig) -> BTreeMap<&'static str, Vec<String>> {
+fn stored(config: &SubscriptionSettings) -> BTreeMap<&'static str, Vec<String>> {
     let mut stored = BTreeMap::<_, Vec<_>>::new();
     for (key, secret) in config.clone().secrets_mut() {
         if let SubscriptionSecret::Sealed(text) = secret {
@@ -101,15 +136,15 @@ mod tests {
         SecretKeys::load(file.path()).unwrap()
     }
 
-    fn config(secrets: &str) -> SubscriptionConfig {
+    fn config(secrets: &str) -> SubscriptionSettings {
         let entries = [("endpoint", "http://a/"), ("signing_secrets", secrets)];
-        SubscriptionConfig::parse(entries).unwrap()
+        SubscriptionSettings::parse(entries).unwrap()
     }
 
     #[test]
     fn hidden_secrets_are_kept_only_if_unambiguous() {
         let (name, keys) = (WorkName::parse("billing").unwrap(), keys());
-        let seal = |secrets: &str, present: Option<&SubscriptionConfig>| {
+        let seal = |secrets: &str, present: Option<&SubscriptionSettings>| {
             seal(&name, config(secrets), present, Some(&keys))
         };
         let both = seal("whsec_b2xk,file:a,whsec_bmV3", None).unwrap();
@@ -125,12 +160,13 @@ mod tests {
         let typed = seal("whsec_b2xk,file:a,whsec_bmV3", Some(&both)).unwrap();
         assert_eq!(typed, both);
         let one = seal("whsec_bmV3", Some(&both)).unwrap();
-        assert_eq!(one.signing_secrets, both.signing_secrets[2..]);
+        assert_eq!(one.config.signing_secrets, both.config.signing_secrets[2..]);
         assert_eq!(
             seal("whsec_b2xk,********", Some(&one))
                 .unwrap()
+                .config
                 .signing_secrets[1..],
-            one.signing_secrets
+            one.config.signing_secrets
         );
 
         let refused = seal("********", Some(&both)).unwrap_err().message;
@@ -139,6 +175,6 @@ mod tests {
             "{refused}"
         );
         assert!(seal("********", None).is_err());
-        assert!(seal(&one.signing_secrets[0].to_string(), None).is_err());
+        assert!(seal(&one.config.signing_secrets[0].to_string(), None).is_err());
     }
 }

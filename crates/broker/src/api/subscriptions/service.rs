@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_config::SubscriptionConfig;
+use flotilla_config::SubscriptionSettings;
 use flotilla_protocol::v1::subscription_request::{Kind, Mode};
 use flotilla_protocol::{ApiError, dead_letter_topic, progress_topic, v1};
 use flotilla_state::access::{AccessAction, Resource};
@@ -144,9 +144,9 @@ impl ApiService for SubscriptionService {
 }
 
 fn altered(
-    config: &SubscriptionConfig,
+    config: &SubscriptionSettings,
     request: &v1::AlterSubscriptionRequest,
-) -> Result<SubscriptionConfig, ApiError> {
+) -> Result<SubscriptionSettings, ApiError> {
     if request.set.is_empty() && request.reset.is_empty() {
         return Err(errors::invalid(
             "nothing is to be changed: name a key to set or to reset",

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_config::{TopicConfig, TopicProfile};
+use flotilla_config::{SubscriptionSettings, TopicConfig, TopicProfile};
 use flotilla_protocol::ApiError;
 use flotilla_state::access::ResourceKind;
-use flotilla_state::metadata::{FormatLevel, MetadataCommand};
+use flotilla_state::metadata::{FormatLevel, MetadataCommand, WorkCommand, WorkKind};
 use flotilla_types::ErrorCode;
 use tokio::time::timeout;
 
@@ -16,6 +16,8 @@ use crate::core::node::Node;
 const LEVEL: FormatLevel = FormatLevel::new(1);
 /// From this format level on, owners are stored, and rules can name connectors and secrets.
 pub(crate) const OWNERS_LEVEL: FormatLevel = FormatLevel::new(2);
+/// From this format level on, subscriptions can have the later keys, and their messages have unique ids.
+pub(crate) const PUSH_OPTIONS_LEVEL: FormatLevel = FormatLevel::new(2);
 /// Maximum time for a cluster to detect that all of its nodes support the same format level.
 const FINDING_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -96,6 +98,11 @@ impl Node {
             self.require_owners("rules for connectors and secrets")
                 .await?;
         }
+        if let Some(key) = later_subscription_key(command) {
+            let feature = format!("{key} of subscriptions");
+            let required = self.require_level(PUSH_OPTIONS_LEVEL, &feature).await;
+            required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
+        }
         let Some(key) = later_key(command) else {
             return Ok(());
         };
@@ -119,6 +126,22 @@ fn has_rules_for_owners(command: &MetadataCommand) -> bool {
         .chain(revoke)
         .map(|rule| rule.resource().kind());
     kinds.any(|kind| matches!(kind, ResourceKind::Connector | ResourceKind::Secret))
+}
+
+/// Earlier releases cannot read a subscription with such a key.
+fn later_subscription_key(command: &MetadataCommand) -> Option<&str> {
+    match command {
+        MetadataCommand::Work(
+            WorkCommand::Create { id, config, .. } | WorkCommand::Configure { id, config, .. },
+        ) if id.kind == WorkKind::Subscription => {
+            let mut keys = config.keys().map(String::as_str);
+            keys.find(|key| SubscriptionSettings::is_later(key))
+        }
+        MetadataCommand::Together { commands, .. } => {
+            commands.iter().find_map(later_subscription_key)
+        }
+        _ => None,
+    }
 }
 
 /// The first thing in the command that only later releases know.

@@ -7,6 +7,6 @@ mod placing;
 mod propose;
 
 pub(crate) use internal_topics::{InternalTopic, require_topics};
-pub(crate) use later_formats::OWNERS_LEVEL;
+pub(crate) use later_formats::{OWNERS_LEVEL, PUSH_OPTIONS_LEVEL};
 pub(crate) use placing::{await_zones_of_live_nodes, level_for_factors, with_chosen_factor};
 pub(crate) use propose::{Accepted, Proposed, unexpected_response};

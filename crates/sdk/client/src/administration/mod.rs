@@ -75,8 +75,8 @@ pub use subscription_results::{SubscriptionAnswer, SubscriptionResult, TestResul
 pub use subscription_state::{DeliveryAttempt, SubscriptionPhase, SubscriptionState};
 pub(crate) use subscriptions::subscriptions_client;
 pub use subscriptions::{
-    NewSubscription, RedriveOptions, SubscriptionDescription, SubscriptionRequest,
-    SubscriptionStart, SubscriptionsView,
+    DetailedSubscription, NewSubscription, RedriveOptions, SubscriptionDescription,
+    SubscriptionDetails, SubscriptionRequest, SubscriptionStart, SubscriptionsView,
 };
 pub use topics::TopicSettings;
 pub use topics::{NewTopic, TopicDescription, TopicPartition, TopicSummary};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_config::SubscriptionConfig;
+use flotilla_config::{DeliveryOptions, EndpointOptions, SubscriptionConfig, SubscriptionSettings};
 use flotilla_protocol::v1::create_subscription_request::{Earliest, Start};
 use flotilla_protocol::v1::subscriptions_client::SubscriptionsClient;
 use flotilla_protocol::{ApiError, v1};
@@ -20,7 +20,7 @@ use crate::{ClientError, NodeChannel, Offset, PartitionIndex};
 pub struct NewSubscription {
     pub name: WorkName,
     pub topic: TopicName,
-    /// Keys of [`SubscriptionConfig`] and their values. `endpoint` is required.
+    /// Keys of [`SubscriptionSettings`] and their values. `endpoint` is required.
     pub config: BTreeMap<String, String>,
     /// Default: [`SubscriptionStart::Latest`].
     pub start: SubscriptionStart,
@@ -55,6 +55,30 @@ pub struct SubscriptionDescription {
     pub requests: BTreeMap<u64, SubscriptionRequest>,
     /// `None` while no node delivers messages.
     pub state: Option<SubscriptionState>,
+}
+
+/// A subscription with everything that the cluster says about it.
+pub type DetailedSubscription = Owned<SubscriptionDescription, SubscriptionDetails>;
+
+/// What [`SubscriptionDescription`] has no fields for.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct SubscriptionDetails {
+    pub endpoint: EndpointOptions,
+    pub delivery: DeliveryOptions,
+    /// Whether all nodes support ids of messages that no other topic or cluster repeats.
+    pub has_unique_ids: bool,
+}
+
+impl DetailedSubscription {
+    /// All keys of the configuration.
+    pub fn settings(&self) -> SubscriptionSettings {
+        let mut settings = SubscriptionSettings::default();
+        settings.config = self.work.config.clone();
+        settings.endpoint = self.details.endpoint.clone();
+        settings.delivery = self.details.delivery.clone();
+        settings
+    }
 }
 
 /// A request to the node that delivers the messages.
@@ -116,6 +140,14 @@ impl Admin {
         &self,
         new: NewSubscription,
     ) -> Result<SubscriptionDescription, ClientError> {
+        Ok(self.create_subscription_with_details(new).await?.work)
+    }
+
+    /// Like [`Self::create_subscription`], with all keys of the configuration.
+    pub async fn create_subscription_with_details(
+        &self,
+        new: NewSubscription,
+    ) -> Result<DetailedSubscription, ClientError> {
         let start = match new.start {
             SubscriptionStart::Latest => None,
             SubscriptionStart::Earliest => Some(Start::Earliest(Earliest {})),
@@ -146,6 +178,17 @@ impl Admin {
         set: BTreeMap<String, String>,
         reset: Vec<String>,
     ) -> Result<SubscriptionDescription, ClientError> {
+        let altering = self.alter_subscription_with_details(name, set, reset);
+        Ok(altering.await?.work)
+    }
+
+    /// Like [`Self::alter_subscription`], with all keys of the configuration.
+    pub async fn alter_subscription_with_details(
+        &self,
+        name: &WorkName,
+        set: BTreeMap<String, String>,
+        reset: Vec<String>,
+    ) -> Result<DetailedSubscription, ClientError> {
         let request = v1::AlterSubscriptionRequest {
             name: name.to_string(),
             set,
@@ -186,12 +229,27 @@ impl Admin {
             .map(without_owners)
     }
 
+    /// Like [`Self::list_subscriptions`], with all keys of the configurations.
+    pub async fn list_subscriptions_with_details(
+        &self,
+    ) -> Result<Vec<DetailedSubscription>, ClientError> {
+        self.find_subscriptions(Vec::new()).await
+    }
+
     pub async fn describe_subscription(
         &self,
         name: &WorkName,
     ) -> Result<SubscriptionDescription, ClientError> {
+        Ok(self.describe_subscription_with_details(name).await?.work)
+    }
+
+    /// Like [`Self::describe_subscription`], with all keys of the configuration.
+    pub async fn describe_subscription_with_details(
+        &self,
+        name: &WorkName,
+    ) -> Result<DetailedSubscription, ClientError> {
         let mut found = self.find_subscriptions(vec![name.to_string()]).await?;
-        found.pop().map(|owned| owned.work).ok_or_else(|| {
+        found.pop().ok_or_else(|| {
             let message = format!(
                 "there is no subscription {name}: `subscription list` shows the subscriptions"
             );
@@ -267,7 +325,7 @@ impl Admin {
         known_version: u64,
         wait: Duration,
         sealed_secrets: bool,
-    ) -> Result<(u64, Vec<Owned<SubscriptionDescription>>), ClientError> {
+    ) -> Result<(u64, Vec<DetailedSubscription>), ClientError> {
         let send = |channel, timeout: Duration| {
             // Leaves time for the response.
             let wait = wait.min(timeout / 2);
@@ -291,7 +349,7 @@ impl Admin {
     pub(crate) async fn find_subscriptions(
         &self,
         names: Vec<String>,
-    ) -> Result<Vec<Owned<SubscriptionDescription>>, ClientError> {
+    ) -> Result<Vec<DetailedSubscription>, ClientError> {
         let send = |channel, timeout| {
             let names = names.clone();
             let request = within(timeout, v1::ListSubscriptionsRequest { names });
@@ -314,18 +372,29 @@ pub(crate) fn subscriptions_client(channel: NodeChannel) -> SubscriptionsClient<
 
 fn read_response(
     subscription: Option<v1::PushSubscription>,
-) -> Result<SubscriptionDescription, ClientError> {
-    read_subscription(subscription.ok_or_else(|| ClientError::missing("the subscription"))?)
+) -> Result<DetailedSubscription, ClientError> {
+    read_owned(subscription.ok_or_else(|| ClientError::missing("the subscription"))?)
 }
 
-fn read_owned(
-    mut subscription: v1::PushSubscription,
-) -> Result<Owned<SubscriptionDescription>, ClientError> {
+fn read_owned(mut subscription: v1::PushSubscription) -> Result<DetailedSubscription, ClientError> {
     Ok(Owned {
         owner: WorkOwner::read(subscription.owner.take(), &subscription.creator),
+        details: read_details(&subscription),
         work: read_subscription(subscription)?,
-        details: (),
     })
+}
+
+fn read_details(subscription: &v1::PushSubscription) -> SubscriptionDetails {
+    let mut settings = SubscriptionSettings::default();
+    for (key, value) in &subscription.later_config {
+        // A later release can have more keys and values.
+        let _ = settings.set(key, value);
+    }
+    SubscriptionDetails {
+        endpoint: settings.endpoint,
+        delivery: settings.delivery,
+        has_unique_ids: subscription.has_unique_ids,
+    }
 }
 
 fn read_subscription(

@@ -103,9 +103,9 @@ impl Consumer {
         self.assign_source(source, None, start);
     }
 
-    /// Like [`assign`](Self::assign), but only for the topic with this id. Another topic with the same name is
-    /// not read.
-    pub(crate) fn assign_in(
+    /// Like [`assign`](Self::assign), but only for the topic with this id. Another topic with the same name is not read.
+    #[doc(hidden)]
+    pub fn assign_in(
         &mut self,
         topic: (&TopicName, TopicId),
         partition: PartitionIndex,

@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_client::admin::SubscriptionSpec;
-use flotilla_client::{SubscriptionConfig, TopicName, WorkName};
+use flotilla_client::{SubscriptionSettings, TopicName, WorkName};
 
 use super::diagnostics::Diagnostics;
 use super::list::{self, Named};
@@ -31,7 +31,7 @@ const KNOWN_KEYS: [&str; 3] = [DESCRIPTION, NAME, TOPIC];
 /// Suffix of keys with a value in milliseconds. Without the suffix, the same key accepts durations such as `5s`.
 const MILLIS: &str = "_ms";
 /// Keys whose value can be a list.
-const LISTS: [&str; 2] = ["retry_delays_ms", "signing_secrets"];
+const LISTS: [&str; 3] = ["headers", "retry_delays_ms", "signing_secrets"];
 const OFF: &str = "off";
 
 pub(super) fn read(node: Node, diagnostics: &mut Diagnostics) -> Vec<SubscriptionSpec> {
@@ -55,7 +55,7 @@ fn read_one(
     let config = read_config(section, diagnostics);
     let ((name, name_position), (topic, _)) = (name?, topic?);
     let entries = config.iter().map(|(key, value)| (*key, value.as_str()));
-    let config = match SubscriptionConfig::parse(entries) {
+    let config = match SubscriptionSettings::parse(entries) {
         Ok(complete) => {
             let paused = config.get_key_value(PAUSED).into_iter();
             let paused = paused.map(|(key, value)| (*key, value.clone()));
@@ -79,13 +79,15 @@ fn read_one(
 
 /// The remaining keys of a section, with the keys and values of the cluster.
 fn read_config(section: Section, diagnostics: &mut Diagnostics) -> BTreeMap<&'static str, String> {
-    let keys = SubscriptionConfig::KEYS;
+    let keys = SubscriptionSettings::keys();
     let short = |key: &'static str| key.strip_suffix(MILLIS).unwrap_or(key);
     let mut config = BTreeMap::new();
     for (key, node) in section.into_entries() {
         let is_named = |known: &&'static str| *known == key.name || short(known) == key.name;
-        let Some(known) = keys.into_iter().find(is_named) else {
-            let known = KNOWN_KEYS.into_iter().chain(keys.into_iter().map(short));
+        let Some(known) = keys.iter().copied().find(is_named) else {
+            let known = KNOWN_KEYS
+                .into_iter()
+                .chain(keys.iter().copied().map(short));
             add_unknown(&key, known, diagnostics);
             continue;
         };
@@ -120,8 +122,8 @@ fn read_value(
         diagnostics.add(key.position, message);
         return None;
     };
-    let is_valid = key.name == known && SubscriptionConfig::default().set(known, &typed).is_ok();
-    let value = if is_valid || SubscriptionConfig::is_secret(known) {
+    let is_valid = key.name == known && SubscriptionSettings::default().set(known, &typed).is_ok();
+    let value = if is_valid || SubscriptionSettings::is_secret(known) {
         // It can be a word that resembles a number.
         Ok(typed)
     } else if key.name == known {
@@ -140,7 +142,7 @@ fn read_value(
             return None;
         }
     };
-    match SubscriptionConfig::default().set(known, &value) {
+    match SubscriptionSettings::default().set(known, &value) {
         Ok(()) => Some(value),
         Err(error) => {
             diagnostics.add(node.position, error);

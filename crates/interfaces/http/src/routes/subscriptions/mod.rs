@@ -188,8 +188,14 @@ pub(crate) async fn list(
     Caller(caller): Caller,
     InQuery(query): InQuery<PageQuery>,
 ) -> Result<Json<SubscriptionsBody>, Problem> {
-    let subscriptions = caller.client.admin().list_subscriptions().await?;
-    let page = query.cut(subscriptions, |subscription| subscription.name.as_str())?;
+    let subscriptions = caller
+        .client
+        .admin()
+        .list_subscriptions_with_details()
+        .await?;
+    let page = query.cut(subscriptions, |subscription| {
+        subscription.work.name.as_str()
+    })?;
     let subscriptions = page.lines.iter().map(SubscriptionBody::from);
     Ok(Json(SubscriptionsBody {
         subscriptions: subscriptions.collect(),
@@ -216,8 +222,12 @@ pub(crate) async fn create(
     InBody(body): InBody<NewSubscriptionBody>,
 ) -> Result<Response, Problem> {
     let new = body.read()?;
-    let created = caller.client.admin().create_subscription(new).await?;
-    let location = HeaderValue::try_from(format!("/v1/subscriptions/{}", created.name))
+    let created = caller
+        .client
+        .admin()
+        .create_subscription_with_details(new)
+        .await?;
+    let location = HeaderValue::try_from(format!("/v1/subscriptions/{}", created.work.name))
         .expect("invariant: a name has no characters that headers have not");
     let body = Json(SubscriptionBody::from(&created));
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], body).into_response())
@@ -241,7 +251,11 @@ pub(crate) async fn describe(
     InPath(name): InPath<String>,
 ) -> Result<Json<SubscriptionBody>, Problem> {
     let name = work_name(&name)?;
-    let described = caller.client.admin().describe_subscription(&name).await?;
+    let described = caller
+        .client
+        .admin()
+        .describe_subscription_with_details(&name)
+        .await?;
     Ok(Json(SubscriptionBody::from(&described)))
 }
 
@@ -273,7 +287,9 @@ pub(crate) async fn change(
         }
     }
     let admin = caller.client.admin();
-    let changed = admin.alter_subscription(&name, set, reset).await?;
+    let changed = admin
+        .alter_subscription_with_details(&name, set, reset)
+        .await?;
     Ok(Json(SubscriptionBody::from(&changed)))
 }
 

@@ -1,0 +1,264 @@
+//! All keys of a subscription.
+//!
+//! [`SubscriptionConfig`] has those of the first release, whose nodes and clients refuse any other. The later keys are
+//! therefore stored only if they differ from their defaults, and are sent in a field of their own.
+
+use crate::key_table::Key;
+use crate::{
+    ClientAuthentication, DeliveryOptions, EndpointOptions, SubscriptionConfig,
+    SubscriptionConfigError, SubscriptionSecret,
+};
+
+/// The whole configuration of one push subscription, apart from its topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SubscriptionSettings {
+    pub config: SubscriptionConfig,
+    pub endpoint: EndpointOptions,
+    pub delivery: DeliveryOptions,
+}
+
+/// Why the configuration of a subscription is refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum SubscriptionSettingsError {
+    #[error(transparent)]
+    Config(#[from] SubscriptionConfigError),
+    #[error(
+        "{key:?} is not a subscription configuration key: use one of {}",
+        SubscriptionSettings::keys().join(", ")
+    )]
+    UnknownKey { key: String },
+    #[error("{key} has no effect without {needed}: set {needed}, or reset {key}")]
+    Incomplete {
+        key: &'static str,
+        needed: &'static str,
+    },
+    #[error("both {first} and {second} set the header Authorization: remove one of them")]
+    TwoLogins {
+        first: &'static str,
+        second: &'static str,
+    },
+}
+
+impl SubscriptionSettings {
+    /// All keys, sorted.
+    pub fn keys() -> Vec<&'static str> {
+        let mut keys: Vec<_> = later_keys().chain(SubscriptionConfig::KEYS).collect();
+        keys.sort_unstable();
+        keys
+    }
+
+    /// Whether the first release lacks this key.
+    pub fn is_later(key: &str) -> bool {
+        later_keys().any(|later| later == key)
+    }
+
+    /// Whether the value of this key can be a secret.
+    pub fn is_secret(key: &str) -> bool {
+        let mut later = EndpointOptions::TABLE.iter();
+        SubscriptionConfig::is_secret(key) || later.any(|row| row.is_secret && row.name == key)
+    }
+
+    /// Reads a whole configuration. Keys that are missing have their defaults.
+    pub fn parse<'a>(
+        entries: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Result<Self, SubscriptionSettingsError> {
+        Self::default().changed(entries, [])
+    }
+
+    /// Resets some keys to their defaults and sets others. The result is a valid configuration.
+    pub fn changed<'a>(
+        &self,
+        set: impl IntoIterator<Item = (&'a str, &'a str)>,
+        reset: impl IntoIterator<Item = &'a str>,
+    ) -> Result<Self, SubscriptionSettingsError> {
+        let is_first = |key: &str| SubscriptionConfig::KEYS.contains(&key);
+        let (set, later_set): (Vec<_>, Vec<_>) =
+            set.into_iter().partition(|(key, _)| is_first(key));
+        let (reset, later_reset): (Vec<_>, Vec<_>) =
+            reset.into_iter().partition(|key| is_first(key));
+        let mut settings = self.clone();
+        for key in later_reset {
+            let mut defaults = Self::default().later_entries().into_iter();
+            let default = defaults.find(|(name, _)| *name == key);
+            settings.set(key, &default.unwrap_or_default().1)?;
+        }
+        for (key, value) in later_set {
+            settings.set(key, value)?;
+        }
+        settings.config = self.config.changed(set, reset)?;
+        settings.check_needed_keys()?;
+        settings.check_logins()?;
+        Ok(settings)
+    }
+
+    /// Sets one key from its text.
+    pub fn set(&mut self, key: &str, value: &str) -> Result<(), SubscriptionSettingsError> {
+        if let Some(row) = EndpointOptions::TABLE.iter().find(|row| row.name == key) {
+            return Ok(set_row(row, &mut self.endpoint, value)?);
+        }
+        if let Some(row) = DeliveryOptions::TABLE.iter().find(|row| row.name == key) {
+            return Ok(set_row(row, &mut self.delivery, value)?);
+        }
+        if !SubscriptionConfig::KEYS.contains(&key) {
+            let key = key.to_owned();
+            return Err(SubscriptionSettingsError::UnknownKey { key });
+        }
+        Ok(self.config.set(key, value)?)
+    }
+
+    /// Every key with its value as `set` reads it, sorted.
+    pub fn entries(&self) -> Vec<(&'static str, String)> {
+        sorted(self.config.entries(), self.later_entries())
+    }
+
+    /// The keys whose values are not the default, with their values. [`parse`](Self::parse) returns the same
+    /// configuration for them.
+    pub fn changed_entries(&self) -> Vec<(&'static str, String)> {
+        sorted(self.config.changed_entries(), self.changed_later_entries())
+    }
+
+    /// The keys that the first release lacks and whose values are not the default, with their values.
+    pub fn changed_later_entries(&self) -> Vec<(&'static str, String)> {
+        let defaults = Self::default().later_entries();
+        let mut entries = self.later_entries();
+        entries.retain(|entry| !defaults.contains(entry));
+        entries
+    }
+
+    /// The secrets and references, with their keys.
+    pub fn secrets_mut(&mut self) -> Vec<(&'static str, &mut SubscriptionSecret)> {
+        let mut secrets = self.config.secrets_mut();
+        let password = self.endpoint.basic_password.as_mut();
+        secrets.extend(password.map(|password| ("basic_password", password)));
+        let headers = self.endpoint.headers.iter_mut();
+        secrets.extend(headers.map(|header| ("headers", &mut header.value)));
+        secrets
+    }
+
+    fn later_entries(&self) -> Vec<(&'static str, String)> {
+        let endpoint = EndpointOptions::TABLE.iter();
+        let endpoint = endpoint.map(|row| (row.name, (row.print)(&self.endpoint)));
+        let delivery = DeliveryOptions::TABLE.iter();
+        let delivery = delivery.map(|row| (row.name, (row.print)(&self.delivery)));
+        endpoint.chain(delivery).collect()
+    }
+
+    fn check_needed_keys(&self) -> Result<(), SubscriptionSettingsError> {
+        let options = &self.endpoint;
+        let user = ("basic_user", options.basic_user.is_some());
+        let password = ("basic_password", options.basic_password.is_some());
+        let issuer = ("oauth_token_url", self.config.oauth_token_url.is_some());
+        let is_posted = options.oauth_client_auth != ClientAuthentication::Basic;
+        for ((key, is_set), (needed, is_present)) in [
+            (user, password),
+            (password, user),
+            (("oauth_audience", options.oauth_audience.is_some()), issuer),
+            (("oauth_resource", options.oauth_resource.is_some()), issuer),
+            (("oauth_client_auth", is_posted), issuer),
+        ] {
+            if is_set && !is_present {
+                return Err(SubscriptionSettingsError::Incomplete { key, needed });
+            }
+        }
+        Ok(())
+    }
+
+    fn check_logins(&self) -> Result<(), SubscriptionSettingsError> {
+        let mut headers = self.endpoint.headers.iter();
+        let is_fixed = headers.any(|header| header.name.eq_ignore_ascii_case("authorization"));
+        let logins = [
+            ("basic_user", self.endpoint.basic_user.is_some()),
+            ("bearer_token", self.config.bearer_token.is_some()),
+            ("headers", is_fixed),
+            ("oauth_token_url", self.config.oauth_token_url.is_some()),
+        ];
+        let mut logins = logins.into_iter().filter(|(_, is_set)| *is_set);
+        match (logins.next(), logins.next()) {
+            (Some((first, _)), Some((second, _))) => {
+                Err(SubscriptionSettingsError::TwoLogins { first, second })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn later_keys() -> impl Iterator<Item = &'static str> {
+    let endpoint = EndpointOptions::TABLE.iter().map(|row| row.name);
+    endpoint.chain(DeliveryOptions::TABLE.iter().map(|row| row.name))
+}
+
+fn set_row<C>(row: &Key<C>, options: &mut C, value: &str) -> Result<(), SubscriptionConfigError> {
+    let (key, expected) = (row.name, row.expected);
+    (row.set)(options, value).ok_or_else(|| match row.is_secret {
+        true => SubscriptionConfigError::Secret { key, expected },
+        false => SubscriptionConfigError::Value {
+            key,
+            value: flotilla_encoding::without_credentials(value),
+            expected,
+        },
+    })
+}
+
+fn sorted(
+    first: impl IntoIterator<Item = (&'static str, String)>,
+    mut entries: Vec<(&'static str, String)>,
+) -> Vec<(&'static str, String)> {
+    entries.extend(first);
+    entries.sort_unstable();
+    entries
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(given: &[(&str, &str)]) -> Result<SubscriptionSettings, SubscriptionSettingsError> {
+        let endpoint = [("endpoint", "https://example.com/hook")];
+        SubscriptionSettings::parse(endpoint.into_iter().chain(given.iter().copied()))
+    }
+
+    #[test]
+    fn later_keys_round_trip_and_are_stored_only_if_changed() {
+        assert_eq!(parse(&[]).unwrap().changed_later_entries(), []);
+        let mut settings = parse(&[
+            ("basic_user", "shop"),
+            ("basic_password", "two words"),
+            ("headers", "X-Tenant: acme, X-Api-Key=file:key"),
+            ("outage_after", "off"),
+        ])
+        .unwrap();
+        let entries = settings.entries();
+        assert!(entries.contains(&("headers", "X-Api-Key=file:key,X-Tenant=acme".to_owned())));
+        let again = entries.iter().map(|(key, value)| (*key, value.as_str()));
+        assert_eq!(SubscriptionSettings::parse(again), Ok(settings.clone()));
+        assert_eq!(settings.secrets_mut().len(), 3);
+        let later = settings.changed_later_entries();
+        let reset = settings.changed([], later.iter().map(|(key, _)| *key));
+        assert_eq!(reset, parse(&[]));
+    }
+
+    #[test]
+    fn contradictions_and_reserved_headers_are_refused() {
+        let cases: [(&[(&str, &str)], &str); 9] = [
+            (&[("basic_user", "shop")], "set basic_password"),
+            (&[("basic_password", "hidden")], "set basic_user"),
+            (&[("oauth_resource", "https://a/")], "set oauth_token_url"),
+            (
+                &[("headers", "authorization=hidden"), ("bearer_token", "a")],
+                "both bearer_token and headers",
+            ),
+            (&[("headers", "Host=hidden")], "NAME=SECRET"),
+            (&[("headers", "X-KB-Key=hidden")], "NAME=SECRET"),
+            (&[("headers", "A=hidden,a=hidden")], "NAME=SECRET"),
+            (&[("headers", "file:hidden")], "NAME=SECRET"),
+            (&[("header", "hidden")], "header_encoding, headers"),
+        ];
+        for (given, expected) in cases {
+            let message = parse(given).unwrap_err().to_string();
+            assert!(message.contains(expected), "{message}");
+            assert!(!message.contains("hidden"), "{message}");
+        }
+    }
+}
