@@ -14,9 +14,9 @@ use flotilla_types::{ErrorCode, Principal};
 
 use super::needs::{Need, needs};
 use super::rights::Rights;
+use super::signing_secrets;
 use super::status::owner_of;
 use crate::api::stored_work::{is_deleted, is_property};
-use crate::api::subscriptions::check_signing_references;
 use crate::core::errors;
 use crate::core::metadata::OWNERS_LEVEL;
 use crate::core::node::Node;
@@ -125,7 +125,11 @@ pub(crate) fn authorize(
     };
     Rights::of(node, &caller).require(needs(node, state, id, &draft))?;
     if id.kind == WorkKind::Subscription {
-        check_signing_references(&draft, state.work().get(id), &node.config.secrets_directory)?;
+        signing_secrets::check_references(
+            &draft,
+            state.work().get(id),
+            &node.config.secrets_directory,
+        )?;
     }
     if node.state().format_level() >= OWNERS_LEVEL {
         *owner = draft.owner;

@@ -14,6 +14,7 @@ mod needs;
 mod preview;
 mod rights;
 mod service;
+mod signing_secrets;
 mod status;
 
 pub(crate) use change::{

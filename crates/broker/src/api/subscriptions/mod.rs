@@ -26,7 +26,7 @@ use flotilla_types::{ErrorCode, WorkName};
 
 pub(crate) use create::start_offsets;
 pub(crate) use messages::{Source, read_work, write_work};
-pub(crate) use secrets::{check_signing_references, hide, seal};
+pub(crate) use secrets::{hide, seal};
 pub(crate) use service::SubscriptionService;
 pub(crate) use topics::DEAD_LETTER_RETENTION_MS;
 pub(crate) use topics::{has_dead_letters, refuse_compacted_dead_letters, refuse_compaction};

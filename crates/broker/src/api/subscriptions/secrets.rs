@@ -1,17 +1,11 @@
 //! Encrypts the secrets of subscriptions before they are stored, and hides them from users.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use flotilla_config::{SubscriptionSecret, SubscriptionSettings};
 use flotilla_protocol::ApiError;
-use flotilla_secrets::{
-    SecretKeys, check_signing_secret, read_secret_file, read_secret_variable, subscription_place,
-};
-use flotilla_state::metadata::Work;
+use flotilla_secrets::{SecretKeys, check_signing_secret, subscription_place};
 use flotilla_types::{ErrorCode, WorkName};
-
-use super::messages::read_work;
 
 const SIGNING_SECRETS: &str = "signing_secrets";
 
@@ -61,29 +55,6 @@ pub(crate) fn seal(
         Some((key, _)) => Err(unclear(key)),
         None => Ok(config),
     }
-}
-
-/// Refuses a new reference to an ambiguous signing secret. The caller must be allowed to use the secret. One that this node
-/// cannot read yet is accepted: the state of the subscription reports it.
-pub(crate) fn check_signing_references(
-    wanted: &Work,
-    present: Option<&Work>,
-    directory: &Path,
-) -> Result<(), ApiError> {
-    let secrets_of = |work| read_work(work).map(|(_, settings)| settings.config.signing_secrets);
-    let known = present.map(secrets_of).transpose()?.unwrap_or_default();
-    for secret in secrets_of(wanted)? {
-        let text = match &secret {
-            _ if known.contains(&secret) => continue,
-            SubscriptionSecret::File(name) => read_secret_file(name, directory),
-            SubscriptionSecret::Variable(name) => read_secret_variable(name),
-            _ => continue,
-        };
-        if let Ok(Err(problem)) = text.map(|text| check_signing_secret(&text)) {
-            return Err(invalid(format!("the signing secret {secret} {problem}")));
-        }
-    }
-    Ok(())
 }
 
 /// The configuration as users see it.
