@@ -98,7 +98,7 @@ const OWNERS: &Rows<'_> = &[
     ("protox", &["protocol"]),
     ("rcgen", &["dial", "identity", "net"]),
     ("regex-syntax", &["regex-cost"]),
-    ("reqwest", &["identity", "net"]),
+    ("reqwest", &["identity"]),
     ("rocksdb", &["storage"]),
     ("rustls", &["dial", "identity", "net"]),
     ("semver", &["broker", "services"]),

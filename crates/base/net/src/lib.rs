@@ -40,6 +40,7 @@ pub use keyring::{ClientCertificates, Keyring, KeyringFiles, PortKind, Security}
 pub use listener::{Connection, Listener, PortLimits, RefusalMessages};
 pub use outbound::{
     AllowedNetworks, FoundAddresses, HostLookup, NamedPem, NetworkError, OutboundCertificates,
-    OutboundClient, OutboundError, OutboundRequest, OutboundResponse, SystemLookup, check_url,
+    OutboundClient, OutboundError, OutboundProxy, OutboundRequest, OutboundResponse, ProxyAddress,
+    ProxyExceptions, ProxyLogin, SystemLookup, check_url,
 };
 pub use port::Port;

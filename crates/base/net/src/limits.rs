@@ -18,3 +18,9 @@ pub const UNAUTHENTICATED_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of concurrent gRPC calls that need no credentials, such as health checks, on a connection that has not
 /// authenticated.
 pub const UNAUTHENTICATED_CALLS_MAX: usize = 8;
+
+/// Age from which a connection to an endpoint gets no more requests after its next one, in milliseconds. It is also closed
+/// after this time without a request. A change of DNS therefore takes effect within twice this time.
+pub const OUTBOUND_CONNECTION_AGE_MS_MAX: u64 = 25_000;
+/// Maximum number of headers in a request to an endpoint.
+pub const OUTBOUND_HEADERS_MAX: usize = 4_096;

@@ -50,7 +50,7 @@ pub enum Reply {
     After(Duration, u16),
     /// No response. The connection stays open.
     Hang,
-    /// An incomplete response. The connection is closed after the first half.
+    /// An incomplete response. The connection is closed in the middle of its head.
     CloseHalfWay,
     /// No response. The connection is closed after this time, or when the client closes it.
     CloseAfter(Duration),
@@ -142,7 +142,7 @@ async fn serve_connection<H: Handler>(
             }
             Reply::Hang => pending().await,
             Reply::CloseHalfWay => {
-                let half = b"HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nhalf";
+                let half = b"HTTP/1.1 200 OK\r\ncontent-le";
                 return stream.get_mut().write_all(half).await;
             }
             Reply::CloseAfter(delay) => {

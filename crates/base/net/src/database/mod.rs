@@ -18,7 +18,7 @@ use tokio_rustls::client::TlsStream;
 
 pub use self::identity::ClientIdentity;
 pub use self::verifier::ServerCheck;
-use self::verifier::Verifier;
+pub(crate) use self::verifier::Verifier;
 
 /// TLS settings for connections to a database server.
 pub struct DatabaseTls(Arc<ClientConfig>);

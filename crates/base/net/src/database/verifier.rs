@@ -1,4 +1,4 @@
-//! Decides whether a database server is the one that was meant.
+//! Decides whether a server is the one that was meant: a database, or an endpoint with authorities of its own.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
-use rustls::{CertificateError, DigitallySignedStruct, SignatureScheme};
+use rustls::{CertificateError, DigitallySignedStruct, RootCertStore, SignatureScheme};
 
 use super::certificate::Certificate;
 use super::chain::Chain;
@@ -32,7 +32,7 @@ pub enum ServerCheck {
 }
 
 #[derive(Debug)]
-pub(super) struct Verifier {
+pub(crate) struct Verifier {
     check: ServerCheck,
     /// `None` if nothing is checked.
     web: Option<Arc<WebPkiServerVerifier>>,
@@ -63,6 +63,25 @@ impl Verifier {
             reason: error.to_string(),
         })?);
         Ok(verifier)
+    }
+
+    /// Accepts what `curl --cacert` accepts with the `trusted` certificates, which come from the setting `name`.
+    pub(crate) fn of_endpoint(
+        name: &Path,
+        roots: RootCertStore,
+        trusted: Vec<CertificateDer<'static>>,
+    ) -> Result<Self, TlsError> {
+        let web = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), pem::provider());
+        let web = web.build().map_err(|error| TlsError::Authority {
+            file: name.to_owned(),
+            reason: error.to_string(),
+        })?;
+        Ok(Self {
+            check: ServerCheck::AuthorityAndName,
+            web: Some(web),
+            trusted,
+            algorithms: pem::provider().signature_verification_algorithms,
+        })
     }
 
     fn verify_like_libpq(

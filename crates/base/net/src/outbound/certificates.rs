@@ -2,11 +2,13 @@
 
 use std::fmt;
 use std::path::Path;
+use std::sync::Arc;
 
 use flotilla_dial::{TlsError, pem};
 use rustls::{ClientConfig, RootCertStore};
 
 use super::client;
+use crate::database::Verifier;
 
 /// Text in PEM format, and the setting that it comes from. Errors contain the name.
 #[derive(Clone, PartialEq, Eq)]
@@ -17,7 +19,7 @@ pub struct NamedPem {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OutboundCertificates {
-    /// Trusted in addition to the authorities of the operating system.
+    /// Trusted in addition to the authorities of the operating system. It can be the self-signed certificate of the server.
     pub authorities: Option<NamedPem>,
     /// The certificate of the client and its key.
     pub own: Option<(NamedPem, NamedPem)>,
@@ -26,12 +28,19 @@ pub struct OutboundCertificates {
 impl OutboundCertificates {
     pub(super) fn to_tls(&self) -> Result<ClientConfig, TlsError> {
         let mut roots = RootCertStore::clone(&client::authorities());
-        if let Some(NamedPem { name, text }) = &self.authorities {
-            pem::add_authorities(&mut roots, Path::new(name), text.as_bytes())?;
-        }
         let builder = ClientConfig::builder_with_provider(pem::provider())
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots);
+            .with_safe_default_protocol_versions()?;
+        let builder = match &self.authorities {
+            None => builder.with_root_certificates(roots),
+            Some(NamedPem { name, text }) => {
+                let (name, text) = (Path::new(name), text.as_bytes());
+                pem::add_authorities(&mut roots, name, text)?;
+                let verifier =
+                    Verifier::of_endpoint(name, roots, pem::certificates_in(name, text)?)?;
+                let builder = builder.dangerous();
+                builder.with_custom_certificate_verifier(Arc::new(verifier))
+            }
+        };
         let Some((certificate, key)) = &self.own else {
             return Ok(builder.with_no_client_auth());
         };

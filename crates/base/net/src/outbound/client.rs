@@ -1,35 +1,41 @@
 //! Sends requests and reads responses, with limits for time and size.
 
-use std::error::Error;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use flotilla_dial::{TlsError, pem};
 use flotilla_types::ErrorChain;
-use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
-use reqwest::{Client, RequestBuilder, Url, redirect};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
+use hyper::{Method, Request, StatusCode, Uri};
 use rustls::{ClientConfig, RootCertStore};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
-use tokio::time;
+use tokio::time::{self, Instant};
+use url::Url;
 
+use super::connector::{Connector, KEEPALIVE_TIME};
+use super::pool::Pool;
+use super::proxy::LOGIN_ADVICE;
 use super::resolver::{GuardedResolver, check_port};
-use super::{AllowedNetworks, HostLookup, OutboundCertificates, SystemLookup};
+use super::{
+    AllowedNetworks, HostLookup, OutboundCertificates, OutboundError, OutboundProxy, SystemLookup,
+};
+use crate::limits::OUTBOUND_HEADERS_MAX;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Load balancers close idle connections after 60 seconds or later.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(50);
-/// Firewalls forget connections that are idle for some minutes.
-const KEEPALIVE_TIME: Duration = Duration::from_secs(30);
 /// Response bodies are read up to this size, so that the connection can be reused.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
+/// How long a body is awaited that the caller can do without.
+const OPTIONAL_BODY_TIMEOUT: Duration = Duration::from_millis(250);
+const USER_AGENT: &str = concat!("flotilla/", env!("CARGO_PKG_VERSION"));
 
 /// Sends requests to HTTP endpoints. Cheap to clone; clones share connections.
 #[derive(Clone)]
 pub struct OutboundClient {
-    client: Client,
-    resolver: GuardedResolver,
+    pool: Arc<Pool>,
 }
 
 /// A `POST` request.
@@ -38,7 +44,7 @@ pub struct OutboundRequest {
     pub url: String,
     /// Names and values. Headers that are invalid in HTTP are omitted.
     pub headers: Vec<(String, Vec<u8>)>,
-    pub body: bytes::Bytes,
+    pub body: Bytes,
     /// Timeout for the whole request, from resolving the host to the end of the response.
     pub time_limit: Duration,
 }
@@ -49,26 +55,6 @@ pub struct OutboundResponse {
     headers: HeaderMap,
     /// The beginning of the body.
     pub body: Vec<u8>,
-}
-
-/// Why a request has no response.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OutboundError {
-    #[error("{url:?} is not the URL of an HTTP endpoint")]
-    Url { url: String },
-    #[error("port {port} belongs to another protocol than HTTP")]
-    Port { port: u16 },
-    #[error(
-        "{host} is {address}, which is not a public address: add its network to outbound.allowed_networks of the nodes \
-         if it may be called"
-    )]
-    Refused { host: String, address: IpAddr },
-    #[error("cannot resolve the host {host}: {reason}")]
-    Unresolved { host: String, reason: String },
-    #[error("no answer within {} ms", .0.as_millis())]
-    TimedOut(Duration),
-    #[error("{0}")]
-    Failed(String),
 }
 
 impl OutboundClient {
@@ -89,39 +75,50 @@ impl OutboundClient {
             .with_safe_default_protocol_versions()?
             .with_root_certificates(authorities())
             .with_no_client_auth();
-        Ok(Self::build(resolver, tls))
+        Ok(Self::build(Connector {
+            resolver,
+            tls: Arc::new(tls),
+            proxy: None,
+        }))
     }
 
-    /// Creates a client with its own connections, which calls the same addresses.
+    /// Creates a client with its own connections, which calls the same addresses in the same way.
     pub fn with_certificates(&self, certificates: &OutboundCertificates) -> Result<Self, TlsError> {
-        Ok(Self::build(self.resolver.clone(), certificates.to_tls()?))
+        Ok(Self::build(Connector {
+            tls: Arc::new(certificates.to_tls()?),
+            ..self.pool.connector.clone()
+        }))
     }
 
-    fn build(resolver: GuardedResolver, tls: ClientConfig) -> Self {
-        let client = Client::builder()
-            .tls_backend_preconfigured(tls)
-            .dns_resolver(Arc::new(resolver.clone()))
-            // A redirect could lead to an address that was not checked.
-            .redirect(redirect::Policy::none())
-            .no_proxy()
-            .tcp_nodelay(true)
-            .connect_timeout(CONNECT_TIMEOUT)
-            .pool_idle_timeout(IDLE_TIMEOUT)
-            .user_agent(concat!("flotilla/", env!("CARGO_PKG_VERSION")))
-            .build()
-            .expect("invariant: nothing in these settings can fail");
-        Self { client, resolver }
+    /// Creates a client whose HTTP requests go through a proxy. [`connect`](Self::connect) does not use it.
+    #[must_use]
+    pub fn with_proxy(&self, proxy: OutboundProxy) -> Self {
+        Self::build(Connector {
+            proxy: Some(Arc::new(proxy)),
+            ..self.pool.connector.clone()
+        })
     }
 
-    /// Returns the permitted addresses that the URL currently resolves to, without sending a request.
+    fn build(connector: Connector) -> Self {
+        let pool = Arc::new(Pool::new(connector));
+        Self { pool }
+    }
+
+    fn resolver(&self) -> &GuardedResolver {
+        &self.pool.connector.resolver
+    }
+
+    /// Returns the permitted addresses that the URL currently resolves to, without sending a request. There are none if only
+    /// the proxy can resolve it.
     pub async fn permitted_addresses(&self, url: &str) -> Result<Vec<IpAddr>, OutboundError> {
-        let url = self.checked(url)?;
-        self.resolver.addresses_of(&url).await
+        let target = self.checked(url)?;
+        let host = target.host().unwrap_or_default();
+        self.pool.connector.addresses(host).await
     }
 
     /// The permitted addresses of a host name or an IP address.
     pub async fn addresses_of_host(&self, host: &str) -> Result<Vec<IpAddr>, OutboundError> {
-        self.resolver.addresses_of_host(host).await
+        self.resolver().addresses_of_host(host).await
     }
 
     /// Connects to a server of another protocol, such as a database, if its address is permitted.
@@ -131,7 +128,7 @@ impl OutboundClient {
         port: u16,
         timeout: Duration,
     ) -> Result<TcpStream, OutboundError> {
-        let addresses = self.resolver.addresses_of_host(host).await?;
+        let addresses = self.addresses_of_host(host).await?;
         let share = timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX);
         let mut failure = OutboundError::TimedOut(timeout);
         for address in addresses {
@@ -153,10 +150,20 @@ impl OutboundClient {
         Err(failure)
     }
 
+    /// Fails if the body of the response is late or cut off.
     pub async fn post(&self, request: OutboundRequest) -> Result<OutboundResponse, OutboundError> {
-        let url = self.checked(&request.url)?;
-        let sending = self.client.post(url).headers(header_map(request.headers));
-        Self::exchange(sending.body(request.body), request.time_limit).await
+        self.exchange(Method::POST, request).await
+    }
+
+    /// Like [`post`](Self::post), for a caller that needs only the status and the headers. The response has as much of its body
+    /// as arrives at once.
+    pub async fn post_for_status(
+        &self,
+        request: OutboundRequest,
+    ) -> Result<OutboundResponse, OutboundError> {
+        let (mut response, body) = self.send(Method::POST, request).await?;
+        let _ = time::timeout(OPTIONAL_BODY_TIMEOUT, read(body, &mut response.body)).await;
+        Ok(response)
     }
 
     pub async fn get(
@@ -164,42 +171,85 @@ impl OutboundClient {
         url: &str,
         time_limit: Duration,
     ) -> Result<OutboundResponse, OutboundError> {
-        Self::exchange(self.client.get(self.checked(url)?), time_limit).await
+        let request = OutboundRequest {
+            url: url.to_owned(),
+            headers: Vec::new(),
+            body: Bytes::new(),
+            time_limit,
+        };
+        self.exchange(Method::GET, request).await
     }
 
     async fn exchange(
-        request: RequestBuilder,
-        time_limit: Duration,
+        &self,
+        method: Method,
+        request: OutboundRequest,
     ) -> Result<OutboundResponse, OutboundError> {
-        let exchange = async {
-            let mut response = request.send().await?;
-            let mut body = Vec::new();
-            while let Some(chunk) = response.chunk().await? {
-                let room = RESPONSE_BYTES_MAX - body.len();
-                body.extend_from_slice(&chunk[..chunk.len().min(room)]);
-                if body.len() == RESPONSE_BYTES_MAX {
-                    break;
-                }
-            }
-            Ok::<_, reqwest::Error>(OutboundResponse {
-                status: response.status().as_u16(),
-                headers: std::mem::take(response.headers_mut()),
-                body,
-            })
-        };
-        match time::timeout(time_limit, exchange).await {
-            Ok(Ok(response)) => Ok(response),
-            Ok(Err(error)) => Err(failure(error)),
+        let time_limit = request.time_limit;
+        let deadline = Instant::now() + time_limit;
+        let (mut response, body) = self.send(method, request).await?;
+        match time::timeout_at(deadline, read(body, &mut response.body)).await {
+            Ok(Ok(())) => Ok(response),
+            Ok(Err(error)) => Err(OutboundError::Failed(ErrorChain(&error).to_string())),
             Err(_) => Err(OutboundError::TimedOut(time_limit)),
         }
     }
 
-    /// Parses the URL, and performs all checks that need no DNS lookup.
-    fn checked(&self, text: &str) -> Result<Url, OutboundError> {
-        let url = parse(text)?;
-        self.resolver.check(&url)?;
-        Ok(url)
+    /// Returns the response without its body, and the body.
+    async fn send(
+        &self,
+        method: Method,
+        request: OutboundRequest,
+    ) -> Result<(OutboundResponse, Incoming), OutboundError> {
+        let target = self.checked(&request.url)?;
+        let proxy = self
+            .pool
+            .connector
+            .proxy_for(target.host().unwrap_or_default());
+        let proxy = proxy.filter(|proxy| proxy.forwards(&target));
+        let mut headers = header_map(request.headers)?;
+        if method == Method::POST {
+            // Even if it is 0 (RFC 9110, section 8.6).
+            headers.insert(header::CONTENT_LENGTH, request.body.len().into());
+        }
+        if let Some(login) = proxy.and_then(|proxy| proxy.login.as_ref()) {
+            headers.insert(header::PROXY_AUTHORIZATION, login.0.clone());
+        }
+        let mut sent = Request::new(Full::new(request.body));
+        (*sent.method_mut(), *sent.uri_mut(), *sent.headers_mut()) = (method, target, headers);
+        let (head, body) = self.pool.send(sent, request.time_limit).await?.into_parts();
+        if let Some(proxy) = proxy
+            && head.status == StatusCode::PROXY_AUTHENTICATION_REQUIRED
+        {
+            let message = format!("the proxy {} answered 407: {LOGIN_ADVICE}", proxy.address);
+            return Err(OutboundError::NotConnected(message));
+        }
+        let response = OutboundResponse {
+            status: head.status.as_u16(),
+            headers: head.headers,
+            body: Vec::new(),
+        };
+        Ok((response, body))
     }
+
+    /// Parses the URL, and performs all checks that need no DNS lookup.
+    fn checked(&self, text: &str) -> Result<Uri, OutboundError> {
+        let url = parse(text)?;
+        self.resolver().check(&url)?;
+        url.as_str().parse().map_err(|_| invalid_url(text))
+    }
+}
+
+/// Appends the beginning of the body. What has arrived stays if this is cancelled.
+async fn read(mut body: Incoming, bytes: &mut Vec<u8>) -> Result<(), hyper::Error> {
+    while bytes.len() < RESPONSE_BYTES_MAX
+        && let Some(frame) = body.frame().await
+    {
+        let chunk = frame?.into_data().unwrap_or_default();
+        let room = RESPONSE_BYTES_MAX - bytes.len();
+        bytes.extend_from_slice(&chunk[..chunk.len().min(room)]);
+    }
+    Ok(())
 }
 
 /// Performs the checks of a URL that need neither a lookup nor the settings of a node.
@@ -209,9 +259,13 @@ pub fn check_url(text: &str) -> Result<(), OutboundError> {
 
 fn parse(text: &str) -> Result<Url, OutboundError> {
     let url = Url::parse(text).ok().filter(is_http);
-    url.ok_or_else(|| OutboundError::Url {
+    url.ok_or_else(|| invalid_url(text))
+}
+
+fn invalid_url(text: &str) -> OutboundError {
+    OutboundError::Url {
         url: flotilla_encoding::without_credentials(text),
-    })
+    }
 }
 
 /// The authorities that the operating system trusts. If there are none, only `http` endpoints can be used.
@@ -225,7 +279,7 @@ pub(super) fn authorities() -> Arc<RootCertStore> {
 impl std::fmt::Debug for OutboundClient {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("OutboundClient")
-            .field("allowed", &self.resolver.allowed)
+            .field("allowed", &self.resolver().allowed)
             .finish_non_exhaustive()
     }
 }
@@ -244,26 +298,22 @@ fn is_http(url: &Url) -> bool {
 }
 
 /// Omits headers that are invalid in HTTP, such as those with a line break.
-fn header_map(headers: Vec<(String, Vec<u8>)>) -> HeaderMap {
-    let headers = headers.into_iter().filter_map(|(name, value)| {
-        let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
-        Some((name, HeaderValue::from_bytes(&value).ok()?))
-    });
-    let mut map = HeaderMap::new();
+fn header_map(headers: Vec<(String, Vec<u8>)>) -> Result<HeaderMap, OutboundError> {
+    // A larger map can panic when it grows.
+    if headers.len() > OUTBOUND_HEADERS_MAX {
+        let message = format!("the request has more than {OUTBOUND_HEADERS_MAX} headers");
+        return Err(OutboundError::Failed(message));
+    }
+    let mut map = HeaderMap::with_capacity(headers.len() + 4);
     for (name, value) in headers {
-        map.append(name, value);
-    }
-    map
-}
-
-/// Returns the resolver's error if it caused the failure, and otherwise the error message without the URL.
-fn failure(error: reqwest::Error) -> OutboundError {
-    let mut source = error.source();
-    while let Some(cause) = source {
-        if let Some(refused) = cause.downcast_ref::<OutboundError>() {
-            return refused.clone();
+        let name = HeaderName::from_bytes(name.as_bytes());
+        if let (Ok(name), Ok(value)) = (name, HeaderValue::try_from(value)) {
+            map.append(name, value);
         }
-        source = cause.source();
     }
-    OutboundError::Failed(ErrorChain(&error.without_url()).to_string())
+    for (name, value) in [(header::ACCEPT, "*/*"), (header::USER_AGENT, USER_AGENT)] {
+        map.entry(name)
+            .or_insert_with(|| HeaderValue::from_static(value));
+    }
+    Ok(map)
 }

@@ -6,10 +6,16 @@
 
 mod certificates;
 mod client;
+mod connector;
+mod error;
 mod networks;
+mod pool;
+mod proxy;
 mod resolver;
 
 pub use certificates::{NamedPem, OutboundCertificates};
-pub use client::{OutboundClient, OutboundError, OutboundRequest, OutboundResponse, check_url};
+pub use client::{OutboundClient, OutboundRequest, OutboundResponse, check_url};
+pub use error::OutboundError;
 pub use networks::{AllowedNetworks, NetworkError};
+pub use proxy::{OutboundProxy, ProxyAddress, ProxyExceptions, ProxyLogin};
 pub use resolver::{FoundAddresses, HostLookup, SystemLookup};

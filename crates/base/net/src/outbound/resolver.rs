@@ -1,12 +1,11 @@
 //! Resolves host names to permitted addresses.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use reqwest::Url;
-use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use url::Url;
 
 use super::{AllowedNetworks, OutboundError};
 
@@ -72,15 +71,6 @@ impl GuardedResolver {
         Ok(())
     }
 
-    /// The permitted addresses of the host, or the IP address that the URL contains in place of a host name.
-    pub(super) async fn addresses_of(&self, url: &Url) -> Result<Vec<IpAddr>, OutboundError> {
-        let host = url.host_str().unwrap_or_default();
-        match literal(host) {
-            Some(address) => Ok(vec![address]),
-            None => self.clone().addresses(host.to_owned()).await,
-        }
-    }
-
     /// The permitted addresses of a host name or an IP address.
     pub(super) async fn addresses_of_host(&self, host: &str) -> Result<Vec<IpAddr>, OutboundError> {
         match literal(host) {
@@ -89,11 +79,26 @@ impl GuardedResolver {
                 address,
             }),
             Some(address) => Ok(vec![address]),
-            None => self.clone().addresses(host.to_owned()).await,
+            None => self.addresses(host.to_owned()).await,
         }
     }
 
-    async fn addresses(self, host: String) -> Result<Vec<IpAddr>, OutboundError> {
+    /// For a host of which a proxy chooses the address: fails if any address is refused. Empty if the host is unknown here.
+    pub(super) async fn all_if_permitted(&self, host: &str) -> Result<Vec<IpAddr>, OutboundError> {
+        let found = match literal(host) {
+            Some(address) => vec![address],
+            None => self.lookup.look_up(host).await.unwrap_or_default(),
+        };
+        match found.iter().find(|address| !self.allowed.allow(**address)) {
+            Some(&address) => Err(OutboundError::Refused {
+                host: host.to_owned(),
+                address,
+            }),
+            None => Ok(found),
+        }
+    }
+
+    async fn addresses(&self, host: String) -> Result<Vec<IpAddr>, OutboundError> {
         let found = self.lookup.look_up(&host).await;
         let found = found.map_err(|source| OutboundError::Unresolved {
             host: host.clone(),
@@ -116,19 +121,7 @@ impl GuardedResolver {
     }
 }
 
-fn literal(host: &str) -> Option<IpAddr> {
+pub(super) fn literal(host: &str) -> Option<IpAddr> {
     let host = host.trim_start_matches('[').trim_end_matches(']');
     host.parse().ok()
-}
-
-impl Resolve for GuardedResolver {
-    fn resolve(&self, name: Name) -> Resolving {
-        let addresses = self.clone().addresses(name.as_str().to_owned());
-        Box::pin(async move {
-            let addresses = addresses.await?.into_iter();
-            // This port is replaced by the port of the URL.
-            let addresses = addresses.map(|address| SocketAddr::new(address, 0));
-            Ok(Box::new(addresses) as Addrs)
-        })
-    }
 }

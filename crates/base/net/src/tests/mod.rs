@@ -2,3 +2,4 @@
 
 mod connections;
 mod outbound;
+mod outbound_requests;

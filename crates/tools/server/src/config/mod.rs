@@ -29,6 +29,7 @@ mod kind;
 mod listen;
 mod memory;
 mod monitor;
+mod outbound;
 mod own_files;
 mod print;
 mod resolved;

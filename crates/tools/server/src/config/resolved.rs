@@ -8,7 +8,7 @@ use std::time::Duration;
 use flotilla_broker::{AuthConfig, Zone};
 use flotilla_http::HttpConfig;
 use flotilla_monitor::MonitorConfig;
-use flotilla_net::AllowedNetworks;
+use flotilla_net::{AllowedNetworks, OutboundProxy};
 use flotilla_otlp::TracingConfig;
 use flotilla_raft::RaftConfig;
 use flotilla_secrets::SecretKeys;
@@ -65,6 +65,7 @@ pub(crate) struct ServerConfig {
     pub(crate) text: TextConfig,
     pub(crate) kafka: KafkaPort,
     pub(crate) outbound_networks: AllowedNetworks,
+    pub(crate) outbound_proxy: Option<OutboundProxy>,
     pub(crate) secrets_directory: PathBuf,
     /// The content of `secrets.key_file`.
     pub(crate) secret_keys: Option<SecretKeys>,
@@ -180,6 +181,7 @@ impl ServerConfig {
                 .map(SecretKeys::load)
                 .transpose()?,
             outbound_networks: checked.get(&settings::OUTBOUND_ALLOWED_NETWORKS),
+            outbound_proxy: super::outbound::proxy(checked)?,
             publish_limit: duration(checked, &settings::GATEWAY_PUBLISH_LIMIT_MS),
             monitor: super::monitor::resolve(checked),
             has_audit_log: checked.get(&settings::AUDIT_ENABLED),

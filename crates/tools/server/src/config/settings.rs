@@ -421,6 +421,16 @@ settings! {
     OUTBOUND_ALLOWED_NETWORKS: NetworksOrOff = NetworksOrOff, "outbound.allowed_networks", default Some(&"off"),
         "Networks that are not public and that the endpoints of subscriptions and the health checks of services may be in, as in 10.0.0.0/8,192.168.1.7. \
          Others are refused, so that a subscription cannot reach internal services.";
+    OUTBOUND_PROXY: UrlOrOff = UrlOrOff, "outbound.proxy", default Some(&"off"),
+        "HTTP proxy for the requests of subscriptions, as in http://proxy.internal:3128. outbound.allowed_networks still \
+         applies to the endpoints. The variables HTTP_PROXY and HTTPS_PROXY are not read.";
+    OUTBOUND_PROXY_LOGIN_FILE: FilePathOrOff = FilePathOrOff, "outbound.proxy_login_file", default Some(&"off"),
+        "File with USER:PASSWORD for the proxy. It is read when the node starts.";
+    OUTBOUND_PROXY_RESOLVES: Switch = Switch, "outbound.proxy_resolves", default Some(&"off"),
+        "Whether the proxy gets host names in place of the addresses that the node has checked. Turn it on only if the \
+         proxy itself refuses private networks.";
+    OUTBOUND_NO_PROXY: Text = Text { what: "domains, addresses and ranges, separated by commas, or \"off\"" }, "outbound.no_proxy", default Some(&"off"),
+        "Hosts that are called without the proxy, as in shop.example,10.0.0.0/8. A domain includes its subdomains.";
 
     SECRETS_DIRECTORY: FilePath = FilePath, "secrets.directory", default None,
         resolved |config| config.secrets_directory,

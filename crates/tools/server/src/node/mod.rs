@@ -227,7 +227,10 @@ fn start_internal_clients(
     let broker = node.broker();
     let push = PushConfig {
         node: config.node,
-        outbound: node.outbound(),
+        outbound: match config.outbound_proxy.clone() {
+            Some(proxy) => node.outbound().with_proxy(proxy),
+            None => node.outbound(),
+        },
         tracer: node.tracer(),
         clock: Arc::new(broker.clock()),
         secrets_directory: config.secrets_directory.clone(),
