@@ -2,7 +2,8 @@ package kbpublisher
 
 import (
 	"crypto/sha256"
-	"strconv"
+	"fmt"
+	"regexp"
 	"sync"
 )
 
@@ -26,17 +27,23 @@ type deliveries struct {
 	max   int
 }
 
+// repeatableID matches TOPIC_PARTITION_OFFSET, the webhook-id of the first release. A topic that is created again repeats it.
+var repeatableID = regexp.MustCompile(`_[0-9]+_[0-9]+$`)
+
 // deliveryKey is equal for all deliveries of one message.
 func deliveryKey(message Message) string {
 	hash := sha256.New()
-	if message.WebhookID == "" {
+	switch {
+	case message.WebhookID == "":
 		// A message id is unique in its topic only. No topic has a slash in its name.
 		hash.Write([]byte(message.Topic + "/" + message.ID))
-	} else {
-		// The message id and the payload count because a node can use a webhook-id again after its topic was deleted and
-		// created again. No webhook-id contains a line break.
-		hash.Write([]byte(message.WebhookID + "\n" + strconv.Quote(message.ID)))
+	case repeatableID.MatchString(message.WebhookID):
+		// No webhook-id contains a line break.
+		fmt.Fprintf(hash, "%s\n%q %d\n", message.WebhookID, message.ID, message.PublishTime.UnixMilli())
 		hash.Write(message.Payload)
+	default:
+		// The signature covers no other header, so a replayed request could change them.
+		hash.Write([]byte(message.WebhookID + "\n"))
 	}
 	return string(hash.Sum(nil))
 }

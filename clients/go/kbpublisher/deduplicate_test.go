@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestRepeatedMessageIsRecognizedByItsIDsAndPayload(t *testing.T) {
+func TestRepeatedMessageIsRecognizedByItsSignedID(t *testing.T) {
 	calls := 0
 	handler := Handler(func(context.Context, Message) error {
 		calls++
@@ -18,7 +18,10 @@ func TestRepeatedMessageIsRecognizedByItsIDsAndPayload(t *testing.T) {
 		name, webhookID, messageID, payload string
 		isHandled                           bool
 	}{
-		{"the first delivery", "orders_0_1", "a", "x", true},
+		{"a unique id", "orders_0_1_a-1", "a", "x", true},
+		{"its replay with another message id", "orders_0_1_a-1", "forged", "x", false},
+		{"the same position in a new topic", "orders_0_1_b-1", "a", "x", true},
+		{"the first delivery of an older node", "orders_0_1", "a", "x", true},
 		{"a retry", "orders_0_1", "a", "x", false},
 		{"another message with the same offset and payload in a new topic", "orders_0_1", "b", "x", true},
 		{"another message with the same message id", "orders_0_2", "a", "x", true},
@@ -34,6 +37,20 @@ func TestRepeatedMessageIsRecognizedByItsIDsAndPayload(t *testing.T) {
 		if response.Code != 200 || calls > before != test.isHandled {
 			t.Errorf("%s: status %d, handled: %t", test.name, response.Code, calls > before)
 		}
+	}
+}
+
+func TestEqualMessageOfAnOlderNodeInANewTopicIsHandled(t *testing.T) {
+	calls := 0
+	handler := Handler(func(context.Context, Message) error {
+		calls++
+		return nil
+	}, Deduplicate(10))
+	for _, at := range []string{"2026-01-02T03:04:05.678Z", "2026-01-02T03:04:05.678Z", "2026-01-02T03:04:05.679Z"} {
+		deliver(handler, "x", webhookID, "orders_0_0", "X-KB-MessageID", "orders/0/0", "X-KB-PublishTime", at)
+	}
+	if calls != 2 {
+		t.Errorf("%d messages were handled", calls)
 	}
 }
 

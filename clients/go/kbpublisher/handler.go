@@ -82,8 +82,9 @@ func AuthFile(path string) HandlerOption {
 // Deduplicate remembers the last messages that were handled with success, and acknowledges them without the function
 // when they are delivered again. A message that is being handled is refused until its function has returned.
 //
-// A repeated message has the same webhook-id, the same message id and the same payload. Only if the
-// sender sets no webhook-id, as KBroker does, is a message recognized by its topic and its message id.
+// A repeated message has the same webhook-id, which the signature covers. Nodes of the first release can use one id for
+// several messages, so with their ids the message id, the publish time and the payload count too. Only if the sender sets
+// no webhook-id, as KBroker does, is a message recognized by its topic and its message id.
 //
 // The memory is that of this handler: it does not outlive the process, and other processes have their own. A
 // subscription that is rewound delivers messages again on purpose, so restart its consumers first.

@@ -46,7 +46,8 @@ func parseSecret(text string) ([]byte, error) {
 
 // verifySignature checks that a body was signed with one of the secrets, a short time ago.
 func verifySignature(secrets [][]byte, header http.Header, body []byte, now time.Time) error {
-	id, timestamp, signatures := header.Get(webhookID), header.Get(webhookTimestamp), header.Get(webhookSignature)
+	id, timestamp := header.Get(webhookID), header.Get(webhookTimestamp)
+	signatures := strings.Join(header.Values(webhookSignature), " ")
 	if id == "" || timestamp == "" || signatures == "" {
 		return fmt.Errorf("the delivery is not signed: it needs %s, %s and %s", webhookID, webhookTimestamp, webhookSignature)
 	}

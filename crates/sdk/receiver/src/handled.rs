@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 /// Remembers which messages were handled with success, for example in the database of the service. So repeated messages
 /// are also recognised after a restart and by other instances.
 ///
-/// The identity of a message consists of the path of the request, the topic and the message id. Two instances can handle
+/// The identity of a message consists of the path of the request and the signed `webhook-id`. Two instances can handle
 /// a message at the same time. To prevent this, insert the message id in the transaction of the handler itself.
 pub trait HandledMessages: Send + Sync + 'static {
     /// Whether the message was handled. After an error, the message is delivered again later.

@@ -37,6 +37,7 @@ mod bearer;
 mod builder;
 mod clock;
 mod handled;
+mod identity;
 mod keyed_lock;
 mod message;
 #[cfg(feature = "oidc")]

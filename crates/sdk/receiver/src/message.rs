@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use axum::body::Bytes;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use chrono::DateTime;
 use percent_encoding::percent_decode;
 use serde::de::DeserializeOwned;
@@ -39,7 +39,7 @@ const PROXY_PREFIX: &str = "x-forwarded-";
 /// One delivery of a message. As an extractor, it needs a [`Receiver`](crate::Receiver) around the handler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// The message id of the publisher, or else `TOPIC/PARTITION/OFFSET`. It is the same in every attempt.
+    /// The message id of the publisher, or else one that begins with `TOPIC/PARTITION/OFFSET`. It is the same in every attempt.
     pub id: String,
     pub topic: String,
     pub partition: u32,
@@ -52,7 +52,7 @@ pub struct Message {
     pub published_at: SystemTime,
     /// Whether this is the message of `flotilla subscription test`, which no publisher has sent.
     pub is_test: bool,
-    /// The headers of the record, such as `content-type` and `traceparent`. Those that HTTP cannot carry are percent-encoded.
+    /// The headers of the record, such as `content-type` and `traceparent`. Values with control characters are percent-encoded.
     pub headers: HeaderMap,
     /// The value of the record, byte for byte.
     pub body: Bytes,
@@ -106,14 +106,16 @@ impl<S: Sync> FromRequestParts<S> for Message {
 /// The broker percent-encodes a value that HTTP cannot carry, and lists its header in `X-KB-Encoded`.
 fn decoded(headers: &HeaderMap, name: &str) -> Option<Bytes> {
     let value = headers.get(name)?.as_bytes();
-    let listed = headers
-        .get("x-kb-encoded")
-        .and_then(|list| list.to_str().ok());
-    let mut listed = listed.unwrap_or_default().split(',');
-    Some(match listed.any(|one| one.trim() == name) {
+    Some(match is_encoded(headers, name) {
         true => percent_decode(value).collect(),
         false => Bytes::copy_from_slice(value),
     })
+}
+
+fn is_encoded(headers: &HeaderMap, name: &str) -> bool {
+    let lines = headers.get_all("x-kb-encoded").into_iter();
+    let mut listed = lines.flat_map(|line| line.to_str().unwrap_or_default().split(','));
+    listed.any(|one| one.trim().eq_ignore_ascii_case(name))
 }
 
 fn invalid(name: &str, problem: impl Display) -> Refusal {
@@ -142,12 +144,14 @@ fn record_headers(headers: &HeaderMap) -> HeaderMap {
     let is_of_record = |name: &str| {
         !REQUEST_HEADERS.contains(&name) && !prefixes.iter().any(|prefix| name.starts_with(prefix))
     };
-    let headers = headers
+    let of_record = headers
         .iter()
         .filter(|(name, _)| is_of_record(name.as_str()));
     let mut found = HeaderMap::new();
-    for (name, value) in headers {
-        found.append(name, value.clone());
+    for (name, value) in of_record {
+        let decoded = is_encoded(headers, name.as_str()).then(|| percent_decode(value.as_bytes()));
+        let decoded = decoded.and_then(|bytes| HeaderValue::try_from(Vec::from_iter(bytes)).ok());
+        found.append(name, decoded.unwrap_or_else(|| value.clone()));
     }
     found
 }

@@ -21,6 +21,7 @@ use tower::{Layer, Service};
 use crate::bearer::BearerTokens;
 use crate::clock::now;
 use crate::handled::Store;
+use crate::identity::identity;
 use crate::keyed_lock::KeyedLock;
 #[cfg(feature = "oidc")]
 use crate::oidc::AccessTokens;
@@ -133,7 +134,11 @@ impl Shared {
             return handle(request, handler).await;
         };
         // One receiver can serve several routes, each with the same topic.
-        let identity = format!("{} {}/{}", request.uri().path(), message.topic, message.id);
+        let identity = format!(
+            "{} {}",
+            request.uri().path(),
+            identity(request.headers(), message)
+        );
         let _guard = lock.wait(&identity).await;
         match handled.contains(&identity).await {
             Ok(true) => return StatusCode::OK.into_response(),

@@ -10,7 +10,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 pub(crate) const PREFIX: &str = "webhook-";
-const ID: &str = "webhook-id";
+pub(crate) const ID: &str = "webhook-id";
 const TIMESTAMP: &str = "webhook-timestamp";
 const SIGNATURE: &str = "webhook-signature";
 
@@ -61,7 +61,7 @@ impl SigningSecrets {
         now: SystemTime,
     ) -> Result<(), SignatureError> {
         let header = |name| headers.get(name).ok_or(SignatureError::Missing);
-        let (id, timestamp, given) = (header(ID)?, header(TIMESTAMP)?, header(SIGNATURE)?);
+        let (id, timestamp, _) = (header(ID)?, header(TIMESTAMP)?, header(SIGNATURE)?);
         let seconds = timestamp.to_str().ok().and_then(|text| text.parse().ok());
         let seconds: u64 = seconds.ok_or(SignatureError::InvalidTimestamp)?;
         let now = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
@@ -76,7 +76,8 @@ impl SigningSecrets {
                 context.update(part);
             }
             let expected = format!("v1,{}", STANDARD.encode(context.sign()));
-            for signature in given.as_bytes().split(|byte| *byte == b' ') {
+            let lines = headers.get_all(SIGNATURE).into_iter();
+            for signature in lines.flat_map(|line| line.as_bytes().split(u8::is_ascii_whitespace)) {
                 is_valid |= verify_slices_are_equal(signature, expected.as_bytes()).is_ok();
             }
         }

@@ -242,6 +242,35 @@ async fn a_message_is_handled_once_in_each_route() {
     }
 }
 
+#[tokio::test]
+async fn a_repeated_message_is_recognised_by_its_signed_id() {
+    let (service, calls) = counting(open().deduplicate(10).build().unwrap());
+    let (early, late) = ("2026-01-02T03:04:05.678Z", "2026-01-02T03:04:06.000Z");
+    for (signed, id, published_at, is_handled) in [
+        ("orders_0_1_a-1", "a", early, true),
+        ("orders_0_1_a-1", "forged", late, false),
+        ("orders_0_2_a-1", "a", early, true),
+        // The first release repeats these ids in a topic that is created again.
+        ("orders_0_1", "a", early, true),
+        ("orders_0_1", "a", early, false),
+        ("orders_0_1", "a", late, true),
+        ("orders_0_1", "b", early, true),
+    ] {
+        let before = calls.load(Ordering::Relaxed);
+        let request = delivery(&[
+            ("webhook-id", signed),
+            ("x-kb-messageid", id),
+            ("x-kb-publishtime", published_at),
+        ]);
+        assert_eq!(send(&service, request).await.status(), StatusCode::OK);
+        assert_eq!(
+            calls.load(Ordering::Relaxed) > before,
+            is_handled,
+            "{signed} {id} {published_at}"
+        );
+    }
+}
+
 /// Goal: a repeated message waits for the first one. It is acknowledged if that one succeeds, and handled if not.
 #[tokio::test]
 async fn a_repeated_message_waits_for_the_first_one() {
