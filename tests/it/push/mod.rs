@@ -9,6 +9,7 @@ mod policies;
 mod receiver;
 mod recovery;
 mod redrive;
+mod requests;
 mod scheduled;
 mod secrets;
 mod surplus;

@@ -22,7 +22,7 @@ const NEXT: &str = "whsec_dGhlIG5leHQgc2VjcmV0IG9mIGl0IGFsbA==";
 const TOKEN: &str = "token-that-nobody-may-see";
 
 /// A cluster of one node that can encrypt secrets, and a directory for files.
-async fn start_with_key() -> (Cluster, TempDir) {
+pub(super) async fn start_with_key() -> (Cluster, TempDir) {
     let files = tempfile::tempdir().unwrap();
     let key = files.path().join("key");
     fs::write(&key, "a key that is long enough for the tests").unwrap();
@@ -40,7 +40,12 @@ async fn start_with_key() -> (Cluster, TempDir) {
 }
 
 /// Publishes a message, and returns it as it was received.
-async fn deliver(client: &Client, topic: &TopicName, text: &str, endpoint: &Endpoint) -> Received {
+pub(super) async fn deliver(
+    client: &Client,
+    topic: &TopicName,
+    text: &str,
+    endpoint: &Endpoint,
+) -> Received {
     publish(
         client,
         vec![ProducerRecord::new(topic.clone(), text.to_owned())],

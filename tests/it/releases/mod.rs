@@ -3,6 +3,7 @@
 mod connectors;
 mod contracts;
 mod listings;
+mod message_ids;
 mod rolling_upgrade;
 mod samples;
 mod stored_data;

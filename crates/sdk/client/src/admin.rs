@@ -50,6 +50,7 @@ pub use crate::dead_letter::{
     DEAD_LETTER_ATTEMPTS_HEADER, DEAD_LETTER_OFFSET_HEADER, DEAD_LETTER_PARTITION_HEADER,
     DEAD_LETTER_PUBLISH_TIME_HEADER, DEAD_LETTER_REASON_HEADER, DEAD_LETTER_TOPIC_HEADER,
 };
+pub use crate::diagnostics::IdSuffix;
 pub use crate::diagnostics::{
     AttemptOutcome, CaptureTrace, ClusterSurvey, DeadLetters, DeliveryState, DeliveryStep,
     DeliveryStepKind, DeliveryTrace, FoundTraces, GroupLag, History, HistoryQuery, HistorySeries,

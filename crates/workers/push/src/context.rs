@@ -8,7 +8,7 @@ use flotilla_types::WorkName;
 use flotilla_worker::Clock;
 use tokio::sync::watch;
 
-use crate::progress::Origin;
+use crate::progress::{FormerIds, Origin};
 
 pub(crate) type OwnedSubscription = DetailedSubscription;
 
@@ -23,6 +23,8 @@ pub(crate) struct Context {
     pub(crate) client: Client,
     /// The subscription with the latest decision about the rights of its owner.
     pub(crate) access: watch::Receiver<OwnedSubscription>,
+    /// The messages whose ids have no suffix. `None` until all nodes are upgraded: then none has one.
+    pub(crate) former_ids: Option<FormerIds>,
     pub(crate) outbound: OutboundClient,
     pub(crate) tracer: Option<Tracer>,
     pub(crate) clock: Clock,

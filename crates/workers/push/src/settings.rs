@@ -32,6 +32,8 @@ pub(crate) enum Update {
     /// Another subscription has the name now.
     Recreated,
     OtherOwner,
+    /// All nodes support unique ids now.
+    Upgraded,
 }
 
 impl Settings {
@@ -41,13 +43,7 @@ impl Settings {
         updates: watch::Receiver<OwnedSubscription>,
         recipients: Recipients,
     ) -> Self {
-        let recipient = Recipient {
-            config: owned.work.config.clone(),
-            signing_secrets: Vec::new(),
-            bearer_token: None,
-            access_tokens: None,
-            client: None,
-        };
+        let recipient = Recipient::without_secrets(owned.work.config.clone());
         Self {
             updates,
             subscription: owned.work,
@@ -101,6 +97,9 @@ impl Settings {
         if owned.owner.principal != self.owner {
             return Update::OtherOwner;
         }
+        if owned.details.has_unique_ids && !self.details.has_unique_ids {
+            return Update::Upgraded;
+        }
         self.subscription = owned.work;
         self.details = owned.details;
         self.refusal = owned.owner.refusal;
@@ -115,7 +114,9 @@ impl Settings {
             report.note_problem(refusal.clone());
             return false;
         }
-        let recipient = self.recipients.read(&self.subscription.config);
+        let recipient = self
+            .recipients
+            .read(&self.subscription.config, &self.details.endpoint);
         let filter = self.load_filter();
         match (recipient, &filter) {
             (Ok(recipient), Ok(_)) => {

@@ -111,6 +111,19 @@ impl Push {
         let owned = assignment.config.borrow().clone();
         let subscription = &owned.work;
         let name = subscription.name.clone();
+        let owner = assignment.ownership.producer_owner();
+        let place = JournalPlace {
+            topic: progress_topic(&name),
+            partition: PartitionIndex::new(0),
+            incarnation: Incarnation(subscription.created_at),
+        };
+        let mut progress =
+            Progress::take_over(self.client.clone(), place, owner, subscription).await?;
+        if owned.details.has_unique_ids {
+            progress
+                .begin_unique_ids(&self.client, &subscription.topic)
+                .await?;
+        }
         let context = Context {
             node_client: self.client.clone(),
             client: match owned.owner.principal.clone() {
@@ -118,6 +131,7 @@ impl Push {
                 None => self.client.clone(),
             },
             access: assignment.config.clone(),
+            former_ids: progress.ledger().former_ids.clone(),
             outbound: self.config.outbound.clone(),
             tracer: self.config.tracer.clone(),
             clock: Arc::clone(&self.config.clock),
@@ -130,13 +144,6 @@ impl Push {
             directory: self.config.secrets_directory.clone(),
             keys: self.config.secret_keys.clone(),
         };
-        let owner = assignment.ownership.producer_owner();
-        let place = JournalPlace {
-            topic: progress_topic(&name),
-            partition: PartitionIndex::new(0),
-            incarnation: Incarnation(subscription.created_at),
-        };
-        let progress = Progress::take_over(self.client.clone(), place, owner, subscription).await?;
         let report = Report::new(
             Arc::clone(&assignment.ownership),
             self.config.node,

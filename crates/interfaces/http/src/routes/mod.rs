@@ -118,6 +118,7 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(tail::tail))
         .routes(routes!(trace::by_id))
         .routes(routes!(trace::by_position))
+        .routes(routes!(trace::by_assigned_id))
         .routes(routes!(topics::list, topics::create))
         .routes(routes!(topics::describe, topics::change, topics::delete))
         .routes(routes!(replicas::set_factor))

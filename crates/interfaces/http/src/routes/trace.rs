@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::Json;
 use flotilla_api_json::{MessageTraceBody, SearchedBody};
-use flotilla_client::admin::{MessagePosition, MessageSearch};
+use flotilla_client::admin::{IdSuffix, MessagePosition, MessageSearch};
 use flotilla_client::{Offset, PartitionIndex, PartitionName};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -108,6 +108,47 @@ pub(crate) async fn by_position(
     let trace = caller.client.admin().trace(&position).await?;
     Ok(Json(TracesBody {
         messages: vec![MessageTraceBody::from(&trace)],
+        searched: None,
+    }))
+}
+
+/// Show the history of a message by the id that a subscription has given to it.
+///
+/// The path ends with the value of `X-KB-MessageID`, for a message whose publisher has set no id.
+#[utoipa::path(
+    get,
+    operation_id = "trace_by_assigned_id",
+    path = "/v1/trace/{topic}/{partition}/{offset}/{suffix}",
+    tag = "records",
+    params(
+        ("topic" = String, Path, description = "Name of the topic", max_length = 249, pattern = "^[A-Za-z0-9._-]+$"),
+        ("partition" = u32, Path, description = "Number of the partition"),
+        ("offset" = u64, Path, description = "Offset of the message"),
+        ("suffix" = String, Path, description = "The last part of the id", max_length = 42, pattern = "^[0-9a-f-]+$"),
+    ),
+    responses(
+        (status = 200, description = "The message, even if its topic has deleted it", body = TracesBody),
+        (status = "default", description = "Error. With `OFFSET_OUT_OF_RANGE`, the id belongs to an earlier topic of this \
+            name, or the message was lost", body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn by_assigned_id(
+    Caller(caller): Caller,
+    InPath((topic, partition, offset, suffix)): InPath<(String, u32, u64, String)>,
+) -> Result<Json<TracesBody>, Problem> {
+    let topic = topic_name(&topic)?;
+    let suffix = IdSuffix::parse(&suffix).ok_or_else(|| {
+        Problem::invalid("the id has an invalid suffix: copy the whole value of X-KB-MessageID")
+    })?;
+    let search = MessageSearch {
+        message_id: format!("{topic}/{partition}/{offset}/{suffix}"),
+        topic: Some(topic),
+        age_max: Duration::ZERO,
+        time_limit: SEARCH_TIMEOUT,
+    };
+    let found = caller.client.admin().trace_by_id(&search, |_| {}).await?;
+    Ok(Json(TracesBody {
+        messages: found.messages.iter().map(MessageTraceBody::from).collect(),
         searched: None,
     }))
 }

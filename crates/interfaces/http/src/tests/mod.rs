@@ -188,6 +188,7 @@ const OPERATIONS: &[&str] = &[
     "get /v1/topics/{topic}/tail",
     "get /v1/trace/{message_id}",
     "get /v1/trace/{topic}/{partition}/{offset}",
+    "get /v1/trace/{topic}/{partition}/{offset}/{suffix}",
     "patch /v1/access/rules",
     "patch /v1/connectors/{name}",
     "patch /v1/quotas/{principal}",

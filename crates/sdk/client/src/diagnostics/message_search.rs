@@ -216,7 +216,7 @@ async fn scan(core: &Core, scan: &Scan, message_id: &str) -> Result<Scanned, Cli
 fn has_id(record: &ConsumerRecord, message_id: &str) -> bool {
     let mut headers = record.headers.iter();
     headers.any(|header| {
-        [MESSAGE_ID_HEADER, OUTBOX_ID_HEADER].contains(&header.key.as_str())
+        [MESSAGE_ID_HEADER, OUTBOX_ID_HEADER, "ce-id", "ce_id"].contains(&header.key.as_str())
             && header.value.as_deref() == Some(message_id.as_bytes())
     })
 }

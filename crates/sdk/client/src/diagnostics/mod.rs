@@ -1,10 +1,12 @@
 //! Surveys, history and traces: methods of [`Admin`](crate::Admin) that combine several calls and reads. The public
 //! module `admin` exports their types.
 
+mod assigned_id;
 mod capture_trace;
 mod delivery_trace;
 mod history;
 mod history_filter;
+mod id_suffix;
 mod message_position;
 mod message_search;
 mod service_trace;
@@ -17,6 +19,7 @@ pub use delivery_trace::{
     AttemptOutcome, DeliveryState, DeliveryStep, DeliveryStepKind, DeliveryTrace,
 };
 pub use history::{History, HistoryQuery, HistorySeries, HistoryValues, Trend};
+pub use id_suffix::IdSuffix;
 pub use message_position::MessagePosition;
 pub use message_search::{MessageSearch, Searched};
 pub use service_trace::{ServiceDeadLetter, ServiceMessageState, ServiceTrace};

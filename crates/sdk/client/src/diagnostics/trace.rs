@@ -1,12 +1,14 @@
 //! The history of a message: captured, published, delivered, dead-lettered and redriven.
 
+use std::collections::BTreeMap;
+
 use flotilla_protocol::{MESSAGE_ID_HEADER, OffsetSpec, scheduled_topic};
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName, WorkName};
 use futures::{StreamExt, stream};
 
 use super::message_search::origins;
 use super::{
-    CaptureTrace, DeliveryState, DeliveryTrace, MessagePosition, MessageSearch, Searched,
+    CaptureTrace, DeliveryState, DeliveryTrace, IdSuffix, MessagePosition, MessageSearch, Searched,
     ServiceTrace,
 };
 use crate::administration::Admin;
@@ -80,17 +82,15 @@ pub struct FoundTraces {
 }
 
 impl MessagePosition {
-    /// Reads `TOPIC/PARTITION/OFFSET`, with or without the `/eEPOCH` of a recovered cluster. `None` if the text has another form.
+    /// Reads `TOPIC/PARTITION/OFFSET`, with or without an [`IdSuffix`], which gives the timestamp. `None` if the text has another form.
     pub fn parse(text: &str) -> Option<Self> {
         let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         let mut parts = text.split('/');
         let (topic, partition, offset) = (parts.next()?, parts.next()?, parts.next()?);
-        let mut parts = parts.peekable();
-        parts.next_if(|epoch| {
-            epoch
-                .strip_prefix('e')
-                .is_some_and(|epoch| epoch.parse::<u64>().is_ok())
-        });
+        let published_at = match parts.next() {
+            Some(suffix) => Some(IdSuffix::parse(suffix)?.timestamp),
+            None => None,
+        };
         if parts.next().is_some() || !is_number(partition) || !is_number(offset) {
             return None;
         }
@@ -99,7 +99,7 @@ impl MessagePosition {
         Some(Self {
             source: PartitionName::new(topic, partition),
             offset: Offset::new(offset.parse().ok()?),
-            published_at: None,
+            published_at,
         })
     }
 }
@@ -123,13 +123,29 @@ impl Admin {
         }
     }
 
-    /// Finds the messages with an id, and traces them. `progress` is called while the search continues.
+    /// Finds the messages with an id, and traces them. It can also be an id that a subscription has given to a message.
+    /// `progress` is called while the search continues.
     pub async fn trace_by_id(
         &self,
         search: &MessageSearch,
         progress: impl FnMut(&Searched),
     ) -> Result<FoundTraces, ClientError> {
+        let assigned = self.trace_assigned_id(search).await;
+        if let Ok(Some(message)) = assigned {
+            let searched = Searched {
+                since: (self.core().config.clock)(),
+                topics: 1,
+                records: 1,
+                failed: BTreeMap::new(),
+            };
+            let messages = vec![message];
+            return Ok(FoundTraces { messages, searched });
+        }
+        // A publisher can have used such an id for a message of its own.
         let (found, searched) = self.find_messages(search, progress).await?;
+        if found.is_empty() {
+            assigned?;
+        }
         let mut messages = Vec::new();
         for origin in origins(&found) {
             let record = self.find_record(&origin).await.unwrap_or_default();
@@ -141,7 +157,7 @@ impl Admin {
     }
 
     /// `None` if the record was deleted.
-    async fn find_record(
+    pub(super) async fn find_record(
         &self,
         position: &MessagePosition,
     ) -> Result<Option<ConsumerRecord>, ClientError> {

@@ -21,7 +21,7 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 pub struct TraceArgs {
     /// Message id, or TOPIC/PARTITION/OFFSET
     ///
-    /// This is the value of X-KB-MessageID in the requests to endpoints. Message ids are the header `message-id` of a record.
+    /// This is the value of X-KB-MessageID or webhook-id in the requests to endpoints. Message ids are the header `message-id` of a record.
     #[arg(value_name = "MESSAGE")]
     message: String,
     /// Search only this topic for the message id
@@ -35,8 +35,9 @@ pub struct TraceArgs {
 pub(crate) async fn run(args: TraceArgs, context: Context<'_>) -> Result<Exit, CommandError> {
     let Context { global, output, .. } = context;
     let admin = global.admin().await?;
-    // With a topic, any text is a message id.
-    let position = MessagePosition::parse(&args.message).filter(|_| args.topic.is_none());
+    // With a topic, any text is a message id. One with a suffix names a message, even if another one has its position now.
+    let position = MessagePosition::parse(&args.message);
+    let position = position.filter(|found| args.topic.is_none() && found.published_at.is_none());
     if let Some(position) = position {
         let trace = admin.trace(&position).await;
         let trace = trace.map_err(CommandError::cluster(format!("trace {}", args.message)))?;

@@ -81,7 +81,9 @@ impl Attempts {
             let record = traced
                 .as_ref()
                 .map_or(&*message.record, |traced| &traced.record);
-            let ended = recipient.deliver(&outbound, record, attempt).await;
+            let ended = recipient
+                .deliver(&outbound, record, message.id_suffix, attempt)
+                .await;
             if let Some(traced) = traced {
                 traced.finish(&ended);
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flotilla_client::ConsumerRecord;
+use flotilla_client::admin::IdSuffix;
 use flotilla_net::memory::{Lease, budget};
 
 use crate::progress::MessagePlace;
@@ -18,6 +19,8 @@ const STEP_BYTES: usize = 16 << 10;
 #[derive(Clone, Debug)]
 pub(crate) struct Message {
     pub(crate) record: Arc<ConsumerRecord>,
+    /// `None` if the message keeps the id that the first release gave it.
+    pub(crate) id_suffix: Option<IdSuffix>,
     /// How often the message was redriven from the dead-letter topic.
     pub(crate) redrives: u32,
 }

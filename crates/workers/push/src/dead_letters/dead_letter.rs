@@ -3,7 +3,7 @@
 use flotilla_client::admin::{
     DEAD_LETTER_ATTEMPTS_HEADER as ATTEMPTS, DEAD_LETTER_OFFSET_HEADER as OFFSET,
     DEAD_LETTER_PARTITION_HEADER as PARTITION, DEAD_LETTER_PUBLISH_TIME_HEADER as PUBLISH_TIME_MS,
-    DEAD_LETTER_REASON_HEADER as REASON, DEAD_LETTER_TOPIC_HEADER as TOPIC,
+    DEAD_LETTER_REASON_HEADER as REASON, DEAD_LETTER_TOPIC_HEADER as TOPIC, IdSuffix,
 };
 use flotilla_client::{
     ConsumerRecord, Header, MESSAGE_ID_HEADER, Offset, PartitionIndex, ProducerRecord, Publication,
@@ -21,11 +21,13 @@ const RESPONSE: &str = "dead-letter-answer";
 const FIRST_ATTEMPT_MS: &str = "dead-letter-first-attempt-ms";
 const LAST_ATTEMPT_MS: &str = "dead-letter-last-attempt-ms";
 const REDRIVES: &str = "dead-letter-redrives";
+const ID_SUFFIX: &str = "dead-letter-id-suffix";
 
 /// The first of the added headers. `true` if the original message has no message id. The dead letter has one of its own.
 const NO_ID: &str = "dead-letter-without-message-id";
 /// The headers that a redrive needs.
-const NECESSARY: [&str; 7] = [
+const NECESSARY: [&str; 8] = [
+    ID_SUFFIX,
     TOPIC,
     PARTITION,
     OFFSET,
@@ -85,6 +87,20 @@ pub(crate) fn write(
         headers: record.headers.iter().cloned().chain(facts).collect(),
         timestamp: None,
     }
+}
+
+/// Lets a redrive send the message with the same ids, even if its topic was created again meanwhile.
+pub(crate) fn with_id_suffix(letter: ProducerRecord, suffix: Option<IdSuffix>) -> ProducerRecord {
+    match suffix {
+        Some(suffix) => letter.header(ID_SUFFIX, suffix.to_string()),
+        None => letter,
+    }
+}
+
+pub(crate) fn id_suffix(letter: &ConsumerRecord) -> Option<IdSuffix> {
+    let added = &letter.headers[added_from(&letter.headers)?..];
+    let header = added.iter().find(|header| header.key == ID_SUFFIX)?;
+    IdSuffix::parse(str::from_utf8(header.value.as_ref()?).ok()?)
 }
 
 /// Makes room in a dead letter that its topic has refused, if a higher limit of the topic did not suffice: first without the

@@ -75,6 +75,7 @@ impl DeadLetters {
         let (topic, now) = (&self.context.dead_letters, self.context.now());
         let (place, record) = (operation.place(), &message.record);
         let letter = dead_letter::write(topic, record, message.redrives, open, ended, now);
+        let letter = dead_letter::with_id_suffix(letter, message.id_suffix);
         // The id prevents a duplicate dead letter if a successor repeats the last attempt.
         let id = format!(
             "{:?}/{}/{}/{}/{}",

@@ -49,6 +49,8 @@ impl Delivery {
             Update::Recreated => return ControlFlow::Break(Exit::Recreated),
             // The next delivery reads with the identity of the new owner.
             Update::OtherOwner => return ControlFlow::Break(Exit::Stopped),
+            // The next delivery stores which messages keep their ids.
+            Update::Upgraded => return ControlFlow::Break(Exit::Stopped),
         }
         let config = &self.settings.subscription().config;
         let is_other_order = config.ordering != ordering;

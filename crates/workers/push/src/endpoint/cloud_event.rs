@@ -4,16 +4,22 @@
 //! `ce-type`, as in the HTTP binding. Missing attributes are derived from the record.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
 use flotilla_client::ConsumerRecord;
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode, utf8_percent_encode};
 
-use super::attributes::{message_id, rfc_3339};
+use super::attributes::rfc_3339;
+use super::content_type::{CONTENT_TYPE, content_type};
 
 const HTTP_PREFIX: &str = "ce-";
 const KAFKA_PREFIX: &str = "ce_";
 /// The HTTP header `Content-Type` takes the place of this attribute.
-const CONTENT_TYPE: &str = "datacontenttype";
+const DATA_CONTENT_TYPE: &str = "datacontenttype";
+/// The beginning of the media types of the structured and the batched mode.
+const STRUCTURED: &[u8] = b"application/cloudevents";
+/// Earlier versions of the specification require spaces and double quotes to be encoded, and the present one allows it.
+const ENCODED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'%');
+const WITH_SPACES: &AsciiSet = &CONTROLS.add(b' ');
 /// Type of events whose publisher has not set one.
 const TYPE: &str = "flotilla.message";
 
@@ -27,10 +33,29 @@ pub(crate) fn attribute_of(header: &str) -> Option<String> {
     is_valid.then(|| name.to_owned())
 }
 
-pub(crate) fn headers(record: &ConsumerRecord) -> Vec<(String, Vec<u8>)> {
-    let id = message_id(record);
+/// The attributes, and `Content-Type`. An event in the structured mode has its attributes in its body, and gets none that could
+/// contradict them.
+pub(crate) fn headers(record: &ConsumerRecord, id: &[u8]) -> Vec<(String, Vec<u8>)> {
+    let of_record = content_type(record);
+    let start = of_record.get(..STRUCTURED.len());
+    if start.is_some_and(|start| start.eq_ignore_ascii_case(STRUCTURED)) {
+        return vec![(CONTENT_TYPE.to_owned(), of_record.to_vec())];
+    }
+    let mut attributes = attributes(record, id);
+    let of_event = attributes.remove(DATA_CONTENT_TYPE);
+    let of_event = of_event.filter(|value| !value.is_empty());
+    let media_type = of_event.map_or_else(|| of_record.to_vec(), |value| decode(&value));
+    let attributes = attributes.into_iter();
+    attributes
+        .map(|(name, value)| (format!("{HTTP_PREFIX}{name}"), value))
+        .chain([(CONTENT_TYPE.to_owned(), media_type)])
+        .collect()
+}
+
+/// With encoded values.
+fn attributes(record: &ConsumerRecord, id: &[u8]) -> BTreeMap<String, Vec<u8>> {
     let mut attributes = BTreeMap::from([
-        ("id".to_owned(), encode(&id)),
+        ("id".to_owned(), encode(id)),
         (
             "source".to_owned(),
             encode(format!("/topics/{}", record.topic).as_bytes()),
@@ -49,36 +74,52 @@ pub(crate) fn headers(record: &ConsumerRecord) -> Vec<(String, Vec<u8>)> {
         let Some((name, value)) = attribute_of(&header.key).zip(header.value.as_ref()) else {
             continue;
         };
-        // A value from the HTTP binding is already encoded.
+        // The attributes that have a default must not be empty.
+        if value.is_empty() && attributes.contains_key(&name) {
+            continue;
+        }
         let is_encoded = header.key.as_bytes().get(2) == Some(&b'-');
         let value = if is_encoded {
-            value.to_vec()
+            repair(value)
         } else {
             encode(value)
         };
         attributes.insert(name, value);
     }
-    attributes.remove(CONTENT_TYPE);
-    let attributes = attributes.into_iter();
     attributes
-        .map(|(name, value)| (format!("{HTTP_PREFIX}{name}"), value))
-        .collect()
 }
 
-/// Percent-encodes all characters that are not printable ASCII, and `%`. Earlier versions of the specification also
-/// require it for spaces and double quotes, and the present one allows it.
 fn encode(value: &[u8]) -> Vec<u8> {
-    let mut encoded = String::with_capacity(value.len());
+    encode_with(value, ENCODED)
+}
+
+/// A value from the HTTP binding stays as it is, with its quotes and escapes. Only what its sender should have encoded is
+/// encoded.
+fn repair(value: &[u8]) -> Vec<u8> {
+    let is_trimmed = value.trim_ascii().len() == value.len();
+    encode_with(value, if is_trimmed { CONTROLS } else { WITH_SPACES })
+}
+
+fn encode_with(value: &[u8], set: &'static AsciiSet) -> Vec<u8> {
     // Bytes that are not UTF-8 cannot be part of an attribute.
-    for byte in String::from_utf8_lossy(value).bytes() {
-        match byte {
-            b'%' | b'"' | ..=b' ' | 0x7f.. => {
-                write!(encoded, "%{byte:02X}").expect("invariant: writing to a string cannot fail");
-            }
-            _ => encoded.push(char::from(byte)),
-        }
+    let text = String::from_utf8_lossy(value);
+    utf8_percent_encode(&text, set).to_string().into_bytes()
+}
+
+/// The HTTP binding allows a value to be a quoted string.
+fn decode(value: &[u8]) -> Vec<u8> {
+    let [b'"', quoted @ .., b'"'] = value else {
+        return percent_decode(value).collect();
+    };
+    let (mut bytes, mut unquoted) = (quoted.iter(), Vec::<u8>::new());
+    while let Some(byte) = bytes.next() {
+        unquoted.extend(if *byte == b'\\' {
+            bytes.next()
+        } else {
+            Some(byte)
+        });
     }
-    encoded.into_bytes()
+    percent_decode(&unquoted).collect()
 }
 
 #[cfg(test)]
@@ -101,7 +142,7 @@ mod tests {
             value: None,
             headers: given.collect(),
         };
-        let headers = headers(&record).into_iter();
+        let headers = headers(&record, b"order 7").into_iter();
         headers
             .map(|(name, value)| (name, String::from_utf8(value).unwrap()))
             .collect()
@@ -116,11 +157,12 @@ mod tests {
     #[test]
     fn an_event_has_all_required_attributes() {
         let expected = texts([
-            ("ce-id", "orders/2/7"),
+            ("ce-id", "order%207"),
             ("ce-source", "/topics/orders"),
             ("ce-specversion", "1.0"),
             ("ce-time", "2023-11-14T22:13:20.123Z"),
             ("ce-type", "flotilla.message"),
+            ("content-type", "application/octet-stream"),
         ]);
         assert_eq!(headers_of("", &[]), expected);
     }
@@ -130,10 +172,10 @@ mod tests {
         let headers = headers_of(
             "Euro € 😀",
             &[
-                ("message-id", "order 7"),
+                ("ce_source", ""),
                 ("ce_type", "com.example.order \"paid\" 100%"),
-                ("ce_datacontenttype", "text/plain"),
-                ("Ce-Subject", "a%20b"),
+                ("ce_datacontenttype", "text/xml; charset=\"utf-8\""),
+                ("Ce-Subject", "a%20b \"ë\""),
                 ("ce_not-valid", "x"),
                 ("region", "eu"),
             ],
@@ -143,10 +185,26 @@ mod tests {
             ("ce-partitionkey", "Euro%20%E2%82%AC%20%F0%9F%98%80"),
             ("ce-source", "/topics/orders"),
             ("ce-specversion", "1.0"),
-            ("ce-subject", "a%20b"),
+            ("ce-subject", "a%20b \"%C3%AB\""),
             ("ce-time", "2023-11-14T22:13:20.123Z"),
             ("ce-type", "com.example.order%20%22paid%22%20100%25"),
+            ("content-type", "text/xml; charset=\"utf-8\""),
         ]);
         assert_eq!(headers, expected);
+    }
+
+    #[test]
+    fn quoted_content_type_is_decoded() {
+        let headers = headers_of("", &[("ce-datacontenttype", r#""text/xml; a=\"%41\"""#)]);
+        assert_eq!(headers["content-type"], r#"text/xml; a="A""#);
+    }
+
+    #[test]
+    fn structured_event_gets_no_attributes() {
+        let given = [(
+            "content-type",
+            "Application/CloudEvents+json; charset=utf-8",
+        )];
+        assert_eq!(headers_of("key", &given), texts(given));
     }
 }

@@ -3,14 +3,18 @@
 mod access_token;
 mod attributes;
 mod cloud_event;
+mod content_type;
+mod forwarding;
 mod header_encoding;
+mod headers;
 mod outcome;
 mod recipient;
 mod recipients;
+mod response;
 mod secret;
 mod signature;
+mod token_request;
 
-pub(crate) use self::attributes::add_epoch;
 pub(crate) use self::attributes::rfc_3339;
 pub(crate) use self::outcome::{Ended, Health, Verdict};
 pub(crate) use self::recipient::Recipient;

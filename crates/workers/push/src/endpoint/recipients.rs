@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use flotilla_client::{SubscriptionConfig, SubscriptionSecret};
+use flotilla_client::{EndpointOptions, SubscriptionConfig, SubscriptionSecret};
 use flotilla_net::{NamedPem, OutboundCertificates, OutboundClient, TlsError};
 use flotilla_types::ErrorChain;
 
-use super::access_token::{AccessTokens, TokenSource};
+use super::access_token::AccessTokens;
+use super::headers::HeaderRules;
 use super::recipient::Recipient;
-use super::secret::{SecretError, Secrets};
+use super::secret::{Secret, SecretError, Secrets};
+use super::token_request::TokenSource;
 
 /// Reads recipients. Keeps what can be used again while the configuration and the secrets are the same.
 pub(crate) struct Recipients {
@@ -26,6 +28,10 @@ pub(crate) enum RecipientError {
     Secret(#[from] SecretError),
     #[error("{}", ErrorChain(.0))]
     Certificate(#[from] TlsError),
+    #[error(
+        "the secret for the header {0} has a line break or another control character: remove it"
+    )]
+    Header(String),
 }
 
 impl Recipients {
@@ -42,6 +48,7 @@ impl Recipients {
     pub(crate) fn read(
         &mut self,
         config: &SubscriptionConfig,
+        options: &EndpointOptions,
     ) -> Result<Recipient, RecipientError> {
         let client = self.client(config)?;
         let secrets = &self.secrets;
@@ -50,21 +57,57 @@ impl Recipients {
                 url: url.clone(),
                 client_id: config.oauth_client_id.clone(),
                 client_secret: secrets.read("oauth_client_secret", client_secret)?,
+                authentication: options.oauth_client_auth,
                 scope: config.oauth_scope.clone(),
+                resource: options.oauth_resource.clone(),
+                audience: options.oauth_audience.clone(),
             }),
             _ => None,
         };
         let signing = config.signing_secrets.iter();
         let signing = signing.map(|secret| secrets.read("signing_secrets", secret));
-        let bearer_token = config.bearer_token.as_ref();
-        let bearer_token = bearer_token.map(|token| secrets.read("bearer_token", token));
         Ok(Recipient {
             access_tokens: source.map(|source| (source, Arc::clone(&self.access_tokens))),
-            signing_secrets: signing.collect::<Result<_, _>>()?,
-            bearer_token: bearer_token.transpose()?,
+            headers: HeaderRules {
+                format: config.format,
+                encoding: options.header_encoding,
+                signing_secrets: signing.collect::<Result<_, _>>()?,
+                fixed: self.fixed_headers(config, options)?,
+            },
             client,
             config: config.clone(),
         })
+    }
+
+    fn fixed_headers(
+        &self,
+        config: &SubscriptionConfig,
+        options: &EndpointOptions,
+    ) -> Result<Vec<(String, Secret)>, RecipientError> {
+        let mut headers = Vec::new();
+        for header in &options.headers {
+            headers.push((
+                header.name.clone(),
+                self.secrets.read("headers", &header.value)?,
+            ));
+        }
+        if let Some(token) = &config.bearer_token {
+            let token = self.secrets.read("bearer_token", token)?;
+            let value = Secret::new(format!("Bearer {}", token.reveal()));
+            headers.push(("Authorization".to_owned(), value));
+        }
+        if let (Some(user), Some(password)) = (&options.basic_user, &options.basic_password) {
+            let password = self.secrets.read("basic_password", password)?;
+            headers.push((
+                "Authorization".to_owned(),
+                Secret::basic(user, password.reveal()),
+            ));
+        }
+        let is_invalid = |value: &Secret| value.reveal().contains(char::is_control);
+        match headers.iter().find(|(_, value)| is_invalid(value)) {
+            Some((name, _)) => Err(RecipientError::Header(name.clone())),
+            None => Ok(headers),
+        }
     }
 
     /// A client with the certificates of the subscription, if it has some. A changed certificate gets new connections.

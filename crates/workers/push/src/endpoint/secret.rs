@@ -3,6 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use flotilla_client::SubscriptionSecret;
 use flotilla_secrets::{SecretKeys, read_secret_file, read_secret_variable, subscription_place};
 use flotilla_types::WorkName;
@@ -65,6 +67,14 @@ impl Secrets {
 impl Secret {
     pub(crate) fn new(text: String) -> Self {
         Self(text)
+    }
+
+    /// The value of `Authorization` for Basic authentication (RFC 7617).
+    pub(crate) fn basic(user: &str, password: &str) -> Self {
+        Self(format!(
+            "Basic {}",
+            STANDARD.encode(format!("{user}:{password}"))
+        ))
     }
 
     pub(crate) fn reveal(&self) -> &str {

@@ -3,29 +3,20 @@
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use flotilla_secrets::signing_key;
 
 use super::secret::Secret;
-
-/// Prefix of secrets in the Standard Webhooks format.
-const SECRET_PREFIX: &str = "whsec_";
 
 /// The value of `webhook-signature`: one signature for each secret.
 pub(crate) fn sign(secrets: &[Secret], id: &str, timestamp_s: i64, body: &[u8]) -> String {
     let signatures = secrets.iter().map(|secret| {
-        let key = hmac::Key::new(hmac::HMAC_SHA256, &key_bytes(secret.reveal()));
+        let key = hmac::Key::new(hmac::HMAC_SHA256, &signing_key(secret.reveal()));
         let mut context = hmac::Context::with_key(&key);
         context.update(format!("{id}.{timestamp_s}.").as_bytes());
         context.update(body);
         format!("v1,{}", STANDARD.encode(context.sign()))
     });
     signatures.collect::<Vec<_>>().join(" ")
-}
-
-/// Secrets that are not in the Standard Webhooks format are used as they are.
-fn key_bytes(secret: &str) -> Vec<u8> {
-    let encoded = secret.strip_prefix(SECRET_PREFIX);
-    let decoded = encoded.and_then(|encoded| STANDARD.decode(encoded).ok());
-    decoded.unwrap_or_else(|| secret.as_bytes().to_vec())
 }
 
 #[cfg(test)]

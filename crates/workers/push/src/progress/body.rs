@@ -10,6 +10,7 @@ use flotilla_worker::{Entry, Incarnation, Progress};
 
 use super::catch_up::CatchUp;
 use super::failing::Failing;
+use super::former_ids::FormerIds;
 use super::ledger::{Event, Ledger, MessagePlace, OpenMessage, Origin, Source, SourceProgress};
 use super::redrive_body::{
     LettersBody, RedriveBody, letters_body, read_letters, read_redrive, redrive_body,
@@ -38,6 +39,8 @@ struct SnapshotBody {
     letters: Vec<LettersBody>,
     #[n(9)]
     catch_up: Option<CatchUp>,
+    #[n(20)]
+    former_ids: Option<FormerIds>,
 }
 
 #[derive(Encode, Decode)]
@@ -81,6 +84,8 @@ enum EventBody {
     Hold(#[n(0)] PlaceBody),
     #[n(10)]
     CatchUp(#[n(0)] Option<CatchUp>),
+    #[n(20)]
+    FormerIds(#[n(0)] FormerIds),
 }
 
 #[derive(Encode, Decode)]
@@ -183,6 +188,7 @@ fn snapshot_body(incarnation: Incarnation, ledger: Ledger) -> SnapshotBody {
             .into_iter()
             .map(|(at_ms, ends)| mark_body(at_ms, ends))
             .collect(),
+        former_ids: ledger.former_ids,
         failing: ledger.failing.map(failing_body),
         catch_up: ledger.catch_up,
     }
@@ -203,6 +209,7 @@ fn read_snapshot(body: SnapshotBody) -> (Incarnation, Ledger) {
         letters: body.letters.into_iter().map(read_letters).collect(),
         last_request: body.last_request,
         marks: body.marks.into_iter().map(read_mark).collect(),
+        former_ids: body.former_ids,
         failing: body.failing.map(read_failing),
         catch_up: body.catch_up,
     };
@@ -236,6 +243,7 @@ fn event_body(event: Event) -> EventBody {
             topic: topic.get(),
         },
         Event::Mark(at_ms, ends) => EventBody::Mark(mark_body(at_ms, ends)),
+        Event::FormerIds(former) => EventBody::FormerIds(former),
         Event::Failing(failing) => EventBody::Failing(failing.map(failing_body)),
         Event::Hold(place) => EventBody::Hold(place_body(place)),
         Event::CatchUp(catch_up) => EventBody::CatchUp(catch_up),
@@ -275,6 +283,7 @@ fn read_event(event: EventBody) -> Event {
             let (at_ms, ends) = read_mark(mark);
             Event::Mark(at_ms, ends)
         }
+        EventBody::FormerIds(former) => Event::FormerIds(former),
         EventBody::Failing(failing) => Event::Failing(failing.map(read_failing)),
         EventBody::Hold(place) => Event::Hold(read_place(&place)),
         EventBody::CatchUp(catch_up) => Event::CatchUp(catch_up),
@@ -429,6 +438,7 @@ mod tests {
             },
             Event::StartRedrive(redrive),
             Event::Hold(place(true, 5)),
+            Event::FormerIds(FormerIds::default()),
             Event::Skip {
                 source: place(false, 0).source,
                 start: Offset::new(6),

@@ -16,6 +16,7 @@ use flotilla_types::{Offset, PartitionIndex, TopicId};
 
 use super::catch_up::CatchUp;
 use super::failing::Failing;
+use super::former_ids::FormerIds;
 use super::letters::{Letters, Ranges, Selections};
 
 /// Maximum number of marks. A mark records the end offsets of the partitions at one point in time.
@@ -121,6 +122,8 @@ pub(crate) struct Ledger {
     /// End offsets of the partitions by time, in milliseconds since 1970. Messages below these offsets are at
     /// least that old. Contains only partitions with unfinished messages.
     pub(crate) marks: BTreeMap<i64, BTreeMap<PartitionIndex, Offset>>,
+    /// Present once all nodes support unique ids.
+    pub(crate) former_ids: Option<FormerIds>,
     /// Present while no attempt succeeds.
     pub(crate) failing: Option<Failing>,
     /// Present while the messages of an outage are delivered.
@@ -154,6 +157,8 @@ pub(crate) enum Event {
     /// The origin refers to this topic from here on. Progress in an earlier topic of the same name is discarded.
     Follow(Origin, TopicId),
     Mark(i64, BTreeMap<PartitionIndex, Offset>),
+    /// All other messages have unique ids. The first release cannot read this event.
+    FormerIds(FormerIds),
     /// Attempts fail, or succeed again.
     Failing(Option<Failing>),
     /// The rate of attempts is limited, or not any more.
@@ -287,6 +292,7 @@ impl Ledger {
                     offsets -= ends.len();
                 }
             }
+            Event::FormerIds(former) => self.former_ids = Some(former.clone()),
             Event::Failing(failing) => self.failing.clone_from(failing),
             Event::CatchUp(catch_up) => self.catch_up = *catch_up,
         }

@@ -3,17 +3,19 @@
 mod body;
 mod catch_up;
 mod failing;
+mod former_ids;
 mod ledger;
 mod letters;
 mod lost_messages;
 mod redrive_body;
 
 use flotilla_client::admin::SubscriptionDescription;
-use flotilla_client::{Client, ClientError, ProducerOwner};
+use flotilla_client::{Client, ClientError, ProducerOwner, TopicName};
 use flotilla_worker::{Journal, JournalPlace};
 
 pub(crate) use self::catch_up::CatchUp;
 pub(crate) use self::failing::{FailedAttempt, Failing};
+pub(crate) use self::former_ids::FormerIds;
 pub(crate) use self::ledger::{
     Event, Ledger, MARKED_OFFSETS_MAX, MARKS_MAX, MessagePlace, OpenMessage, Origin, Redrive,
     Source, SourceProgress,
@@ -45,6 +47,34 @@ impl Progress {
             journal,
             completed: 0,
         })
+    }
+
+    /// Stores which messages keep their former ids, unless that is stored already. All nodes must be upgraded.
+    pub(crate) async fn begin_unique_ids(
+        &mut self,
+        client: &Client,
+        topic: &TopicName,
+    ) -> Result<(), ClientError> {
+        if self.ledger.former_ids.is_some() {
+            return Ok(());
+        }
+        let Some(&followed) = self.ledger.topics.get(&Origin::Topic) else {
+            // Nothing was delivered yet. A successor that finds any later event also finds this one.
+            self.change(Event::FormerIds(FormerIds::default()));
+            return Ok(());
+        };
+        let sources = self.ledger.sources.iter();
+        let sources = sources.filter(|(source, _)| source.origin == Origin::Topic);
+        let read = sources
+            .map(|(source, progress)| (source.partition, progress.next))
+            .collect();
+        let former = FormerIds::until_now(client, topic, followed, read).await?;
+        self.change(Event::FormerIds(former));
+        // Without the event, a successor would give a former id to a message that was sent with a suffix.
+        while !self.is_saved() {
+            self.save().await?;
+        }
+        Ok(())
     }
 
     pub(crate) fn ledger(&self) -> &Ledger {

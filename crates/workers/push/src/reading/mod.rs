@@ -9,9 +9,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_client::admin::TopicRecoveries;
+use flotilla_client::admin::{IdSuffix, TopicRecoveries};
 use flotilla_client::{
     ClientError, ConsumerRecord, DeliveryOrder, FetchedRecords, PartitionIndex, SubscriptionConfig,
+    TopicId,
 };
 use flotilla_net::memory::budget;
 
@@ -21,7 +22,6 @@ use self::sorting::{Found, Sorted, Sorting};
 use crate::backlog::{Backlog, Group, Message};
 use crate::context::Context;
 use crate::dead_letters::dead_letter;
-use crate::endpoint::add_epoch;
 use crate::limits::SUBSCRIPTION_OPEN_MAX;
 use crate::progress::{Event, Ledger, MessagePlace, Origin, Source};
 use crate::report::Report;
@@ -46,6 +46,8 @@ pub(crate) struct Reading {
     partitions: Option<u32>,
     /// Whether compaction removes messages from the topic.
     has_gaps: bool,
+    /// The topic that is read. `None` until the first survey.
+    topic: Option<TopicId>,
     recoveries: Arc<TopicRecoveries>,
 }
 
@@ -72,6 +74,7 @@ impl Reading {
             max_redrives: config.max_redrives,
             partitions: None,
             has_gaps: false,
+            topic: None,
             recoveries: Arc::default(),
         })
     }
@@ -84,22 +87,34 @@ impl Reading {
     pub(crate) fn note_survey(&mut self, survey: &Survey) {
         self.partitions = Some(survey.partitions);
         self.has_gaps = survey.has_gaps;
-        self.recoveries = Arc::clone(&survey.recoveries);
+        // A lower id comes from a node with outdated metadata.
+        if self.topic <= Some(survey.topic) {
+            self.topic = Some(survey.topic);
+            self.recoveries = Arc::clone(&survey.recoveries);
+            self.reader.follow(survey.topic);
+        }
     }
 
     /// The message that a record stands for.
-    pub(crate) fn message(&self, mut record: ConsumerRecord, origin: Origin) -> Message {
-        let (record, redrives) = match origin {
-            Origin::Topic => {
-                add_epoch(&mut record, &self.recoveries);
-                (record, 0)
-            }
-            Origin::DeadLetters => dead_letter::read(record),
+    pub(crate) fn message(&self, record: ConsumerRecord, origin: Origin) -> Message {
+        let (id_suffix, (record, redrives)) = match origin {
+            Origin::Topic => (self.id_suffix(&record), (record, 0)),
+            Origin::DeadLetters => (dead_letter::id_suffix(&record), dead_letter::read(record)),
         };
         Message {
             record: Arc::new(record),
+            id_suffix,
             redrives,
         }
+    }
+
+    /// A recovery from a lost majority assigns offsets again, so later messages always have a suffix.
+    fn id_suffix(&self, record: &ConsumerRecord) -> Option<IdSuffix> {
+        let (topic, partition, offset) = (self.topic?, record.partition, record.offset);
+        let recovery = self.recoveries.before(partition, offset);
+        let former = self.context.former_ids.as_ref();
+        let is_former = former.is_none_or(|former| former.contains(topic, partition, offset));
+        (!is_former || recovery > 0).then(|| IdSuffix::new(topic, record.timestamp, recovery))
     }
 
     /// Whether the read-ahead limits permit more messages, if `window` attempts can be in flight.

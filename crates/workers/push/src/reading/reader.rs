@@ -5,7 +5,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use flotilla_client::{
-    ClientError, Consumer, ConsumerConfig, ConsumerRecord, Offset, OffsetSpec, OutOfRange,
+    ClientError, Consumer, ConsumerConfig, ConsumerRecord, Offset, OffsetSpec, OutOfRange, TopicId,
     TopicName,
 };
 use flotilla_net::memory::budget;
@@ -23,6 +23,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct Reader {
     topic: (TopicName, Consumer),
+    /// Ids of messages contain it, so a later topic with the same name is read only after [`follow`](Self::follow).
+    topic_id: Option<TopicId>,
     dead_letters: (TopicName, Consumer),
     /// Each with the offset at which it is assigned to its consumer next.
     sources: BTreeMap<Source, Offset>,
@@ -52,9 +54,14 @@ impl Reader {
                 context.dead_letters.clone(),
                 context.node_client.consumer(config)?,
             ),
+            topic_id: None,
             sources: BTreeMap::new(),
             wanted_at: None,
         })
+    }
+
+    pub(crate) fn follow(&mut self, topic: TopicId) {
+        self.topic_id = Some(topic);
     }
 
     pub(crate) fn reads(&self, source: Source) -> bool {
@@ -64,8 +71,13 @@ impl Reader {
     pub(crate) fn start(&mut self, source: Source, next: Offset) {
         self.sources.insert(source, next);
         if self.wanted_at.is_some() {
+            let id = self.topic_id.filter(|_| source.origin == Origin::Topic);
             let (topic, consumer) = self.of(source.origin);
-            consumer.assign(topic, source.partition, OffsetSpec::Offset(next));
+            let (partition, start) = (source.partition, OffsetSpec::Offset(next));
+            match id {
+                Some(id) => consumer.assign_in((topic, id), partition, start),
+                None => consumer.assign(topic, partition, start),
+            }
         }
     }
 

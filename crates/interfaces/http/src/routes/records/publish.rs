@@ -28,6 +28,8 @@ const KEY: HeaderName = HeaderName::from_static("flotilla-key");
 const PARTITION: HeaderName = HeaderName::from_static("flotilla-partition");
 /// Prefix of request headers that become record headers. The rest of the name is the key.
 const RECORD_HEADER: &str = "flotilla-header-";
+/// Prefix of the attributes of a CloudEvent in the binary mode. They become record headers with the same name.
+const EVENT_ATTRIBUTE: &str = "ce-";
 /// Request headers that become record headers with the same name.
 const KEPT: [HeaderName; 3] = [
     header::CONTENT_TYPE,
@@ -69,8 +71,8 @@ impl PublishedBody {
 
 /// Publish one record.
 ///
-/// The body is the payload. It is stored without changes and can have any media type. `Content-Type`, `traceparent` and
-/// `tracestate` become headers of the record. The response is sent when a majority of the replicas have the record on
+/// The body is the payload. It is stored without changes and can have any media type. `Content-Type`, `traceparent`,
+/// `tracestate` and the `ce-` headers of a CloudEvent become headers of the record. The response is sent when a majority of the replicas have the record on
 /// disk. `max_record_bytes` of the topic limits the total size of payload, key and headers. A body with
 /// `Content-Encoding` gzip, deflate or zstd is decompressed.
 #[utoipa::path(
@@ -173,7 +175,13 @@ pub(crate) fn read_publication(
     let id = given.clone().unwrap_or_else(new_message_id);
     record = record.header(MESSAGE_ID_HEADER, id.clone().into_bytes());
     for (name, value) in headers {
-        let kept = KEPT.contains(name).then_some(name.as_str());
+        let is_attribute = name.as_str().starts_with(EVENT_ATTRIBUTE);
+        if is_attribute && headers.get_all(name).iter().any(|other| other != value) {
+            let detail =
+                format!("{name} is given with different values: an attribute of an event has one");
+            return Err(Problem::invalid(detail));
+        }
+        let kept = (is_attribute || KEPT.contains(name)).then_some(name.as_str());
         if let Some(name) = kept.or_else(|| name.as_str().strip_prefix(RECORD_HEADER)) {
             record = record.header(name, value.as_bytes().to_vec());
         }
