@@ -130,7 +130,7 @@ impl Admin {
         search: &MessageSearch,
         progress: impl FnMut(&Searched),
     ) -> Result<FoundTraces, ClientError> {
-        let assigned = self.trace_assigned_id(search).await;
+        let assigned = Box::pin(self.trace_assigned_id(search)).await;
         if let Ok(Some(message)) = assigned {
             let searched = Searched {
                 since: (self.core().config.clock)(),
