@@ -258,6 +258,10 @@ bench-cost: dev $(NODE_TARGET) ## Send a node the costliest filters, payloads an
 bench-failover: dev $(NODE_TARGET) ## Make one of two instances of a service unhealthy under load, and measure for how long calls fail, in 2 minutes
 	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(INTEGRATION) --ignored --nocapture failover_under_load
 
+.PHONY: bench-outage
+bench-outage: dev $(NODE_TARGET) ## Measure push with 1 % poison messages, and with an endpoint that answers 500 for 10 minutes, in 20 minutes (SECONDS=)
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_OUTAGE_SECONDS=$(or $(SECONDS),600) $(INTEGRATION) --ignored --nocapture outage_and_poison_messages
+
 .PHONY: test-clients
 test-clients: dev ## Build the examples in Go, Java, Node.js and Python, and run them with a node
 	@examples/languages/test $(BINARY)

@@ -107,7 +107,8 @@ impl Failures {
     async fn redrive(&mut self, count: usize) -> Result<f64> {
         let (name, endpoint) = (
             WorkName::parse("redriven")?,
-            Endpoint::start(|_| Reply::Status(500)).await,
+            Endpoint::start(|_| Reply::With(500, "x-kb-disposition", "dead-letter".to_owned()))
+                .await,
         );
         let topic = self.subscribe(&name, &endpoint, 1).await?;
         publish(&self.client, &topic, count).await?;

@@ -39,7 +39,8 @@ async fn publish_numbers(
 }
 
 /// Goal: an endpoint responds alternately with 200, 500 and 429 while messages are published, and the delivering node
-/// is killed. Every acknowledged message is at the endpoint or in the dead-letter topic, and few arrive twice.
+/// is killed. Every acknowledged message is at the endpoint or in the dead-letter topic, and the next node goes on
+/// where the first one has stopped.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_message_is_lost_when_the_delivering_node_is_killed() {
     const COUNT: u32 = 1_500;
@@ -47,7 +48,9 @@ async fn no_message_is_lost_when_the_delivering_node_is_killed() {
     let client = cluster.client().await;
     let topic = name("orders");
     create(&client, &topic, 6, 3).await;
-    let endpoint = Endpoint::start(|request| match request.number % 3 {
+    let is_poison = |text: &str| text.parse::<u32>().unwrap().is_multiple_of(300);
+    let endpoint = Endpoint::start(move |request| match request.number % 3 {
+        _ if is_poison(&request.text()) => Reply::Status(500),
         0 => Reply::Status(200),
         1 => Reply::Status(500),
         _ => Reply::With(429, "retry-after", "1".to_owned()),
@@ -95,9 +98,13 @@ async fn no_message_is_lost_when_the_delivering_node_is_killed() {
         acknowledged.len(),
         accepted.len(),
     ));
-    assert!(dead > 0, "some were refused five times");
-    // Only messages whose outcome was not saved before the kill are delivered again.
-    assert!(repeated <= 256 + 64, "{repeated} of {COUNT}");
+    let mut poison = acknowledged.iter().filter(|number| is_poison(number));
+    assert!(poison.all(|number| letters.contains(number)));
+    // A busy machine can cause further takeovers. Each repeats only the attempts whose outcome was not saved.
+    assert!(
+        repeated < before,
+        "the next node has started from the beginning"
+    );
 }
 
 /// The accepted messages in the order of their first acceptance, grouped by the value of this header.

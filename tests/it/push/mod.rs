@@ -4,6 +4,8 @@ mod control;
 pub(crate) mod delivery;
 mod faults;
 mod filter_cost;
+mod outage_figures;
+mod outages;
 mod parking;
 mod policies;
 mod receiver;

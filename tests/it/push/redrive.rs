@@ -31,7 +31,8 @@ async fn filtered_redrive_delivers_only_matching_dead_letters() {
     create(&client, &topic, 1, 3).await;
     let refuse = |request: &Received| {
         let is_bug = request.body.starts_with(b"bug");
-        Reply::Status(if is_bug { 500 } else { 409 })
+        let status = if is_bug { 500 } else { 409 };
+        Reply::With(status, "x-kb-disposition", "dead-letter".to_owned())
     };
     let endpoint = Endpoint::start(refuse).await;
     let new = subscription("billing", &topic, &endpoint, &[("max_attempts", "1")]);

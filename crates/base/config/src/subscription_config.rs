@@ -26,7 +26,8 @@ pub struct SubscriptionConfig {
     pub filter: Option<String>,
     /// `format`: headers of the requests. `plain`, or `cloudevents` for the attributes of CloudEvents too; default `plain`.
     pub format: MessageFormat,
-    /// `max_attempts`: attempts after which a message goes to the dead-letter topic. 1 to 1,000; default 10.
+    /// `max_attempts`: attempts after which a message goes to the dead-letter topic. 1 to 1,000; default 10. Fixed pauses are
+    /// shortened or extended to match it.
     pub max_attempts: u32,
     /// `max_in_flight`: requests to the endpoint that are open at a time. 1 to 1,024; default 64.
     pub max_in_flight: u32,
@@ -52,7 +53,7 @@ pub struct SubscriptionConfig {
     /// `paused`: nothing is delivered. `true` or `false`; default `false`.
     pub is_paused: bool,
     /// `retry_delays_ms`: fixed pauses before the retries, with commas between, instead of the exponential
-    /// ones. Their number plus one replaces `max_attempts`. `off` or milliseconds; default `off`.
+    /// ones. `max_attempts` becomes their number plus one. `off` or milliseconds; default `off`.
     pub retry_delays: Vec<Duration>,
     /// `retry_policy`: sets `max_attempts`, `backoff_min_ms`, `backoff_max_ms` and `retry_delays_ms`, unless they are
     /// set too. `kbroker` or `standard-webhooks`; default `kbroker`.
@@ -102,6 +103,8 @@ pub enum SubscriptionConfigError {
     Backoff { min_ms: u128, max_ms: u128 },
 }
 
+const MAX_ATTEMPTS: &str = "max_attempts";
+const RETRY_DELAYS: &str = "retry_delays_ms";
 const RETRY_POLICY: &str = "retry_policy";
 
 key_table! {
@@ -113,7 +116,7 @@ key_table! {
     "endpoint" => endpoint = String::new(), values::URL;
     "filter" => filter = None, values::FILTER_OR_OFF;
     "format" => format = MessageFormat::default(), values::FORMAT;
-    "max_attempts" => max_attempts = 10, values::ATTEMPT_COUNT;
+    MAX_ATTEMPTS => max_attempts = 10, values::ATTEMPT_COUNT;
     "max_in_flight" => max_in_flight = 64, values::IN_FLIGHT_COUNT;
     "max_per_second" => max_per_second = None, values::RATE_OR_OFF;
     "max_redrives" => max_redrives = 10, values::ATTEMPT_COUNT;
@@ -124,7 +127,7 @@ key_table! {
     "ordering" => ordering = DeliveryOrder::None, values::ORDERING;
     "pause_after_ms" => pause_after = Some(Duration::from_secs(5 * 24 * 60 * 60)), values::PAUSE_AFTER_OR_OFF;
     "paused" => is_paused = false, BOOLEAN;
-    "retry_delays_ms" => retry_delays = Vec::new(), values::RETRY_DELAYS;
+    RETRY_DELAYS => retry_delays = Vec::new(), values::RETRY_DELAYS;
     RETRY_POLICY => retry_policy = RetryPolicy::default(), values::POLICY;
     "signing_secrets" => signing_secrets = Vec::new(), values::SECRETS;
     "tls_ca" => tls_ca = None, values::PEM_OR_OFF;
@@ -152,6 +155,9 @@ impl SubscriptionConfig {
             set.into_iter().partition(|(key, _)| *key == RETRY_POLICY);
         let (resets_policy, reset): (Vec<_>, Vec<_>) =
             reset.into_iter().partition(|key| *key == RETRY_POLICY);
+        let is_named =
+            |name: &'a str| reset.contains(&name) || set.iter().any(|(key, _)| *key == name);
+        let (names_attempts, names_delays) = (is_named(MAX_ATTEMPTS), is_named(RETRY_DELAYS));
         let mut config = self.clone();
         if !resets_policy.is_empty() {
             config.set_retry_policy(RetryPolicy::default());
@@ -168,7 +174,29 @@ impl SubscriptionConfig {
         for (key, value) in set {
             config.set(key, value)?;
         }
+        if names_attempts && !names_delays {
+            config.fit_retry_delays(self.max_attempts);
+        }
+        if !config.retry_delays.is_empty() {
+            config.max_attempts = config.attempts_max();
+        } else if !self.retry_delays.is_empty() && !names_attempts {
+            config.max_attempts = Self::default().max_attempts;
+        }
         config.checked()
+    }
+
+    /// Gives fixed pauses the number that `max_attempts` needs. Missing ones are those of the policy, or repeat the last one.
+    fn fit_retry_delays(&mut self, attempts_before: u32) {
+        let of_policy = self.retry_policy.retry_delays();
+        // A single attempt has left no pause of the policy.
+        let is_fixed = !self.retry_delays.is_empty() || attempts_before == 1;
+        if is_fixed && of_policy.starts_with(&self.retry_delays) {
+            self.retry_delays = of_policy;
+        }
+        if let Some(&last) = self.retry_delays.last() {
+            let count = self.max_attempts.saturating_sub(1);
+            self.retry_delays.resize(count as usize, last);
+        }
     }
 
     fn checked(self) -> Result<Self, SubscriptionConfigError> {
@@ -217,6 +245,10 @@ impl SubscriptionConfig {
     pub fn changed_entries(&self) -> Vec<(&'static str, String)> {
         let mut defaults = self.defaults();
         defaults.retry_policy = RetryPolicy::default();
+        if !self.retry_delays.is_empty() {
+            // It follows from the pauses.
+            defaults.max_attempts = self.max_attempts;
+        }
         let pairs = self.entries().into_iter().zip(defaults.entries());
         let changed = pairs.filter(|(entry, default)| entry != default);
         changed.map(|(entry, _)| entry).collect()
@@ -346,6 +378,26 @@ mod tests {
         assert_eq!(random.changed_entries().len(), 4);
         let default = random.changed([], ["retry_policy"]).unwrap();
         assert_eq!(SubscriptionConfig::parse([ENDPOINT_ONLY]), Ok(default));
+    }
+
+    #[test]
+    fn max_attempts_and_fixed_delays_agree() {
+        let policy = [ENDPOINT_ONLY, ("retry_policy", "standard-webhooks")];
+        let mut config = SubscriptionConfig::parse(policy).unwrap();
+        for (attempts, last_s) in [(1, None), (3, Some(300)), (12, Some(86_400)), (2, Some(5))] {
+            let text = attempts.to_string();
+            config = config.changed([("max_attempts", &*text)], []).unwrap();
+            let last = config.retry_delays.last().map(Duration::as_secs);
+            assert_eq!((config.attempts_max(), last), (attempts, last_s));
+            for entries in [config.entries().to_vec(), config.changed_entries()] {
+                let again = entries.iter().map(|(key, value)| (*key, value.as_str()));
+                assert_eq!(SubscriptionConfig::parse(again).as_ref(), Ok(&config));
+            }
+        }
+        let stored = [("max_attempts", "1"), ("retry_delays_ms", "5,5")];
+        assert_eq!(config.changed(stored, []).unwrap().max_attempts, 3);
+        let random = config.changed([("retry_delays_ms", "off")], []).unwrap();
+        assert_eq!(random.attempts_max(), 10);
     }
 
     #[test]

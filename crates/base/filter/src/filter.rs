@@ -11,7 +11,7 @@ use crate::budget::Budget;
 use crate::check::{check, too_deep};
 use crate::estimate::check_cost;
 use crate::limits::{FILTER_DEPTH_MAX, FILTER_STEPS_BASE, FILTER_STEPS_MAX, FILTER_STEPS_PER_BYTE};
-use crate::metering::MeteredExpression;
+use crate::metering::{EvaluationError, MeteredExpression};
 use crate::{Facts, FilterError, OverBudget};
 
 static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
@@ -26,6 +26,8 @@ const TOO_DEEP: &str = "Recursion limit";
 /// The largest message, in bytes, and the most steps of a brief evaluation. Each takes less than a millisecond.
 const BRIEF_BYTES: usize = 32 << 10;
 const BRIEF_STEPS: u64 = 4_000;
+/// An error can quote values of any size.
+const ERROR_BYTES_MAX: usize = 256;
 
 /// Selects messages.
 pub struct Filter {
@@ -80,11 +82,16 @@ impl Filter {
         facts: &Facts<'_>,
         is_abandoned: fn() -> bool,
     ) -> Result<bool, OverBudget> {
-        let steps = FILTER_STEPS_BASE + FILTER_STEPS_PER_BYTE * facts.bytes() as u64;
-        self.evaluate_within(
-            facts,
-            Budget::new(steps.min(FILTER_STEPS_MAX), is_abandoned),
-        )
+        let result = self.evaluate_within(facts, budget_for(facts, is_abandoned))?;
+        Ok(result.unwrap_or(false))
+    }
+
+    /// The error that [`evaluate_until`](Self::evaluate_until) counts as false, if there is one. This takes as long.
+    pub fn error_for(&self, facts: &Facts<'_>, is_abandoned: fn() -> bool) -> Option<String> {
+        let result = self.evaluate_within(facts, budget_for(facts, is_abandoned));
+        let mut text = result.ok()?.err()?.to_string();
+        text.truncate(text.floor_char_boundary(ERROR_BYTES_MAX));
+        Some(text)
     }
 
     /// The result of [`evaluate`](Self::evaluate), if it takes so little time that any thread can compute it.
@@ -92,11 +99,15 @@ impl Filter {
         if facts.bytes() > BRIEF_BYTES {
             return None;
         }
-        self.evaluate_within(facts, Budget::new(BRIEF_STEPS, || false))
-            .ok()
+        let result = self.evaluate_within(facts, Budget::new(BRIEF_STEPS, || false));
+        Some(result.ok()?.unwrap_or(false))
     }
 
-    fn evaluate_within(&self, facts: &Facts<'_>, budget: Budget) -> Result<bool, OverBudget> {
+    fn evaluate_within(
+        &self,
+        facts: &Facts<'_>,
+        budget: Budget,
+    ) -> Result<Result<bool, EvaluationError>, OverBudget> {
         let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
         facts.add_to(&mut context, &self.names);
         self.expression.evaluate(context, budget)
@@ -107,6 +118,11 @@ impl fmt::Debug for Filter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Filter").field(&self.text).finish()
     }
+}
+
+fn budget_for(facts: &Facts<'_>, is_abandoned: fn() -> bool) -> Budget {
+    let steps = FILTER_STEPS_BASE + FILTER_STEPS_PER_BYTE * facts.bytes() as u64;
+    Budget::new(steps.min(FILTER_STEPS_MAX), is_abandoned)
 }
 
 /// The first syntax error. The others are consequences of it.
@@ -201,6 +217,18 @@ mod tests {
             "message == null && headers.region == 'eu'",
             "not JSON"
         ));
+    }
+
+    #[test]
+    fn an_error_is_told_from_false() {
+        let error = |value| {
+            with_facts("message.amount > 100", value, |filter, facts| {
+                filter.error_for(facts, || false)
+            })
+        };
+        assert_eq!(error(r#"{"amount":5}"#), None);
+        assert!(error(r#"{"amount":"150.00"}"#).is_some());
+        assert!(error("{}").unwrap().contains("amount"));
     }
 
     #[test]

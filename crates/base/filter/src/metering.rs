@@ -61,12 +61,12 @@ impl MeteredExpression {
         }
     }
 
-    /// Whether the expression is true. An error counts as false.
+    /// The result of the expression, or why it has none.
     pub(crate) fn evaluate(
         &self,
         mut context: Context<'_, '_>,
         budget: Budget,
-    ) -> Result<bool, OverBudget> {
+    ) -> Result<Result<bool, EvaluationError>, OverBudget> {
         let budget = Arc::new(Mutex::new(budget));
         let meter = meter(Arc::clone(&self.charges), Arc::clone(&budget));
         context
@@ -75,8 +75,21 @@ impl MeteredExpression {
         let result = Value::resolve(&self.expression, &context);
         let budget = budget.lock().unwrap_or_else(PoisonError::into_inner);
         budget.check()?;
-        Ok(matches!(result, Ok(Value::Bool(true))))
+        Ok(match result {
+            Ok(Value::Bool(is_true)) => Ok(is_true),
+            Ok(_) => Err(EvaluationError::NotBoolean),
+            Err(error) => Err(EvaluationError::Failed(Box::new(error))),
+        })
     }
+}
+
+/// Why an expression is neither true nor false for a message.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum EvaluationError {
+    #[error("the result is neither true nor false")]
+    NotBoolean,
+    #[error(transparent)]
+    Failed(Box<ExecutionError>),
 }
 
 impl Charge {

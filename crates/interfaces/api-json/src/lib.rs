@@ -18,6 +18,7 @@ mod connectors;
 mod groups;
 mod quotas;
 mod replicas;
+mod request_outcomes;
 mod scheduled;
 mod services;
 mod subscriptions;
@@ -31,6 +32,7 @@ pub use connectors::{ConnectorBody, DiagnosisBody, connector_phase, finding_leve
 pub use groups::GroupLine;
 pub use quotas::{QuotaBody, QuotaUsageBody, QuotasBody};
 pub use replicas::{MoveBody, MovesBody, PlacementChangeBody};
+pub use request_outcomes::RequestOutcomeBody;
 pub use scheduled::{ScheduledBody, ScheduledListBody};
 pub use services::{GraphBody, ServiceBody};
 pub use subscriptions::{SubscriptionBody, SubscriptionLagBody, TestBody, subscription_phase};

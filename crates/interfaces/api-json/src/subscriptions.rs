@@ -11,6 +11,8 @@ use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 use utoipa::ToSchema;
 
+use crate::RequestOutcomeBody;
+
 /// A subscription with its configuration and its state.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct SubscriptionBody {
@@ -49,6 +51,8 @@ pub struct SubscriptionBody {
     held_dead_letters: Option<u64>,
     /// The latest attempt is the first.
     last_attempts: Vec<AttemptBody>,
+    /// Of the latest rewinds and redrives.
+    outcomes: Vec<RequestOutcomeBody>,
     /// Numbers of the rewinds and redrives that are not carried out yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(required = true, value_type = Vec<u64>)]
@@ -100,8 +104,15 @@ impl SubscriptionBody {
 impl From<&DetailedSubscription> for SubscriptionBody {
     fn from(subscription: &DetailedSubscription) -> Self {
         let config = subscription.settings().entries().into_iter();
+        let requests = &subscription.details.requests;
+        let mut open = requests.cancellations.clone();
+        open.extend(subscription.work.requests.keys());
         Self {
             config: config.map(|(key, value)| (key.to_owned(), value)).collect(),
+            outcomes: (requests.outcomes.iter())
+                .map(|(request, outcome)| RequestOutcomeBody::new(*request, *outcome))
+                .collect(),
+            open_requests: Some(open.into_iter().collect()),
             ..Self::from(&subscription.work)
         }
     }
@@ -134,6 +145,7 @@ impl From<&SubscriptionDescription> for SubscriptionBody {
             dead_lettered: state.map(|state| state.dead_lettered),
             held_dead_letters: state.map(|state| state.held_dead_letters),
             last_attempts: attempts.iter().map(AttemptBody::from).collect(),
+            outcomes: Vec::new(),
             open_requests: Some(subscription.requests.keys().copied().collect()),
         }
     }

@@ -131,6 +131,13 @@ impl MessageTraceBody {
         body.service = body.service.map(|service| Fields::Sorted(json!(service)));
         body
     }
+
+    /// Adds further remarks.
+    #[must_use]
+    pub fn with_remarks(mut self, remarks: Vec<String>) -> Self {
+        self.remarks.extend(remarks);
+        self
+    }
 }
 
 impl From<&Searched> for SearchedBody {

@@ -111,6 +111,9 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
             if state.detail.contains("until the filter is changed") {
                 let command = about("subscription alter", name, "--config filter=FILTER");
                 finding.remedy("change its filter; delivery continues by itself", command);
+            } else if state.detail.contains("the dead-letter topic is missing") {
+                let command = about("topic create", dead_letter_topic(name), "");
+                finding.remedy("create the topic; delivery continues by itself", command);
             } else {
                 finding.remedy(
                     "repair its endpoint, and try it; delivery continues by itself",
@@ -133,7 +136,7 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
             let finding = findings.add(
                 Severity::Warning,
                 "subscription-lagging",
-                format!("subscription {name} lags: {waiting}"),
+                format!("subscription {name} lags{detail}: {waiting}"),
             );
             finding.remedy("see the last answers of its endpoint", describe);
         }

@@ -45,6 +45,7 @@ pub use crate::administration::{
 pub use crate::administration::{
     Quota, QuotaChange, QuotaChanges, QuotaOptions, QuotaUpdate, QuotaUsage, QuotaUse,
 };
+pub use crate::administration::{RedriveOutcome, RequestDetails, RequestOutcome, RewindOutcome};
 #[doc(hidden)]
 pub use crate::dead_letter::{
     DEAD_LETTER_ATTEMPTS_HEADER, DEAD_LETTER_OFFSET_HEADER, DEAD_LETTER_PARTITION_HEADER,

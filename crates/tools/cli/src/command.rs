@@ -257,11 +257,6 @@ mod tests {
             "flotilla group reset g --topic a --to earliest --dry-run",
             "flotilla group reset g --topic a --partition 0 --partition 3 --to -10m --yes",
             "flotilla group reset g --topic a --to 2024-05-01T12:00:00Z",
-            "flotilla subscription create billing --topic orders --endpoint http://127.0.0.1:9900/hook --backoff-min 50ms --backoff-max 200ms --max-attempts 4",
-            "flotilla subscription lag billing -o json",
-            "flotilla subscription rewind billing 2",
-            "flotilla subscription rewind billing --to -10m",
-            "flotilla subscription redrive billing --max-messages=10",
             "flotilla job list -o json",
             "flotilla cluster transfer-leader a 0 --to 2",
             "flotilla cluster add-node 4 --dry-run",
@@ -296,6 +291,23 @@ mod tests {
             "flotilla connector verify shop --table public.orders --repair --rate 1000",
             "flotilla connector set-offsets shop --lsn 16/B374D848",
             "flotilla connector delete shop --yes --force",
+        ] {
+            parse(line).unwrap();
+        }
+    }
+
+    #[test]
+    fn subscription_commands_parse() {
+        for line in [
+            "flotilla subscription create billing --topic orders --endpoint http://127.0.0.1:9900/hook --backoff-min 50ms --backoff-max 200ms --max-attempts 4",
+            "flotilla subscription lag billing -o json",
+            "flotilla subscription status billing",
+            "flotilla subscription alter billing --endpoint http://a/ --backoff-min 5s --reset filter",
+            "flotilla subscription redrive billing --cancel",
+            "flotilla subscription rewind billing --to 17 --partition 2 --skip",
+            "flotilla subscription rewind billing 2",
+            "flotilla subscription rewind billing --to -10m",
+            "flotilla subscription redrive billing --max-messages=10",
         ] {
             parse(line).unwrap();
         }

@@ -96,6 +96,16 @@ pub(crate) async fn selects(
     }
 }
 
+/// Why the filter fails for a record, if it does.
+pub(crate) async fn error_for(
+    share: &Share,
+    filter: Arc<Filter>,
+    record: ConsumerRecord,
+) -> Option<String> {
+    let evaluate = move || filter.error_for(&facts(&record), is_abandoned);
+    flotilla_compute::run(share, evaluate).await.unwrap_or(None)
+}
+
 async fn in_background(
     share: &Share,
     filter: Arc<Filter>,

@@ -7,3 +7,5 @@ pub(crate) const TRACE_STEPS_MAX: usize = 1_000;
 pub(crate) const SUBSCRIPTION_OPEN_MAX: usize = 100_000;
 /// Maximum length of the response that a dead letter contains, in bytes.
 pub(crate) const RESPONSE_EXCERPT_BYTES_MAX: usize = 1 << 10;
+/// Number of the latest rewinds and redrives of a subscription whose outcomes are kept.
+pub(crate) const REQUEST_OUTCOMES_MAX: usize = 16;

@@ -1,4 +1,4 @@
-//! Pauses the subscription when its endpoint fails persistently. The state is part of the progress, see [`Failing`].
+//! Pauses the subscription when its endpoint fails persistently or is gone. The state is part of the progress, see [`Failing`].
 
 use flotilla_client::admin::SubscriptionDescription;
 
@@ -26,21 +26,24 @@ pub(crate) fn note_attempt(
         }
         return;
     }
-    let Some(pause_after) = settings.config().pause_after else {
-        return;
-    };
-    let (subscription, reason) = (settings.subscription(), ended.reason());
+    let (subscription, config) = (settings.subscription(), settings.config());
+    let reason = ended.reason();
     let failure = FailedAttempt {
         at: context.now(),
         version: subscription.version,
         reason: &reason,
     };
-    let Some(failing) = Failing::after(known, failure, pause_after) else {
+    let failing = if ended.is_gone(config) {
+        Some(Failing::gone(failure))
+    } else {
+        (config.pause_after).and_then(|pause_after| Failing::after(known, failure, pause_after))
+    };
+    let Some(failing) = failing else {
         return;
     };
     progress.change(Event::Failing(Some(failing)));
     if let Some(detail) = progress.ledger().pause_detail(subscription.name.as_str()) {
-        tracing::warn!(subscription = %subscription.name, detail, "subscription paused: its endpoint fails persistently");
+        tracing::warn!(subscription = %subscription.name, detail, "subscription paused because of its endpoint");
         settle(subscription, progress, metadata);
     }
 }

@@ -16,9 +16,9 @@ use flotilla_worker::Clock;
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 use tokio::time::Instant;
 
-use crate::endpoint::Ended;
+use crate::endpoint::{Ended, Verdict};
 use crate::progress::{Ledger, MessagePlace};
-use crate::throttle::Window;
+use crate::throttle::Restriction;
 use crate::topic::{Lag, LagHistory};
 
 /// The state of a job is small. With more ranges, some redriven dead letters still count as waiting.
@@ -33,6 +33,7 @@ const LAG_MESSAGES: &str = "flotilla_push_lag_messages";
 const LAG_SECONDS: &str = "flotilla_push_lag_seconds";
 const WINDOW: &str = "flotilla_push_window";
 const BREAKER: &str = "flotilla_push_breaker_open";
+const RECOVERY_RATE: &str = "flotilla_push_recovery_rate";
 const ACCESS_LOST: &str = "flotilla_push_access_lost";
 const PAUSED_BY_FAILURE: &str = "flotilla_push_paused_by_failure";
 
@@ -70,6 +71,10 @@ pub(crate) fn describe_metrics() {
         "1 while the endpoint of a subscription counts as down"
     );
     describe_gauge!(
+        RECOVERY_RATE,
+        "Requests per second to which a subscription is limited after an outage, or 0"
+    );
+    describe_gauge!(
         ACCESS_LOST,
         "1 while a subscription is stopped because its owner lacks a right"
     );
@@ -90,6 +95,8 @@ pub(crate) struct Report {
     failure: Option<String>,
     lag: LagHistory,
     last_attempts: VecDeque<DeliveryAttempt>,
+    /// Why the latest attempt has failed, if it has.
+    last_cause: Option<String>,
     results: VecDeque<SubscriptionAnswer>,
     delivered: u64,
     refused: u64,
@@ -98,11 +105,23 @@ pub(crate) struct Report {
     gauges: Gauges,
 }
 
+/// The condition of a delivery at the time of a report.
+pub(crate) struct Status {
+    pub(crate) phase: SubscriptionPhase,
+    pub(crate) detail: String,
+    pub(crate) restriction: Option<Restriction>,
+    /// Number of requests that may be in flight.
+    pub(crate) window: usize,
+    pub(crate) in_flight: usize,
+    pub(crate) saved_before: BTreeMap<PartitionIndex, Offset>,
+}
+
 struct Gauges {
     lag_messages: Gauge,
     lag_seconds: Gauge,
     window: Gauge,
     breaker: Gauge,
+    recovery_rate: Gauge,
     access_lost: Gauge,
     paused_by_failure: Gauge,
     dead_letters: Counter,
@@ -118,6 +137,7 @@ impl Drop for Gauges {
             &self.lag_seconds,
             &self.window,
             &self.breaker,
+            &self.recovery_rate,
             &self.access_lost,
             &self.paused_by_failure,
         ];
@@ -140,6 +160,7 @@ impl Report {
             lag_seconds: gauge!(LAG_SECONDS, "subscription" => label.clone()),
             window: gauge!(WINDOW, "subscription" => label.clone()),
             breaker: gauge!(BREAKER, "subscription" => label.clone()),
+            recovery_rate: gauge!(RECOVERY_RATE, "subscription" => label.clone()),
             access_lost: gauge!(ACCESS_LOST, "subscription" => label.clone()),
             paused_by_failure: gauge!(PAUSED_BY_FAILURE, "subscription" => label.clone()),
             dead_letters: counter!(DEAD_LETTERS, "subscription" => label.clone()),
@@ -155,6 +176,7 @@ impl Report {
             failure: None,
             lag: LagHistory::default(),
             last_attempts: VecDeque::new(),
+            last_cause: None,
             results: VecDeque::new(),
             delivered: 0,
             refused: 0,
@@ -191,6 +213,11 @@ impl Report {
             detail: ended.detail.clone(),
         });
         self.last_attempts.truncate(ATTEMPTS_KEPT);
+        self.last_cause = (ended.verdict != Verdict::Done).then(|| ended.cause());
+    }
+
+    pub(crate) fn last_cause(&self) -> Option<&str> {
+        self.last_cause.as_deref()
     }
 
     pub(crate) fn note_result(&mut self, result: SubscriptionAnswer) {
@@ -241,6 +268,10 @@ impl Report {
         self.problem = None;
     }
 
+    pub(crate) fn failure(&self) -> Option<&str> {
+        self.failure.as_deref()
+    }
+
     pub(crate) fn note_failure(&mut self, failure: String) {
         if self.failure.as_ref() != Some(&failure) {
             tracing::warn!(subscription = %self.name, failure, "trying again");
@@ -262,49 +293,37 @@ impl Report {
         self.gauges.lag_seconds.set(lag.age.as_secs_f64());
     }
 
-    /// `pause` is present while the subscription is paused, with the reason if it has paused itself.
-    pub(crate) fn publish(
-        &mut self,
-        ledger: &Ledger,
-        saved_before: BTreeMap<PartitionIndex, Offset>,
-        window: &Window,
-        in_flight: usize,
-        pause: Option<String>,
-    ) {
-        let size = u32::try_from(window.size(Instant::now())).unwrap_or(u32::MAX);
+    pub(crate) fn publish(&mut self, ledger: &Ledger, status: Status) {
+        let (size, in_flight) = (
+            u32::try_from(status.window).unwrap_or(u32::MAX),
+            status.in_flight,
+        );
+        let is_down = status.restriction.is_some_and(Restriction::is_outage);
         self.gauges.window.set(size);
-        self.gauges.breaker.set(u8::from(window.is_open()));
-        let is_paused_by_failure = pause.as_ref().is_some_and(|reason| !reason.is_empty());
+        self.gauges.breaker.set(u8::from(is_down));
+        self.gauges.recovery_rate.set(match status.restriction {
+            Some(Restriction::Recovering { rate, .. }) => rate,
+            _ => 0.0,
+        });
         self.gauges
             .paused_by_failure
-            .set(u8::from(is_paused_by_failure));
-        if window.is_open() != self.was_down {
-            self.was_down = window.is_open();
-            if self.was_down {
-                tracing::warn!(subscription = %self.name, "the endpoint does not answer: only single attempts until it does");
+            .set(u8::from(ledger.is_paused_by_failure()));
+        if is_down != self.was_down {
+            self.was_down = is_down;
+            if is_down {
+                tracing::warn!(subscription = %self.name, cause = self.last_cause(), "the endpoint is down: messages wait");
             } else {
-                tracing::info!(subscription = %self.name, "the endpoint answers again");
+                tracing::info!(subscription = %self.name, "the endpoint no longer counts as down");
             }
         }
-        let (phase, detail) = match (&self.problem, pause, &self.failure) {
-            (Some(problem), ..) => (SubscriptionPhase::Failing, problem.clone()),
-            (None, Some(reason), _) => (SubscriptionPhase::Paused, reason),
-            _ if window.is_open() => {
-                let last = self.last_attempts.front();
-                let detail = last.map(|attempt| attempt.detail.clone());
-                (SubscriptionPhase::BreakerOpen, detail.unwrap_or_default())
-            }
-            (None, None, Some(failure)) => (SubscriptionPhase::Failing, failure.clone()),
-            (None, None, None) => (SubscriptionPhase::Delivering, String::new()),
-        };
         let state = SubscriptionState {
             node: self.node,
-            phase,
-            detail,
+            phase: status.phase,
+            detail: status.detail,
             reported_at: (self.clock)(),
             lag_messages: self.lag.latest.messages,
             lag: self.lag.latest.age,
-            caught_up_in: self.lag.caught_up_in(),
+            caught_up_in: self.lag.caught_up_in().filter(|_| !is_down),
             waiting_for_retry: ledger.open_count().saturating_sub(in_flight) as u64,
             in_flight: u32::try_from(in_flight).unwrap_or(u32::MAX),
             window: size,
@@ -315,12 +334,13 @@ impl Report {
             redrive: ledger.redriven(),
             held_dead_letters: ledger.held_count(),
             answers: self.results.iter().cloned().collect(),
-            saved_before,
+            saved_before: status.saved_before,
             redriven: ledger
                 .redriven_letters()
                 .take(REDRIVEN_RANGES_MAX)
                 .collect(),
         };
-        self.ownership.report(state.to_report());
+        let outcomes = ledger.handled.outcomes();
+        self.ownership.report(state.to_report_with(&outcomes));
     }
 }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use flotilla_client::admin::{SubscriptionDescription, SubscriptionDetails};
-use flotilla_client::{DeliveryOptions, Principal, SubscriptionConfig};
+use flotilla_client::admin::{RequestDetails, SubscriptionDescription, SubscriptionDetails};
+use flotilla_client::{DeliveryOptions, Principal, SubscriptionConfig, SubscriptionSettings};
 use flotilla_filter::{Filter, FilterError};
 use tokio::sync::watch;
 
@@ -63,6 +63,19 @@ impl Settings {
 
     pub(crate) fn delivery(&self) -> &DeliveryOptions {
         &self.details.delivery
+    }
+
+    pub(crate) fn requests(&self) -> &RequestDetails {
+        &self.details.requests
+    }
+
+    /// All keys with their values.
+    pub(crate) fn entries(&self) -> Vec<(&'static str, String)> {
+        let mut settings = SubscriptionSettings::default();
+        settings.config = self.subscription.config.clone();
+        settings.endpoint = self.details.endpoint.clone();
+        settings.delivery = self.details.delivery.clone();
+        settings.entries()
     }
 
     /// The latest configuration that could be loaded. It can be older than that of [`subscription`](Self::subscription).

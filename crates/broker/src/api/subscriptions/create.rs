@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_config::SubscriptionConfig;
 use flotilla_protocol::v1::create_subscription_request::Start;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_state::metadata::{MetadataRejection, MetadataState, WorkCommand};
@@ -9,6 +10,7 @@ use flotilla_types::{Offset, PartitionIndex, Timestamp, TopicName, WorkName};
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
 
+use super::effects::refuse_ineffective;
 use super::messages::{self, Source};
 use super::{parse_config, seal, topics, work_id};
 use crate::api::records::offset_at_leader;
@@ -28,7 +30,13 @@ pub(super) async fn create_subscription(
     let name = messages::read_name(&request.name)?;
     let topic = TopicName::parse(&request.topic)?;
     let keys = node.config.secret_keys.as_ref();
-    let config = seal(&name, parse_config(&request.config)?, None, keys)?;
+    let settings = parse_config(&request.config)?;
+    refuse_ineffective(
+        &SubscriptionConfig::default(),
+        &request.config,
+        &settings.config,
+    )?;
+    let config = seal(&name, settings, None, keys)?;
     let partitions = node.partition_count(&topic).await?;
     let source = Source {
         start_offsets: start_offsets(node, &topic, partitions, request.start, origin).await?,

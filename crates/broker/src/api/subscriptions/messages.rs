@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use flotilla_config::SubscriptionSettings;
 use flotilla_filter::Filter;
 use flotilla_protocol::v1::subscription_request::rewind::To;
-use flotilla_protocol::v1::subscription_request::{Kind, Mode, Redrive, Test};
+use flotilla_protocol::v1::subscription_request::{
+    CancelRedrives, Kind, Mode, Redrive, Rewind, Test,
+};
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{MetadataState, Work, WorkId};
 use flotilla_types::limits::FILTER_BYTES_MAX;
@@ -100,18 +102,19 @@ pub(super) fn subscription(
 
 /// The format in the metadata: `rewind time=MILLISECONDS`, `rewind offsets=0:7,1:9`, `redrive max=10`,
 /// `redrive forced=10`, `redrive counted=10` or `test messages=1`. Redrives can end with `rate=50 filter=EXPRESSION`.
+/// From format level 2 on, there are also `skip` with the targets of `rewind`, and `cancel redrives=all`.
 pub(super) fn write_request(request: &v1::SubscriptionRequest) -> Result<String, ApiError> {
     let nothing =
         || errors::invalid("the request must be a rewind with a target, a redrive or a test");
+    let target = |rewind: &Rewind| match rewind.to.as_ref().ok_or_else(nothing)? {
+        To::TimestampMs(at) => Ok(format!("time={at}")),
+        To::Offsets(offsets) if offsets.offsets.is_empty() => Err(nothing()),
+        To::Offsets(offsets) => Ok(format!("offsets={}", write_offsets(&offsets.offsets))),
+    };
     match request.kind.as_ref().ok_or_else(nothing)? {
-        Kind::Rewind(rewind) => match rewind.to.as_ref().ok_or_else(nothing)? {
-            To::TimestampMs(at) => Ok(format!("rewind time={at}")),
-            To::Offsets(offsets) if offsets.offsets.is_empty() => Err(nothing()),
-            To::Offsets(offsets) => Ok(format!(
-                "rewind offsets={}",
-                write_offsets(&offsets.offsets)
-            )),
-        },
+        Kind::Rewind(rewind) => Ok(format!("rewind {}", target(rewind)?)),
+        Kind::Skip(rewind) => Ok(format!("skip {}", target(rewind)?)),
+        Kind::CancelRedrives(_) => Ok("cancel redrives=all".to_owned()),
         Kind::Redrive(redrive) => {
             let unknown = || errors::invalid("the mode of the redrive is unknown");
             let mode = Mode::try_from(redrive.mode).map_err(|_| unknown())?;
@@ -147,15 +150,9 @@ fn read_request(text: &str) -> Option<v1::SubscriptionRequest> {
     let (kind, argument) = text.split_once(' ')?;
     let (name, value) = argument.split_once('=')?;
     let kind = match (kind, name) {
-        ("rewind", "time") => Kind::Rewind(v1::subscription_request::Rewind {
-            to: Some(To::TimestampMs(value.parse().ok()?)),
-        }),
-        ("rewind", "offsets") => {
-            let offsets = read_offsets(value)?;
-            Kind::Rewind(v1::subscription_request::Rewind {
-                to: Some(To::Offsets(v1::subscription_request::Offsets { offsets })),
-            })
-        }
+        ("rewind", name) => Kind::Rewind(read_target(name, value)?),
+        ("skip", name) => Kind::Skip(read_target(name, value)?),
+        ("cancel", "redrives") => Kind::CancelRedrives(CancelRedrives {}),
         ("redrive", name) => {
             let mode = match name {
                 "max" => Mode::Unspecified,
@@ -176,6 +173,17 @@ fn read_request(text: &str) -> Option<v1::SubscriptionRequest> {
         _ => return None,
     };
     Some(v1::SubscriptionRequest { kind: Some(kind) })
+}
+
+fn read_target(name: &str, value: &str) -> Option<Rewind> {
+    let to = match name {
+        "time" => To::TimestampMs(value.parse().ok()?),
+        "offsets" => To::Offsets(v1::subscription_request::Offsets {
+            offsets: read_offsets(value)?,
+        }),
+        _ => return None,
+    };
+    Some(Rewind { to: Some(to) })
 }
 
 fn write_offsets(offsets: &BTreeMap<u32, u64>) -> String {
@@ -206,6 +214,9 @@ mod tests {
         for text in [
             "rewind time=1700000000000",
             "rewind offsets=0:7,3:9",
+            "skip time=1700000000000",
+            "skip offsets=0:7",
+            "cancel redrives=all",
             "redrive max=0",
             "redrive forced=10",
             "redrive counted=10",

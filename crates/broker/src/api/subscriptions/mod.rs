@@ -8,6 +8,7 @@
 //! The delivery itself is not in this crate: it uses the public API, as any client does.
 
 mod create;
+mod effects;
 mod messages;
 mod rewind;
 mod secrets;
@@ -29,7 +30,9 @@ pub(crate) use messages::{Source, read_work, write_work};
 pub(crate) use secrets::{hide, seal};
 pub(crate) use service::SubscriptionService;
 pub(crate) use topics::DEAD_LETTER_RETENTION_MS;
-pub(crate) use topics::{has_dead_letters, refuse_compacted_dead_letters, refuse_compaction};
+pub(crate) use topics::{
+    has_dead_letters, refuse_compacted_dead_letters, refuse_compaction, refuse_deletion,
+};
 
 /// Reads the configuration of a new subscription.
 pub(crate) fn parse_config(

@@ -11,7 +11,8 @@ use flotilla_types::{ErrorCode, PrincipalKind, TopicName, WorkName};
 use tokio::time::Instant;
 
 use super::create::{create_subscription, delete_subscription};
-use super::rewind::check_rewind;
+use super::effects::refuse_ineffective;
+use super::rewind::{check_cancellation, check_level, check_rewind};
 use super::{check_endpoint, check_filter, checked, messages, seal, trace, work_id};
 use crate::api::jobs::JobService;
 use crate::api::owners::{WrittenSecrets, allow_secrets, authorize};
@@ -113,7 +114,12 @@ impl SubscriptionService {
         origin: &Origin,
     ) -> Result<u64, ApiError> {
         let (node, id) = (&*self.node, work_id(name.clone()));
+        check_level(node, wanted).await?;
         match &wanted.kind {
+            Some(Kind::CancelRedrives(_)) => {
+                check_cancellation(node, &name).await?;
+                request_work(node, id, text, origin).await
+            }
             Some(Kind::Test(_)) => {
                 node.catch_up().await?;
                 allow_secrets(node, &id, origin)?;
@@ -152,10 +158,16 @@ fn altered(
             "nothing is to be changed: name a key to set or to reset",
         ));
     }
+    let mut reset = request.reset.iter();
+    if let Some(key) = reset.find(|key| request.set.contains_key(*key)) {
+        let message = format!("{key} is both set and reset: remove one of them");
+        return Err(errors::invalid(message));
+    }
     let set = request.set.iter();
     let set = set.map(|(key, value)| (key.as_str(), value.as_str()));
     let reset = request.reset.iter().map(String::as_str);
-    let config = checked(config.changed(set, reset))?;
+    let (before, config) = (&config.config, checked(config.changed(set, reset))?);
+    refuse_ineffective(before, &request.set, &config.config)?;
     if request.set.contains_key("filter") {
         check_filter(&config)?;
     }
@@ -434,8 +446,11 @@ impl LocalCall for v1::TraceDeliveryRequest {
 fn request_change(request: &v1::RequestSubscriptionRequest) -> Option<Change> {
     use v1::subscription_request::rewind::To;
     let change = Change::new("RequestSubscription", Resource::Group(&request.name));
-    match request.request.as_ref()?.kind.as_ref()? {
-        Kind::Rewind(rewind) => Some(match rewind.to.as_ref()? {
+    let kind = request.request.as_ref()?.kind.as_ref()?;
+    let change = change.with_some("skip", matches!(kind, Kind::Skip(_)).then_some(true));
+    match kind {
+        Kind::CancelRedrives(_) => Some(change.with("cancel_redrives", true)),
+        Kind::Rewind(rewind) | Kind::Skip(rewind) => Some(match rewind.to.as_ref()? {
             To::TimestampMs(time) => change.with("rewind_to_ms", time),
             To::Offsets(to) => {
                 let offsets = to.offsets.iter();

@@ -96,6 +96,20 @@ pub(crate) fn has_dead_letters(state: &MetadataState, topic: &TopicName) -> bool
         || subscriptions.any(|(id, _)| dead_letter_topic(&id.name) == *topic)
 }
 
+/// Without its dead-letter topic, a subscription could not finish a failed message.
+pub(crate) fn refuse_deletion(state: &MetadataState, topic: &TopicName) -> Result<(), ApiError> {
+    let mut subscriptions = state.work().of_kind(WorkKind::Subscription);
+    let user = subscriptions.find(|(id, _)| dead_letter_topic(&id.name) == *topic);
+    let Some((id, _)) = user.filter(|_| state.topic_named(topic).is_some()) else {
+        return Ok(());
+    };
+    Err(errors::invalid(format!(
+        "topic {topic} takes the dead letters of subscription {}: delete the subscription first, or empty the topic with \
+         `flotilla topic delete-records {topic} --before end`",
+        id.name
+    )))
+}
+
 /// Dead letters with the same key must not replace each other.
 pub(crate) fn refuse_compaction(topic: &TopicName, policy: CleanupPolicy) -> Result<(), ApiError> {
     if policy.compacts() {

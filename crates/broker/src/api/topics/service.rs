@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use super::first_leaders::wait_for_leaders;
 use crate::api::metadata::{Leaders, find_leaders, find_topics, partition_messages};
-use crate::api::subscriptions::{has_dead_letters, refuse_compaction};
+use crate::api::subscriptions::{has_dead_letters, refuse_compaction, refuse_deletion};
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::majority;
@@ -106,6 +106,11 @@ impl TopicService {
 
     async fn delete(&self, request: v1::DeleteTopicRequest) -> Result<(), ApiError> {
         let name = TopicName::parse(&request.name)?;
+        if refuse_deletion(&self.node.state(), &name).is_err() {
+            // The subscription may just have been deleted through another node.
+            self.node.catch_up().await?;
+            refuse_deletion(&self.node.state(), &name)?;
+        }
         self.change(&MetadataCommand::DeleteTopic { name }).await
     }
 

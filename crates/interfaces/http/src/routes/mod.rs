@@ -129,17 +129,7 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(groups::list))
         .routes(routes!(groups::describe, groups::delete))
         .routes(routes!(groups::set_offsets))
-        .routes(routes!(subscriptions::list, subscriptions::create))
-        .routes(routes!(
-            subscriptions::describe,
-            subscriptions::change,
-            subscriptions::delete
-        ))
-        .routes(routes!(subscriptions::pause))
-        .routes(routes!(subscriptions::resume))
-        .routes(routes!(subscriptions::rewind))
-        .routes(routes!(subscriptions::redrive))
-        .routes(routes!(subscriptions::test_message::test))
+        .merge(subscription_api())
         .routes(routes!(owners::set_for_subscription))
         .routes(routes!(owners::set_for_connector))
         .routes(routes!(connectors::list, connectors::create))
@@ -177,6 +167,24 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(services::messages::send))
         .routes(routes!(services::messages::call))
         .routes(routes!(services::messages::graph))
+}
+
+fn subscription_api() -> OpenApiRouter<HttpState> {
+    OpenApiRouter::new()
+        .routes(routes!(subscriptions::list, subscriptions::create))
+        .routes(routes!(
+            subscriptions::describe,
+            subscriptions::change,
+            subscriptions::delete
+        ))
+        .routes(routes!(subscriptions::pause))
+        .routes(routes!(subscriptions::resume))
+        .routes(routes!(subscriptions::rewind::rewind))
+        .routes(routes!(
+            subscriptions::redrive,
+            subscriptions::cancel::redrives
+        ))
+        .routes(routes!(subscriptions::test_message::test))
 }
 
 fn openapi(document: &str) -> impl IntoResponse + use<> {

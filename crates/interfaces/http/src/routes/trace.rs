@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::Json;
 use flotilla_api_json::{MessageTraceBody, SearchedBody};
-use flotilla_client::admin::{IdSuffix, MessagePosition, MessageSearch};
+use flotilla_client::admin::{Admin, IdSuffix, MessagePosition, MessageSearch, MessageTrace};
 use flotilla_client::{Offset, PartitionIndex, PartitionName};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -74,7 +74,7 @@ pub(crate) async fn by_id(
     };
     let found = caller.client.admin().trace_by_id(&search, |_| {}).await?;
     Ok(Json(TracesBody {
-        messages: found.messages.iter().map(MessageTraceBody::from).collect(),
+        messages: bodies(&caller.client.admin(), &found.messages).await,
         searched: Some(SearchedBody::from(&found.searched)),
     }))
 }
@@ -107,7 +107,7 @@ pub(crate) async fn by_position(
     };
     let trace = caller.client.admin().trace(&position).await?;
     Ok(Json(TracesBody {
-        messages: vec![MessageTraceBody::from(&trace)],
+        messages: bodies(&caller.client.admin(), &[trace]).await,
         searched: None,
     }))
 }
@@ -148,7 +148,16 @@ pub(crate) async fn by_assigned_id(
     };
     let found = caller.client.admin().trace_by_id(&search, |_| {}).await?;
     Ok(Json(TracesBody {
-        messages: found.messages.iter().map(MessageTraceBody::from).collect(),
+        messages: bodies(&caller.client.admin(), &found.messages).await,
         searched: None,
     }))
+}
+
+async fn bodies(admin: &Admin, messages: &[MessageTrace]) -> Vec<MessageTraceBody> {
+    let mut bodies = Vec::new();
+    for message in messages {
+        let errors = admin.filter_errors(message).await;
+        bodies.push(MessageTraceBody::from(message).with_remarks(errors));
+    }
+    bodies
 }

@@ -156,6 +156,7 @@ const OPERATIONS: &[&str] = &[
     "delete /v1/quotas/{principal}",
     "delete /v1/scheduled/{scheduled_id}",
     "delete /v1/subscriptions/{name}",
+    "delete /v1/subscriptions/{name}/redrive",
     "delete /v1/topics/{topic}",
     "get /broker/graph",
     "get /broker/health",

@@ -18,6 +18,7 @@ mod replicas;
 mod replication;
 mod schemas;
 mod stop_check;
+mod subscription_outcomes;
 mod subscription_results;
 mod subscription_state;
 mod subscriptions;
@@ -71,6 +72,7 @@ pub use replicas::{
 pub use replication::{GroupReplication, ReplicaLag, ReplicaState, ReplicatedGroup, Replication};
 pub use schemas::{CheckedSchema, RegisteredSchema, SchemaVersion};
 pub use stop_check::{StopCheck, StopObstacle, StopObstacleKind};
+pub use subscription_outcomes::{RedriveOutcome, RequestDetails, RequestOutcome, RewindOutcome};
 pub use subscription_results::{SubscriptionAnswer, SubscriptionResult, TestResult};
 pub use subscription_state::{DeliveryAttempt, SubscriptionPhase, SubscriptionState};
 pub(crate) use subscriptions::subscriptions_client;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::subscription_state::Phase;
 
-use super::{SubscriptionAnswer, millis};
+use super::{RequestOutcome, SubscriptionAnswer, millis};
 use crate::{NodeId, Offset, PartitionIndex, Timestamp};
 
 /// The state of a subscription. It is about one second old.
@@ -57,7 +57,7 @@ pub enum SubscriptionPhase {
     Starting,
     Delivering,
     Paused,
-    /// The circuit breaker is open: the endpoint fails so often that only single attempts are made.
+    /// The circuit breaker is open: the endpoint counts as down, or has asked for no requests. Messages keep their attempts.
     BreakerOpen,
     /// The node cannot deliver messages, and keeps retrying.
     Failing,
@@ -113,6 +113,12 @@ impl SubscriptionPhase {
 impl SubscriptionState {
     /// Encodes the state for [`JobOwnership::report`](crate::JobOwnership::report) of the subscription's job.
     pub fn to_report(&self) -> Bytes {
+        self.to_report_with(&BTreeMap::new())
+    }
+
+    /// Like [`Self::to_report`], with the outcomes of requests by their numbers.
+    #[doc(hidden)]
+    pub fn to_report_with(&self, outcomes: &BTreeMap<u64, RequestOutcome>) -> Bytes {
         let attempts = self.last_attempts.iter().map(DeliveryAttempt::write);
         let saved = self.saved_before.iter();
         let saved = saved.map(|(partition, offset)| (partition.get(), offset.get()));
@@ -141,6 +147,9 @@ impl SubscriptionState {
                 .redriven
                 .iter()
                 .map(|(partition, offsets)| write_range(*partition, offsets))
+                .collect(),
+            outcomes: (outcomes.iter())
+                .map(|(request, outcome)| outcome.write(*request))
                 .collect(),
         };
         state.to_bytes()

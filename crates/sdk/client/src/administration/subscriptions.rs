@@ -11,6 +11,7 @@ use flotilla_types::{ErrorCode, Timestamp, TopicName, WorkName};
 
 use super::Admin;
 use super::owners::{Owned, WorkOwner, without_owners};
+use super::subscription_outcomes::RequestDetails;
 use super::subscription_state::SubscriptionState;
 use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel, Offset, PartitionIndex};
@@ -66,6 +67,7 @@ pub type DetailedSubscription = Owned<SubscriptionDescription, SubscriptionDetai
 pub struct SubscriptionDetails {
     pub endpoint: EndpointOptions,
     pub delivery: DeliveryOptions,
+    pub requests: RequestDetails,
     /// Whether all nodes support ids of messages that no other topic or cluster repeats.
     pub has_unique_ids: bool,
 }
@@ -264,9 +266,17 @@ impl Admin {
         name: &WorkName,
         request: &SubscriptionRequest,
     ) -> Result<u64, ClientError> {
+        self.send_request(name, write_request(request)).await
+    }
+
+    pub(super) async fn send_request(
+        &self,
+        name: &WorkName,
+        kind: v1::subscription_request::Kind,
+    ) -> Result<u64, ClientError> {
         let request = v1::RequestSubscriptionRequest {
             name: name.to_string(),
-            request: Some(write_request(request)),
+            request: Some(v1::SubscriptionRequest { kind: Some(kind) }),
         };
         let send = |channel, timeout| {
             let request = within(timeout, request.clone());
@@ -393,6 +403,7 @@ fn read_details(subscription: &v1::PushSubscription) -> SubscriptionDetails {
     SubscriptionDetails {
         endpoint: settings.endpoint,
         delivery: settings.delivery,
+        requests: RequestDetails::read(subscription),
         has_unique_ids: subscription.has_unique_ids,
     }
 }
@@ -421,7 +432,7 @@ fn read_subscription(
     })
 }
 
-fn write_request(request: &SubscriptionRequest) -> v1::SubscriptionRequest {
+pub(super) fn write_request(request: &SubscriptionRequest) -> v1::subscription_request::Kind {
     use v1::subscription_request::{Kind, Mode, Offsets, Redrive, Rewind, Test, rewind::To};
     let redrive = |options: &RedriveOptions, mode: Mode| {
         Kind::Redrive(Redrive {
@@ -431,7 +442,7 @@ fn write_request(request: &SubscriptionRequest) -> v1::SubscriptionRequest {
             rate: options.rate.unwrap_or_default(),
         })
     };
-    let kind = match request {
+    match request {
         SubscriptionRequest::RewindToTime(at) => Kind::Rewind(Rewind {
             to: Some(To::TimestampMs(at.as_millis())),
         }),
@@ -448,15 +459,14 @@ fn write_request(request: &SubscriptionRequest) -> v1::SubscriptionRequest {
         SubscriptionRequest::Redrive(options) => redrive(options, Mode::Unspecified),
         SubscriptionRequest::RedriveDryRun(options) => redrive(options, Mode::DryRun),
         SubscriptionRequest::Test => Kind::Test(Test {}),
-    };
-    v1::SubscriptionRequest { kind: Some(kind) }
+    }
 }
 
-/// `None` if the request is of a kind that only later releases support.
+/// `None` if the request has no variant.
 fn read_request(request: v1::SubscriptionRequest) -> Option<SubscriptionRequest> {
     use v1::subscription_request::{Kind, Mode, rewind::To};
     Some(match request.kind? {
-        Kind::Rewind(rewind) => match rewind.to? {
+        Kind::Rewind(rewind) | Kind::Skip(rewind) => match rewind.to? {
             To::TimestampMs(at) => SubscriptionRequest::RewindToTime(Timestamp::from_millis(at)),
             To::Offsets(offsets) => {
                 SubscriptionRequest::RewindToOffsets(read_offsets(offsets.offsets))
@@ -476,6 +486,7 @@ fn read_request(request: v1::SubscriptionRequest) -> Option<SubscriptionRequest>
             }
         }
         Kind::Test(_) => SubscriptionRequest::Test,
+        Kind::CancelRedrives(_) => return None,
     })
 }
 

@@ -11,7 +11,7 @@ use flotilla_protocol::v1::trace_delivery_response::State;
 use flotilla_types::{TopicName, WorkName};
 use tokio::time::Instant;
 
-use super::MessagePosition;
+use super::{MessagePosition, MessageTrace};
 use crate::administration::{Admin, subscriptions_client};
 use crate::core::{Repeat, within};
 use crate::{ClientError, NodeId, Offset, PartitionIndex, PartitionName, Timestamp, deadline};
@@ -65,7 +65,7 @@ pub struct DeliveryStep {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeliveryStepKind {
     Attempt {
-        /// From 1. Attempts while the circuit breaker is open have the number of the next one.
+        /// From 1. An attempt that was not sent has the number of the next one.
         number: u32,
         duration: Duration,
         /// HTTP status. `None` if there was no response.
@@ -115,6 +115,38 @@ impl Admin {
         subscription: &WorkName,
         message: &MessagePosition,
     ) -> Result<DeliveryTrace, ClientError> {
+        let response = self.ask_about(subscription, message).await?;
+        Ok(DeliveryTrace::read(response))
+    }
+
+    /// Remarks on the filters that do not select a message because they fail for it, for example because of a missing field.
+    pub async fn filter_errors(&self, message: &MessageTrace) -> Vec<String> {
+        let mut remarks = Vec::new();
+        for one in &message.subscriptions {
+            let (name, trace) = (&one.subscription, one.trace.as_ref());
+            if !trace.is_ok_and(|trace| trace.state == DeliveryState::Filtered) {
+                continue;
+            }
+            let response = self.ask_about(name, &message.position).await;
+            let remark = match response.map(|response| response.filter_error) {
+                Ok(error) if error.is_empty() => continue,
+                Ok(error) => {
+                    format!("the filter fails for the message, which counts as false: {error}")
+                }
+                Err(error) => {
+                    format!("it is not known whether the filter is false or fails: {error}")
+                }
+            };
+            remarks.push(format!("subscription {name}: {remark}"));
+        }
+        remarks
+    }
+
+    async fn ask_about(
+        &self,
+        subscription: &WorkName,
+        message: &MessagePosition,
+    ) -> Result<v1::TraceDeliveryResponse, ClientError> {
         let request = v1::TraceDeliveryRequest {
             subscription: subscription.to_string(),
             topic: message.source.topic.to_string(),
@@ -128,7 +160,7 @@ impl Admin {
         };
         let deadline = deadline::after(Instant::now(), REPLY_TIMEOUT);
         let response = self.core().call_until(deadline, Repeat::IfDefinite, send);
-        Ok(DeliveryTrace::read(response.await?))
+        response.await
     }
 }
 
@@ -148,6 +180,12 @@ impl MessagePosition {
 impl DeliveryTrace {
     /// Encodes the reply of the delivering node.
     pub fn to_answer(&self) -> Bytes {
+        self.to_reply(None)
+    }
+
+    /// Like [`Self::to_answer`], with the error of the filter.
+    #[doc(hidden)]
+    pub fn to_reply(&self, filter_error: Option<String>) -> Bytes {
         let (state, next) = match self.state {
             DeliveryState::NotSubscribed => (State::NotSubscribed, None),
             DeliveryState::Waiting => (State::Waiting, None),
@@ -166,6 +204,7 @@ impl DeliveryTrace {
             steps: self.steps.iter().map(DeliveryStep::write).collect(),
             expired_before_ms: self.expired_before.map(Timestamp::as_millis),
             unrecorded_steps: self.unrecorded_steps,
+            filter_error: filter_error.unwrap_or_default(),
         };
         response.to_bytes()
     }

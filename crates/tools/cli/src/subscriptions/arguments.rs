@@ -3,38 +3,49 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use flotilla_client::{DeliveryOrder, MessageFormat, RetryPolicy, TopicName, WorkName};
+use flotilla_client::{PartitionIndex, TopicName, WorkName};
 
+use super::options::ConfigOptions;
 use crate::access::OwnerArgs;
 use crate::prompt::Confirmation;
 use crate::records::Start;
-use crate::values::{KeyValue, parse_duration, parse_key_value};
+use crate::values::{parse_duration, parse_partition};
+
+const REWIND_MAX: Duration = Duration::from_secs(87_600 * 3_600);
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum SubscriptionCommand {
     /// Deliver the messages of a topic to an HTTP endpoint
     ///
-    /// On a terminal, the command asks for missing values.
+    /// On a terminal, the command asks for missing values. It waits up to 3 seconds for the start, and warns if the
+    /// subscription cannot deliver.
     Create(Box<CreateArgs>),
     /// List all subscriptions
     List,
     /// Show the configuration, the state and the last attempts of a subscription
+    #[command(visible_alias = "status")]
     Describe(NameArgs),
     /// Show how many messages a subscription has not delivered yet
     Lag(NameArgs),
     /// Change the configuration of a subscription
-    Alter(AlterArgs),
+    ///
+    /// The command takes the options of `create`, and changes only what they name. Messages that wait for a retry are
+    /// attempted at once, unless only limits, the filter or the ordering change.
+    Alter(Box<AlterArgs>),
     /// Change the principal with whose rights a subscription works
     ///
     /// The new owner must have the rights that the subscription needs.
     SetOwner(OwnerArgs),
     /// Stop deliveries until `subscription resume`
     Pause(NameArgs),
-    /// Continue deliveries
+    /// Continue deliveries; messages that wait for a retry are attempted at once
     Resume(NameArgs),
-    /// Deliver messages again that were delivered before
+    /// Deliver messages again that were delivered before, or skip messages
     Rewind(RewindArgs),
     /// Deliver the messages of the dead-letter topic again
+    ///
+    /// The exit code is 6 if some messages were not delivered, and 1 if none was. The redrive goes on if the command is
+    /// interrupted: --cancel ends it.
     Redrive(RedriveArgs),
     /// Send a test message to the endpoint, and show its response
     ///
@@ -55,49 +66,11 @@ pub struct CreateArgs {
     /// Topic whose messages to deliver
     #[arg(long, value_name = "TOPIC", value_parser = TopicName::parse)]
     pub(super) topic: Option<TopicName>,
-    /// URL that receives the messages, by POST
-    #[arg(long, value_name = "URL")]
-    pub(super) endpoint: Option<String>,
     /// First message: end, start, an RFC 3339 time, or a time before now such as -10m
     #[arg(long, value_name = "PLACE", default_value = "end", value_parser = Start::parse, allow_hyphen_values = true)]
     pub(super) from: Start,
-    /// Defaults of the options for retries: kbroker (10 attempts in 4 minutes) or standard-webhooks (10 attempts in 3
-    /// days) [default: kbroker]
-    #[arg(long, value_name = "POLICY", value_parser = parse_retry_policy)]
-    pub(super) retry_policy: Option<RetryPolicy>,
-    /// Attempts after which a message goes to the dead-letter topic [default: 10]
-    #[arg(long, value_name = "N")]
-    pub(super) max_attempts: Option<u32>,
-    /// Upper limit of the pause before the first retry; it doubles with each retry [default: 1s]
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-    pub(super) backoff_min: Option<Duration>,
-    /// Longest pause before a retry [default: 5m]
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-    pub(super) backoff_max: Option<Duration>,
-    /// How long the endpoint may take to answer [default: 30s]
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-    pub(super) attempt_timeout: Option<Duration>,
-    /// Requests that are open at a time [default: 64]
-    #[arg(long, value_name = "N")]
-    pub(super) max_in_flight: Option<u32>,
-    /// Attempts per second [default: no limit]
-    #[arg(long, value_name = "N")]
-    pub(super) max_per_second: Option<u32>,
-    /// Messages that wait for one another: none, key or partition [default: none]
-    #[arg(long, value_name = "ORDER", value_parser = parse_order)]
-    pub(super) ordering: Option<DeliveryOrder>,
-    /// Deliver only the messages for which this CEL expression is true, such as "message.amount > 100"
-    #[arg(long, value_name = "EXPRESSION")]
-    pub(super) filter: Option<String>,
-    /// Headers of the requests: plain, or cloudevents for the attributes of CloudEvents too [default: plain]
-    #[arg(long, value_name = "FORMAT", value_parser = parse_format)]
-    pub(super) format: Option<MessageFormat>,
-    /// Secret that signs deliveries: file:NAME, env:FLOTILLA_SECRET_NAME, or the secret itself; can be repeated
-    #[arg(long, value_name = "SECRET")]
-    pub(super) signing_secret: Vec<String>,
-    /// Other configuration; can be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_key_value)]
-    pub(super) config: Vec<KeyValue>,
+    #[command(flatten)]
+    pub(super) options: ConfigOptions,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -112,12 +85,16 @@ pub struct AlterArgs {
     /// Name of the subscription
     #[arg(value_parser = WorkName::parse)]
     pub(super) name: WorkName,
-    /// Configuration to set; can be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_key_value)]
-    pub(super) config: Vec<KeyValue>,
+    #[command(flatten)]
+    pub(super) options: ConfigOptions,
     /// Configuration to reset to its default; can be repeated
     #[arg(long, value_name = "KEY")]
     pub(super) reset: Vec<String>,
+    // These options of `create` are refused with advice.
+    #[arg(long, hide = true)]
+    pub(super) topic: Option<String>,
+    #[arg(long, hide = true, allow_hyphen_values = true)]
+    pub(super) from: Option<String>,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -125,12 +102,18 @@ pub struct RewindArgs {
     /// Name of the subscription
     #[arg(value_parser = WorkName::parse)]
     pub(super) name: Option<WorkName>,
-    /// Number of hours to go back
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=87_600))]
-    pub(super) hours: Option<u32>,
-    /// Instead of hours: start, an RFC 3339 time, or a time before now such as -10m
+    /// Number of hours to go back, such as 2 or 0.5, or a time such as 30m
+    #[arg(value_parser = parse_hours)]
+    pub(super) hours: Option<Duration>,
+    /// Instead of hours: start, end, an offset, an RFC 3339 time, or a time before now such as -10m
     #[arg(long, value_name = "PLACE", value_parser = Start::parse, allow_hyphen_values = true, conflicts_with = "hours")]
     pub(super) to: Option<Start>,
+    /// Partition of the offset in --to [default: 0]
+    #[arg(long, value_name = "N", value_parser = parse_partition, requires = "to")]
+    pub(super) partition: Option<PartitionIndex>,
+    /// Also move forward: messages before that place that were not delivered yet are skipped
+    #[arg(long)]
+    pub(super) skip: bool,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -157,6 +140,9 @@ pub struct RedriveArgs {
     /// Return when the redrive is accepted, without waiting until it is done
     #[arg(long)]
     pub(super) no_wait: bool,
+    /// Cancel the current redrive and those that wait; a later redrive can deliver their remaining messages
+    #[arg(long, conflicts_with_all = ["max_messages", "filter", "rate", "dry_run", "force", "no_wait"])]
+    pub(super) cancel: bool,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -168,14 +154,27 @@ pub struct DeleteArgs {
     pub(super) confirmation: Confirmation,
 }
 
-fn parse_retry_policy(text: &str) -> Result<RetryPolicy, &'static str> {
-    RetryPolicy::parse(text).ok_or("expected kbroker or standard-webhooks")
+/// A number of hours, or a time with its unit.
+pub(super) fn parse_hours(text: &str) -> Result<Duration, &'static str> {
+    let time = match text.parse::<f64>() {
+        Ok(hours) => Duration::try_from_secs_f64(hours * 3_600.0).ok(),
+        Err(_) => parse_duration(text).ok(),
+    };
+    time.filter(|time| (Duration::from_millis(1)..=REWIND_MAX).contains(time))
+        .ok_or("expected a number of hours up to 87600, such as 2 or 0.5, or a time such as 30m")
 }
 
-fn parse_format(text: &str) -> Result<MessageFormat, &'static str> {
-    MessageFormat::parse(text).ok_or("expected plain or cloudevents")
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-fn parse_order(text: &str) -> Result<DeliveryOrder, &'static str> {
-    DeliveryOrder::parse(text).ok_or("expected none, key or partition")
+    #[test]
+    fn hours_can_have_a_fraction_or_a_unit() {
+        for text in ["0.5", "30m"] {
+            assert_eq!(parse_hours(text), Ok(Duration::from_secs(1_800)));
+        }
+        for text in ["0", "-1", "NaN", "inf", "87601", "soon", ""] {
+            assert!(parse_hours(text).is_err(), "{text}");
+        }
+    }
 }

@@ -1,29 +1,31 @@
 //! `subscription`: create, list, describe, lag, alter, set-owner, pause, resume, rewind, redrive, test, delete.
 
 mod arguments;
+mod changes;
 mod create;
+mod options;
 mod render;
+mod requests;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_client::admin::{RedriveOptions, SubscriptionDescription, SubscriptionRequest};
-use flotilla_client::{Admin, Offset, OffsetSpec, Timestamp, WorkName};
+use flotilla_client::admin::DetailedSubscription;
+use flotilla_client::{Admin, WorkName};
 
 use crate::access::OwnerArgs;
 use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::{Prompt, prompt};
-use crate::topics::pairs;
 use crate::{Exit, Output};
-use arguments::{AlterArgs, DeleteArgs, RedriveArgs, RewindArgs};
+use arguments::DeleteArgs;
+use requests::{Requester, rewind_request};
 
 pub(crate) use arguments::SubscriptionCommand;
 
 /// Interval at which the progress of a request is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-const HOUR_MS: u64 = 3_600_000;
 
 #[expect(clippy::too_many_lines, reason = "one arm for each command")]
 pub(crate) async fn run(
@@ -42,13 +44,14 @@ pub(crate) async fn run(
             let usage =
                 "flotilla subscription create <NAME> --topic <TOPIC> --endpoint <URL> [OPTIONS]";
             let new = create::complete(*args, prompt(user, output, usage), global.now()).await?;
-            let operation = format!("create subscription {}", new.name);
-            let created = global.admin().await?.create_subscription(new).await;
-            let created = created.map_err(CommandError::cluster(operation))?;
-            render::subscription(&created, format, output)
+            changes::create(new, &global.admin().await?, format, output).await
         }
         SubscriptionCommand::List => {
-            let subscriptions = global.admin().await?.list_subscriptions().await;
+            let subscriptions = global
+                .admin()
+                .await?
+                .list_subscriptions_with_details()
+                .await;
             let subscriptions =
                 subscriptions.map_err(CommandError::cluster("list subscriptions"))?;
             render::list(&subscriptions, format, output)
@@ -69,10 +72,10 @@ pub(crate) async fn run(
             )
             .await?;
             let described = describe(&global.admin().await?, &name).await?;
-            render::lag(&described, format, output)
+            render::lag(&described.work, format, output)
         }
         SubscriptionCommand::Alter(args) => {
-            alter(args, &global.admin().await?, format, output).await
+            changes::alter(*args, &global.admin().await?, format, output).await
         }
         SubscriptionCommand::SetOwner(args) => {
             set_owner(&args, &global.admin().await?, format, output).await
@@ -95,15 +98,26 @@ pub(crate) async fn run(
         }
         SubscriptionCommand::Rewind(args) => {
             let usage = "flotilla subscription rewind <NAME> <HOURS>";
-            let (name, request) = rewind(args, prompt(user, output, usage), global.now()).await?;
-            let number = request_of(&global.admin().await?, &name, &request).await?;
-            wait(&global.admin().await?, &name, number, output).await?;
-            render::requested(&name, "rewound", format, output)
+            let asking = rewind_request(&args, prompt(user, output, usage), global.now());
+            let (name, request) = asking.await?;
+            let mut requester = Requester {
+                admin: global.admin().await?,
+                name,
+                format,
+                output,
+            };
+            return requester.rewind(&args, &request).await;
         }
         SubscriptionCommand::Redrive(args) => {
             let usage = "flotilla subscription redrive <NAME>";
             let name = named(args.name.clone(), prompt(user, output, usage)).await?;
-            redrive(&name, &args, &global.admin().await?, format, output).await
+            let mut requester = Requester {
+                admin: global.admin().await?,
+                name,
+                format,
+                output,
+            };
+            return requester.redrive(&args).await;
         }
         SubscriptionCommand::Test(args) => {
             let usage = "flotilla subscription test <NAME>";
@@ -132,27 +146,11 @@ async fn named(given: Option<WorkName>, mut prompt: Prompt<'_>) -> Result<WorkNa
         .await
 }
 
-async fn describe(admin: &Admin, name: &WorkName) -> Result<SubscriptionDescription, CommandError> {
-    let described = admin.describe_subscription(name).await;
+async fn describe(admin: &Admin, name: &WorkName) -> Result<DetailedSubscription, CommandError> {
+    let described = admin.describe_subscription_with_details(name).await;
     described.map_err(CommandError::cluster(format!(
         "describe subscription {name}"
     )))
-}
-
-async fn alter(
-    args: AlterArgs,
-    admin: &Admin,
-    format: OutputFormat,
-    output: &mut Output,
-) -> Result<(), CommandError> {
-    let altered = admin
-        .alter_subscription(&args.name, pairs(args.config)?, args.reset)
-        .await;
-    let altered = altered.map_err(CommandError::cluster(format!(
-        "alter subscription {}",
-        args.name
-    )))?;
-    render::subscription(&altered, format, output)
 }
 
 async fn set_owner(
@@ -187,109 +185,6 @@ async fn set_paused(
         "{operation} subscription {name}"
     )))?;
     render::requested(name, done, format, output)
-}
-
-async fn rewind(
-    args: RewindArgs,
-    mut prompt: Prompt<'_>,
-    now: Timestamp,
-) -> Result<(WorkName, SubscriptionRequest), CommandError> {
-    let question = "Name of the subscription";
-    let name = prompt
-        .required(args.name, "<NAME>", question, WorkName::parse)
-        .await?;
-    let to = match args.to {
-        Some(to) => to.to_spec(now),
-        None => {
-            let parse = |text: &str| text.parse::<u32>().map_err(|_| "enter a number of hours");
-            let hours = prompt
-                .required(args.hours, "<HOURS>", "Number of hours", parse)
-                .await?;
-            OffsetSpec::Timestamp(now.minus_millis(u64::from(hours) * HOUR_MS))
-        }
-    };
-    let request = match to {
-        OffsetSpec::Earliest => SubscriptionRequest::RewindToTime(Timestamp::from_millis(0)),
-        OffsetSpec::Timestamp(at) => SubscriptionRequest::RewindToTime(at),
-        OffsetSpec::Latest => SubscriptionRequest::RewindToTime(now),
-        // An offset without a partition applies to partition 0.
-        OffsetSpec::Offset(offset) => {
-            let first: (_, Offset) = (flotilla_client::PartitionIndex::new(0), offset);
-            SubscriptionRequest::RewindToOffsets([first].into())
-        }
-    };
-    Ok((name, request))
-}
-
-async fn request_of(
-    admin: &Admin,
-    name: &WorkName,
-    request: &SubscriptionRequest,
-) -> Result<u64, CommandError> {
-    let number = admin.request_subscription(name, request).await;
-    number.map_err(CommandError::cluster(format!(
-        "send a request to subscription {name}"
-    )))
-}
-
-/// Waits until the request is handled, and shows its progress.
-async fn wait(
-    admin: &Admin,
-    name: &WorkName,
-    number: u64,
-    output: &mut Output,
-) -> Result<(), CommandError> {
-    loop {
-        let described = describe(admin, name).await?;
-        if !described.requests.contains_key(&number) {
-            output.clear_progress();
-            return Ok(());
-        }
-        if output.can_show_progress(false) {
-            let state = described.state.as_ref();
-            match state.and_then(|state| state.redrive) {
-                Some((done, total)) => output.progress(format_args!("{done} of {total} messages")),
-                None if state.is_none() => {
-                    output.progress("waiting for a node to take over the subscription")
-                }
-                None => {}
-            }
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-async fn redrive(
-    name: &WorkName,
-    args: &RedriveArgs,
-    admin: &Admin,
-    format: OutputFormat,
-    output: &mut Output,
-) -> Result<(), CommandError> {
-    let options = RedriveOptions {
-        messages_max: args.max_messages,
-        filter: args.filter.clone(),
-        rate: args.rate,
-        is_forced: args.force,
-    };
-    if args.dry_run {
-        let messages = admin.dry_run_redrive(name, options).await;
-        let operation = format!("count the dead letters of subscription {name}");
-        let messages = messages.map_err(CommandError::cluster(operation))?;
-        return render::dry_run(name, messages, format, output);
-    }
-    let number = request_of(admin, name, &SubscriptionRequest::Redrive(options)).await?;
-    if args.no_wait {
-        return render::requested(name, "accepted", format, output);
-    }
-    wait(admin, name, number, output).await?;
-    render::requested(name, "redriven", format, output)?;
-    let state = describe(admin, name).await?.state;
-    let held = state.map_or(0, |state| state.held_dead_letters);
-    if held > 0 {
-        output.note(render::held(held));
-    }
-    Ok(())
 }
 
 async fn test(

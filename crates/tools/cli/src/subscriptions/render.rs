@@ -1,7 +1,9 @@
 //! Subscriptions as tables and as JSON.
 
 use flotilla_api_json::{SubscriptionBody, SubscriptionLagBody, TestBody, subscription_phase};
-use flotilla_client::admin::{SubscriptionDescription, TestResult, WorkOwner};
+use flotilla_client::admin::{
+    DetailedSubscription, SubscriptionDescription, TestResult, WorkOwner,
+};
 use flotilla_client::{WorkName, dead_letter_topic};
 
 use crate::Output;
@@ -9,7 +11,7 @@ use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, one_line, or_dash};
 
 pub(super) fn list(
-    subscriptions: &[SubscriptionDescription],
+    subscriptions: &[DetailedSubscription],
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), CommandError> {
@@ -23,7 +25,7 @@ pub(super) fn list(
                 "LAG SECONDS",
                 "ENDPOINT",
             ]);
-            for subscription in subscriptions {
+            for subscription in subscriptions.iter().map(|one| &one.work) {
                 let state = subscription.state.as_ref();
                 table.row([
                     subscription.name.to_string(),
@@ -47,13 +49,14 @@ pub(super) fn list(
 }
 
 pub(super) fn subscription(
-    subscription: &SubscriptionDescription,
+    detailed: &DetailedSubscription,
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     if format == OutputFormat::Json {
-        return output.json(&SubscriptionBody::for_cli(subscription));
+        return output.json(&SubscriptionBody::for_cli(detailed));
     }
+    let subscription = &detailed.work;
     let (name, topic) = (&subscription.name, &subscription.topic);
     output.line(format_args!(
         "subscription {name}: topic {topic}, {}, dead-letter topic {}",
@@ -65,7 +68,7 @@ pub(super) fn subscription(
         WorkOwner::name_of(&subscription.creator)
     ))?;
     let mut config = Table::new(["KEY", "VALUE"]);
-    for (key, value) in subscription.config.entries() {
+    for (key, value) in detailed.settings().entries() {
         config.row([key.to_owned(), value]);
     }
     output.line(config)?;
@@ -76,6 +79,11 @@ pub(super) fn subscription(
     output.line(lag_table(subscription))?;
     if !state.detail.is_empty() {
         output.line(one_line(&state.detail))?;
+    }
+    if let Some((done, total)) = state.redrive {
+        output.line(format_args!(
+            "a redrive has finished {done} of {total} messages: `subscription redrive {name} --cancel` ends it"
+        ))?;
     }
     if state.held_dead_letters > 0 {
         output.line(held(state.held_dead_letters))?;
@@ -113,7 +121,14 @@ pub(super) fn lag(
     output: &mut Output,
 ) -> Result<(), CommandError> {
     match format {
-        OutputFormat::Table => output.line(lag_table(subscription)),
+        OutputFormat::Table => {
+            output.line(lag_table(subscription))?;
+            let state = subscription.state.as_ref();
+            match state.filter(|state| !state.detail.is_empty()) {
+                Some(state) => output.line(one_line(&state.detail)),
+                None => Ok(()),
+            }
+        }
         OutputFormat::Json => output.json(&SubscriptionLagBody::from(subscription)),
     }
 }

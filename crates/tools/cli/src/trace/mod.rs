@@ -41,7 +41,7 @@ pub(crate) async fn run(args: TraceArgs, context: Context<'_>) -> Result<Exit, C
     if let Some(position) = position {
         let trace = admin.trace(&position).await;
         let trace = trace.map_err(CommandError::cluster(format!("trace {}", args.message)))?;
-        render::traces(&[trace], None, global.output, output)?;
+        render::traces(&admin, &[trace], None, global.output, output).await?;
         return Ok(Exit::Done);
     }
     let found = search(&args, &admin, output).await?;
@@ -53,7 +53,7 @@ pub(crate) async fn run(args: TraceArgs, context: Context<'_>) -> Result<Exit, C
     }
     let searched = Some(&found.searched);
     if !found.messages.is_empty() || global.output == OutputFormat::Json {
-        render::traces(&found.messages, searched, global.output, output)?;
+        render::traces(&admin, &found.messages, searched, global.output, output).await?;
     }
     Ok(match found.messages.is_empty() {
         true => Exit::NotFound,

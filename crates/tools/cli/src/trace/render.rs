@@ -1,8 +1,8 @@
 //! Traces as tables and as JSON.
 
 use flotilla_api_json::{MessageTraceBody, SearchedBody};
-use flotilla_client::Timestamp;
 use flotilla_client::admin::{MessageTrace, Searched, TimelineEvent};
+use flotilla_client::{Admin, Timestamp};
 use serde::Serialize;
 
 use crate::Output;
@@ -16,15 +16,21 @@ struct TracesJson {
     searched: Option<SearchedBody>,
 }
 
-pub(super) fn traces(
+pub(super) async fn traces(
+    admin: &Admin,
     messages: &[MessageTrace],
     searched: Option<&Searched>,
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     if format == OutputFormat::Json {
+        let mut bodies = Vec::new();
+        for message in messages {
+            let errors = admin.filter_errors(message).await;
+            bodies.push(MessageTraceBody::for_cli(message).with_remarks(errors));
+        }
         return output.json(&TracesJson {
-            messages: messages.iter().map(MessageTraceBody::for_cli).collect(),
+            messages: bodies,
             searched: searched.map(SearchedBody::from),
         });
     }
@@ -33,6 +39,9 @@ pub(super) fn traces(
             output.line("")?;
         }
         self::message(message, output)?;
+        for error in admin.filter_errors(message).await {
+            output.line(one_line(&error))?;
+        }
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use self::traced_attempt::TracedAttempt;
 use crate::backlog::{Message, Operation};
 use crate::context::Context;
 use crate::endpoint::{Ended, Recipient};
-use crate::throttle::Window;
+use crate::throttle::Throttle;
 use crate::trace::Recorder;
 
 /// Limits on the rate of attempts make up for delays up to this one.
@@ -25,6 +25,8 @@ pub(crate) struct Attempts {
     recorder: Recorder,
     tasks: JoinSet<Attempted>,
     next_start: Instant,
+    /// How often the configuration was corrected.
+    corrections: u64,
 }
 
 /// An attempt that has ended.
@@ -36,6 +38,7 @@ pub(crate) struct Attempted {
     pub(crate) started_at: Timestamp,
     pub(crate) duration: Duration,
     pub(crate) ended: Ended,
+    corrections: u64,
 }
 
 impl Attempts {
@@ -45,6 +48,7 @@ impl Attempts {
             recorder,
             tasks: JoinSet::new(),
             next_start: Instant::now(),
+            corrections: 0,
         }
     }
 
@@ -57,6 +61,15 @@ impl Attempts {
         self.next_start
     }
 
+    /// The configuration was corrected, so the attempts in flight say nothing about the endpoint.
+    pub(crate) fn on_corrected(&mut self) {
+        self.corrections += 1;
+    }
+
+    pub(crate) fn is_outdated(&self, attempted: &Attempted) -> bool {
+        attempted.corrections != self.corrections
+    }
+
     /// Sends a message to the endpoint.
     pub(crate) fn start(
         &mut self,
@@ -64,13 +77,12 @@ impl Attempts {
         message: Message,
         attempt: u32,
         recipient: &Arc<Recipient>,
-        window: &mut Window,
+        throttle: &mut Throttle,
     ) {
-        let configured = recipient.config.max_per_second.map(f64::from);
-        let rates = configured.into_iter().chain(window.rate_max());
-        self.next_start = self.next_start_after(Instant::now(), rates.reduce(f64::min));
-        window.on_start();
-        let context = &self.context;
+        let rate = throttle.rate_max(&recipient.config);
+        self.next_start = self.next_start_after(Instant::now(), rate);
+        throttle.on_start();
+        let (context, corrections) = (&self.context, self.corrections);
         let (recipient, outbound) = (Arc::clone(recipient), context.outbound.clone());
         let started_at = context.now();
         let traced = context.tracer.as_ref().and_then(|tracer| {
@@ -94,6 +106,7 @@ impl Attempts {
                 started_at,
                 duration: started.elapsed(),
                 ended,
+                corrections,
             }
         });
     }

@@ -14,7 +14,7 @@ pub(crate) use self::messages::Message;
 use self::messages::Messages;
 pub(crate) use self::queue::Group;
 use self::queue::Queue;
-use crate::progress::{Event, Ledger, MessagePlace, Progress, Source};
+use crate::progress::{Event, Fate, Ledger, MessagePlace, Origin, Progress, Source};
 
 pub(crate) struct Backlog {
     progress: Progress,
@@ -112,6 +112,15 @@ impl Backlog {
     /// Marks a message as done: delivered, dropped or dead-lettered.
     pub(crate) fn finish(&mut self, place: MessagePlace) {
         self.progress.change(Event::Done(place));
+        self.remove(place);
+    }
+
+    /// Like [`finish`](Self::finish). A redrive counts the fates of its messages.
+    pub(crate) fn finish_as(&mut self, place: MessagePlace, fate: Fate) {
+        self.progress.change(match place.source.origin {
+            Origin::Topic => Event::Done(place),
+            Origin::DeadLetters => Event::Redriven(place, fate),
+        });
         self.remove(place);
     }
 

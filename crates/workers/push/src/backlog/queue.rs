@@ -148,6 +148,18 @@ impl Queue {
         }
     }
 
+    /// Whether the message only waits for its due time.
+    pub(crate) fn is_scheduled(&self, place: MessagePlace) -> bool {
+        self.due_of.contains_key(&place)
+    }
+
+    /// Whether other messages of its group wait for this one.
+    pub(crate) fn holds_up_others(&self, place: MessagePlace) -> bool {
+        let group = self.group_of.get(&place);
+        let members = group.and_then(|group| self.groups.get(group));
+        members.is_some_and(|members| members.len() > 1)
+    }
+
     pub(crate) fn next_due_ms(&self) -> Option<i64> {
         let due = self.due.first().map(|(due_ms, _)| *due_ms);
         let slow = self.slow.first().zip(self.pace);

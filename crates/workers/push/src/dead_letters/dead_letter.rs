@@ -69,7 +69,7 @@ pub(crate) fn write(
                 .status
                 .map_or_else(String::new, |_| ended.detail.clone()),
         ),
-        (ATTEMPTS, message.attempts.to_string()),
+        (ATTEMPTS, message.sent_count().to_string()),
         (FIRST_ATTEMPT_MS, message.first_attempt_ms.to_string()),
         (LAST_ATTEMPT_MS, now.as_millis().to_string()),
         (REDRIVES, redrives.to_string()),

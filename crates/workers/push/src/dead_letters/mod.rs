@@ -28,6 +28,8 @@ pub(crate) struct DeadLetters {
     context: Arc<Context>,
     recorder: Recorder,
     tasks: JoinSet<Written>,
+    /// Why the latest write has failed.
+    failure: Option<String>,
 }
 
 /// The result of one write.
@@ -52,11 +54,17 @@ impl DeadLetters {
             context,
             recorder,
             tasks: JoinSet::new(),
+            failure: None,
         }
     }
 
     pub(crate) fn is_idle(&self) -> bool {
         self.tasks.is_empty()
+    }
+
+    /// Why messages cannot be finished, while that is so.
+    pub(crate) fn failure(&self) -> Option<&str> {
+        self.failure.as_deref().filter(|_| !self.is_idle())
     }
 
     /// Whether so many dead letters are being written that expiring messages have to wait.
@@ -111,6 +119,7 @@ impl DeadLetters {
         let operation = letter.operation;
         match stored {
             Ok(stored) => {
+                self.failure = None;
                 report.note_dead_letter();
                 if let Some(stored) = stored {
                     self.record(letter, &stored);
@@ -119,12 +128,25 @@ impl DeadLetters {
             }
             Err(_) if !backlog.is_current(operation) => None,
             Err(error) => {
-                let topic = &self.context.dead_letters;
-                report.note_failure(format!("cannot write to {topic}: {error}"));
+                self.note_failure(&error);
                 self.write_again(letter, error.code());
                 None
             }
         }
+    }
+
+    fn note_failure(&mut self, error: &ClientError) {
+        let topic = &self.context.dead_letters;
+        let failure = match error.code() {
+            ErrorCode::UnknownTopic => format!(
+                "the dead-letter topic is missing, so failed messages wait: flotilla topic create {topic}"
+            ),
+            _ => format!("cannot write to {topic}: {error}"),
+        };
+        if self.failure.as_ref() != Some(&failure) {
+            tracing::warn!(subscription = %self.context.subscription, failure, "trying again");
+        }
+        self.failure = Some(failure);
     }
 
     fn write_again(&mut self, mut letter: Letter, code: ErrorCode) {

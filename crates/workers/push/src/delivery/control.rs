@@ -1,27 +1,35 @@
-//! Applies changes from outside: of the configuration and the topics, and by requests of operators. Reports the status.
+//! Applies changes from outside: of the configuration and the topics, and by requests of operators.
 
 use std::ops::ControlFlow;
 
 use flotilla_client::{ClientError, TopicId};
 use tokio::time::Instant;
 
-use super::{Delivery, Exit};
-use crate::progress::{Event, Origin};
-use crate::requests::QueryResult;
+use super::{AddressCheck, Delivery, Exit};
+use crate::progress::{Origin, Waiting};
+use crate::requests::{Listed, Prepared, QueryResult};
 use crate::settings::Update;
 use crate::topic::{Measured, Survey};
-use crate::{expiry, pausing, throttle};
+use crate::{expiry, pausing, retries};
+
+/// A change of any other key may have repaired the endpoint.
+const KEYS_WITHOUT_REPAIR: [&str; 7] = [
+    "filter",
+    "max_attempts",
+    "max_in_flight",
+    "max_per_second",
+    "max_redrives",
+    "ordering",
+    "pause_after_ms",
+];
 
 impl Delivery {
     pub(super) fn on_tick(&mut self) {
         // Secret files may have changed.
         self.load_settings();
         self.settle_pause();
-        throttle::save(
-            &self.window,
-            self.backlog.progress_mut(),
-            self.context.now(),
-        );
+        self.check_address();
+        self.save_throttle();
         self.reading.finish_redrive(&mut self.backlog);
         self.advance_requests();
         self.advance_queries();
@@ -44,6 +52,7 @@ impl Delivery {
 
     pub(super) fn on_configured(&mut self) -> ControlFlow<Exit> {
         let ordering = self.settings.subscription().config.ordering;
+        let before = self.settings.entries();
         match self.settings.update() {
             Update::Applied => {}
             Update::Recreated => return ControlFlow::Break(Exit::Recreated),
@@ -54,9 +63,15 @@ impl Delivery {
         }
         let config = &self.settings.subscription().config;
         let is_other_order = config.ordering != ordering;
-        self.window.set_max(config.max_in_flight);
+        self.throttle.set_max(config.max_in_flight);
         self.settle_pause();
         self.load_settings();
+        let mut entries = self.settings.entries().into_iter();
+        if entries.any(|entry| !KEYS_WITHOUT_REPAIR.contains(&entry.0) && !before.contains(&entry))
+        {
+            self.on_corrected();
+        }
+        self.save_throttle();
         self.advance_requests();
         self.advance_queries();
         if is_other_order && self.surveyor.latest().is_some() {
@@ -65,36 +80,56 @@ impl Delivery {
         ControlFlow::Continue(())
     }
 
+    /// The endpoint may work now, so nothing waits for it any longer.
+    pub(super) fn on_corrected(&mut self) {
+        let (outage_after, now) = (self.settings.delivery().outage_after, self.context.now());
+        self.throttle.on_corrected(outage_after, now);
+        self.attempts.on_corrected();
+        self.address = AddressCheck::default();
+        self.check_address();
+        retries::expedite(Waiting::All, now, &mut self.backlog, &self.reading);
+    }
+
+    pub(super) fn save_throttle(&mut self) {
+        let (version, now) = (self.settings.subscription().version, self.context.now());
+        self.throttle
+            .save(version, self.backlog.progress_mut(), now);
+    }
+
     pub(super) fn load_settings(&mut self) {
         let has_new_filter = self.settings.load(&mut self.report);
         if has_new_filter {
             self.backlog.clear_selected();
-            self.window.forget_filtered();
+            self.throttle.recovery_mut().forget_filtered();
         }
         self.reading.configure(self.settings.config());
     }
 
     pub(super) fn on_saved(&mut self) {
+        let was_redriving = self.backlog.ledger().redrive.is_some();
         self.reading.finish_redrive(&mut self.backlog);
         self.advance_requests();
+        if was_redriving && self.backlog.ledger().redrive.is_none() {
+            self.publish_state();
+        }
     }
 
-    pub(super) fn on_request(&mut self, prepared: Result<Event, ClientError>) {
+    pub(super) fn on_request(&mut self, prepared: Result<Prepared, ClientError>) {
         match prepared {
-            Ok(Event::Rewind {
-                number,
-                origin,
-                offsets,
-            }) => self
-                .reading
-                .rewind(number, origin, offsets, &mut self.backlog),
-            Ok(event) => self.backlog.progress_mut().change(event),
+            Ok(Prepared::Rewind(rewind)) => {
+                let rewound = self.reading.rewind(&rewind, &mut self.backlog);
+                tracing::info!(subscription = %self.context.subscription, rewound.repeated, rewound.skipped, "rewound");
+            }
+            Ok(Prepared::Redrive(redrive)) => {
+                self.reading.start_redrive(redrive, &mut self.backlog);
+            }
             Err(error) => {
                 self.report
                     .note_failure(format!("cannot carry out a request: {error}"));
             }
         }
         self.reading.read_all(&mut self.backlog);
+        self.publish_state();
     }
 
     pub(super) fn on_query(&mut self, result: QueryResult) {
@@ -140,7 +175,8 @@ impl Delivery {
         if let Some(survey) = self.surveyor.latest() {
             expiry::mark(survey, measured, &self.lag, self.backlog.progress_mut());
         }
-        self.window.note_lag(measured.lag.messages, arrived, now);
+        let recovery = self.throttle.recovery_mut();
+        recovery.note_lag(measured.lag.messages, arrived, now);
         self.report.note_lag(measured.lag, now);
         self.read_expiring();
     }
@@ -161,32 +197,35 @@ impl Delivery {
         is_recreated
     }
 
+    fn check_address(&mut self) {
+        if self.report.problem().is_none() {
+            self.address
+                .start(self.settings.recipient(), &self.context.outbound);
+        }
+    }
+
     fn settle_pause(&mut self) {
         let (subscription, progress) = (self.settings.subscription(), self.backlog.progress_mut());
         pausing::settle(subscription, progress, &mut self.metadata);
     }
 
     fn advance_requests(&mut self) {
-        let (subscription, progress) = (self.settings.subscription(), self.backlog.progress());
-        let is_topic_known = self.surveyor.latest().is_some();
-        self.requests
-            .advance(subscription, is_topic_known, progress, &mut self.metadata);
+        let listed = Listed {
+            subscription: self.settings.subscription(),
+            details: self.settings.requests(),
+        };
+        if let Some(event) = self.requests.cancellation(listed, self.backlog.ledger()) {
+            self.reading.replace_redrive(event, &mut self.backlog);
+        }
+        if self.surveyor.latest().is_some() {
+            self.requests.start(listed, self.backlog.ledger());
+        }
+        listed.remove_completed(self.backlog.progress(), &mut self.metadata);
     }
 
     fn advance_queries(&mut self) {
         let ledger = self.backlog.ledger();
         self.queries
             .advance(&self.settings, ledger, &self.report, &mut self.metadata);
-    }
-
-    fn publish_state(&mut self) {
-        let (ledger, name) = (self.backlog.ledger(), self.context.subscription.as_str());
-        let pause = self
-            .is_paused()
-            .then(|| ledger.pause_detail(name).unwrap_or_default());
-        let saved_before = expiry::saved_before(self.surveyor.latest(), ledger);
-        let in_flight = self.attempts.in_flight();
-        self.report
-            .publish(ledger, saved_before, &self.window, in_flight, pause);
     }
 }

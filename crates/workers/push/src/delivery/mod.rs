@@ -11,8 +11,10 @@
 //! A single task owns all parts, and each part owns its state and its tasks. The loop waits for the next event of any
 //! part and applies it. `pipeline` moves messages between the parts, and `control` applies changes from outside.
 
+mod address_check;
 mod control;
 mod pipeline;
+mod status;
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -23,6 +25,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+use self::address_check::AddressCheck;
 use crate::attempts::{Attempted, Attempts};
 use crate::backlog::Backlog;
 use crate::context::Context;
@@ -30,12 +33,12 @@ use crate::dead_letters::{DeadLetters, Written};
 use crate::expiry::{Expiring, Expiry};
 use crate::filtering::{Filtered, Filtering};
 use crate::metadata_changes::MetadataChanges;
-use crate::progress::{Event, Progress};
+use crate::progress::Progress;
 use crate::reading::{Read, Reading};
 use crate::report::Report;
-use crate::requests::{Queries, QueryResult, Requests};
+use crate::requests::{Prepared, Queries, QueryResult, Requests};
 use crate::settings::Settings;
-use crate::throttle::{self, Window};
+use crate::throttle::Throttle;
 use crate::topic::{LagMeter, Measured, Survey, Surveyor};
 use crate::trace::{Recorder, StateQuestion};
 
@@ -50,7 +53,8 @@ pub(crate) struct Delivery {
     backlog: Backlog,
     reading: Reading,
     filtering: Filtering,
-    window: Window,
+    throttle: Throttle,
+    address: AddressCheck,
     attempts: Attempts,
     dead_letters: DeadLetters,
     expiry: Expiry,
@@ -71,11 +75,12 @@ enum DeliveryEvent {
     DeadLetter(Box<Written>),
     Read(Read),
     Expiring(Expiring),
-    Request(Result<Event, ClientError>),
+    Request(Result<Prepared, ClientError>),
     Query(QueryResult),
     Surveyed(Result<Survey, ClientError>),
     Measured(Measured),
     StateQuestion(StateQuestion),
+    AddressChecked,
     Configured,
     Tick,
     /// Nothing has to be applied, but attempts may be due.
@@ -101,9 +106,12 @@ impl Delivery {
     ) -> Result<Self, ClientError> {
         let (context, config) = (Arc::new(context), settings.config());
         let shared = || Arc::clone(&context);
+        let outage_after = settings.delivery().outage_after;
+        let (ledger, now) = (progress.ledger(), context.now());
         let mut delivery = Self {
             reading: Reading::new(shared(), config)?,
-            window: throttle::restore(config.max_in_flight, progress.ledger(), context.now()),
+            throttle: Throttle::restore(config.max_in_flight, outage_after, ledger, now),
+            address: AddressCheck::default(),
             backlog: Backlog::new(progress),
             filtering: Filtering::new(context.client.compute_share()),
             attempts: Attempts::new(shared(), recorder.clone()),
@@ -121,6 +129,11 @@ impl Delivery {
         };
         // Messages must not be sent before the filter and the secrets are known.
         delivery.load_settings();
+        // The configuration can have changed while no node delivered.
+        let known = delivery.backlog.ledger().endpoint;
+        if known.is_some_and(|known| known.version < delivery.settings.subscription().version) {
+            delivery.on_corrected();
+        }
         Ok(delivery)
     }
 
@@ -164,6 +177,7 @@ impl Delivery {
             Some(surveyed) = self.surveyor.next() => DeliveryEvent::Surveyed(surveyed),
             Some(measured) = self.lag.next() => DeliveryEvent::Measured(measured),
             Some(()) = self.metadata.next() => DeliveryEvent::Wake,
+            Some(()) = self.address.next() => DeliveryEvent::AddressChecked,
             Some(question) = self.state_questions.recv() => DeliveryEvent::StateQuestion(question),
             Some(()) = self.settings.changed() => DeliveryEvent::Configured,
             _ = ticks.tick() => DeliveryEvent::Tick,
@@ -186,6 +200,7 @@ impl Delivery {
             DeliveryEvent::Surveyed(surveyed) => self.on_surveyed(surveyed),
             DeliveryEvent::Measured(measured) => self.on_measured(&measured),
             DeliveryEvent::StateQuestion(question) => question.reply(&self.settings, &self.backlog),
+            DeliveryEvent::AddressChecked => self.publish_state(),
             DeliveryEvent::Configured => return self.on_configured(),
             DeliveryEvent::Tick => self.on_tick(),
             DeliveryEvent::Wake => {}
@@ -196,6 +211,7 @@ impl Delivery {
     /// Waits for open attempts and saves their outcomes, so that the next owner does not repeat them.
     async fn drain(mut self) -> Result<(), ClientError> {
         let deadline = Instant::now() + DRAIN_TIMEOUT;
+        self.save_throttle();
         while !self.is_drained() {
             tokio::select! {
                 () = sleep_until(deadline) => return Ok(()),
@@ -211,6 +227,11 @@ impl Delivery {
         self.attempts.in_flight() == 0
             && self.dead_letters.is_idle()
             && self.backlog.progress().is_saved()
+    }
+
+    /// Maximum number of open requests at this time.
+    fn window_size(&self) -> usize {
+        self.throttle.size(Instant::now(), self.context.now())
     }
 
     fn is_paused(&self) -> bool {

@@ -15,17 +15,19 @@ use crate::endpoint::{Ended, Health, Verdict};
 use crate::expiry::Expiring;
 use crate::filtering::{Check, Filtered};
 use crate::pausing;
-use crate::progress::MessagePlace;
+use crate::progress::{Fate, MessagePlace, OpenMessage, Waiting};
 use crate::reading::Read;
-use crate::retries::{self, NextStep};
+use crate::retries::{self, Cause, NextStep};
+use crate::throttle::{Restriction, Sample, later};
 
 /// Number of messages that are filtered in a row before other tasks get the thread.
 const FILTERED_PER_TURN: u32 = 16;
+/// A run of poison messages or a rate limit can look like an outage of this duration.
+const BRIEF_OUTAGE: Duration = Duration::from_secs(5);
 
 impl Delivery {
     pub(super) fn may_read(&self) -> bool {
-        let window = self.window.size(Instant::now());
-        !self.is_paused() && self.reading.has_room(&self.backlog, window)
+        !self.is_paused() && self.reading.has_room(&self.backlog, self.window_size())
     }
 
     pub(super) fn on_read(&mut self, read: Read) {
@@ -38,8 +40,7 @@ impl Delivery {
         let now_ms = self.context.now().as_millis();
         let mut filtered = 0;
         loop {
-            let now = Instant::now();
-            if self.is_full(now) || now < self.attempts.next_start() {
+            if self.is_full() || Instant::now() < self.attempts.next_start() {
                 break;
             }
             let Some(place) = self.backlog.take_due(now_ms) else {
@@ -58,10 +59,10 @@ impl Delivery {
                 continue;
             };
             if self.apply_filter(place, &message) {
-                let (operation, attempt) = (self.backlog.begin(place), open.attempts + 1);
+                let (operation, attempt) = (self.backlog.begin(place), open.sent_count() + 1);
                 let recipient = self.settings.recipient();
                 self.attempts
-                    .start(operation, message, attempt, recipient, &mut self.window);
+                    .start(operation, message, attempt, recipient, &mut self.throttle);
             }
             filtered += u32::from(self.settings.filter().is_some());
             if filtered == FILTERED_PER_TURN {
@@ -80,9 +81,9 @@ impl Delivery {
             now + Duration::from_millis(u64::try_from(left).unwrap_or_default())
         });
         let due = due.unwrap_or(now + TICK).max(self.attempts.next_start());
-        match self.window.closed_until() {
+        match self.throttle.closed_until(now, self.context.now()) {
             Some(until) if until > now => due.max(until),
-            _ if self.is_full(now) => now + TICK,
+            _ if self.is_full() => now + TICK,
             _ => due,
         }
     }
@@ -121,25 +122,24 @@ impl Delivery {
 
     pub(super) fn on_attempted(&mut self, attempted: &Attempted) {
         let (place, ended) = (attempted.operation.place(), &attempted.ended);
-        let counts = self.window.on_end(place, ended.health, Instant::now());
         let (at, duration) = (attempted.started_at, attempted.duration);
         self.report
             .note_attempt(place, attempted.attempt, at, duration, ended);
-        let (progress, metadata) = (self.backlog.progress_mut(), &mut self.metadata);
-        pausing::note_attempt(ended, &self.context, &self.settings, progress, metadata);
         let is_current = self.backlog.end(attempted.operation);
-        let Some(open) = self.backlog.ledger().open(place).filter(|_| is_current) else {
-            // The message is delivered again.
-            let at = self.context.now();
-            return self
-                .attempts
-                .record(attempted, AttemptOutcome::Retry { at });
+        let open = self.backlog.ledger().open(place).filter(|_| is_current);
+        let (cause, now) = (self.judge(attempted, open), self.context.now());
+        let Some(open) = open else {
+            // A request of an operator has overtaken the attempt.
+            let outcome = match ended.verdict {
+                Verdict::Done => AttemptOutcome::Acknowledged,
+                Verdict::Retry { .. } | Verdict::DeadLetter => AttemptOutcome::Retry { at: now },
+            };
+            return self.attempts.record(attempted, outcome);
         };
-        let config = self.settings.config();
-        let step = NextStep::after(attempted, open, counts, config, &self.context);
+        let step = NextStep::after(attempted, open, cause, self.settings.config(), now);
         self.attempts.record(attempted, step.outcome());
         match step {
-            NextStep::Finish => self.reading.finish(place, &mut self.backlog),
+            NextStep::Finish => self.finish_as(place, Fate::Delivered),
             NextStep::Retry(open) => {
                 retries::schedule(place, open, &mut self.backlog, &self.reading)
             }
@@ -151,6 +151,43 @@ impl Delivery {
         }
     }
 
+    /// Applies what an attempt shows about the endpoint. Returns the cause of its failure, if it has failed.
+    fn judge(&mut self, attempted: &Attempted, open: Option<OpenMessage>) -> Cause {
+        if self.attempts.is_outdated(attempted) {
+            return Cause::Configuration;
+        }
+        let (place, ended) = (attempted.operation.place(), &attempted.ended);
+        let sample = Sample {
+            place,
+            open: open.unwrap_or_default(),
+            started_ms: attempted.started_at.as_millis(),
+            holds_up_others: self.backlog.queue().holds_up_others(place),
+            is_unavailable: ended.status == Some(503),
+        };
+        let (config, now) = (self.settings.config(), self.context.now());
+        let judgement = self.throttle.on_end(&sample, ended, config, now);
+        let (progress, metadata) = (self.backlog.progress_mut(), &mut self.metadata);
+        pausing::note_attempt(ended, &self.context, &self.settings, progress, metadata);
+        if ended.status.is_some() {
+            self.address.on_response();
+        }
+        if judgement.ends_outage {
+            retries::expedite(Waiting::ForEndpoint, now, &mut self.backlog, &self.reading);
+        }
+        if judgement.counts || ended.verdict == Verdict::Done {
+            return Cause::Message;
+        }
+        Cause::Endpoint {
+            down_for: self.throttle.refusing_for(now),
+            waiting: self.backlog.ledger().open_count(),
+        }
+    }
+
+    fn finish_as(&mut self, place: MessagePlace, fate: Fate) {
+        self.backlog.finish_as(place, fate);
+        self.reading.read_on(place.source, self.backlog.ledger());
+    }
+
     pub(super) fn on_dead_letter(&mut self, written: Written) {
         let stored = self
             .dead_letters
@@ -159,7 +196,7 @@ impl Delivery {
             return;
         };
         if self.backlog.end(operation) {
-            self.reading.finish(operation.place(), &mut self.backlog);
+            self.finish_as(operation.place(), Fate::DeadLettered);
         }
         self.read_expiring();
     }
@@ -170,7 +207,7 @@ impl Delivery {
             && !self.settings.is_refused()
             && !self.dead_letters.is_behind()
         {
-            let is_stuck = self.is_paused() || self.window.is_open();
+            let is_stuck = self.is_paused() || self.is_down();
             let filter = self.settings.filter();
             self.expiry
                 .start(survey, &self.backlog, &self.lag, filter, is_stuck);
@@ -187,9 +224,21 @@ impl Delivery {
         );
     }
 
+    /// Whether the endpoint has been down for so long that it is unlikely to take a backlog soon.
+    fn is_down(&self) -> bool {
+        match self.restriction() {
+            Some(Restriction::Unavailable) => true,
+            Some(Restriction::Quiet { until }) => until > later(self.context.now(), BRIEF_OUTAGE),
+            Some(Restriction::Refusing { .. }) => {
+                self.throttle.refusing_for(self.context.now()) > BRIEF_OUTAGE
+            }
+            Some(Restriction::Recovering { .. }) | None => false,
+        }
+    }
+
     /// Whether no attempt can be started, even if messages are due.
-    fn is_full(&self, now: Instant) -> bool {
-        let window = self.window.size(now);
+    fn is_full(&self) -> bool {
+        let window = self.window_size();
         self.is_paused()
             || self.attempts.in_flight() >= window
             || self.reading.has_enough_refetches(window)
@@ -217,7 +266,7 @@ impl Delivery {
 
     /// Counts a result of the filter, and finishes the message if it is not selected.
     fn note_filtered(&mut self, place: MessagePlace, is_selected: bool) {
-        self.window.note_filtered(is_selected);
+        self.throttle.recovery_mut().note_filtered(is_selected);
         if !is_selected {
             self.report.note_filtered();
             self.reading.finish(place, &mut self.backlog);

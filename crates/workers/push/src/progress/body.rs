@@ -9,9 +9,12 @@ use minicbor::{Decode, Encode};
 use flotilla_worker::{Entry, Incarnation, Progress};
 
 use super::catch_up::CatchUp;
+use super::endpoint_state::EndpointState;
 use super::failing::Failing;
 use super::former_ids::FormerIds;
-use super::ledger::{Event, Ledger, MessagePlace, OpenMessage, Origin, Source, SourceProgress};
+use super::handled::{Fate, Handled, Rewound};
+use super::ledger::{Event, Ledger, MessagePlace, Origin, Source, SourceProgress};
+use super::open_message::{OpenMessage, Waiting};
 use super::redrive_body::{
     LettersBody, RedriveBody, letters_body, read_letters, read_redrive, redrive_body,
 };
@@ -39,6 +42,10 @@ struct SnapshotBody {
     letters: Vec<LettersBody>,
     #[n(9)]
     catch_up: Option<CatchUp>,
+    #[n(10)]
+    handled: Option<Handled>,
+    #[n(11)]
+    endpoint: Option<EndpointState>,
     #[n(20)]
     former_ids: Option<FormerIds>,
 }
@@ -46,7 +53,7 @@ struct SnapshotBody {
 #[derive(Encode, Decode)]
 enum EventBody {
     #[n(0)]
-    Done(#[n(0)] PlaceBody),
+    Done(#[n(0)] PlaceBody, #[n(1)] Option<Fate>),
     #[n(1)]
     Retry(#[n(0)] PlaceBody, #[n(1)] MessageBody),
     #[n(2)]
@@ -57,6 +64,8 @@ enum EventBody {
         offsets: BTreeMap<u32, u64>,
         #[n(2)]
         is_dead_letter: bool,
+        #[n(3)]
+        later: Option<LaterBody>,
     },
     #[n(3)]
     StartRedrive(#[n(0)] RedriveBody),
@@ -86,6 +95,25 @@ enum EventBody {
     CatchUp(#[n(0)] Option<CatchUp>),
     #[n(20)]
     FormerIds(#[n(0)] FormerIds),
+}
+
+/// Events that the first release lacks. It skips a whole record if a variant is unknown, but it ignores unknown fields. So
+/// these events are stored in a rewind that changes nothing.
+#[derive(Encode, Decode)]
+enum LaterBody {
+    #[n(0)]
+    Endpoint(#[n(0)] EndpointState),
+    #[n(1)]
+    Expedite {
+        #[n(0)]
+        is_for_all: bool,
+        #[n(1)]
+        at_ms: i64,
+    },
+    #[n(2)]
+    Rewound(#[n(0)] u64, #[n(1)] Rewound),
+    #[n(3)]
+    CancelRedrives(#[n(0)] u64, #[n(1)] Vec<u64>),
 }
 
 #[derive(Encode, Decode)]
@@ -129,6 +157,13 @@ struct MessageBody {
     due_ms: i64,
     #[n(2)]
     first_attempt_ms: i64,
+    /// This field and the following ones are absent instead of 0 or false, so that snapshots stay small.
+    #[n(3)]
+    excused: Option<u32>,
+    #[n(4)]
+    is_excused: Option<bool>,
+    #[n(5)]
+    is_deferred: Option<bool>,
 }
 
 #[derive(Encode, Decode)]
@@ -182,7 +217,9 @@ fn snapshot_body(incarnation: Incarnation, ledger: Ledger) -> SnapshotBody {
             .into_iter()
             .map(|(partition, letters)| letters_body(partition, &letters))
             .collect(),
-        last_request: ledger.last_request,
+        last_request: ledger.handled.last(),
+        handled: Some(ledger.handled),
+        endpoint: ledger.endpoint,
         marks: ledger
             .marks
             .into_iter()
@@ -207,7 +244,8 @@ fn read_snapshot(body: SnapshotBody) -> (Incarnation, Ledger) {
             .collect(),
         redrive: body.redrive.map(read_redrive),
         letters: body.letters.into_iter().map(read_letters).collect(),
-        last_request: body.last_request,
+        handled: (body.handled).unwrap_or_else(|| Handled::up_to(body.last_request)),
+        endpoint: body.endpoint,
         marks: body.marks.into_iter().map(read_mark).collect(),
         former_ids: body.former_ids,
         failing: body.failing.map(read_failing),
@@ -218,7 +256,8 @@ fn read_snapshot(body: SnapshotBody) -> (Incarnation, Ledger) {
 
 fn event_body(event: Event) -> EventBody {
     match event {
-        Event::Done(place) => EventBody::Done(place_body(place)),
+        Event::Done(place) => EventBody::Done(place_body(place), None),
+        Event::Redriven(place, fate) => EventBody::Done(place_body(place), Some(fate)),
         Event::Retry(place, message) => EventBody::Retry(place_body(place), message_body(message)),
         Event::Rewind {
             number,
@@ -228,6 +267,7 @@ fn event_body(event: Event) -> EventBody {
             number,
             offsets: numbers(offsets),
             is_dead_letter: origin == Origin::DeadLetters,
+            later: None,
         },
         Event::StartRedrive(redrive) => EventBody::StartRedrive(redrive_body(redrive)),
         Event::EndRedrive => EventBody::EndRedrive,
@@ -247,19 +287,58 @@ fn event_body(event: Event) -> EventBody {
         Event::Failing(failing) => EventBody::Failing(failing.map(failing_body)),
         Event::Hold(place) => EventBody::Hold(place_body(place)),
         Event::CatchUp(catch_up) => EventBody::CatchUp(catch_up),
+        Event::Endpoint(state) => later_body(LaterBody::Endpoint(state)),
+        Event::Expedite { waiting, at_ms } => later_body(LaterBody::Expedite {
+            is_for_all: waiting == Waiting::All,
+            at_ms,
+        }),
+        Event::Rewound(number, rewound) => later_body(LaterBody::Rewound(number, rewound)),
+        Event::CancelRedrives { number, queued } => {
+            later_body(LaterBody::CancelRedrives(number, queued))
+        }
+    }
+}
+
+fn later_body(later: LaterBody) -> EventBody {
+    EventBody::Rewind {
+        number: 0,
+        offsets: BTreeMap::new(),
+        is_dead_letter: false,
+        later: Some(later),
+    }
+}
+
+fn read_later(later: LaterBody) -> Event {
+    match later {
+        LaterBody::Endpoint(state) => Event::Endpoint(state),
+        LaterBody::Expedite { is_for_all, at_ms } => Event::Expedite {
+            waiting: if is_for_all {
+                Waiting::All
+            } else {
+                Waiting::ForEndpoint
+            },
+            at_ms,
+        },
+        LaterBody::Rewound(number, rewound) => Event::Rewound(number, rewound),
+        LaterBody::CancelRedrives(number, queued) => Event::CancelRedrives { number, queued },
     }
 }
 
 fn read_event(event: EventBody) -> Event {
     match event {
-        EventBody::Done(place) => Event::Done(read_place(&place)),
+        EventBody::Done(place, None) => Event::Done(read_place(&place)),
+        EventBody::Done(place, Some(fate)) => Event::Redriven(read_place(&place), fate),
         EventBody::Retry(place, message) => {
             Event::Retry(read_place(&place), read_message(&message))
         }
         EventBody::Rewind {
+            later: Some(later), ..
+        } => read_later(later),
+        EventBody::Rewind {
             number,
             offsets,
             is_dead_letter,
+            later: None,
         } => Event::Rewind {
             number,
             origin: read_origin(is_dead_letter),
@@ -348,6 +427,9 @@ fn message_body(message: OpenMessage) -> MessageBody {
         attempts: message.attempts,
         due_ms: message.due_ms,
         first_attempt_ms: message.first_attempt_ms,
+        excused: Some(message.excused).filter(|count| *count > 0),
+        is_excused: message.is_excused.then_some(true),
+        is_deferred: message.is_deferred.then_some(true),
     }
 }
 
@@ -356,6 +438,9 @@ fn read_message(message: &MessageBody) -> OpenMessage {
         attempts: message.attempts,
         due_ms: message.due_ms,
         first_attempt_ms: message.first_attempt_ms,
+        excused: message.excused.unwrap_or_default(),
+        is_excused: message.is_excused.unwrap_or_default(),
+        is_deferred: message.is_deferred.unwrap_or_default(),
     }
 }
 
@@ -416,6 +501,8 @@ mod tests {
             attempts: 3,
             due_ms: 1_700_000_000_000,
             first_attempt_ms: 1_600_000_000_000,
+            is_deferred: true,
+            ..OpenMessage::default()
         };
         let selection = Selection {
             seen: Offset::new(12),
@@ -427,6 +514,7 @@ mod tests {
             selected: [(PartitionIndex::new(2), selection)].into(),
             is_forced: true,
             rate: Some(50),
+            ..Redrive::default()
         };
         let events = vec![
             Event::Done(place(true, 4)),
@@ -467,5 +555,29 @@ mod tests {
         }
         assert_eq!(Ledger::decode(&[2, 0]), None);
         assert_eq!(Ledger::decode(&[]), None);
+    }
+
+    #[test]
+    fn first_release_reads_later_events_as_empty_rewinds() {
+        #[derive(Debug, PartialEq, Decode)]
+        enum Released {
+            #[n(2)]
+            Rewind(#[n(0)] u64, #[n(1)] BTreeMap<u32, u64>, #[n(2)] bool),
+        }
+        let (waiting, queued) = (Waiting::ForEndpoint, vec![7]);
+        let events = vec![
+            Event::Endpoint(EndpointState::default()),
+            Event::Expedite { waiting, at_ms: 5 },
+            Event::Rewound(6, Rewound::default()),
+            Event::CancelRedrives { number: 8, queued },
+        ];
+        let bodies: Vec<_> = events.iter().cloned().map(event_body).collect();
+        let mut bytes = Vec::new();
+        minicbor::encode(bodies, &mut bytes).unwrap();
+        let released: Vec<Released> = minicbor::decode(&bytes).unwrap();
+        let nothing = Released::Rewind(0, BTreeMap::new(), false);
+        assert!(released.iter().all(|event| *event == nothing));
+        let entry = Entry::Events(events);
+        assert_eq!(Ledger::decode(&Ledger::encode(entry.clone())), Some(entry));
     }
 }

@@ -66,15 +66,29 @@ impl Failing {
         })
     }
 
+    /// The endpoint wants no further messages, so the pause begins with this failure.
+    pub(crate) fn gone(failure: FailedAttempt<'_>) -> Self {
+        Self {
+            since_ms: failure.at.as_millis(),
+            last_ms: failure.at.as_millis(),
+            version: failure.version,
+            pause: Some(failure.reason.to_owned()),
+        }
+    }
+
     /// Why the subscription is paused, for operators.
     pub(crate) fn pause_detail(&self, subscription: &str) -> Option<String> {
         let reason = self.pause.as_ref()?;
         let (since, at) = [self.since_ms, self.last_ms]
             .map(|at| rfc_3339(Timestamp::from_millis(at)))
             .into();
+        let cause = if self.since_ms == self.last_ms {
+            format!("{reason}, which means that it wants no further messages")
+        } else {
+            format!("no attempt has succeeded since {since}. Last failure: {reason}")
+        };
         Some(format!(
-            "paused automatically at {at}, because no attempt has succeeded since {since}. Last failure: {reason}. \
-             To continue: flotilla subscription resume {subscription}"
+            "paused automatically at {at}, because {cause}. To continue: flotilla subscription resume {subscription}"
         ))
     }
 }

@@ -15,9 +15,12 @@ use std::ops::Range;
 use flotilla_types::{Offset, PartitionIndex, TopicId};
 
 use super::catch_up::CatchUp;
+use super::endpoint_state::EndpointState;
 use super::failing::Failing;
 use super::former_ids::FormerIds;
+use super::handled::{Fate, Handled, Outcome, Rewound, Tally};
 use super::letters::{Letters, Ranges, Selections};
+use super::open_message::{OpenMessage, Waiting};
 
 /// Maximum number of marks. A mark records the end offsets of the partitions at one point in time.
 pub(crate) const MARKS_MAX: usize = 400;
@@ -44,17 +47,6 @@ pub(crate) struct Source {
 pub(crate) struct MessagePlace {
     pub(crate) source: Source,
     pub(crate) offset: Offset,
-}
-
-/// A message that is neither delivered nor dead-lettered.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct OpenMessage {
-    /// Number of failed attempts.
-    pub(crate) attempts: u32,
-    /// When the next attempt may start, in milliseconds since 1970.
-    pub(crate) due_ms: i64,
-    /// When the first attempt started, in milliseconds since 1970. 0 before the first attempt.
-    pub(crate) first_attempt_ms: i64,
 }
 
 /// The progress in one partition.
@@ -95,6 +87,7 @@ pub(crate) struct Redrive {
     pub(crate) is_forced: bool,
     /// Maximum number of attempts per second.
     pub(crate) rate: Option<u32>,
+    pub(crate) tally: Tally,
 }
 
 impl Redrive {
@@ -117,8 +110,7 @@ pub(crate) struct Ledger {
     pub(crate) redrive: Option<Redrive>,
     /// What earlier redrives and the present one have done.
     pub(crate) letters: BTreeMap<PartitionIndex, Letters>,
-    /// The highest number of a request that was started or completed.
-    pub(crate) last_request: u64,
+    pub(crate) handled: Handled,
     /// End offsets of the partitions by time, in milliseconds since 1970. Messages below these offsets are at
     /// least that old. Contains only partitions with unfinished messages.
     pub(crate) marks: BTreeMap<i64, BTreeMap<PartitionIndex, Offset>>,
@@ -128,6 +120,7 @@ pub(crate) struct Ledger {
     pub(crate) failing: Option<Failing>,
     /// Present while the messages of an outage are delivered.
     pub(crate) catch_up: Option<CatchUp>,
+    pub(crate) endpoint: Option<EndpointState>,
 }
 
 /// A persistent change of the ledger.
@@ -135,7 +128,14 @@ pub(crate) struct Ledger {
 pub(crate) enum Event {
     /// The message was delivered, dropped or dead-lettered.
     Done(MessagePlace),
+    /// Like `Done`, for a dead letter that was attempted.
+    Redriven(MessagePlace, Fate),
     Retry(MessagePlace, OpenMessage),
+    /// These messages are due at this time.
+    Expedite {
+        waiting: Waiting,
+        at_ms: i64,
+    },
     /// Messages from these offsets on are read again. Partitions that have not reached their offset are unchanged.
     Rewind {
         /// Number of the request, or 0 if there was none.
@@ -143,10 +143,18 @@ pub(crate) enum Event {
         origin: Origin,
         offsets: BTreeMap<PartitionIndex, Offset>,
     },
+    /// The outcome of the rewind with this number.
+    Rewound(u64, Rewound),
+    /// Replaces the current redrive. The selection must include its unfinished messages.
     StartRedrive(Redrive),
     /// The dead letter was redriven too often. It waits for a forced redrive.
     Hold(MessagePlace),
     EndRedrive,
+    /// The request with this number ends the current redrive, and the `queued` ones before they start.
+    CancelRedrives {
+        number: u64,
+        queued: Vec<u64>,
+    },
     /// Messages from `start` up to `end` (exclusive) are not delivered: they are older than the subscription or
     /// past their retention.
     Skip {
@@ -163,6 +171,13 @@ pub(crate) enum Event {
     Failing(Option<Failing>),
     /// The rate of attempts is limited, or not any more.
     CatchUp(Option<CatchUp>),
+    Endpoint(EndpointState),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RedriveEnd {
+    Regular,
+    Canceled,
 }
 
 impl Ledger {
@@ -191,6 +206,44 @@ impl Ledger {
     pub(crate) fn open_count_of(&self, source: Source) -> usize {
         self.progress(source)
             .map_or(0, |progress| progress.open.len())
+    }
+
+    /// The selected messages that are not due at this time.
+    pub(crate) fn waiting(&self, waiting: Waiting, at_ms: i64) -> Vec<MessagePlace> {
+        let places = self.sources.iter().flat_map(|(&source, progress)| {
+            let open = progress.open.iter();
+            open.filter(move |(_, open)| open.waits(waiting, at_ms))
+                .map(move |(&offset, _)| MessagePlace { source, offset })
+        });
+        places.collect()
+    }
+
+    /// Whether the current redrive, if there is one, has attempted all its messages and only waits for retries.
+    pub(crate) fn is_redrive_attempted(&self) -> bool {
+        let mut sources = self.sources.iter();
+        sources.all(|(source, progress)| {
+            let offsets = self.redriven_offsets(source.partition);
+            let Some(offsets) = offsets.filter(|_| source.origin == Origin::DeadLetters) else {
+                return true;
+            };
+            let mut open = progress.open.values().rev();
+            offsets.next_from(progress.next).is_none() && open.all(|open| open.is_attempted())
+        })
+    }
+
+    /// The dead letters of the current redrive that are not finished.
+    pub(crate) fn unfinished_letters(&self) -> BTreeMap<PartitionIndex, Ranges> {
+        let sources = self.sources.iter();
+        let sources = sources.filter(|(source, _)| source.origin == Origin::DeadLetters);
+        let unfinished = sources.filter_map(|(source, progress)| {
+            let mut offsets = self.redriven_offsets(source.partition)?.clone();
+            offsets.remove(Offset::ZERO..progress.next);
+            for offset in progress.open.keys() {
+                offsets.insert(*offset..offset.advance(1));
+            }
+            Some((source.partition, offsets))
+        });
+        unfinished.collect()
     }
 
     /// The dead letters of a partition that the current redrive delivers.
@@ -230,10 +283,13 @@ impl Ledger {
 
     pub(crate) fn apply(&mut self, event: &Event) {
         match event {
-            Event::Done(place) => {
-                self.reach(place.source, place.offset.advance(1));
-                if let Some(source) = self.sources.get_mut(&place.source) {
-                    source.open.remove(&place.offset);
+            Event::Done(place) => self.finish(*place),
+            Event::Redriven(place, fate) => {
+                self.finish(*place);
+                match (&mut self.redrive, fate) {
+                    (Some(redrive), Fate::Delivered) => redrive.tally.delivered += 1,
+                    (Some(redrive), Fate::DeadLettered) => redrive.tally.failed += 1,
+                    (None, _) => {}
                 }
             }
             Event::Retry(place, message) => {
@@ -243,59 +299,108 @@ impl Ledger {
                     *open = *message;
                 }
             }
+            Event::Expedite { waiting, at_ms } => {
+                let sources = self.sources.values_mut();
+                let open = sources.flat_map(|progress| progress.open.values_mut());
+                open.filter(|open| open.waits(*waiting, *at_ms))
+                    .for_each(|open| open.due_ms = *at_ms);
+            }
             Event::Rewind {
                 number,
                 origin,
                 offsets,
             } => {
-                self.last_request = self.last_request.max(*number);
-                for (partition, offset) in offsets {
-                    let source = Source {
-                        origin: *origin,
-                        partition: *partition,
-                    };
-                    self.reach(source, *offset);
-                    let source = self.sources.entry(source).or_default();
-                    source.next = *offset;
-                    source.open.split_off(offset);
-                }
+                self.handled.last_rewind = self.handled.last_rewind.max(*number);
+                self.rewind(*origin, offsets);
+            }
+            Event::Rewound(number, rewound) => {
+                self.handled.note(*number, Outcome::Rewind(*rewound));
             }
             Event::StartRedrive(redrive) => {
-                self.last_request = self.last_request.max(redrive.number);
+                self.end_redrive(RedriveEnd::Regular);
+                self.handled.last_redrive = self.handled.last_redrive.max(redrive.number);
                 if let Some(topic) = redrive.topic {
                     self.follow(Origin::DeadLetters, topic);
                 }
                 self.start_redrive(redrive);
             }
-            Event::Hold(place) => {
-                self.apply(&Event::Done(*place));
-                let letters = self.letters.entry(place.source.partition).or_default();
-                letters.held.insert(place.offset..place.offset.advance(1));
-            }
-            Event::EndRedrive => {
-                self.redrive = None;
-                self.sources
-                    .retain(|source, _| source.origin == Origin::Topic);
-            }
+            Event::Hold(place) => self.hold(*place),
+            Event::EndRedrive => self.end_redrive(RedriveEnd::Regular),
+            Event::CancelRedrives { number, queued } => self.cancel_redrives(*number, queued),
             Event::Skip { source, start, end } => {
                 self.reach(*source, *start);
                 let source = self.sources.entry(*source).or_default();
                 source.next = source.next.max(*end);
             }
             Event::Follow(origin, topic) => self.follow(*origin, *topic),
-            Event::Mark(at_ms, ends) => {
-                self.marks.insert(*at_ms, ends.clone());
-                let mut offsets: usize = self.marks.values().map(BTreeMap::len).sum();
-                while (self.marks.len() > MARKS_MAX || offsets > MARKED_OFFSETS_MAX)
-                    && let Some((_, ends)) = self.marks.pop_first()
-                {
-                    offsets -= ends.len();
-                }
-            }
+            Event::Mark(at_ms, ends) => self.mark(*at_ms, ends),
             Event::FormerIds(former) => self.former_ids = Some(former.clone()),
             Event::Failing(failing) => self.failing.clone_from(failing),
             Event::CatchUp(catch_up) => self.catch_up = *catch_up,
+            Event::Endpoint(state) => self.endpoint = Some(*state),
         }
+    }
+
+    fn finish(&mut self, place: MessagePlace) {
+        self.reach(place.source, place.offset.advance(1));
+        if let Some(source) = self.sources.get_mut(&place.source) {
+            source.open.remove(&place.offset);
+        }
+    }
+
+    fn rewind(&mut self, origin: Origin, offsets: &BTreeMap<PartitionIndex, Offset>) {
+        for (&partition, offset) in offsets {
+            let source = Source { origin, partition };
+            self.reach(source, *offset);
+            let source = self.sources.entry(source).or_default();
+            source.next = *offset;
+            source.open.split_off(offset);
+        }
+    }
+
+    fn mark(&mut self, at_ms: i64, ends: &BTreeMap<PartitionIndex, Offset>) {
+        self.marks.insert(at_ms, ends.clone());
+        let mut offsets: usize = self.marks.values().map(BTreeMap::len).sum();
+        while (self.marks.len() > MARKS_MAX || offsets > MARKED_OFFSETS_MAX)
+            && let Some((_, ends)) = self.marks.pop_first()
+        {
+            offsets -= ends.len();
+        }
+    }
+
+    fn hold(&mut self, place: MessagePlace) {
+        self.finish(place);
+        let letters = self.letters.entry(place.source.partition).or_default();
+        letters.held.insert(place.offset..place.offset.advance(1));
+        if let Some(redrive) = &mut self.redrive {
+            redrive.tally.held += 1;
+        }
+    }
+
+    fn cancel_redrives(&mut self, number: u64, queued: &[u64]) {
+        self.handled.last_redrive = self.handled.last_redrive.max(number);
+        for (partition, offsets) in self.unfinished_letters() {
+            let left = &mut self.letters.entry(partition).or_default().left;
+            offsets.iter().for_each(|range| left.insert(range));
+        }
+        self.end_redrive(RedriveEnd::Canceled);
+        for number in queued {
+            self.handled.note(*number, Outcome::not_started());
+        }
+    }
+
+    fn end_redrive(&mut self, end: RedriveEnd) {
+        if let Some(((done, total), redrive)) = self.redriven().zip(self.redrive.take()) {
+            let outcome = Outcome::Redrive {
+                total,
+                tally: redrive.tally,
+                remaining: total - done,
+                is_canceled: end == RedriveEnd::Canceled,
+            };
+            self.handled.note(redrive.number, outcome);
+        }
+        self.sources
+            .retain(|source, _| source.origin == Origin::Topic);
     }
 
     fn start_redrive(&mut self, redrive: &Redrive) {
@@ -426,7 +531,7 @@ mod tests {
                         Some(Event::Skip { source, start, end: start.advance(count) })
                     }
                     Step::Refuse(partition, nth) => open(&ledger, partition, nth).map(|place| {
-                        Event::Retry(place, OpenMessage { attempts: 1, due_ms: 5, first_attempt_ms: 3 })
+                        Event::Retry(place, OpenMessage { attempts: 1, due_ms: 5, first_attempt_ms: 3, ..OpenMessage::default() })
                     }),
                     Step::Finish(partition, nth) => open(&ledger, partition, nth).map(Event::Done),
                     Step::Rewind(partition, offset) => {
@@ -493,13 +598,44 @@ mod tests {
         );
         assert_eq!((ledger.held_count(), ledger.open_count()), (1, 1));
         ledger.apply(&Event::EndRedrive);
-        assert_eq!((ledger.redriven(), ledger.last_request), (None, 4));
+        assert_eq!((ledger.redriven(), ledger.handled.last_redrive), (None, 4));
         let letters = &ledger.letters[&PartitionIndex::new(0)];
         let left = letters
             .left
             .iter()
             .map(|range| range.start.get()..range.end.get());
         assert!(left.eq([0..1, 3..5, 6..8]), "{letters:?}");
+    }
+
+    proptest! {
+        /// This also holds for a successor, which does not know what was read.
+        #[test]
+        fn canceled_redrive_leaves_exactly_its_unfinished_letters(
+            read in 0_u64..20,
+            finished in prop::collection::btree_set(0_u64..20, 0..20),
+        ) {
+            let (origin, partition) = (Origin::DeadLetters, PartitionIndex::new(0));
+            let letter = |offset| MessagePlace { source: Source { origin, partition }, offset: Offset::new(offset) };
+            let end = Offset::new(20);
+            let selection = Selection { seen: end, offsets: Ranges::new(Offset::ZERO..end) };
+            let redrive = Redrive { number: 4, selected: [(partition, selection)].into(), ..Redrive::default() };
+            let (mut ledger, mut successor) = (Ledger::default(), Ledger::default());
+            ledger.apply(&Event::StartRedrive(redrive.clone()));
+            successor.apply(&Event::StartRedrive(redrive));
+            (0..read).for_each(|offset| ledger.read(letter(offset)));
+            let events = finished.range(..read).map(|offset| Event::Redriven(letter(*offset), Fate::Delivered));
+            for event in events.chain([Event::CancelRedrives { number: 6, queued: vec![5] }]) {
+                ledger.apply(&event);
+                successor.apply(&event);
+            }
+            prop_assert_eq!(&ledger, &successor);
+            let open = ledger.letters[&partition].open(Offset::ZERO, end, false);
+            for offset in 0..20 {
+                let is_finished = offset < read && finished.contains(&offset);
+                prop_assert_eq!(open.contains(Offset::new(offset)), !is_finished);
+            }
+            prop_assert!(ledger.handled.outcomes().into_keys().eq([4, 5]));
+        }
     }
 
     #[test]

@@ -2,11 +2,14 @@
 
 mod body;
 mod catch_up;
+mod endpoint_state;
 mod failing;
 mod former_ids;
+mod handled;
 mod ledger;
 mod letters;
 mod lost_messages;
+mod open_message;
 mod redrive_body;
 
 use flotilla_client::admin::SubscriptionDescription;
@@ -14,13 +17,16 @@ use flotilla_client::{Client, ClientError, ProducerOwner, TopicName};
 use flotilla_worker::{Journal, JournalPlace};
 
 pub(crate) use self::catch_up::CatchUp;
+pub(crate) use self::endpoint_state::EndpointState;
 pub(crate) use self::failing::{FailedAttempt, Failing};
 pub(crate) use self::former_ids::FormerIds;
+pub(crate) use self::handled::{Fate, Rewound};
 pub(crate) use self::ledger::{
-    Event, Ledger, MARKED_OFFSETS_MAX, MARKS_MAX, MessagePlace, OpenMessage, Origin, Redrive,
-    Source, SourceProgress,
+    Event, Ledger, MARKED_OFFSETS_MAX, MARKS_MAX, MessagePlace, Origin, Redrive, Source,
+    SourceProgress,
 };
 pub(crate) use self::letters::{Letters, Ranges, Selection, Selections};
+pub(crate) use self::open_message::{OpenMessage, Waiting};
 
 /// Adds each event that changes the ledger to the journal.
 pub(crate) struct Progress {
@@ -83,7 +89,13 @@ impl Progress {
 
     /// Applies an event to the ledger and adds it to the journal.
     pub(crate) fn change(&mut self, event: Event) {
-        let completes = matches!(event, Event::Rewind { .. } | Event::EndRedrive);
+        let completes = matches!(
+            event,
+            Event::Rewind { .. }
+                | Event::StartRedrive(_)
+                | Event::EndRedrive
+                | Event::CancelRedrives { .. }
+        );
         self.ledger.apply(&event);
         let number = self.journal.note(event);
         if completes {

@@ -3,6 +3,7 @@
 use flotilla_types::{Offset, PartitionIndex, TopicId};
 use minicbor::{Decode, Encode};
 
+use super::handled::Tally;
 use super::ledger::Redrive;
 use super::letters::{Letters, Ranges, Selection};
 
@@ -45,6 +46,8 @@ pub(crate) struct RedriveBody {
     is_forced: bool,
     #[n(4)]
     rate: Option<u32>,
+    #[n(5)]
+    tally: Option<Tally>,
 }
 
 pub(crate) fn redrive_body(redrive: Redrive) -> RedriveBody {
@@ -61,6 +64,7 @@ pub(crate) fn redrive_body(redrive: Redrive) -> RedriveBody {
         topic: redrive.topic.map(TopicId::get),
         is_forced: redrive.is_forced,
         rate: redrive.rate,
+        tally: Some(redrive.tally),
     }
 }
 
@@ -79,6 +83,7 @@ pub(crate) fn read_redrive(redrive: RedriveBody) -> Redrive {
         topic: redrive.topic.map(TopicId::new),
         is_forced: redrive.is_forced,
         rate: redrive.rate,
+        tally: redrive.tally.unwrap_or_default(),
     }
 }
 

@@ -3,6 +3,7 @@
 mod positions;
 mod reader;
 mod refetches;
+mod requested;
 mod sorting;
 
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ use flotilla_net::memory::budget;
 
 use self::reader::Reader;
 use self::refetches::{Refetched, Refetches};
+pub(crate) use self::requested::Rewind;
 use self::sorting::{Found, Sorted, Sorting};
 use crate::backlog::{Backlog, Group, Message};
 use crate::context::Context;

@@ -25,12 +25,7 @@ impl Reading {
             Some(known) if known >= topic => return false,
             Some(_) => {
                 tracing::warn!(subscription = %self.context.subscription, ?origin, "the topic was created anew: starting at its beginning");
-                self.reader.stop_all(origin);
-                let sources = backlog.ledger().sources.keys().copied();
-                let sources: Vec<_> = sources.filter(|source| source.origin == origin).collect();
-                for source in sources {
-                    self.forget_from(source, Offset::new(0), backlog);
-                }
+                self.forget_all(origin, backlog);
                 if origin == Origin::DeadLetters && backlog.ledger().redrive.is_some() {
                     backlog.progress_mut().change(Event::EndRedrive);
                 }
@@ -47,20 +42,6 @@ impl Reading {
         }
         backlog.progress_mut().change(Event::Follow(origin, topic));
         known.is_some()
-    }
-
-    /// Stops reading the partitions and moves back to these offsets, for the request with this number.
-    pub(crate) fn rewind(
-        &mut self,
-        number: u64,
-        origin: Origin,
-        offsets: BTreeMap<PartitionIndex, Offset>,
-        backlog: &mut Backlog,
-    ) {
-        for &partition in offsets.keys() {
-            self.reader.stop(Source { origin, partition });
-        }
-        self.move_back(number, origin, offsets, backlog);
     }
 
     /// Stops reading a partition, and skips the messages before `offset`.
@@ -170,6 +151,16 @@ impl Reading {
         backlog
             .progress_mut()
             .change(Event::Skip { source, start, end });
+    }
+
+    /// Stops reading a topic, and discards the state of its open messages.
+    pub(super) fn forget_all(&mut self, origin: Origin, backlog: &mut Backlog) {
+        self.reader.stop_all(origin);
+        let sources = backlog.ledger().sources.keys().copied();
+        let sources: Vec<_> = sources.filter(|source| source.origin == origin).collect();
+        for source in sources {
+            self.forget_from(source, Offset::new(0), backlog);
+        }
     }
 
     fn forget_from(&mut self, source: Source, offset: Offset, backlog: &mut Backlog) {

@@ -1,13 +1,13 @@
-//! Converts rewinds and redrives to events of the ledger.
+//! Finds the messages that rewinds and redrives refer to.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_client::admin::{RedriveOptions, SubscriptionRequest};
+use flotilla_client::admin::RedriveOptions;
 use flotilla_client::{
-    Client, ClientError, ConsumerRecord, ErrorCode, Offset, OffsetSpec, PartitionIndex, TopicId,
-    TopicName,
+    Client, ClientError, ConsumerRecord, ErrorCode, Offset, OffsetSpec, PartitionIndex, Timestamp,
+    TopicId, TopicName,
 };
 use flotilla_compute::Share;
 use flotilla_filter::Filter;
@@ -15,7 +15,8 @@ use tokio::time::sleep;
 
 use crate::context::Context;
 use crate::filtering::selects;
-use crate::progress::{Event, Ledger, Letters, Origin, Ranges, Redrive, Selection, Selections};
+use crate::progress::{Ledger, Letters, Origin, Ranges, Redrive, Selection, Selections};
+use crate::reading::Rewind;
 use crate::topic::{fetch_again, offsets};
 
 /// Maximum number of ranges in the selection of a redrive and in what it leaves, so that the progress fits into a record.
@@ -61,39 +62,33 @@ impl Redriven {
     }
 }
 
-/// Converts a request to a ledger event.
-pub(crate) async fn prepare(
-    topics: Topics,
+/// Where a rewind leads.
+pub(crate) enum Target {
+    Time(Timestamp),
+    Offsets(BTreeMap<PartitionIndex, Offset>),
+}
+
+pub(crate) async fn rewind(
+    topics: &Topics,
     number: u64,
-    request: SubscriptionRequest,
-    redriven: Redriven,
-) -> Result<Event, ClientError> {
-    let Topics { client, source, .. } = &topics;
-    let offsets = match request {
-        SubscriptionRequest::RewindToOffsets(asked) => {
-            let earliest = offsets(client, source, OffsetSpec::Earliest).await?;
-            // Messages before the log start offset cannot be delivered.
-            let asked = asked.into_iter();
-            asked
-                .filter_map(|(partition, offset)| {
-                    Some((partition, offset.max(*earliest.get(&partition)?)))
-                })
-                .collect()
-        }
-        SubscriptionRequest::RewindToTime(at) => {
-            offsets(client, source, OffsetSpec::Timestamp(at)).await?
-        }
-        // These are handled without an event.
-        SubscriptionRequest::RedriveDryRun(_) | SubscriptionRequest::Test => BTreeMap::new(),
-        SubscriptionRequest::Redrive(options) => {
-            let redrive = redrive(&topics, number, options, redriven).await?;
-            return Ok(Event::StartRedrive(redrive));
-        }
+    target: Target,
+    skips: bool,
+) -> Result<Rewind, ClientError> {
+    let Topics { client, source, .. } = topics;
+    let starts = offsets(client, source, OffsetSpec::Earliest).await?;
+    let asked = match target {
+        Target::Offsets(asked) => asked,
+        Target::Time(at) => offsets(client, source, OffsetSpec::Timestamp(at)).await?,
     };
-    Ok(Event::Rewind {
+    // Messages before the log start offset cannot be delivered.
+    let before = asked.into_iter().filter_map(|(partition, offset)| {
+        let start = *starts.get(&partition)?;
+        Some((partition, start..offset.max(start)))
+    });
+    Ok(Rewind {
         number,
-        origin: Origin::Topic,
-        offsets,
+        before: before.collect(),
+        skips,
     })
 }
 

@@ -4,16 +4,18 @@
 
 mod delay;
 
+use std::time::Duration;
+
 use flotilla_client::admin::AttemptOutcome;
 use flotilla_client::{SubscriptionConfig, Timestamp};
 
-use self::delay::retry_delay;
+use self::delay::{outage_delay, retry_delay};
 use crate::attempts::Attempted;
 use crate::backlog::Backlog;
-use crate::context::Context;
-use crate::endpoint::Verdict;
-use crate::progress::{Event, MessagePlace, OpenMessage};
+use crate::endpoint::{Health, Verdict};
+use crate::progress::{Event, MessagePlace, OpenMessage, Waiting};
 use crate::reading::Reading;
+use crate::throttle::later;
 
 /// The step after an attempt, with the updated state of the message.
 #[derive(Clone, Copy, Debug)]
@@ -23,31 +25,52 @@ pub(crate) enum NextStep {
     DeadLetter(OpenMessage),
 }
 
+/// The cause of a failure. Only a failure that the message may have caused uses up one of its attempts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Cause {
+    Message,
+    /// The endpoint has refused all messages for this time, and this many wait for it.
+    Endpoint {
+        down_for: Duration,
+        waiting: usize,
+    },
+    /// The configuration was corrected during the attempt.
+    Configuration,
+}
+
 impl NextStep {
-    /// `counts` is false if the endpoint was known to be down. The message does not lose an attempt then.
     pub(crate) fn after(
         attempted: &Attempted,
         mut open: OpenMessage,
-        counts: bool,
+        cause: Cause,
         config: &SubscriptionConfig,
-        context: &Context,
+        now: Timestamp,
     ) -> Self {
-        if open.first_attempt_ms == 0 {
+        if !open.is_attempted() {
             open.first_attempt_ms = attempted.started_at.as_millis();
         }
-        open.attempts += u32::from(counts);
-        let is_exhausted = open.attempts >= config.attempts_max();
-        match attempted.ended.verdict {
-            Verdict::Done => Self::Finish,
-            Verdict::Retry { after } if !is_exhausted => {
-                let delay = retry_delay(config, open.attempts.max(1));
-                let delay = delay.max(after.unwrap_or_default());
-                let delay_ms = i64::try_from(delay.as_millis()).unwrap_or(i64::MAX);
-                open.due_ms = context.now().as_millis().saturating_add(delay_ms);
-                Self::Retry(open)
-            }
-            Verdict::Retry { .. } | Verdict::DeadLetter => Self::DeadLetter(open),
+        open.is_excused = !matches!(cause, Cause::Message);
+        if !open.is_excused {
+            open.attempts += 1;
+        } else if attempted.ended.health != Health::Unreachable {
+            open.excused = open.excused.saturating_add(1);
         }
+        let after = match attempted.ended.verdict {
+            Verdict::Done => return Self::Finish,
+            Verdict::DeadLetter => return Self::DeadLetter(open),
+            Verdict::Retry { after } => after,
+        };
+        let delay = match cause {
+            Cause::Message if open.attempts >= config.attempts_max() => {
+                return Self::DeadLetter(open);
+            }
+            Cause::Message => retry_delay(config, open.attempts).max(after.unwrap_or_default()),
+            Cause::Endpoint { down_for, waiting } => outage_delay(down_for, waiting, after),
+            Cause::Configuration => Duration::ZERO,
+        };
+        open.is_deferred = after.is_some();
+        open.due_ms = later(now, delay).as_millis();
+        Self::Retry(open)
     }
 
     /// The step as a trace shows it.
@@ -72,4 +95,21 @@ pub(crate) fn schedule(
     backlog.progress_mut().change(Event::Retry(place, open));
     reading.requeue(place, open.due_ms, backlog);
     backlog.evict_if_full(place);
+}
+
+/// Makes waiting messages due now.
+pub(crate) fn expedite(waiting: Waiting, now: Timestamp, backlog: &mut Backlog, reading: &Reading) {
+    let at_ms = now.as_millis();
+    let places = backlog.ledger().waiting(waiting, at_ms);
+    if places.is_empty() {
+        return;
+    }
+    let event = Event::Expedite { waiting, at_ms };
+    backlog.progress_mut().change(event);
+    for place in places {
+        // The others get their time from the ledger when they are queued.
+        if backlog.queue().is_scheduled(place) {
+            reading.requeue(place, at_ms, backlog);
+        }
+    }
 }

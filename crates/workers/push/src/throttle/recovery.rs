@@ -111,7 +111,18 @@ impl Recovery {
         self.limit.map(|limit| FACTOR * self.usual(limit))
     }
 
-    /// The endpoint responds as usual.
+    /// When the limit ends at the latest.
+    pub(crate) fn until(&self) -> Option<Instant> {
+        self.limit.map(|limit| limit.until)
+    }
+
+    /// Ends the limit, and forgets the outage.
+    pub(crate) fn lift(&mut self, now: Instant) {
+        (self.limit, self.down_since, self.before) = (None, None, None);
+        (self.period_since, self.responses) = (now, 0);
+    }
+
+    /// The endpoint accepts a message, as usual.
     pub(crate) fn on_response(&mut self, now: Instant) {
         if self.down_since.is_some() {
             return self.on_return(None, now);

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use flotilla_client::Timestamp;
 use tokio::time::Instant;
 
 use super::recovery::Recovery;
 use crate::endpoint::Health;
-use crate::progress::{CatchUp, MessagePlace};
+use crate::progress::MessagePlace;
 
 /// Initial limit of open requests.
 const START: f64 = 8.0;
@@ -35,7 +34,7 @@ pub(crate) struct Window {
     /// The failures since the last response.
     row: Option<Row>,
     breaker: Breaker,
-    recovery: Recovery,
+    pub(super) recovery: Recovery,
 }
 
 /// Failures in a row.
@@ -90,19 +89,12 @@ impl Window {
         }
     }
 
-    /// No attempt has succeeded for this time, according to the previous node.
-    pub(crate) fn note_outage(&mut self, duration: Duration, now: Instant) {
-        self.recovery.note_outage(duration, now);
-    }
-
-    /// Applies the limit of a previous node, see [`limit`](Self::limit).
-    pub(crate) fn resume(&mut self, limit: CatchUp, now: Instant, clock: Timestamp) {
-        self.recovery.resume(limit, now, clock);
-    }
-
-    /// The limit after an outage, if there is one.
-    pub(crate) fn limit(&self, now: Instant, clock: Timestamp) -> Option<CatchUp> {
-        self.recovery.limit(now, clock)
+    /// Forgets all failures, and ends the limit after an outage.
+    pub(crate) fn reset(&mut self, now: Instant) {
+        self.limit = self.limit.max(START.min(self.max));
+        (self.period_since, self.attempts, self.failures) = (now, 0, 0);
+        (self.row, self.breaker) = (None, Breaker::Closed);
+        self.recovery.lift(now);
     }
 
     pub(crate) fn set_max(&mut self, max: u32) {
@@ -117,21 +109,6 @@ impl Window {
             Breaker::Open { until, .. } => usize::from(now >= until),
             Breaker::Probing { .. } => 1,
         }
-    }
-
-    /// Maximum number of attempts per second, after an outage.
-    pub(crate) fn rate_max(&self) -> Option<f64> {
-        self.recovery.rate_max()
-    }
-
-    /// Records the number of unfinished messages, and how many have arrived so far.
-    pub(crate) fn note_lag(&mut self, messages: u64, arrived: u64, now: Instant) {
-        self.recovery.note_lag(messages, arrived, now);
-    }
-
-    /// Records whether the filter of the subscription selects a message.
-    pub(crate) fn note_filtered(&mut self, is_selected: bool) {
-        self.recovery.note_filtered(is_selected);
     }
 
     /// When the endpoint is probed next, if it is down.
@@ -163,9 +140,11 @@ impl Window {
         self.note_row(message, health, now);
         match (health, self.breaker) {
             (Health::Accepts | Health::Refuses, Breaker::Closed) => {
-                self.recovery.on_response(now);
                 if health == Health::Accepts {
+                    self.recovery.on_response(now);
                     self.limit = (self.limit + 1.0 / self.limit.sqrt()).min(self.max);
+                } else {
+                    self.recovery.on_failure();
                 }
                 true
             }
@@ -192,11 +171,6 @@ impl Window {
             }
             (Health::Unavailable | Health::Unreachable, Breaker::Open { .. }) => false,
         }
-    }
-
-    /// The filter of the subscription has changed.
-    pub(crate) fn forget_filtered(&mut self) {
-        self.recovery.forget_filtered();
     }
 
     fn note_row(&mut self, message: MessagePlace, health: Health, now: Instant) {

@@ -18,7 +18,7 @@ use super::entry::Block;
 use super::log::{History, read};
 use super::recorder::Recorder;
 use super::state::StateQuestion;
-use crate::filtering::selects;
+use crate::filtering::{error_for, selects};
 use crate::progress::{MessagePlace, Origin, Source};
 
 const QUESTIONS_MAX: usize = 16;
@@ -77,11 +77,11 @@ impl Replies {
         }
         history.sort();
         let (state, filter) = self.state(&message, &history).await;
-        let is_filtered = state == DeliveryState::Finished
-            && history.expired_before.is_none()
-            && self.is_unselected(&message, filter).await;
+        let filter =
+            filter.filter(|_| state == DeliveryState::Finished && history.expired_before.is_none());
+        let filtered = self.unselected(&message, filter).await;
         let trace = DeliveryTrace {
-            state: if is_filtered {
+            state: if filtered.is_some() {
                 DeliveryState::Filtered
             } else {
                 state
@@ -90,7 +90,7 @@ impl Replies {
             expired_before: history.expired_before,
             unrecorded_steps: history.lost,
         };
-        Ok(trace.to_answer())
+        Ok(trace.to_reply(filtered.flatten()))
     }
 
     async fn state(
@@ -123,15 +123,19 @@ impl Replies {
         (refined(state, history), filter)
     }
 
-    /// Whether the filter does not select the message. Filtered messages are not recorded, because there can be many.
-    async fn is_unselected(&self, message: &MessagePosition, filter: Option<Arc<Filter>>) -> bool {
-        let Some(filter) = filter else {
-            return false;
-        };
-        let Some(record) = self.fetch(message).await else {
-            return false;
-        };
-        selects(&self.client.compute_share(), &filter, &record).await == Ok(false)
+    /// Present if the filter does not select the message, with its error if that is the reason. Filtered messages are not
+    /// recorded, because there can be many.
+    async fn unselected(
+        &self,
+        message: &MessagePosition,
+        filter: Option<Arc<Filter>>,
+    ) -> Option<Option<String>> {
+        let (filter, share) = (filter?, self.client.compute_share());
+        let record = self.fetch(message).await?;
+        if selects(&share, &filter, &record).await != Ok(false) {
+            return None;
+        }
+        Some(error_for(&share, filter, record).await)
     }
 
     async fn fetch(&self, message: &MessagePosition) -> Option<ConsumerRecord> {

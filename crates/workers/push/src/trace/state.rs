@@ -54,7 +54,7 @@ fn state_at(place: MessagePlace, backlog: &Backlog) -> DeliveryState {
     let ledger = backlog.ledger();
     match ledger.open(place) {
         Some(_) if backlog.is_busy(place) => DeliveryState::InFlight,
-        Some(open) if open.first_attempt_ms > 0 => DeliveryState::WaitingForRetry {
+        Some(open) if open.is_attempted() => DeliveryState::WaitingForRetry {
             next_attempt_at: Timestamp::from_millis(open.due_ms),
         },
         Some(_) => DeliveryState::Waiting,

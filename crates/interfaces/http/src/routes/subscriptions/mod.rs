@@ -1,31 +1,26 @@
-//! `/v1/subscriptions`: create, list, describe, change, pause, resume, rewind, redrive, delete.
+//! `/v1/subscriptions`: create, list, describe, change, pause, resume, redrive, delete.
 
+pub(super) mod cancel;
+pub(super) mod rewind;
 pub(super) mod test_message;
 
 use std::collections::BTreeMap;
-use std::time::UNIX_EPOCH;
 
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use flotilla_api_json::SubscriptionBody;
+use flotilla_client::WorkName;
 use flotilla_client::admin::{
     NewSubscription, RedriveOptions, SubscriptionRequest, SubscriptionStart,
 };
-use flotilla_client::{Offset, PartitionIndex, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::extract::{
-    AtMost, Caller, FromObject, InBody, InBodyIfAny, InPath, InQuery, PageQuery, read_time,
-    topic_name, work_name,
+    Caller, InBody, InBodyIfAny, InPath, InQuery, PageQuery, read_time, topic_name, work_name,
 };
 use crate::problem::{Problem, ProblemBody};
-
-/// Maximum number of offsets in a request: one for each partition.
-const OFFSETS_MAX: usize = flotilla_types::limits::TOPIC_PARTITIONS_MAX as usize;
-const HOURS_MAX: u32 = 87_600;
-const HOUR_MS: u64 = 3_600_000;
 
 /// Subscriptions, sorted by name.
 #[derive(Debug, Serialize, ToSchema)]
@@ -63,33 +58,6 @@ pub(crate) struct SubscriptionChangeBody {
     config: BTreeMap<String, Option<String>>,
 }
 
-/// The first message to deliver again. Exactly one field is required.
-#[derive(Debug, Default, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct RewindBody {
-    /// Go back by this number of hours.
-    #[serde(default)]
-    #[schema(minimum = 1, maximum = 87_600)]
-    hours: Option<u32>,
-    /// Go back to this time, in the format of RFC 3339 or in milliseconds since 1970.
-    #[serde(default)]
-    timestamp: Option<String>,
-    /// Go back to these offsets. Other partitions are not changed.
-    #[serde(default)]
-    #[schema(value_type = Option<Vec<PartitionOffsetBody>>, min_items = 1, max_items = 4_096)]
-    offsets: Option<AtMost<FromObject<PartitionOffsetBody>, OFFSETS_MAX>>,
-}
-
-#[derive(Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct PartitionOffsetBody {
-    #[schema(minimum = 0)]
-    partition: u32,
-    /// Offset of the first message to deliver again.
-    #[schema(minimum = 0)]
-    offset: u64,
-}
-
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RedriveBody {
@@ -123,9 +91,22 @@ pub(crate) struct ResultBody {
     /// Number of messages that a redrive would deliver. Present after a dry run.
     #[serde(skip_serializing_if = "Option::is_none")]
     messages: Option<u64>,
-    /// Number of an accepted request. It is in `open_requests` of the subscription until the request is carried out.
+    /// Number of an accepted request. It is in `open_requests` of the subscription until the request is carried out, and
+    /// then in `outcomes`.
     #[serde(skip_serializing_if = "Option::is_none")]
     request: Option<u64>,
+}
+
+impl ResultBody {
+    fn accepted(name: &WorkName, request: u64) -> (StatusCode, Json<Self>) {
+        let body = Self {
+            subscription: name.to_string(),
+            result: "accepted",
+            messages: None,
+            request: Some(request),
+        };
+        (StatusCode::ACCEPTED, Json(body))
+    }
 }
 
 impl NewSubscriptionBody {
@@ -149,25 +130,6 @@ impl NewSubscriptionBody {
                 Some(time) => SubscriptionStart::Timestamp(read_time(time)?),
             },
         })
-    }
-}
-
-impl RewindBody {
-    fn read(self, now: Timestamp) -> Result<SubscriptionRequest, Problem> {
-        match (self.hours, self.timestamp, self.offsets) {
-            (Some(hours), None, None) if (1..=HOURS_MAX).contains(&hours) => {
-                let to = now.minus_millis(u64::from(hours) * HOUR_MS);
-                Ok(SubscriptionRequest::RewindToTime(to))
-            }
-            (Some(_), None, None) => Err(Problem::invalid(format!(
-                "hours must be a number from 1 to {HOURS_MAX}"
-            ))),
-            (None, Some(time), None) => Ok(SubscriptionRequest::RewindToTime(read_time(&time)?)),
-            (None, None, Some(AtMost(offsets))) => read_offsets(offsets),
-            _ => Err(Problem::invalid(
-                "expected exactly one of hours, timestamp and offsets",
-            )),
-        }
     }
 }
 
@@ -287,9 +249,14 @@ pub(crate) async fn change(
         }
     }
     let admin = caller.client.admin();
-    let changed = admin
+    let mut changed = admin
         .alter_subscription_with_details(&name, set, reset)
         .await?;
+    // The response to a change has no state.
+    if let Ok(described) = admin.describe_subscription_with_details(&name).await {
+        changed.work.state = described.work.state;
+        changed.details.requests = described.details.requests;
+    }
     Ok(Json(SubscriptionBody::from(&changed)))
 }
 
@@ -355,30 +322,6 @@ pub(crate) async fn resume(
     InPath(name): InPath<String>,
 ) -> Result<Json<ResultBody>, Problem> {
     set_paused(&caller, &name, "false", "resumed").await
-}
-
-/// Deliver messages again that were delivered before.
-///
-/// The response is sent when the request is stored. The node that delivers carries it out.
-#[utoipa::path(
-    post,
-    operation_id = "rewind_subscription",
-    path = "/v1/subscriptions/{name}/rewind",
-    tag = "subscriptions",
-    params(("name" = String, Path, description = "Name of the subscription", max_length = 200, pattern = "^[A-Za-z0-9._-]+$")),
-    request_body = RewindBody,
-    responses(
-        (status = 202, description = "The request is accepted", body = ResultBody),
-        (status = "default", description = "Error. The request is not accepted, unless `definite` is false",
-            body = ProblemBody, content_type = "application/problem+json"),
-    ),
-)]
-pub(crate) async fn rewind(
-    caller: Caller,
-    InPath(name): InPath<String>,
-    InBody(body): InBody<RewindBody>,
-) -> Result<(StatusCode, Json<ResultBody>), Problem> {
-    accept(&caller, &name, &body.read(now())?).await
 }
 
 /// Deliver the messages of the dead-letter topic again, to this subscription only.
@@ -462,84 +405,5 @@ async fn accept(
     let name = work_name(name)?;
     let admin = caller.client.admin();
     let number = admin.request_subscription(&name, request).await?;
-    let body = ResultBody {
-        subscription: name.to_string(),
-        result: "accepted",
-        messages: None,
-        request: Some(number),
-    };
-    Ok((StatusCode::ACCEPTED, Json(body)))
-}
-
-fn read_offsets(
-    given: Vec<FromObject<PartitionOffsetBody>>,
-) -> Result<SubscriptionRequest, Problem> {
-    let mut offsets = BTreeMap::new();
-    for FromObject(one) in given {
-        let partition = PartitionIndex::new(one.partition);
-        if offsets.insert(partition, Offset::new(one.offset)).is_some() {
-            return Err(Problem::invalid(format!(
-                "the request has two offsets for partition {partition}"
-            )));
-        }
-    }
-    if offsets.is_empty() {
-        return Err(Problem::invalid(format!(
-            "expected 1 to {OFFSETS_MAX} offsets"
-        )));
-    }
-    Ok(SubscriptionRequest::RewindToOffsets(offsets))
-}
-
-/// The time of the node that received the request.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a request that counts back from now means the time at which it arrives"
-)]
-fn now() -> Timestamp {
-    let since = std::time::SystemTime::now().duration_since(UNIX_EPOCH);
-    let millis = since.map_or(0, |since| {
-        i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-    });
-    Timestamp::from_millis(millis)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn rewind(text: &str) -> Option<SubscriptionRequest> {
-        let body: RewindBody = serde_json::from_str(text).ok()?;
-        body.read(Timestamp::from_millis(10_000_000)).ok()
-    }
-
-    #[test]
-    fn a_rewind_has_exactly_one_target() {
-        let to_time = |millis| {
-            let time = Timestamp::from_millis(millis);
-            Some(SubscriptionRequest::RewindToTime(time))
-        };
-        assert_eq!(rewind(r#"{"hours":2}"#), to_time(2_800_000));
-        assert_eq!(
-            rewind(r#"{"timestamp":"1970-01-01T00:00:01Z"}"#),
-            to_time(1_000)
-        );
-        let offsets = [(PartitionIndex::new(3), Offset::new(7))].into();
-        assert_eq!(
-            rewind(r#"{"offsets":[{"partition":3,"offset":7}]}"#),
-            Some(SubscriptionRequest::RewindToOffsets(offsets))
-        );
-        for wrong in [
-            "{}",
-            r#"{"hours":0}"#,
-            r#"{"hours":87601}"#,
-            r#"{"hours":1,"timestamp":"1970-01-01T00:00:01Z"}"#,
-            r#"{"timestamp":"yesterday"}"#,
-            r#"{"offsets":[]}"#,
-            r#"{"offsets":[[3,7]]}"#,
-            r#"{"offsets":[{"partition":3,"offset":7},{"partition":3,"offset":7}]}"#,
-        ] {
-            assert_eq!(rewind(wrong), None, "{wrong}");
-        }
-    }
+    Ok(ResultBody::accepted(&name, number))
 }

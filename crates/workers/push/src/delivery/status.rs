@@ -1,0 +1,88 @@
+//! Determines the phase of a delivery, and explains it to operators.
+
+use flotilla_client::admin::SubscriptionPhase;
+
+use super::Delivery;
+use crate::endpoint::rfc_3339;
+use crate::expiry;
+use crate::report::Status;
+use crate::throttle::Restriction;
+
+impl Delivery {
+    pub(super) fn publish_state(&mut self) {
+        let restriction = self.restriction();
+        let (phase, detail) = self.phase(restriction);
+        let ledger = self.backlog.ledger();
+        let status = Status {
+            phase,
+            detail,
+            restriction,
+            window: self.window_size(),
+            in_flight: self.attempts.in_flight(),
+            saved_before: expiry::saved_before(self.surveyor.latest(), ledger),
+        };
+        self.report.publish(ledger, status);
+    }
+
+    pub(super) fn restriction(&self) -> Option<Restriction> {
+        let (config, now) = (self.settings.config(), self.context.now());
+        self.throttle.restriction(config, now)
+    }
+
+    /// The most serious condition comes first.
+    fn phase(&self, restriction: Option<Restriction>) -> (SubscriptionPhase, String) {
+        let (ledger, name) = (self.backlog.ledger(), self.context.subscription.as_str());
+        if let Some(problem) = self.report.problem() {
+            return (SubscriptionPhase::Failing, problem.to_owned());
+        }
+        if self.is_paused() {
+            let reason = ledger.pause_detail(name).unwrap_or_default();
+            return (SubscriptionPhase::Paused, reason);
+        }
+        let cause = self.report.last_cause();
+        if let Some(outage) = restriction.filter(|restriction| restriction.is_outage()) {
+            let cause = cause.map(|cause| format!(". Last failure: {cause}"));
+            let detail = explain(outage, name) + &cause.unwrap_or_default();
+            return (SubscriptionPhase::BreakerOpen, detail);
+        }
+        let failure = (self.dead_letters.failure())
+            .or_else(|| self.report.failure())
+            .or_else(|| self.address.failure());
+        if let Some(failure) = failure {
+            return (SubscriptionPhase::Failing, failure.to_owned());
+        }
+        if self.address.is_pending() {
+            return (SubscriptionPhase::Starting, String::new());
+        }
+        let detail = match (restriction, cause) {
+            (Some(recovery), _) => explain(recovery, name),
+            (None, Some(cause)) if ledger.open_count() > 0 => {
+                format!("the last attempt has failed: {cause}")
+            }
+            (None, _) => String::new(),
+        };
+        (SubscriptionPhase::Delivering, detail)
+    }
+}
+
+fn explain(restriction: Restriction, name: &str) -> String {
+    match restriction {
+        Restriction::Quiet { until } => format!(
+            "the endpoint has asked for no requests until {}: messages wait and keep their attempts",
+            rfc_3339(until)
+        ),
+        Restriction::Unavailable => {
+            "the endpoint is down or overloaded: messages wait and keep their attempts".to_owned()
+        }
+        Restriction::Refusing { since } => format!(
+            "the endpoint counts as down, because it has refused every message since {}: messages wait and keep their \
+             attempts until it accepts one. If the messages are the cause, set outage_after=off",
+            rfc_3339(since)
+        ),
+        Restriction::Recovering { rate, until } => format!(
+            "after an outage, delivery is limited to {rate:.0} requests per second, until {} at the latest. To choose \
+             another rate: flotilla subscription alter {name} --max-per-second RATE",
+            rfc_3339(until)
+        ),
+    }
+}
