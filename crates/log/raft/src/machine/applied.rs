@@ -126,6 +126,7 @@ impl Inner {
             | Outcome::ClockSet
             | Outcome::CompactionBegun { .. }
             | Outcome::Rewritten
+            | Outcome::MessageIdForgotten
             | Outcome::Fenced { .. } => {}
         }
     }

@@ -1,4 +1,4 @@
-//! Deletes the oldest records of a partition, and corrects the clock by which their age is measured.
+//! Deletes records and message IDs of a partition, and corrects the clock by which their age is measured.
 
 use flotilla_config::TopicConfig;
 use flotilla_state::partition::{Outcome, PartitionCommand, PartitionState, RetentionStep};
@@ -60,6 +60,16 @@ impl Partition {
             self.require_complete()?;
             found
         })
+    }
+
+    /// Forgets the message ID of a record, so that another record can have it. All nodes must support format level 2.
+    pub async fn forget_message_id(
+        &self,
+        offset: Offset,
+        now: Timestamp,
+    ) -> Result<(), AppendError> {
+        let command = PartitionCommand::ForgetMessageId { offset };
+        self.propose_command(&command, now).await.map(drop)
     }
 
     /// Moves the log start offset to `before`, unless it is already there or beyond. Returns the log start offset.

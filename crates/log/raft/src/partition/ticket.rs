@@ -77,6 +77,7 @@ pub(crate) fn appended(
             | Outcome::ClockSet
             | Outcome::CompactionBegun { .. }
             | Outcome::Rewritten
+            | Outcome::MessageIdForgotten
             | Outcome::Fenced { .. },
         )
         | Reply::Metadata(_)

@@ -35,6 +35,8 @@ pub enum PartitionCommand {
     Rewrite(Rewrite),
     /// Like `Append`, but a producer that is not stored may start at any sequence. Nodes read it from format level 2 on.
     ResumedAppend(Append),
+    /// Forgets the message ID of a record, so that another record can have it. Nodes read it from format level 2 on.
+    ForgetMessageId { offset: Offset },
 }
 
 /// What a run of the compaction has left of the records from `from` up to, but not including, `to`.

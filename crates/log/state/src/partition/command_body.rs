@@ -17,6 +17,7 @@
 //!                                           length u8 and bytes of the source position, then the
 //!                                           stamped record batch
 //!                                   begin compaction: CBOR {0: clean to}
+//!                                   forget message id: CBOR {0: offset}
 //!                                   rewrite: run, first offset and end offset u64, number of
 //!                                           tombstones u32, then of each batch its time of append i64,
 //!                                           the time since which its tombstones are known i64, or the
@@ -48,6 +49,7 @@ const KIND_POSITIONED_APPEND: u8 = 7;
 const KIND_BEGIN_COMPACTION: u8 = 8;
 const KIND_REWRITE: u8 = 9;
 const KIND_RESUMED_APPEND: u8 = 10;
+const KIND_FORGET_MESSAGE_ID: u8 = 11;
 const ENVELOPE_BYTES: usize = 10;
 /// Run, offsets and tombstones of a rewrite, and the times of each of its batches.
 const REWRITE_HEAD_BYTES: usize = 28;
@@ -80,6 +82,12 @@ struct TrimToBody {
     log_start: u64,
 }
 
+#[derive(Encode, Decode)]
+struct ForgetMessageIdBody {
+    #[n(0)]
+    offset: u64,
+}
+
 impl PartitionCommand {
     /// Encodes the payload of the log entry. `timestamp` is the clock of the leader, which goes back only with
     /// `SetClockBack`.
@@ -91,19 +99,21 @@ impl PartitionCommand {
                 let body = TrimToBody {
                     log_start: log_start.get(),
                 };
-                let body = minicbor::to_vec(body).expect("invariant: a vector takes every byte");
-                let mut out = envelope(KIND_TRIM_TO, timestamp, body.len());
-                out.put_slice(&body);
-                out.freeze()
+                encode_cbor(KIND_TRIM_TO, body, timestamp)
             }
             Self::BeginCompaction { clean_to } => {
                 let body = BeginCompactionBody {
                     clean_to: clean_to.get(),
                 };
-                let body = minicbor::to_vec(body).expect("invariant: a vector takes every byte");
-                let mut out = envelope(KIND_BEGIN_COMPACTION, timestamp, body.len());
-                out.put_slice(&body);
-                out.freeze()
+                encode_cbor(KIND_BEGIN_COMPACTION, body, timestamp)
+            }
+            Self::ForgetMessageId { offset } => {
+                let offset = offset.get();
+                encode_cbor(
+                    KIND_FORGET_MESSAGE_ID,
+                    ForgetMessageIdBody { offset },
+                    timestamp,
+                )
             }
             Self::Rewrite(rewrite) => encode_rewrite(rewrite, timestamp),
             Self::CloseSegment => envelope(KIND_CLOSE_SEGMENT, timestamp, 0).freeze(),
@@ -118,10 +128,7 @@ impl PartitionCommand {
                     token: token.get(),
                     instance: *instance,
                 };
-                let body = minicbor::to_vec(body).expect("invariant: a vector takes every byte");
-                let mut out = envelope(KIND_FENCE, timestamp, body.len());
-                out.put_slice(&body);
-                out.freeze()
+                encode_cbor(KIND_FENCE, body, timestamp)
             }
             Self::IdentifiedAppend(append) => {
                 let batch = append.batch.as_bytes();
@@ -186,6 +193,11 @@ impl PartitionCommand {
                 Self::BeginCompaction {
                     clean_to: Offset::new(body.clean_to),
                 }
+            }
+            KIND_FORGET_MESSAGE_ID => {
+                let body: ForgetMessageIdBody = wire::decode_body(WHAT, &body)?;
+                let offset = Offset::new(body.offset);
+                Self::ForgetMessageId { offset }
             }
             KIND_REWRITE => Self::Rewrite(read_rewrite(body)?),
             KIND_CLOSE_SEGMENT if body.is_empty() => Self::CloseSegment,
@@ -269,6 +281,13 @@ pub fn rewritten_batches(payload: &Bytes) -> Result<Option<Vec<RewrittenBatch>>,
 /// clock was set back in between, and it is never later than the append time in the index row of the entry.
 pub fn append_time(entry_payload: &[u8]) -> Option<Timestamp> {
     read_envelope(entry_payload).ok().map(|(_, time)| time)
+}
+
+fn encode_cbor(kind: u8, body: impl Encode<()>, timestamp: Timestamp) -> Bytes {
+    let body = minicbor::to_vec(body).expect("invariant: a vector takes every byte");
+    let mut out = envelope(kind, timestamp, body.len());
+    out.put_slice(&body);
+    out.freeze()
 }
 
 fn encode_stamped(kind: u8, append: &Append, timestamp: Timestamp) -> Bytes {

@@ -68,6 +68,18 @@ impl MessageIds {
         self.by_age.push_back((id, remembered));
     }
 
+    /// Removes the ID of the record at this offset, if it has one.
+    pub(super) fn forget(&mut self, offset: Offset) {
+        // Later IDs have greater offsets.
+        let found =
+            (self.by_age).binary_search_by_key(&offset, |(_, remembered)| remembered.offset);
+        if let Some((id, remembered)) = found.ok().and_then(|nth| self.by_age.remove(nth))
+            && self.records.get(&id) == Some(&remembered)
+        {
+            self.records.remove(&id);
+        }
+    }
+
     /// Removes the IDs that have expired at `now`.
     pub(super) fn forget_expired(&mut self, now: Timestamp) {
         let oldest = now.minus_millis(self.window_ms.into());

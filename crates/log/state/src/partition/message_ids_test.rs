@@ -5,7 +5,9 @@ use proptest::prelude::*;
 
 use super::message_ids::{MessageIds, Remembered};
 use super::test_batches::{Replica, appended, identified, millis, small_batch};
-use super::{IdAdmission, KnownRecord, Outcome, PartitionState, PendingBatches, Rejection};
+use super::{
+    IdAdmission, KnownRecord, Outcome, PartitionCommand, PartitionState, PendingBatches, Rejection,
+};
 use crate::limits::PARTITION_MESSAGE_IDS_MAX;
 
 const WINDOW_MS: u32 = 1_000;
@@ -34,6 +36,28 @@ fn a_batch_with_a_known_id_changes_nothing() {
         replica.append_identified(&["c"], WINDOW_MS, millis(10)),
         appended(2, 3)
     );
+}
+
+#[test]
+fn forgotten_id_can_be_used_again() {
+    let mut replica = Replica::new();
+    let _ = replica.append_identified(&["a", "b", "c"], WINDOW_MS, millis(0));
+    let offset = Offset::new(1);
+    let payload = PartitionCommand::ForgetMessageId { offset }.encode(millis(0));
+    let (_, forget) = PartitionCommand::decode(&payload).unwrap();
+    for expected in [appended(3, 4), known()] {
+        // A repeated command does not affect the next record with the id.
+        let outcome = replica.apply(&forget, millis(1)).outcome;
+        assert_eq!(outcome, Outcome::MessageIdForgotten);
+        let outcome = replica.append_identified(&["b"], WINDOW_MS, millis(1));
+        assert_eq!(outcome, expected);
+    }
+    for id in ["a", "c"] {
+        assert_eq!(
+            replica.append_identified(&[id], WINDOW_MS, millis(1)),
+            known()
+        );
+    }
 }
 
 #[test]

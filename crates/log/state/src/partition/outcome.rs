@@ -48,6 +48,8 @@ pub enum Outcome {
         run: u64,
     },
     Rewritten,
+    /// The record has no message ID any more. It may have had none.
+    MessageIdForgotten,
     /// The command was not valid in the current state. Nothing has changed.
     Rejected(Rejection),
 }

@@ -125,6 +125,10 @@ impl PartitionState {
                 self.begin_compaction(index, *clean_to, &mut changes)
             }
             PartitionCommand::Rewrite(rewrite) => self.rewrite(index, rewrite, &mut changes),
+            PartitionCommand::ForgetMessageId { offset } => {
+                self.message_ids.forget(*offset);
+                Outcome::MessageIdForgotten
+            }
         };
         Applied { outcome, changes }
     }
