@@ -320,6 +320,32 @@ async fn support_bundle_contains_no_secrets() {
     );
 }
 
+/// Goal: the lag and the dead letters of a subscription can be selected by the integration whose topic it delivers.
+#[tokio::test(flavor = "multi_thread")]
+async fn integrations_have_push_lag_and_dead_letters() {
+    let options = ClusterOptions {
+        node_count: 1,
+        settings: vec![("outbound.allowed_networks", "\"127.0.0.0/8\"".to_owned())],
+    };
+    let cluster = Cluster::start_in(options, &FAST).await;
+    let client = cluster.client().await;
+    create(&client, &name(TOPIC), 1, 1).await;
+    let message = Publication::to(name(TOPIC), "waiting");
+    client.publish_one(message).await.unwrap();
+    let endpoint = flotilla_harness::endpoint::Endpoint::accepting().await;
+    let (url, bootstrap) = (endpoint.url(), cluster.bootstrap_argument());
+    let command = format!(
+        "subscription create api --topic {TOPIC} --from start --endpoint {url} --config paused=true {bootstrap}"
+    );
+    let created = flotilla(&command.split(' ').collect::<Vec<_>>(), "").await;
+    assert_eq!(created.code, Some(0), "{}", created.stderr);
+    for (metric, expected) in [("push_lag_messages", 1.0), ("dead_letters", 0.0)] {
+        let series =
+            format!(r#"flotilla_integration_{metric}{{integration="weather",subscription="api""#);
+        wait_for(&cluster, &series, expected).await;
+    }
+}
+
 /// Goal: the committed dashboards are the generated ones, and they and the alerts use only metrics and runbooks that exist.
 #[tokio::test]
 async fn dashboards_and_alerts_use_existing_metrics() {

@@ -38,6 +38,7 @@ pub(crate) fn of_cluster(survey: &ClusterSurvey) -> String {
     add_topics(&text, survey);
     add_lags(&text, survey);
     add_work(&text, survey);
+    add_integrations(&text, survey);
     let pairs = survey.lags.as_ref().map_or(0, Vec::len);
     let omitted = [("topics", survey.topics.len()), ("groups", pairs)];
     let omitted = omitted.map(|(part, count)| ([part], number(count.saturating_sub(SERIES_MAX))));
@@ -327,6 +328,42 @@ fn add_work(text: &Exposition, survey: &ClusterSurvey) {
         "Registered instances that are healthy",
         ["service"],
         healthy,
+    );
+}
+
+/// The metrics of a subscription do not name its topic, so they cannot be selected by integration.
+fn add_integrations(text: &Exposition, survey: &ClusterSurvey) {
+    let subscriptions = || {
+        let all = survey.subscriptions.iter().flatten();
+        let of_integrations = all.filter_map(|one| {
+            let topic = one.topic.as_str();
+            Some(([integration_of(topic)?, topic, one.name.as_str()], one))
+        });
+        of_integrations.take(SERIES_MAX)
+    };
+    let states = || subscriptions().filter_map(|(names, one)| Some((names, one.state.as_ref()?)));
+    let labels = ["integration", "topic", "subscription"];
+    text.gauges(
+        "integration_push_lag_messages",
+        "Messages of an integration that a subscription has not finished",
+        labels,
+        states().map(|(names, state)| (names, count(Some(state.lag_messages)))),
+    );
+    text.gauges(
+        "integration_push_lag_seconds",
+        "Age of the oldest message of an integration that a subscription has not finished",
+        labels,
+        states().map(|(names, state)| (names, seconds(Some(state.lag)))),
+    );
+    let letters = survey.dead_letters().into_iter();
+    let letters = letters.filter(|letters| letters.kind == "subscription");
+    let letters: BTreeMap<_, _> = letters.map(|one| (one.name, one.waiting)).collect();
+    let waiting = |name: &str| count(letters.get(name).copied().flatten());
+    text.gauges(
+        "integration_dead_letters",
+        "Dead letters of a subscription of an integration that were not redriven",
+        labels,
+        subscriptions().map(|(names, one)| (names, waiting(one.name.as_str()))),
     );
 }
 

@@ -87,6 +87,12 @@ pub(super) const ALL: &[Dashboard] = &[
             "max by (integration, group) (flotilla_group_lag_seconds{$selected})"),
         panel("Size of one replica", "bytes", "{{integration}}",
             "max by (integration) (flotilla_topic_stored_bytes{$selected})"),
+        panel("Push lag in messages", "short", "{{integration}}: {{subscription}}",
+            "max by (integration, subscription) (flotilla_integration_push_lag_messages{$selected})"),
+        panel("Push lag in time", "s", "{{integration}}: {{subscription}}",
+            "max by (integration, subscription) (flotilla_integration_push_lag_seconds{$selected})"),
+        panel("Dead letters", "short", "{{integration}}: {{subscription}}",
+            "max by (integration, subscription) (flotilla_integration_dead_letters{$selected})"),
     ] },
     Dashboard { title: "Groups", variable: Some(("group", "flotilla_group_members")), panels: &[
         panel("Lag in records", "short", "{{group}}: {{topic}}",
