@@ -7,8 +7,6 @@ version: "3.7"
 
 x-node: &node
   environment:
-    # The nodes connect to public addresses only. The database is in one of the networks that Docker and Podman use.
-    FLOTILLA_OUTBOUND_ALLOWED_NETWORKS: 10.0.0.0/8,172.16.0.0/12,192.168.0.0/16
     # ${POSTGRES_HOST} in cdc/debezium.json.
     FLOTILLA_SECRET_POSTGRES_HOST: postgres
 

@@ -9,6 +9,9 @@
 #
 # Kafka's clients connect to 127.0.0.1:29092 (7592 with PORT_PREFIX=75), or from other containers to node1:9092.
 #
+# Other containers in the network `flotilla` publish to http://node1:7402, and can be the endpoints of subscriptions. For this,
+# the nodes may call the private networks that Docker and Podman use. Set ALLOWED_NETWORKS to fewer networks, or to `off`.
+#
 # The volume `keys` has the key that encrypts the secrets of connectors. Keep it as long as the volumes of the nodes.
 # docker-compose.cdc.yml adds a database whose changes are captured.
 version: "3.7"
@@ -28,6 +31,7 @@ x-environment: &environment
   FLOTILLA_LISTEN_CONNECT: 8083
   FLOTILLA_LISTEN_KAFKA: 9092
   FLOTILLA_LISTEN_KAFKA_EXTERNAL: 29092
+  FLOTILLA_OUTBOUND_ALLOWED_NETWORKS: ${ALLOWED_NETWORKS:-10.0.0.0/8,172.16.0.0/12,192.168.0.0/16}
   FLOTILLA_SECRETS_KEY_FILE: /etc/flotilla/secrets.key
   CREATE_SECRETS_KEY: "true"
 

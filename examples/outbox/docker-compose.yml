@@ -28,7 +28,8 @@ services:
   # In the network of the host, so that it reaches the databases and the worker at 127.0.0.1, as without a container.
   flotilla:
     image: ${IMAGE:-flotilla:latest}
-    command: [dev, --nodes, "3", --data-dir, /var/lib/flotilla/data]
+    # Kafka's clients connect to 127.0.0.1:29092 or 127.0.0.1:9092. Kafka Connect's REST interface is at port 8083.
+    command: [dev, --nodes, "3", --data-dir, /var/lib/flotilla/data, --set, listen.kafka_external=29092]
     network_mode: host
     stop_grace_period: 30s
     volumes: ["flotilla:/var/lib/flotilla"]

@@ -17,7 +17,7 @@ use toml::{Table, Value};
 use super::cluster::DevError;
 use super::say;
 use crate::args::DevArgs;
-use crate::config::settings::{AUTH_ENABLED, LISTEN_CONNECT, LISTEN_KAFKA};
+use crate::config::settings::{AUTH_ENABLED, LISTEN_CONNECT, LISTEN_KAFKA, LISTEN_KAFKA_EXTERNAL};
 
 const HOST: &str = "127.0.0.1";
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(90 * 86_400);
@@ -247,7 +247,7 @@ impl Plan {
         }
         for (key, value) in &self.settings {
             if let Some((section, name)) = key.split_once('.') {
-                set(section, name, value.clone().into());
+                set(section, name, node.own_value(key, value).into());
             }
         }
         settings
@@ -271,6 +271,21 @@ impl Plan {
 impl NodePlan {
     pub(super) fn name(&self) -> String {
         format!("node-{}", self.id)
+    }
+
+    /// The nodes cannot share a port for Kafka's clients or tools, so a given port is that of the first node.
+    fn own_value(&self, key: &str, value: &str) -> String {
+        let keys = [
+            LISTEN_CONNECT.key,
+            LISTEN_KAFKA.key,
+            LISTEN_KAFKA_EXTERNAL.key,
+        ];
+        let first = value
+            .parse::<u16>()
+            .ok()
+            .filter(|port| *port > 0 && keys.contains(&key));
+        let own = first.and_then(|port| port.checked_add(PORT_STEP * (self.id - 1)));
+        own.map_or_else(|| value.to_owned(), |port| port.to_string())
     }
 
     /// The port at this distance from the first one, unless it is in use.
@@ -421,6 +436,15 @@ mod tests {
         assert_eq!(ports(&more)[0], Some(port));
         let off = [&more[..], &["--set", "listen.connect=off"]].concat();
         assert_eq!(ports(&off), [None, None]);
+    }
+
+    #[test]
+    fn given_kafka_port_is_that_of_the_first_node() {
+        let directory = tempfile::tempdir().unwrap();
+        let plan = plan(directory.path(), &["--set", "listen.kafka_external=29092"]).unwrap();
+        let settings = plan.nodes.iter().map(|node| plan.settings_of(node));
+        let ports = settings.map(|settings| settings["listen"]["kafka_external"].clone());
+        assert!(ports.eq(["29092", "29102", "29112"].map(Value::from)));
     }
 
     #[test]
