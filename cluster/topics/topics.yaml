@@ -38,7 +38,7 @@ topics:
       required: [id, event, integration, workspace, occurred_at]
       properties:
         id:
-          description: Chosen by the sender; a repetition within 10 minutes is not stored again.
+          description: Chosen by the sender. Also send it as X-KB-MessageID, so that a repetition within 10 minutes is not stored.
           type: string
           minLength: 1
         event:

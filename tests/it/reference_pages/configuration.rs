@@ -29,6 +29,24 @@ host = \"10.0.0.1\"
 
 A number of bytes can have a unit, as in `512MiB`. Every setting can also be given as `--set NAME=VALUE`. `flotilla server --check-config` checks the settings, and
 `flotilla server --print-config` prints all of them with their current values.
+
+## config.json and config.yaml
+
+A node also reads two simpler files, from its working directory or with `--config`. `flotilla.toml` overrides them.
+
+| File | Key | Setting |
+|---|---|---|
+| `config.json` | `server.host`, `server.port` | `listen.text` |
+| `config.json` | `storage.path` | `node.data_dir` |
+| `config.yaml` | `server.grpc_port` | `listen.client` |
+| `config.yaml` | `server.http_port` | `listen.http` |
+
+```json
+{\"server\": {\"host\": \"localhost\", \"port\": 8080}, \"storage\": {\"path\": \"./data\"}}
+```
+
+A node ignores the section `repositories` of `config.yaml` with a warning: it is for [services](service-library.md). A file with
+other keys, and a host other than this machine, are used only with `--config`.
 ";
 
 /// Text before the list of common settings in the header of the printed file.

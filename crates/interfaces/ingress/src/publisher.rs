@@ -102,7 +102,16 @@ impl Publisher {
     pub async fn submit(&self, publication: Publication) -> Result<Submitted, ClientError> {
         let topic = &publication.record.topic;
         // The calls below would wait until the topic exists.
-        self.client.partition_count(topic).await?;
+        match self.client.partition_count(topic).await {
+            // The denial names the lookup, which the caller has not asked for.
+            Err(error) if error.code() == ErrorCode::PermissionDenied => {
+                let message = format!(
+                    "publishing needs an access rule with `publish topic:{topic}`: {error}"
+                );
+                return Err(ApiError::new(ErrorCode::PermissionDenied, message).into());
+            }
+            counted => counted?,
+        };
         if publication.message_id.is_some() || self.client.has_schema(topic).await? {
             let reply = self.enqueue(publication).await?;
             return Ok(self.submitted(Route::Waiting(reply)));
