@@ -204,6 +204,14 @@ groups:
           summary: '{{ $labels.principal }} has used {{ $value | humanizePercentage }} of its quota of stored bytes'
           description: 'At the quota, writes to its topics are refused. Delete records, or raise the quota. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#quotas'
+      - alert: FlotillaQuotaUnmeasured
+        expr: flotilla_node_conditions{kind="quota-unmeasured"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.instance }} cannot measure the scheduled messages'
+          description: 'Quotas of stored bytes use an old or incomplete size. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#quotas'
       - alert: FlotillaCertificateExpires
         expr: flotilla_tls_certificate_expires_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

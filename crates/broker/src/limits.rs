@@ -20,6 +20,12 @@ pub(crate) const SCHEDULED_MESSAGE_BYTES_MAX: usize = 64 << 10;
 pub(crate) const SCHEDULED_PARTITIONS: u32 = 8;
 /// Maximum number of scheduled messages in one list.
 pub(crate) const SCHEDULED_LIST_MAX: u32 = 1_000;
+/// Maximum length of a key in a list of waiting messages, in bytes. Longer keys are truncated.
+pub(crate) const SCHEDULED_LISTED_KEY_BYTES_MAX: usize = 1 << 10;
+/// Maximum length of a key by which waiting messages are searched, in bytes.
+pub(crate) const SCHEDULED_SEARCH_KEY_BYTES_MAX: usize = 16 << 10;
+/// Maximum number of dead letters of scheduled messages that are examined for one page, in each partition.
+pub(crate) const SCHEDULED_FAILED_SCAN_MAX: u64 = 100_000;
 
 /// Number of partitions of the internal topic for delivery attempts.
 pub(crate) const ATTEMPTS_PARTITIONS: u32 = 8;

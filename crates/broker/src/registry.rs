@@ -7,6 +7,7 @@ use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::internal::v1::kafka_groups_server::{KafkaGroups, KafkaGroupsServer};
 use flotilla_protocol::internal::v1::metadata_link_server::{MetadataLink, MetadataLinkServer};
 use flotilla_protocol::internal::v1::quota_link_server::{QuotaLink, QuotaLinkServer};
+use flotilla_protocol::internal::v1::schedule_link_server::{ScheduleLink, ScheduleLinkServer};
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::access_server::{Access, AccessServer};
@@ -262,6 +263,13 @@ services! {
         fn schedule_message(v1::ScheduleMessageRequest) -> v1::ScheduleMessageResponse;
         fn list_scheduled_messages(v1::ListScheduledMessagesRequest) -> v1::ListScheduledMessagesResponse;
         fn cancel_scheduled_message(v1::CancelScheduledMessageRequest) -> v1::CancelScheduledMessageResponse;
+        fn cancel_matching_messages(v1::CancelMatchingMessagesRequest) -> v1::CancelMatchingMessagesResponse;
+        fn list_failed_messages(v1::ListFailedMessagesRequest) -> v1::ListFailedMessagesResponse;
+        fn redrive_failed_messages(v1::RedriveFailedMessagesRequest) -> v1::RedriveFailedMessagesResponse;
+    }
+
+    ScheduleLink in ScheduleLinkServer for Nodes, ScheduledService = |api| api.scheduled.clone() => {
+        fn forget_message_id(internal::ForgetMessageIdRequest) -> internal::ForgetMessageIdResponse;
     }
 
     Services in ServicesServer for Clients, RegistryService = |api| api.registry.clone() => {

@@ -12,6 +12,7 @@ mod receiver;
 mod recovery;
 mod redrive;
 mod requests;
+mod schedule_control;
 mod scheduled;
 mod secrets;
 mod surplus;

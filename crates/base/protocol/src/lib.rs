@@ -50,7 +50,9 @@ pub use pieces::{Pieces, PiecesWriter};
 pub use records::{MESSAGE_ID_HEADER, PacedByInterface};
 pub use rich_status::{QUOTA_EXCEEDED, expects_bare_detail};
 pub use scheduled_topics::{
-    schedule_dead_letter_topic, schedule_job, schedule_progress_topic, scheduled_topic,
+    SCHEDULED_ID_HEADER, SCHEDULED_TOPIC, schedule_dead_letter_topic, schedule_job,
+    schedule_progress_topic, schedule_redrives_topic, scheduled_letter, scheduled_message_id,
+    scheduled_topic,
 };
 pub use status_map::map_status;
 pub use streaming::{

@@ -14,6 +14,8 @@ pub const PACKED_BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum number of scheduled messages that wait in one partition. Further ones are refused with `OVERLOADED`.
 pub const SCHEDULED_PER_PARTITION_MAX: usize = 640_000;
+/// Maximum time for which the message id of a scheduled message is remembered, in milliseconds.
+pub const SCHEDULED_DEDUPLICATION_MS_MAX: u32 = 10 * 60 * 1_000;
 
 /// Maximum size of a message on a gRPC connection, in bytes.
 pub const GRPC_MESSAGE_BYTES_MAX: usize = 16 << 20;

@@ -8,7 +8,7 @@ use flotilla_protocol::scheduled_topic;
 use tokio::time::sleep;
 
 use crate::api::jobs::JobService;
-use crate::api::scheduled::waiting_bytes;
+use crate::api::scheduled::ScheduledSizes;
 use crate::core::node::Node;
 use crate::core::quotas::reports::Reports;
 use crate::core::quotas::{partitions, storage, update_limits};
@@ -53,6 +53,7 @@ async fn sample(node: &Node) {
 /// The nodes exchange sizes only while a quota needs them.
 async fn collect_sizes(node: &Node, jobs: &JobService) {
     let mut state = node.watch_state();
+    let mut scheduled = ScheduledSizes::default();
     loop {
         let needed = state.wait_for(|state| {
             let mut quotas = state.quotas().iter();
@@ -62,10 +63,8 @@ async fn collect_sizes(node: &Node, jobs: &JobService) {
             return;
         }
         if node.state().topic_named(&scheduled_topic()).is_some() {
-            match waiting_bytes(jobs).await {
-                Ok(bytes) => node.usage.storage.set_scheduled(bytes),
-                Err(error) => tracing::debug!(%error, "cannot measure the scheduled messages"),
-            }
+            let bytes = scheduled.measure(node, jobs).await;
+            node.usage.storage.set_scheduled(bytes);
         }
         let reports = Reports::collect(node, None).await;
         node.usage.storage.update(&node.state(), reports.sizes);

@@ -33,7 +33,9 @@ pub use groups::GroupLine;
 pub use quotas::{QuotaBody, QuotaUsageBody, QuotasBody};
 pub use replicas::{MoveBody, MovesBody, PlacementChangeBody};
 pub use request_outcomes::RequestOutcomeBody;
-pub use scheduled::{ScheduledBody, ScheduledListBody};
+pub use scheduled::{
+    FailedScheduledListBody, RedrivenScheduledBody, ScheduledBody, ScheduledListBody,
+};
 pub use services::{GraphBody, ServiceBody};
 pub use subscriptions::{SubscriptionBody, SubscriptionLagBody, TestBody, subscription_phase};
 pub use traces::{MessageTraceBody, SearchedBody};

@@ -40,6 +40,12 @@ const KINDS: &[Kind] = &[
         command: "flotilla quota list",
     },
     Kind {
+        code: "quota-unmeasured",
+        severity: Severity::Warning,
+        advice: "check that each job of the scheduler has an owner, and see the log of that node",
+        command: "flotilla job list",
+    },
+    Kind {
         code: "peer-refused",
         severity: Severity::Critical,
         advice: "correct the address or the cluster name, or decide which data to keep: see \"Two clusters\" in the runbooks",

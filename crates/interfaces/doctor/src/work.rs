@@ -72,12 +72,11 @@ fn examine_dead_letters(findings: &mut Findings, letters: &DeadLetters<'_>) {
         "read their causes",
         about("consume", topic, "--count 5 -o json"),
     );
-    if kind != "scheduled" {
-        finding.remedy(
-            "when these are removed, deliver them again",
-            about(&format!("{kind} redrive"), name, ""),
-        );
-    }
+    let redrive = match kind {
+        "scheduled" => "flotilla scheduled redrive".to_owned(),
+        kind => about(&format!("{kind} redrive"), name, ""),
+    };
+    finding.remedy("when these are removed, deliver them again", redrive);
 }
 
 fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDescription) {

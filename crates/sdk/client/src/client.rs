@@ -8,7 +8,7 @@ use crate::core::Core;
 use crate::fetch;
 use crate::kafka_groups::KafkaGroups;
 use crate::node_channel::Caller;
-use crate::scheduled::{self, When};
+use crate::scheduled::{self, ScheduleOutcome, When};
 use crate::{
     Admin, BatchQuery, BatchReader, BatchWriter, ClientConfig, ClientError, Consumer,
     ConsumerConfig, Credentials, FetchOptions, FetchedRecords, GroupConfig, GroupConsumer, Jobs,
@@ -190,7 +190,7 @@ impl Client {
         publication: Publication,
         at: Timestamp,
     ) -> Result<Scheduled, ClientError> {
-        scheduled::schedule(&self.core, publication, When::At(at)).await
+        Ok(self.schedule(publication, When::At(at)).await?.scheduled)
     }
 
     /// Like [`publish_at`](Self::publish_at), with a delay from now.
@@ -199,7 +199,19 @@ impl Client {
         publication: Publication,
         delay: Duration,
     ) -> Result<Scheduled, ClientError> {
-        scheduled::schedule(&self.core, publication, When::After(delay)).await
+        Ok(self
+            .schedule(publication, When::After(delay))
+            .await?
+            .scheduled)
+    }
+
+    /// Like [`publish_at`](Self::publish_at). The result also says whether a duplicate differs from the first message.
+    pub async fn schedule(
+        &self,
+        publication: Publication,
+        when: When,
+    ) -> Result<ScheduleOutcome, ClientError> {
+        scheduled::schedule(&self.core, publication, when).await
     }
 
     /// Returns the partition to which [`publish`](Self::publish) would currently write the record. A record

@@ -115,7 +115,10 @@ pub use producer::{
     Delivered, Delivery, Producer, ProducerConfig, ProducerOwner, ProducerRecord, SourceWriter,
 };
 pub use publish::{Publication, Published};
-pub use scheduled::{Scheduled, ScheduledList, ScheduledMessage};
+pub use scheduled::{
+    CanceledMessages, FailedMessage, FailedPage, RedrivenMessages, ScheduleOutcome, Scheduled,
+    ScheduledFilter, ScheduledList, ScheduledMessage, WaitingMessage, WaitingPage, When,
+};
 pub use services::{
     Inbox, InboxMessage, InboxStatus, InstanceDescription, InstanceLease, NewInstance, Recipient,
     Registration, ServiceDescription, ServiceError, ServiceGraph, ServiceHealth, ServiceInstance,

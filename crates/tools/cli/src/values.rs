@@ -48,21 +48,32 @@ pub(crate) fn parse_compression(text: &str) -> Result<Compression, String> {
     Compression::parse(text).ok_or_else(|| format!("expected one of {names}"))
 }
 
-/// A whole number with its unit, such as `250ms` or `10m`.
+/// Whole numbers with their units, the largest unit first, such as `250ms` or `1h30m`.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let expected = || "expected a time such as 250ms, 10s, 5m, 2h or 1d".to_owned();
-    let (count, unit) = split_unit(text);
-    let unit_ms: u64 = match unit {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return Err(expected()),
-    };
-    let count: u64 = count.parse().map_err(|_| expected())?;
-    let millis = count.checked_mul(unit_ms).ok_or_else(expected)?;
-    Ok(Duration::from_millis(millis))
+    let (mut rest, mut millis, mut previous_ms) = (text, 0_u64, u64::MAX);
+    loop {
+        let (count, after) = split_unit(rest);
+        let unit_end = after.find(|character: char| character.is_ascii_digit());
+        let (unit, next) = after.split_at(unit_end.unwrap_or(after.len()));
+        let unit_ms: u64 = match unit {
+            "ms" => 1,
+            "s" => 1_000,
+            "m" => 60_000,
+            "h" => 3_600_000,
+            "d" => 86_400_000,
+            _ => return Err(expected()),
+        };
+        let count: u64 = count.parse().map_err(|_| expected())?;
+        let part = count.checked_mul(unit_ms).filter(|_| unit_ms < previous_ms);
+        millis = part
+            .and_then(|part| millis.checked_add(part))
+            .ok_or_else(expected)?;
+        if next.is_empty() {
+            return Ok(Duration::from_millis(millis));
+        }
+        (rest, previous_ms) = (next, unit_ms);
+    }
 }
 
 /// A size in bytes, optionally with a binary unit: `100`, `64KiB`, `1MiB`.
@@ -141,6 +152,10 @@ mod tests {
     fn times_need_a_unit() {
         assert_eq!(parse_duration("250ms"), Ok(Duration::from_millis(250)));
         assert_eq!(parse_duration("2h"), Ok(Duration::from_secs(7_200)));
+        assert_eq!(parse_duration("1h30m"), Ok(Duration::from_secs(5_400)));
+        for wrong in ["1h30", "5m1h", "1m1m", "1h 30m"] {
+            assert!(parse_duration(wrong).is_err(), "{wrong}");
+        }
         for wrong in ["", "10", "s", "-1s", "1.5s", "1w", "18446744073709551615d"] {
             assert!(parse_duration(wrong).is_err(), "{wrong}");
         }

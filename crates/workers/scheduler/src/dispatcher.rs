@@ -15,7 +15,7 @@ use flotilla_client::{
     ClientError, Consumer, ConsumerConfig, ConsumerRecord, JobQuestion, Offset, OffsetSpec,
     PartitionIndex, SourceWriter, TopicName,
 };
-use flotilla_protocol::internal::v1::{ScheduleAnswer, WaitingMessage};
+use flotilla_protocol::internal::v1::ScheduleAnswer;
 use flotilla_protocol::scheduled_topic;
 use flotilla_worker::{Journal, receive_questions};
 use tokio::sync::mpsc;
@@ -23,10 +23,13 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+use crate::cleanup::Cleanup;
 use crate::context::Context;
 use crate::copies;
-use crate::index::{Added, Event, Id, Index, Round, Size};
+use crate::index::{Event, Id, Index, Round};
+use crate::labels::Labels;
 use crate::questions::{self, Reaction, Replies};
+use crate::reading::{self, Inherited};
 use crate::report::Meters;
 use crate::rounds::{self, MESSAGES_MAX, Prepared, Publishing, Records};
 
@@ -54,8 +57,13 @@ enum Pending {
 pub(crate) struct Dispatcher {
     context: Context,
     index: Index,
+    labels: Labels,
     journal: Journal<Index>,
     log: Consumer,
+    /// The end of the log at the takeover. Nothing is published until it is read, because an unread message may be due first.
+    first_log_end: Offset,
+    /// Reads the messages that an earlier owner has indexed.
+    inheriting: JoinSet<Result<Inherited, ClientError>>,
     pending: BTreeMap<u64, Vec<Pending>>,
     /// Rounds in progress by topic, from their preparation on.
     busy: BTreeMap<TopicName, usize>,
@@ -64,13 +72,15 @@ pub(crate) struct Dispatcher {
     preparing: JoinSet<(TopicName, Result<Prepared, ClientError>)>,
     publishing: JoinSet<Result<Publishing, ClientError>>,
     writers: BTreeMap<(TopicName, PartitionIndex), SourceWriter>,
-    /// Receives questions, sends replies, and deletes from the log.
+    /// Receives questions and sends replies.
     side_tasks: JoinSet<()>,
     copying: JoinSet<Result<(), ClientError>>,
     replies: Replies,
     /// Questions about messages that may not be read yet, and until when they wait.
     early: Vec<(Instant, JobQuestion)>,
-    log_start: Offset,
+    /// The number of the event of the latest cancellation.
+    last_cancel: u64,
+    cleanup: Cleanup,
     meters: Meters,
 }
 
@@ -79,6 +89,7 @@ impl Dispatcher {
         context: Context,
         journal: Journal<Index>,
         index: Index,
+        first_log_end: Offset,
     ) -> Result<Self, ClientError> {
         let mut log = context.client.consumer(ConsumerConfig::default())?;
         log.assign(
@@ -88,7 +99,12 @@ impl Dispatcher {
         );
         let mut dispatcher = Self {
             meters: Meters::new(context.partition),
-            log_start: index.log_start(),
+            labels: Labels::new(&index),
+            replies: Replies::new(context.partition),
+            cleanup: Cleanup::new(),
+            last_cancel: 0,
+            first_log_end,
+            inheriting: JoinSet::new(),
             context,
             journal,
             log,
@@ -100,7 +116,6 @@ impl Dispatcher {
             writers: BTreeMap::new(),
             side_tasks: JoinSet::new(),
             copying: JoinSet::new(),
-            replies: Replies::default(),
             early: Vec::new(),
             index,
         };
@@ -151,6 +166,7 @@ impl Dispatcher {
                 Some(Ok((topic, prepared))) = self.preparing.join_next() => self.on_prepared(&topic, prepared),
                 Some(Ok(published)) = self.publishing.join_next() => self.on_published(published?),
                 records = self.log.poll(READ_AT_A_TIME), if may_read => self.on_read(&records?),
+                Some(Ok(inherited)) = self.inheriting.join_next() => self.on_inherited(inherited),
                 Some(question) = asked.recv() => self.on_question(question, Instant::now() + QUESTION_TIMEOUT),
                 Some(_) = self.side_tasks.join_next() => {}
                 Some(copied) = self.copying.join_next() => {
@@ -176,6 +192,9 @@ impl Dispatcher {
 
     /// Starts to publish due messages, and returns when the next ones are due.
     fn start_due(&mut self) -> Instant {
+        if self.index.next < self.first_log_end {
+            return Instant::now() + TICK;
+        }
         let now_ms = self.now_ms();
         let mut next_ms = now_ms + TICK.as_millis() as i64;
         let mut due = Vec::new();
@@ -288,42 +307,35 @@ impl Dispatcher {
     }
 
     fn on_read(&mut self, records: &[ConsumerRecord]) {
-        let Some(last) = records.last() else { return };
-        let (mut added, mut copied) = (Vec::new(), Vec::new());
-        for record in records {
-            let message = record.value.clone().and_then(WaitingMessage::from_bytes);
-            let topic = message
-                .as_ref()
-                .and_then(|message| TopicName::parse(&message.topic).ok());
-            match (message, topic) {
-                (
-                    Some(WaitingMessage {
-                        copy_of: Some(id), ..
-                    }),
-                    _,
-                ) => {
-                    copied.push((Offset::new(id), record.offset));
-                }
-                (Some(message), Some(topic)) => added.push(Added {
-                    id: record.offset,
-                    topic,
-                    due_ms: message.due_ms,
-                    size: Size::of(record.value.as_deref()),
-                }),
-                _ => {
-                    let offset = record.offset;
-                    tracing::error!(%offset, "a scheduled message cannot be read: it is skipped");
-                }
-            }
+        if let Some(event) = reading::new_records(records, &mut self.labels) {
+            self.index.apply(&event);
+            self.journal.note_later(event);
+            self.retry_early();
         }
-        let next = last.offset.advance(1);
-        let event = Event::Read {
-            next,
-            added,
-            copied,
-        };
-        self.index.apply(&event);
-        self.journal.note_later(event);
+    }
+
+    fn read_inherited(&mut self) {
+        let messages = self.labels.next_unread(&self.index);
+        if !messages.is_empty() && self.inheriting.is_empty() {
+            let (client, partition) = (self.context.client.clone(), self.context.partition);
+            self.inheriting
+                .spawn(reading::read_inherited(client, partition, messages));
+        }
+    }
+
+    fn on_inherited(&mut self, inherited: Result<Inherited, ClientError>) {
+        match inherited {
+            Ok(messages) => {
+                reading::add_inherited(&messages, &mut self.index, &mut self.labels);
+                self.read_inherited();
+                self.retry_early();
+            }
+            // The next tick tries again.
+            Err(error) => tracing::warn!(%error, "cannot read scheduled messages: trying again"),
+        }
+    }
+
+    fn retry_early(&mut self) {
         for (until, question) in std::mem::take(&mut self.early) {
             self.on_question(question, until);
         }
@@ -331,15 +343,14 @@ impl Dispatcher {
 
     fn on_question(&mut self, question: JobQuestion, until: Instant) {
         let is_late = Instant::now() >= until;
-        let reaction = self
-            .replies
-            .react(&self.index, self.context.partition, &question, is_late);
-        match reaction {
+        match (self.replies).react(&self.index, &self.labels, &question, is_late) {
             Reaction::Reply(reply) => self.reply(question, reply),
-            Reaction::Cancel(id, reply) => {
-                self.replies.note_canceled(id, reply.clone());
-                let event = self.change(Event::Cancel(id));
-                self.after(event, Pending::Reply(question, reply));
+            Reaction::Cancel(ids, reply) => {
+                for id in ids {
+                    self.last_cancel = self.change(Event::Cancel(id));
+                }
+                self.after(self.last_cancel, Pending::Reply(question, reply));
+                self.on_saved();
             }
             Reaction::Wait => self.early.push((until, question)),
         }
@@ -368,31 +379,18 @@ impl Dispatcher {
             match pending {
                 Pending::Publish(publishing) => self.publish(publishing),
                 Pending::Reply(question, reply) => self.reply(question, reply),
-                Pending::Delete(before) => self.delete_before(before),
+                Pending::Delete(before) => self.cleanup.start(&self.context, before),
             }
         }
-    }
-
-    fn delete_before(&mut self, before: Offset) {
-        let (client, partition) = (self.context.client.clone(), self.context.partition);
-        self.side_tasks.spawn(async move {
-            let admin = client.admin();
-            let deleted = admin
-                .delete_records(&scheduled_topic(), partition, Some(before))
-                .await;
-            if let Err(error) = deleted {
-                tracing::debug!(%error, "published messages stay in the log for now");
-            }
-        });
     }
 
     fn on_tick(&mut self) {
         self.meters.waiting.set(self.index.len() as f64);
         let total = questions::total(&self.index);
         self.context.ownership.report(total.to_bytes());
-        for (until, question) in std::mem::take(&mut self.early) {
-            self.on_question(question, until);
-        }
+        self.retry_early();
+        self.read_inherited();
+        self.labels.remove_obsolete(&self.index);
         let topics: BTreeSet<_> = self
             .index
             .next_due()
@@ -400,8 +398,7 @@ impl Dispatcher {
             .collect();
         self.retry_at_ms.retain(|topic, _| topics.contains(topic));
         let log_start = self.index.log_start();
-        if log_start > self.log_start {
-            self.log_start = log_start;
+        if self.cleanup.poll(&mut self.index, log_start) {
             // The successor may still need the messages of the events that are not stored yet.
             let event = self.journal.noted();
             self.after(event, Pending::Delete(log_start));

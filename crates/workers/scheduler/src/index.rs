@@ -6,6 +6,7 @@
 //! The index changes only by events. A successor applies the stored events in the same order and gets the same index.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
 
 use flotilla_types::{Offset, PartitionIndex, TopicName};
 
@@ -30,11 +31,13 @@ pub(crate) struct Added {
     pub(crate) size: Size,
 }
 
-/// The size of a message in blocks, rounded up, so that it takes one byte. 0 if an earlier release has read the message.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The size of a message in blocks, rounded up, so that it takes one byte.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Size(pub(crate) u8);
 
 impl Size {
+    /// An earlier release has read the message.
+    pub(crate) const UNKNOWN: Self = Self(0);
     const BLOCK_BYTES: usize = 512;
 
     pub(crate) fn of(stored: Option<&[u8]>) -> Self {
@@ -72,14 +75,18 @@ pub(crate) struct Index {
     topics: Topics,
     pub(crate) rounds: BTreeMap<u64, Round>,
     pub(crate) last_round: u64,
+    /// Canceled messages whose message ids may still be remembered. The owner removes older ones without an event.
+    pub(crate) canceled: BTreeSet<Id>,
+    /// Number of waiting messages of unknown size.
+    unmeasured: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Waiting {
-    due_ms: i64,
-    offset: Offset,
+pub(crate) struct Waiting {
+    pub(crate) due_ms: i64,
+    pub(crate) offset: Offset,
     topic: u32,
-    size: Size,
+    pub(crate) size: Size,
 }
 
 /// The waiting messages by topic. Topics are numbered, because there can be many messages and only a few topics.
@@ -117,6 +124,8 @@ impl Default for Index {
             topics: Topics::default(),
             rounds: BTreeMap::new(),
             last_round: 0,
+            canceled: BTreeSet::new(),
+            unmeasured: 0,
         }
     }
 }
@@ -149,7 +158,10 @@ impl Index {
             Event::Finish(number) => {
                 self.rounds.remove(number);
             }
-            Event::Cancel(id) => self.remove(*id),
+            Event::Cancel(id) => {
+                self.remove(*id);
+                self.canceled.insert(*id);
+            }
         }
     }
 
@@ -164,6 +176,8 @@ impl Index {
         // A message can be found twice, if it was copied twice.
         self.remove(message.id);
         self.waiting.insert(message.id, waiting);
+        self.canceled.remove(&message.id);
+        self.unmeasured += usize::from(message.size == Size::UNKNOWN);
         self.topics.bytes[topic as usize] += message.size.bytes();
         if let Some(queue) = self.topics.queue(topic) {
             queue.insert((message.due_ms, message.id));
@@ -176,7 +190,22 @@ impl Index {
         {
             queue.remove(&(waiting.due_ms, id));
             self.topics.bytes[waiting.topic as usize] -= waiting.size.bytes();
+            self.unmeasured -= usize::from(waiting.size == Size::UNKNOWN);
         }
+    }
+
+    /// Sets the size of a message, if it is unknown. The next snapshot stores it.
+    pub(crate) fn measure(&mut self, id: Id, size: impl FnOnce() -> Size) {
+        let waiting = self.waiting.get_mut(&id);
+        if let Some(waiting) = waiting.filter(|waiting| waiting.size == Size::UNKNOWN) {
+            waiting.size = size();
+            self.topics.bytes[waiting.topic as usize] += waiting.size.bytes();
+            self.unmeasured -= usize::from(waiting.size != Size::UNKNOWN);
+        }
+    }
+
+    pub(crate) const fn unmeasured(&self) -> usize {
+        self.unmeasured
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -192,6 +221,27 @@ impl Index {
             due_ms: waiting.due_ms,
             size: waiting.size,
         })
+    }
+
+    /// The topic and the due time of a waiting message.
+    pub(crate) fn due(&self, id: Id) -> Option<(&TopicName, i64)> {
+        let waiting = self.waiting.get(&id)?;
+        let (topic, _) = self.topics.queues.get(waiting.topic as usize)?;
+        Some((topic, waiting.due_ms))
+    }
+
+    /// The topics with waiting messages, each with its messages in the order of their ids.
+    pub(crate) fn by_topic(&self) -> impl Iterator<Item = (&TopicName, Vec<(Id, &Waiting)>)> {
+        let queues = &self.topics.queues;
+        let lists = queues
+            .iter()
+            .map(|(_, queue)| Vec::with_capacity(queue.len()));
+        let mut lists: Vec<Vec<_>> = lists.collect();
+        for (id, waiting) in &self.waiting {
+            lists[waiting.topic as usize].push((*id, waiting));
+        }
+        let topics = queues.iter().map(|(topic, _)| topic).zip(lists);
+        topics.filter(|(_, messages)| !messages.is_empty())
     }
 
     /// The current offset of a waiting message.
@@ -214,11 +264,20 @@ impl Index {
 
     /// The waiting messages of one topic, the next ones first.
     pub(crate) fn of_topic(&self, topic: &TopicName) -> impl Iterator<Item = (i64, Id)> {
+        self.of_topic_from(topic, (i64::MIN, Offset::ZERO))
+    }
+
+    /// The same from a due time and an id on.
+    pub(crate) fn of_topic_from(
+        &self,
+        topic: &TopicName,
+        from: (i64, Id),
+    ) -> impl Iterator<Item = (i64, Id)> {
         let number = self.topics.numbers.get(topic);
         let queue = number.and_then(|number| self.topics.queues.get(*number as usize));
         queue
             .into_iter()
-            .flat_map(|(_, queue)| queue.iter().copied())
+            .flat_map(move |(_, queue)| queue.range(from..).copied())
     }
 
     /// When the next message of each topic is due.
@@ -232,6 +291,12 @@ impl Index {
         self.waiting
             .iter()
             .map(|(id, waiting)| (*id, waiting.offset))
+    }
+
+    /// The messages with these ids, with their current offsets.
+    pub(crate) fn offsets_of(&self, ids: Range<Id>) -> impl Iterator<Item = (Id, Offset)> {
+        let messages = self.waiting.range(ids);
+        messages.map(|(id, waiting)| (*id, waiting.offset))
     }
 
     /// The first offset that is still needed.

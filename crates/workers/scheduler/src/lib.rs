@@ -11,15 +11,19 @@
 //!
 //! This crate uses only the public client and does not depend on the broker. Nodes accept, list and cancel scheduled messages.
 
+mod cleanup;
 mod context;
 mod copies;
 mod dispatcher;
 mod index;
+mod labels;
+mod listing;
 mod lost_messages;
 mod payloads;
 mod position;
 mod progress;
 mod questions;
+mod reading;
 mod refused;
 mod report;
 mod rounds;

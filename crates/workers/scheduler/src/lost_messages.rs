@@ -54,6 +54,8 @@ fn keep_within(index: &mut Index, start: Offset, end: Offset, recovery: u32) {
             _ => index.apply(&Event::Cancel(id)),
         }
     }
+    // The ids from `end` on are assigned again.
+    index.canceled.retain(|id| *id < end);
     index.next = index.next.min(end).max(start);
     // A target partition may know later rounds than the index, and would take new ones for published.
     index.last_round = (index.last_round).max(u64::from(recovery) * ROUNDS_PER_RECOVERY);

@@ -1,7 +1,7 @@
 //! The CBOR bodies of the events and snapshots of an index in the progress topic. The numbers of variants and fields are
 //! permanent.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_batch::varint;
 use flotilla_types::{Offset, PartitionIndex, Timestamp, TopicName};
@@ -9,7 +9,7 @@ use flotilla_worker::{Entry, Incarnation, Progress};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
-use crate::index::{Added, Event, Index, Round, Size};
+use crate::index::{Added, Event, Id, Index, Round, Size};
 
 #[derive(Encode, Decode)]
 struct SnapshotBody {
@@ -23,6 +23,9 @@ struct SnapshotBody {
     rounds: Vec<(u64, RoundBody)>,
     #[n(4)]
     last_round: u64,
+    /// The ids of canceled messages, each as the difference to the previous one. Earlier releases leave it out, and ignore it.
+    #[n(5)]
+    canceled: Option<ByteVec>,
 }
 
 #[derive(Encode, Decode)]
@@ -90,10 +93,9 @@ fn incarnation(created_ms: i64) -> Incarnation {
 }
 
 fn snapshot_body(incarnation: Incarnation, index: &Index) -> SnapshotBody {
-    let waiting = index.counts().map(|(topic, _)| {
-        let messages = index.of_topic(topic);
-        let messages = messages
-            .filter_map(|(due_ms, id)| Some((id, index.offset(id)?, due_ms, index.find(id)?.size)));
+    let waiting = index.by_topic().map(|(topic, messages)| {
+        let messages = messages.into_iter();
+        let messages = messages.map(|(id, one)| (id, one.offset, one.due_ms, one.size));
         messages_body(topic, messages.collect())
     });
     let rounds = index.rounds.iter();
@@ -105,6 +107,7 @@ fn snapshot_body(incarnation: Incarnation, index: &Index) -> SnapshotBody {
             .map(|(number, round)| (*number, round_body(round)))
             .collect(),
         last_round: index.last_round,
+        canceled: Some(ids_body(&index.canceled)),
     }
 }
 
@@ -122,6 +125,9 @@ fn read_snapshot(body: SnapshotBody) -> Option<(Incarnation, Index)> {
         index.rounds.insert(number, read_round(round)?);
     }
     index.last_round = body.last_round;
+    if let Some(canceled) = body.canceled {
+        index.canceled = read_ids(&canceled)?;
+    }
     Some((incarnation(body.created_ms), index))
 }
 
@@ -213,7 +219,7 @@ fn read_messages(body: &MessagesBody, mut take: impl FnMut(Added, Offset)) -> Op
             id: Offset::new(id.cast_unsigned()),
             topic: topic.clone(),
             due_ms,
-            size: sizes.next().map(Size).unwrap_or_default(),
+            size: sizes.next().map_or(Size::UNKNOWN, Size),
         };
         take(
             message,
@@ -221,6 +227,24 @@ fn read_messages(body: &MessagesBody, mut take: impl FnMut(Added, Offset)) -> Op
         );
     }
     Some(())
+}
+
+fn ids_body(ids: &BTreeSet<Id>) -> ByteVec {
+    let (mut bytes, mut last) = (Vec::new(), 0_i64);
+    for id in ids.iter().map(|id| id.get().cast_signed()) {
+        varint::put(&mut bytes, id.wrapping_sub(last));
+        last = id;
+    }
+    bytes.into()
+}
+
+fn read_ids(mut bytes: &[u8]) -> Option<BTreeSet<Id>> {
+    let (mut ids, mut last) = (BTreeSet::new(), 0_i64);
+    while !bytes.is_empty() {
+        last = last.wrapping_add(varint::take(&mut bytes)?);
+        ids.insert(Offset::new(last.cast_unsigned()));
+    }
+    Some(ids)
 }
 
 fn round_body(round: &Round) -> RoundBody {
@@ -297,6 +321,7 @@ mod tests {
                 // The numbers of topics are not stored.
                 (Some(Entry::Snapshot(_, read)), Entry::Snapshot(_, written)) => {
                     assert_eq!(read.rounds, written.rounds);
+                    assert_eq!(read.canceled, BTreeSet::from([Offset::new(1)]));
                     assert!(read.offsets().eq(written.offsets()));
                     assert!(read.next_due().eq(written.next_due()));
                     assert_eq!(read.bytes(&TopicName::parse("a").unwrap()), 3 * 512);

@@ -1,73 +1,114 @@
-//! Replies to the questions that list, find and cancel messages.
+//! Replies to the questions that list, find, measure and cancel messages.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use flotilla_client::{JobQuestion, Offset, PartitionIndex};
 use flotilla_protocol::internal::v1::schedule_question::Question;
-use flotilla_protocol::internal::v1::{ListWaiting, ScheduleAnswer, ScheduleQuestion};
+use flotilla_protocol::internal::v1::{ScheduleAnswer, ScheduleQuestion};
 use flotilla_protocol::v1;
-use flotilla_types::TopicName;
 
-use crate::index::{Added, Index};
-use crate::rounds::scheduled_id;
+use crate::index::{Id, Index};
+use crate::labels::Labels;
+use crate::listing::{self, message};
 
 /// Number of cancellations that are remembered, because a question can arrive twice.
-const CANCELED_MAX: usize = 1_000;
-/// Number of topics whose messages are counted separately in a reply.
-const TOPICS_MAX: usize = 2_000;
+const CANCELED_MAX: usize = 4_000;
 
 /// How the dispatcher handles a question.
 pub(crate) enum Reaction {
     Reply(ScheduleAnswer),
-    /// Cancel the message, and reply when that is stored.
-    Cancel(Offset, ScheduleAnswer),
+    /// Cancel the messages, and reply when these and all earlier cancellations are stored.
+    Cancel(Vec<Id>, ScheduleAnswer),
     /// Read more of the log first.
     Wait,
 }
 
-#[derive(Default)]
 pub(crate) struct Replies {
-    canceled: VecDeque<(Offset, ScheduleAnswer)>,
+    partition: PartitionIndex,
+    canceled: VecDeque<(Id, v1::ScheduledMessage)>,
 }
 
 impl Replies {
+    pub(crate) const fn new(partition: PartitionIndex) -> Self {
+        Self {
+            partition,
+            canceled: VecDeque::new(),
+        }
+    }
+
     /// A question that is late does not wait any longer.
     pub(crate) fn react(
-        &self,
+        &mut self,
         index: &Index,
-        partition: PartitionIndex,
+        labels: &Labels,
         question: &JobQuestion,
         is_late: bool,
     ) -> Reaction {
         let question = ScheduleQuestion::from_bytes(question.question.clone());
-        match question.and_then(|question| question.question) {
-            Some(Question::List(list)) if index.next.get() < list.end && !is_late => Reaction::Wait,
-            Some(Question::List(list)) => Reaction::Reply(self::list(index, partition, &list)),
-            Some(Question::Find(offset)) => match index.find(Offset::new(offset)) {
-                Some(found) => Reaction::Reply(one(partition, &found)),
-                None => self.missing(index, Offset::new(offset), is_late),
-            },
-            Some(Question::Cancel(offset)) => match index.find(Offset::new(offset)) {
-                Some(found) => Reaction::Cancel(found.id, one(partition, &found)),
-                None => self.missing(index, Offset::new(offset), is_late),
-            },
-            None => Reaction::Reply(ScheduleAnswer::default()),
-        }
-    }
-
-    fn missing(&self, index: &Index, id: Offset, is_late: bool) -> Reaction {
-        if id >= index.next && !is_late {
+        let Some(question) = question.and_then(|question| question.question) else {
+            return Reaction::Reply(ScheduleAnswer::default());
+        };
+        let is_read = |offset: &u64| *offset < index.next.get();
+        let is_known = match &question {
+            Question::List(list) => {
+                index.next.get() >= list.end
+                    && (!listing::is_search(list) || labels.is_complete(index))
+            }
+            Question::Find(offset) | Question::Cancel(offset) => is_read(offset),
+            Question::CancelMany(cancel) => cancel.offsets.iter().all(is_read),
+            Question::SizesAfter(_) => true,
+        };
+        if !is_known && !is_late {
             return Reaction::Wait;
         }
-        let canceled = self.canceled.iter().find(|(canceled, _)| *canceled == id);
-        Reaction::Reply(canceled.map(|(_, reply)| reply.clone()).unwrap_or_default())
+        match question {
+            Question::List(list) => Reaction::Reply(ScheduleAnswer {
+                is_incomplete: !is_known,
+                ..listing::list(index, labels, self.partition, &list)
+            }),
+            Question::Find(offset) => self.find(index, Offset::new(offset)),
+            Question::Cancel(offset) => self.cancel(index, &[offset]),
+            Question::CancelMany(cancel) => self.cancel(index, &cancel.offsets),
+            Question::SizesAfter(topic) => Reaction::Reply(ScheduleAnswer {
+                sizes: Some(listing::sizes(index, &topic)),
+                ..ScheduleAnswer::default()
+            }),
+        }
     }
 
-    pub(crate) fn note_canceled(&mut self, id: Offset, reply: ScheduleAnswer) {
-        if self.canceled.len() == CANCELED_MAX {
-            self.canceled.pop_front();
+    fn find(&self, index: &Index, id: Id) -> Reaction {
+        if let Some(found) = index.find(id) {
+            return Reaction::Reply(with(vec![message(self.partition, &found)]));
         }
-        self.canceled.push_back((id, reply));
+        let remembered = self.remembered(id);
+        let reply = ScheduleAnswer {
+            is_canceled: remembered.is_some() || index.canceled.contains(&id),
+            ..with(remembered.into_iter().collect())
+        };
+        Reaction::Cancel(Vec::new(), reply)
+    }
+
+    fn cancel(&mut self, index: &Index, offsets: &[u64]) -> Reaction {
+        let (mut ids, mut messages) = (Vec::new(), Vec::new());
+        for id in offsets.iter().copied().map(Offset::new) {
+            let Some(found) = index.find(id) else {
+                messages.extend(self.remembered(id));
+                continue;
+            };
+            let message = message(self.partition, &found);
+            if self.canceled.len() == CANCELED_MAX {
+                self.canceled.pop_front();
+            }
+            self.canceled.push_back((id, message.clone()));
+            ids.push(id);
+            messages.push(message);
+        }
+        Reaction::Cancel(ids, with(messages))
+    }
+
+    fn remembered(&self, id: Id) -> Option<v1::ScheduledMessage> {
+        let found = self.canceled.iter().find(|(canceled, _)| *canceled == id);
+        found.map(|(_, message)| message.clone())
     }
 }
 
@@ -79,47 +120,9 @@ pub(crate) fn total(index: &Index) -> ScheduleAnswer {
     }
 }
 
-fn list(index: &Index, partition: PartitionIndex, list: &ListWaiting) -> ScheduleAnswer {
-    let is_wanted = |topic: &TopicName| {
-        let mut among = list.among.iter();
-        (list.topic.is_empty() || topic.as_str() == list.topic)
-            && (list.among.is_empty() || among.any(|name| name == topic.as_str()))
-    };
-    let limit = list.limit as usize;
-    let (mut next, mut waiting, mut waiting_bytes) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
-    let topics = index.counts().filter(|(topic, _)| is_wanted(topic));
-    for (number, (topic, count)) in topics.enumerate() {
-        next.extend(index.of_topic(topic).take(limit));
-        // Further topics are counted together.
-        let name = if number < TOPICS_MAX {
-            topic.as_str()
-        } else {
-            ""
-        };
-        *waiting.entry(name.to_owned()).or_insert(0) += count as u64;
-        *waiting_bytes.entry(name.to_owned()).or_insert(0) += index.bytes(topic);
-    }
-    next.sort_unstable();
-    let found = next.into_iter().take(limit);
-    let found = found.filter_map(|(_, id)| index.find(id));
+fn with(messages: Vec<v1::ScheduledMessage>) -> ScheduleAnswer {
     ScheduleAnswer {
-        messages: found.map(|found| message(partition, &found)).collect(),
-        waiting,
-        waiting_bytes,
-    }
-}
-
-fn one(partition: PartitionIndex, found: &Added) -> ScheduleAnswer {
-    ScheduleAnswer {
-        messages: vec![message(partition, found)],
+        messages,
         ..ScheduleAnswer::default()
-    }
-}
-
-fn message(partition: PartitionIndex, found: &Added) -> v1::ScheduledMessage {
-    v1::ScheduledMessage {
-        scheduled_id: scheduled_id(partition, found.id),
-        topic: found.topic.to_string(),
-        due_ms: found.due_ms,
     }
 }

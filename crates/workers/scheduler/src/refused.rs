@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_client::admin::NewTopic;
 use flotilla_client::{Client, ClientError, ErrorCode, Header, ProducerRecord, Publication};
-use flotilla_protocol::schedule_dead_letter_topic;
+use flotilla_protocol::{schedule_dead_letter_topic, scheduled_letter};
 
 const RETENTION_MS: &str = "2592000000";
 
@@ -16,14 +16,21 @@ pub(crate) async fn write(
     refusal: &ClientError,
 ) -> Result<(), ClientError> {
     let dead_letters = schedule_dead_letter_topic();
+    let partition = record.partition.map(|partition| partition.to_string());
     let facts = [
-        ("dead-letter-reason", refusal.to_string()),
-        ("dead-letter-topic", record.topic.to_string()),
-        ("dead-letter-scheduled-id", scheduled_id.to_owned()),
+        (scheduled_letter::REASON, Some(refusal.to_string())),
+        (scheduled_letter::TOPIC, Some(record.topic.to_string())),
+        (
+            scheduled_letter::SCHEDULED_ID,
+            Some(scheduled_id.to_owned()),
+        ),
+        (scheduled_letter::PARTITION, partition),
     ];
-    let facts = facts.map(|(key, value)| Header {
-        key: key.to_owned(),
-        value: Some(value.into_bytes().into()),
+    let facts = facts.into_iter().filter_map(|(key, value)| {
+        Some(Header {
+            key: key.to_owned(),
+            value: Some(value?.into_bytes().into()),
+        })
     });
     let letter = ProducerRecord {
         topic: dead_letters.clone(),

@@ -10,7 +10,7 @@ use flotilla_client::{
 };
 use flotilla_protocol::internal::v1::WaitingMessage;
 use flotilla_protocol::limits::PACKED_BATCH_BYTES_MAX;
-use flotilla_protocol::{ApiError, InternalUse};
+use flotilla_protocol::{ApiError, InternalUse, SCHEDULED_ID_HEADER};
 
 use crate::context::Context;
 use crate::index::{Id, Round};
@@ -18,8 +18,6 @@ use crate::position::RoundPosition;
 use crate::{payloads, refused};
 
 pub(crate) const MESSAGES_MAX: usize = 1_000;
-/// Header with the id of the scheduled message, which identifies it in lists.
-const SCHEDULED_ID: &str = "scheduled-id";
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
@@ -47,12 +45,15 @@ pub(crate) async fn prepare(
         let mut lost = Vec::new();
         for (id, offset) in due {
             let message = found.remove(&offset);
+            let stored = message.as_ref().and_then(|message| message.record.as_ref());
+            let message_id = stored.and_then(|record| record.message_id.clone());
             let record = message.and_then(|message| record(&topic, source, id, message));
             let Some(record) = record else {
                 lost.push(id);
                 continue;
             };
-            let publication = Publication::new(record);
+            // Without a key, the message id determines the partition.
+            let publication = Publication { record, message_id };
             let partition = match client.partition_of(&publication).await {
                 Err(error) if error.is_retryable() => return Err(error),
                 // Publishing fails for the same reason, and the message becomes a dead letter.
@@ -236,7 +237,7 @@ fn record(
     let record = message.record?;
     let headers = record.headers.into_iter().map(Header::from);
     let id = Header {
-        key: SCHEDULED_ID.to_owned(),
+        key: SCHEDULED_ID_HEADER.to_owned(),
         value: Some(scheduled_id(source, id).into()),
     };
     Some(ProducerRecord {

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_client::{Client, ClientError, NodeId, PartitionIndex, Timestamp};
-use flotilla_protocol::{schedule_job, schedule_progress_topic};
+use flotilla_client::{
+    Client, ClientError, FetchOptions, NodeId, OffsetSpec, PartitionIndex, Timestamp,
+};
+use flotilla_protocol::{schedule_job, schedule_progress_topic, scheduled_topic};
 use flotilla_worker::{
     Assignment, Clock, Configured, Incarnation, Journal, JournalPlace, Supervisor, Work,
 };
@@ -81,7 +83,9 @@ impl Schedule {
             ownership: Arc::clone(&assignment.ownership),
             partition,
         };
-        let dispatcher = Dispatcher::new(context, journal, index)?;
+        let latest = FetchOptions::new(scheduled_topic(), partition, OffsetSpec::Latest);
+        let log_end = self.client.fetch(latest).await?.start;
+        let dispatcher = Dispatcher::new(context, journal, index, log_end)?;
         dispatcher.run(assignment.stop.clone()).await
     }
 }

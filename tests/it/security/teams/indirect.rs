@@ -212,7 +212,7 @@ async fn lists_and_reports(teams: &Teams) {
         .await
         .accepted();
     assert!(
-        listed.contains("alpha.events") && listed.ends_with("waiting:1"),
+        listed.contains("alpha.events") && listed.contains("waiting:1"),
         "{listed}"
     );
 

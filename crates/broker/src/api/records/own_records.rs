@@ -7,7 +7,7 @@ use flotilla_protocol::limits::PRODUCE_TIMEOUT_MS_DEFAULT;
 use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
-use flotilla_types::{PartitionIndex, TopicName};
+use flotilla_types::{Offset, PartitionIndex, TopicName};
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
@@ -23,6 +23,8 @@ use crate::core::router::{Forwarding, LeaderLocation};
 pub(crate) enum ReadUntil {
     FirstRecord,
     HighWatermark,
+    /// Stops before this offset.
+    Offset(Offset),
     /// Follows the leader, until the partition has another one.
     NewLeader,
 }
@@ -103,6 +105,10 @@ pub(crate) fn read_own_for(
         start: Some(start.into()),
         follow: until == ReadUntil::NewLeader,
         max_records: (until == ReadUntil::FirstRecord).then_some(1),
+        end_offset: match until {
+            ReadUntil::Offset(end) => Some(end.get()),
+            _ => None,
+        },
         plain_records: true,
         accepts_gaps: true,
         ..v1::FetchRequest::default()
@@ -112,7 +118,7 @@ pub(crate) fn read_own_for(
     let responses = stream::once(async move {
         let responses = match until {
             ReadUntil::NewLeader => service.respond_at_leader(request).await?,
-            ReadUntil::FirstRecord | ReadUntil::HighWatermark => {
+            ReadUntil::FirstRecord | ReadUntil::HighWatermark | ReadUntil::Offset(_) => {
                 service.respond(request, &reader).await?
             }
         };

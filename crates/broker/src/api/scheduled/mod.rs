@@ -1,4 +1,4 @@
-//! Scheduled messages: accepts, lists and cancels them.
+//! Scheduled messages: accepts, lists and cancels them, and redrives those that have failed.
 //!
 //! ```text
 //!   schedule ──► internal topic ──► the owner of a job for each partition ──► target topic
@@ -7,14 +7,19 @@
 //!
 //! The owners publish the messages. They are not in this crate, because they use the public API.
 
+mod canceling;
+mod failed;
+mod forgetting;
+mod labels;
+mod letters;
 mod listing;
 mod load;
 mod place;
 mod questions;
 mod service;
 mod sizes;
-mod stored;
+mod storing;
 mod topics;
 
 pub(crate) use service::ScheduledService;
-pub(crate) use sizes::waiting_bytes;
+pub(crate) use sizes::ScheduledSizes;

@@ -1,41 +1,44 @@
 //! The `ScheduledMessages` service.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use flotilla_config::limits::SCHEDULED_DELAY_MS_MAX;
 use flotilla_protocol::internal::v1::WaitingMessage;
-use flotilla_protocol::internal::v1::schedule_question::Question;
-use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::v1::schedule_message_request::Due;
-use flotilla_protocol::{ApiError, InternalUse, MESSAGE_ID_HEADER, scheduled_topic, v1};
+use flotilla_protocol::{ApiError, InternalUse, MESSAGE_ID_HEADER, SCHEDULED_ID_HEADER, v1};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_types::{ErrorCode, MessageId, Offset, PartitionIndex, Timestamp, TopicName};
-use futures::future::try_join_all;
+use flotilla_state::metadata::FormatLevel;
+use flotilla_types::{ErrorCode, PartitionIndex, Timestamp, TopicName};
 
+use super::labels;
 use super::listing::Listing;
 use super::load::ScheduleLoad;
-use super::place::{Place, unknown};
-use super::questions::{REPLY_TIMEOUT_MS, ask};
-use super::stored;
+use super::storing::Storing;
 use super::topics::require_schedule;
 use crate::api::jobs::JobService;
 use crate::api::records::{ProduceService, record_bytes};
-use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::quotas::storage;
 use crate::core::router::Located;
-use crate::limits::{SCHEDULED_LIST_MAX, SCHEDULED_MESSAGE_BYTES_MAX, SCHEDULED_PARTITIONS};
+use crate::limits::{SCHEDULED_LIST_MAX, SCHEDULED_MESSAGE_BYTES_MAX};
 
+/// From this format level on, messages can be searched, and message ids can be claimed and forgotten.
+pub(super) const SEARCH_LEVEL: FormatLevel = FormatLevel::new(2);
 const LIST_DEFAULT: u32 = 100;
+/// As long as the id of a message in a partition that has had a trillion of them.
+const LONGEST_ID: &str = "0-000000000000";
+/// The years 2001 to 2286 in seconds since 1970.
+const SECONDS: Range<i64> = 1_000_000_000..10_000_000_000;
 
 pub(crate) struct ScheduledService {
-    node: Arc<Node>,
-    jobs: Arc<JobService>,
-    produce: ProduceService,
-    load: Arc<ScheduleLoad>,
+    pub(super) node: Arc<Node>,
+    pub(super) jobs: Arc<JobService>,
+    pub(super) produce: ProduceService,
+    pub(super) load: Arc<ScheduleLoad>,
 }
 
 impl ScheduledService {
@@ -71,52 +74,26 @@ impl ScheduledService {
         }
         let due = read_due(request.due, now, &located)?;
         refuse_large(&record)?;
-        let message_id = record.message_id.take();
-        add_message_id(&mut record, message_id.as_deref());
-        let message_id = message_id.map(|id| own_id(&id, &located)).transpose()?;
+        labels::check_message_id(record.message_id.as_deref())?;
+        add_message_id(&mut record);
         self.produce
-            .refuse_record(&located, record.clone(), origin)
+            .refuse_record(&located, as_published(&record), origin)
             .await?;
         require_schedule(node).await?;
-        self.load.refuse_when_full(node, &self.jobs)?;
         record.timestamp_ms = None;
-        let waiting = WaitingMessage {
+        let message = WaitingMessage {
             topic: topic.to_string(),
             partition: request.partition,
             due_ms: due.as_millis(),
             record: Some(record),
-            copy_of: None,
+            ..WaitingMessage::default()
         };
-        let stored = v1::Record {
-            value: Some(waiting.to_bytes()),
-            message_id,
-            ..v1::Record::default()
+        let storing = Storing {
+            service: self,
+            target: &located,
+            message: &message,
         };
-        let produce = v1::ProduceRequest {
-            topic: scheduled_topic().to_string(),
-            payload: Some(Payload::Records(v1::PlainRecords {
-                records: vec![stored],
-            })),
-            ..v1::ProduceRequest::default()
-        };
-        let stored = self.produce.produce_one(produce, Origin::default()).await?;
-        let first = stored.records.first();
-        let place = Place {
-            partition: PartitionIndex::new(stored.partition),
-            offset: Offset::new(first.map_or(stored.base_offset, |record| record.offset)),
-        };
-        let duplicate = first.is_some_and(|record| record.duplicate);
-        let due_ms = if duplicate {
-            let stored = stored::due_ms(node, &self.jobs, place).await?;
-            stored.unwrap_or_default()
-        } else {
-            due.as_millis()
-        };
-        Ok(v1::ScheduleMessageResponse {
-            scheduled_id: place.id(),
-            due_ms,
-            duplicate,
-        })
+        Box::pin(storing.store()).await
     }
 
     async fn list(
@@ -124,79 +101,39 @@ impl ScheduledService {
         request: v1::ListScheduledMessagesRequest,
         origin: &Origin,
     ) -> Result<v1::ListScheduledMessagesResponse, ApiError> {
-        let limit = match request.limit {
-            0 => LIST_DEFAULT,
-            limit if limit <= SCHEDULED_LIST_MAX => limit,
-            limit => {
-                return Err(errors::invalid(format!(
-                    "limit is {limit}, but must be at most {SCHEDULED_LIST_MAX}"
-                )));
-            }
-        };
         if !request.topic.is_empty() {
             let topic = TopicName::parse(&request.topic)?;
             self.node.locate(&topic, PartitionIndex::new(0)).await?;
         }
-        self.node.catch_up().await?;
-        if self.node.state().topic_named(&scheduled_topic()).is_none() {
-            return Ok(v1::ListScheduledMessagesResponse::default());
-        }
-        let partitions = (0..SCHEDULED_PARTITIONS).map(PartitionIndex::new);
-        let listing = Listing {
-            node: &self.node,
-            jobs: &self.jobs,
-            origin,
-            topic: &request.topic,
-            limit,
-        };
-        let replies = partitions.map(|partition| listing.of_partition(partition));
-        let mut messages = Vec::new();
-        let mut waiting = 0;
-        for reply in try_join_all(replies).await? {
-            messages.extend(reply.messages);
-            waiting += reply.waiting.values().sum::<u64>();
-        }
-        messages.sort_by(|left, right| {
-            (left.due_ms, &left.scheduled_id).cmp(&(right.due_ms, &right.scheduled_id))
-        });
-        messages.truncate(limit as usize);
-        Ok(v1::ListScheduledMessagesResponse { messages, waiting })
+        let mut page = Listing::new(self, origin, request).await?.page().await?;
+        labels::add(&self.node, origin, &mut page.messages).await?;
+        let last = page.messages.last().filter(|_| page.has_more);
+        Ok(v1::ListScheduledMessagesResponse {
+            next_page: last.map(|last| last.rank.token()).unwrap_or_default(),
+            messages: page
+                .messages
+                .into_iter()
+                .map(|listed| listed.message)
+                .collect(),
+            waiting: page.waiting,
+            supports_search: true,
+        })
     }
+}
 
-    async fn cancel(&self, id: &str, origin: &Origin) -> Result<(), ApiError> {
-        let place = Place::parse(id)?;
-        let offset = place.offset.get();
-        self.node.catch_up().await?;
-        let exists = self.node.state().topic_named(&scheduled_topic()).is_some();
-        if !exists || place.partition.get() >= SCHEDULED_PARTITIONS {
-            return Err(unknown(id));
-        }
-        let found = ask(
-            &self.jobs,
-            place.partition,
-            Question::Find(offset),
-            REPLY_TIMEOUT_MS,
-        )
-        .await?;
-        let message = found.messages.first().ok_or_else(|| unknown(id))?;
-        // Without access, the response does not show whether the message exists.
-        if !self.node.sees(origin, Resource::Topic(&message.topic)) {
-            return Err(unknown(id));
-        }
-        let topic = Resource::Topic(&message.topic);
-        self.node.allow(origin, AccessAction::Publish, topic)?;
-        let canceled = ask(
-            &self.jobs,
-            place.partition,
-            Question::Cancel(offset),
-            REPLY_TIMEOUT_MS,
-        )
-        .await?;
-        if canceled.messages.is_empty() {
-            return Err(unknown(id));
-        }
-        tracing::info!(id, topic = message.topic, by = %origin.caller(), "scheduled message canceled");
-        Ok(())
+/// Fails until all nodes are upgraded, with an error that clients do not retry until their deadline.
+pub(super) async fn require_search(node: &Node, feature: &str) -> Result<(), ApiError> {
+    let required = node.require_level(SEARCH_LEVEL, feature).await;
+    required.map_err(|error| errors::invalid(error.message))
+}
+
+pub(super) fn read_limit(limit: u32) -> Result<u32, ApiError> {
+    match limit {
+        0 => Ok(LIST_DEFAULT),
+        limit if limit <= SCHEDULED_LIST_MAX => Ok(limit),
+        limit => Err(errors::invalid(format!(
+            "limit is {limit}, but must be at most {SCHEDULED_LIST_MAX}"
+        ))),
     }
 }
 
@@ -221,6 +158,17 @@ fn read_due(due: Option<Due>, now: Timestamp, located: &Located) -> Result<Times
         }
     };
     let delay_ms = due_ms.saturating_sub(now_ms);
+    if SECONDS.contains(&due_ms) && delay_ms < 0 {
+        return Err(errors::invalid(format!(
+            "the due time must be milliseconds since 1970, but {due_ms} looks like seconds: multiply it by 1000"
+        )));
+    }
+    if delay_ms < 0 {
+        let now = now.to_rfc_3339().unwrap_or_default();
+        return Err(errors::invalid(format!(
+            "the due time is in the past: use a time after {now}, which is the time of the cluster"
+        )));
+    }
     let min_ms = located.config.scheduled_delay_min_ms;
     if delay_ms < i64::try_from(min_ms).unwrap_or(i64::MAX) {
         return Err(errors::invalid(format!(
@@ -250,24 +198,28 @@ fn refuse_large(record: &v1::Record) -> Result<(), ApiError> {
 }
 
 /// Consumers find the message id in a header, as in messages over HTTP.
-fn add_message_id(record: &mut v1::Record, message_id: Option<&str>) {
+fn add_message_id(record: &mut v1::Record) {
     let has_id = record
         .headers
         .iter()
         .any(|header| header.key == MESSAGE_ID_HEADER);
-    if let Some(id) = message_id.filter(|_| !has_id) {
+    if let Some(id) = record.message_id.clone().filter(|_| !has_id) {
         record.headers.push(v1::Header {
             key: MESSAGE_ID_HEADER.to_owned(),
-            value: Some(id.to_owned().into()),
+            value: Some(id.into()),
         });
     }
 }
 
-/// Messages of all topics wait together. The same message id in two topics is not a duplicate.
-fn own_id(id: &str, located: &Located) -> Result<String, ApiError> {
-    let hash = MessageId::of(id).map_err(|error| errors::invalid(error.to_string()))?;
-    let hash = u128::from_be_bytes(hash.to_bytes());
-    Ok(format!("{}/{hash:032x}", located.topic))
+/// The header that the scheduler adds counts against the limits of the topic.
+fn as_published(record: &v1::Record) -> v1::Record {
+    let mut published = record.clone();
+    published.message_id = None;
+    published.headers.push(v1::Header {
+        key: SCHEDULED_ID_HEADER.to_owned(),
+        value: Some(LONGEST_ID.into()),
+    });
+    published
 }
 
 impl Call for v1::ScheduleMessageRequest {
@@ -331,34 +283,5 @@ impl LocalCall for v1::ListScheduledMessagesRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         service.list(self, &origin).await
-    }
-}
-
-impl Call for v1::CancelScheduledMessageRequest {
-    type Service = ScheduledService;
-    type Response = v1::CancelScheduledMessageResponse;
-    type Route = Local;
-
-    /// `Describe` and `Publish` on the topic of the message.
-    fn access(&self) -> Access<'_> {
-        Access::AfterLookup
-    }
-
-    fn audit(&self) -> Audit {
-        Audit::Entry(
-            Change::new("CancelScheduledMessage", Resource::Cluster)
-                .with("scheduled_id", &self.scheduled_id),
-        )
-    }
-}
-
-impl LocalCall for v1::CancelScheduledMessageRequest {
-    async fn handle(
-        self,
-        service: &ScheduledService,
-        origin: Origin,
-    ) -> Result<Self::Response, ApiError> {
-        service.cancel(&self.scheduled_id, &origin).await?;
-        Ok(v1::CancelScheduledMessageResponse {})
     }
 }

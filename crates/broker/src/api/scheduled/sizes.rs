@@ -1,35 +1,106 @@
 //! The size of the waiting messages, which counts against the quotas on stored bytes.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
 
 use flotilla_protocol::ApiError;
-use flotilla_protocol::internal::v1::ListWaiting;
+use flotilla_protocol::internal::v1::WaitingSizes;
 use flotilla_protocol::internal::v1::schedule_question::Question;
-use flotilla_types::PartitionIndex;
-use futures::future::try_join_all;
+use flotilla_types::{ErrorCode, PartitionIndex};
+use futures::future::join_all;
+use tokio::time::Instant;
 
 use super::questions::ask;
 use crate::api::jobs::JobService;
+use crate::core::node::Node;
 use crate::limits::SCHEDULED_PARTITIONS;
 
 const REPLY_TIMEOUT_MS: u32 = 2_000;
+const UNMEASURED: &str = "quota-unmeasured";
+/// Sizes are missing for a shorter time whenever another node takes over a job.
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
+/// The condition ends by itself, because nothing is measured after the last quota was removed.
+const CONDITION_PERIOD: Duration = Duration::from_secs(30);
 
-/// By the name of the topic for which the messages wait.
-pub(crate) async fn waiting_bytes(jobs: &JobService) -> Result<HashMap<String, u64>, ApiError> {
-    let replies = (0..SCHEDULED_PARTITIONS).map(|partition| {
-        let question = Question::List(ListWaiting::default());
-        ask(
-            jobs,
-            PartitionIndex::new(partition),
-            question,
-            REPLY_TIMEOUT_MS,
-        )
-    });
-    let mut sums = HashMap::new();
-    for reply in try_join_all(replies).await? {
-        for (topic, bytes) in reply.waiting_bytes {
-            *sums.entry(topic).or_default() += bytes;
+/// The latest sizes that the owners of the partitions have reported.
+#[derive(Default)]
+pub(crate) struct ScheduledSizes {
+    partitions: BTreeMap<PartitionIndex, BTreeMap<String, u64>>,
+    incomplete_since: Option<Instant>,
+}
+
+impl ScheduledSizes {
+    /// The sizes by the name of the topic for which the messages wait. Raises a condition while they are old or incomplete.
+    pub(crate) async fn measure(&mut self, node: &Node, jobs: &JobService) -> HashMap<String, u64> {
+        let partitions = (0..SCHEDULED_PARTITIONS).map(PartitionIndex::new);
+        let replies = join_all(partitions.clone().map(|partition| read(jobs, partition))).await;
+        let (mut failure, mut unmeasured) = (None, 0);
+        for (partition, reply) in partitions.zip(replies) {
+            match reply {
+                Ok(sizes) => {
+                    unmeasured += sizes.unmeasured;
+                    self.partitions.insert(partition, sizes.bytes);
+                }
+                Err(error) => failure = Some(error),
+            }
+        }
+        let problem = match (failure, unmeasured) {
+            (Some(error), _) => Some(format!("their last known size counts: {error}")),
+            (None, 0) => None,
+            (None, count) => Some(format!(
+                "{count} of them do not count until the scheduler has read them"
+            )),
+        };
+        self.report(node, problem);
+        let mut sums = HashMap::new();
+        for (topic, bytes) in self.partitions.values().flatten() {
+            *sums.entry(topic.clone()).or_default() += bytes;
+        }
+        sums
+    }
+
+    fn report(&mut self, node: &Node, problem: Option<String>) {
+        let conditions = node.raft.conditions();
+        let Some(problem) = problem else {
+            self.incomplete_since = None;
+            return conditions.clear(UNMEASURED, "");
+        };
+        let message =
+            format!("the quota stored_bytes cannot measure the scheduled messages, and {problem}");
+        if self.incomplete_since.is_none() {
+            tracing::warn!("{message}");
+        }
+        if self
+            .incomplete_since
+            .get_or_insert_with(Instant::now)
+            .elapsed()
+            >= GRACE_PERIOD
+        {
+            conditions.raise_for(UNMEASURED, "", message, CONDITION_PERIOD);
         }
     }
-    Ok(sums)
+}
+
+/// Reads all pages of a partition.
+async fn read(jobs: &JobService, partition: PartitionIndex) -> Result<WaitingSizes, ApiError> {
+    let mut all = WaitingSizes::default();
+    loop {
+        let after = all.bytes.keys().next_back().cloned().unwrap_or_default();
+        let reply = ask(
+            jobs,
+            partition,
+            Question::SizesAfter(after),
+            REPLY_TIMEOUT_MS,
+        )
+        .await?;
+        let page = reply.sizes.ok_or_else(|| {
+            let message = "the scheduler runs on a node of an earlier release";
+            ApiError::new(ErrorCode::Overloaded, message)
+        })?;
+        all.bytes.extend(page.bytes);
+        all.unmeasured = page.unmeasured;
+        if !page.has_more {
+            return Ok(all);
+        }
+    }
 }

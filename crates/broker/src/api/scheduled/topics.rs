@@ -1,6 +1,8 @@
 //! The internal topics for scheduled messages. The first scheduled message creates them.
 
-use flotilla_protocol::{ApiError, schedule_progress_topic, scheduled_topic};
+use flotilla_protocol::{
+    ApiError, schedule_progress_topic, schedule_redrives_topic, scheduled_topic,
+};
 use flotilla_types::limits::RECORD_BYTES_MAX;
 
 use crate::core::metadata::{InternalTopic, require_topics};
@@ -9,6 +11,8 @@ use crate::limits::{SCHEDULED_MESSAGE_BYTES_MAX, SCHEDULED_PARTITIONS};
 
 /// For the name of the target topic and the other fields.
 const ROOM_BYTES: usize = 4 << 10;
+/// Twice the retention of the dead letters.
+const REDRIVES_RETENTION_MS: u64 = 60 * 24 * 60 * 60 * 1_000;
 
 pub(super) async fn require_schedule(node: &Node) -> Result<(), ApiError> {
     node.require_support("scheduled messages").await?;
@@ -24,5 +28,14 @@ pub(super) async fn require_schedule(node: &Node) -> Result<(), ApiError> {
         topic(scheduled_topic(), SCHEDULED_MESSAGE_BYTES_MAX + ROOM_BYTES),
         topic(schedule_progress_topic(), RECORD_BYTES_MAX),
     ];
+    require_topics(node, &topics).await
+}
+
+pub(super) async fn require_redrives(node: &Node) -> Result<(), ApiError> {
+    let topics = [InternalTopic {
+        name: schedule_redrives_topic(),
+        partitions: 1,
+        config: vec![("retention_ms", REDRIVES_RETENTION_MS.to_string())],
+    }];
     require_topics(node, &topics).await
 }

@@ -1,6 +1,7 @@
 //! Extracts the parts of a request for handlers. Invalid parts are refused with problem details.
 
 mod at_most;
+mod due;
 mod from_object;
 mod page;
 mod quotas;
@@ -22,6 +23,7 @@ use crate::problem::{Problem, ProblemCode};
 use crate::state::HttpState;
 
 pub(crate) use self::at_most::AtMost;
+pub(crate) use self::due::{NoDelay, read_due};
 pub(crate) use self::from_object::FromObject;
 pub(crate) use self::page::PageQuery;
 pub(crate) use self::quotas::{UncountedCaller, admit};

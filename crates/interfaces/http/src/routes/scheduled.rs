@@ -1,23 +1,21 @@
-//! `POST /scheduled/{topic}` and `/v1/scheduled`: publish later, list and cancel.
-
-use std::time::Duration;
+//! `POST /scheduled/{topic}` and `/v1/scheduled`: publish later, list, cancel and redrive.
 
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderName, StatusCode};
-use flotilla_api_json::{ScheduledBody, ScheduledListBody};
-use flotilla_client::TopicName;
+use axum::http::{HeaderMap, StatusCode};
+use flotilla_api_json::{
+    FailedScheduledListBody, RedrivenScheduledBody, ScheduledBody, ScheduledListBody,
+};
+use flotilla_client::ScheduledFilter;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::records::publish::{Payload, read_payload, read_publication};
-use crate::extract::{Caller, InPath, InQuery, read_number, read_time, topic_name};
-use crate::problem::{Problem, ProblemBody};
+use crate::extract::{Caller, InBodyIfAny, InPath, InQuery, read_due, topic_name};
+use crate::problem::{Problem, ProblemBody, ProblemCode};
 use crate::state::HttpState;
 
-const MINUTES: HeaderName = HeaderName::from_static("x-kb-scheduledminutes");
-const AT: HeaderName = HeaderName::from_static("flotilla-scheduled-at");
 const LIST_DEFAULT: u32 = 100;
 
 /// The result of scheduling a message.
@@ -37,10 +35,54 @@ pub(crate) struct NewScheduledBody {
 pub(crate) struct ScheduledQuery {
     /// List only messages of this topic.
     topic: Option<String>,
+    /// List only messages with this message id.
+    message_id: Option<String>,
+    /// List only messages with this key.
+    key: Option<String>,
     /// Maximum number of messages, from 1 to 1,000. By default 100.
     #[param(minimum = 1, maximum = 1_000)]
     limit: Option<u32>,
+    /// `next_page` of the previous response.
+    page: Option<String>,
 }
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct CancelQuery {
+    /// The topic of the messages.
+    topic: String,
+    /// Cancel the messages with this message id.
+    message_id: Option<String>,
+    /// Cancel the messages with this key.
+    key: Option<String>,
+}
+
+/// The scheduled messages that were canceled.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct CanceledScheduledBody {
+    /// Their values of `scheduled_id`.
+    canceled: Vec<String>,
+    /// If true, more messages match: repeat the request.
+    has_more: bool,
+}
+
+/// The failed messages to publish. A message must match all fields that are present.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RedriveScheduledBody {
+    topic: Option<String>,
+    message_id: Option<String>,
+    key: Option<String>,
+    scheduled_id: Option<String>,
+    /// `next_page` of the previous response.
+    page: Option<String>,
+}
+
+/// Refuses a filter in the query. If it were ignored, all failed messages would be redriven.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NoQuery {}
 
 /// Publish one record later.
 ///
@@ -59,8 +101,16 @@ pub(crate) struct ScheduledQuery {
         ("Flotilla-Scheduled-At" = Option<String>, Header, description =
             "Time at which the record is published, in the format of RFC 3339 or in milliseconds since 1970"),
         ("X-KB-MessageID" = Option<String>, Header, max_length = 256, description =
-            "Message id. Within 10 minutes, only the first message with the same id is scheduled"),
-        ("Flotilla-Key" = Option<String>, Header, description = "Key of the record"),
+            "Message id. Only the first message with the same id is scheduled, within `deduplication_window_ms` of the \
+             topic and at most 10 minutes. The id of a canceled message can be used again"),
+        ("Idempotency-Key" = Option<String>, Header, max_length = 256, description =
+            "A message id for one body. With another body, the request fails with 422, `IDEMPOTENCY_KEY_REUSED`"),
+        ("Flotilla-Key" = Option<String>, Header, description =
+            "Key of the record. Records with the same key are published in the order of their due times"),
+        ("Flotilla-Partition" = Option<u32>, Header, description =
+            "Partition. By default it is selected by the key, or else by the message id, or else by the node"),
+        ("Flotilla-Header-*" = Option<String>, Header, description =
+            "Header of the record. Its name is the part after `Flotilla-Header-`"),
     ),
     request_body(content = Payload, content_type = "application/octet-stream", description =
         "The payload. Any media type is accepted"),
@@ -78,33 +128,21 @@ pub(crate) async fn schedule(
     body: Body,
 ) -> Result<Json<NewScheduledBody>, Problem> {
     let topic = topic_name(&topic)?;
-    let (minutes, at) = (text(&headers, &MINUTES)?, text(&headers, &AT)?);
     let body = read_payload(&state, &caller, &topic, &headers, body).await?;
     let (id, publication) = read_publication(topic, &headers, body.bytes)?;
-    let client = &caller.client;
-    let scheduled = match (minutes, at) {
-        (Some(minutes), None) => {
-            let minutes: Option<u32> = read_number(minutes);
-            let minutes = minutes.ok_or_else(|| {
-                Problem::invalid(
-                    "X-KB-ScheduledMinutes must be a whole number of minutes, such as 10",
-                )
-            })?;
-            let delay = Duration::from_secs(u64::from(minutes) * 60);
-            client.publish_after(publication, delay).await?
-        }
-        (None, Some(at)) => client.publish_at(publication, read_time(at)?).await?,
-        (Some(_), Some(_)) => {
-            let detail =
-                "the request has X-KB-ScheduledMinutes and Flotilla-Scheduled-At: send one of them";
-            return Err(Problem::invalid(detail));
-        }
-        (None, None) => {
-            let detail = "the request does not say when to publish the message: add the header \
-                          X-KB-ScheduledMinutes, such as 10, or use /publish/{topic} to publish it now";
-            return Err(Problem::invalid(detail));
-        }
-    };
+    let outcome = caller
+        .client
+        .schedule(publication, read_due(&headers)?)
+        .await?;
+    let scheduled = outcome.scheduled;
+    if outcome.has_other_value && headers.contains_key("idempotency-key") {
+        let detail = format!(
+            "the scheduled message {} has the same key and another body; nothing is stored: use a new key for a new \
+             body, or cancel that message first",
+            scheduled.message.id
+        );
+        return Err(Problem::new(ProblemCode::IdempotencyKeyReused, detail));
+    }
     Ok(Json(NewScheduledBody {
         id,
         scheduled: ScheduledBody::from(&scheduled.message),
@@ -129,12 +167,15 @@ pub(crate) async fn list(
     Caller(caller): Caller,
     InQuery(query): InQuery<ScheduledQuery>,
 ) -> Result<Json<ScheduledListBody>, Problem> {
-    let topic: Option<TopicName> = query.topic.as_deref().map(topic_name).transpose()?;
-    let limit = query.limit.unwrap_or(LIST_DEFAULT).max(1);
+    let filter = filter(query.topic, query.message_id, query.key)?;
+    let (limit, page) = (
+        query.limit.unwrap_or(LIST_DEFAULT).max(1),
+        query.page.as_deref(),
+    );
     let listed = caller
         .client
         .admin()
-        .list_scheduled(topic.as_ref(), limit)
+        .find_scheduled(&filter, limit, page)
         .await?;
     Ok(Json(ScheduledListBody::from(&listed)))
 }
@@ -161,14 +202,108 @@ pub(crate) async fn cancel(
     Ok(StatusCode::NO_CONTENT)
 }
 
-fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Problem> {
-    let Some(value) = headers.get(name) else {
-        return Ok(None);
-    };
-    let text = value.to_str().map_err(|_| {
-        Problem::invalid(format!(
-            "the header {name} contains characters that are not ASCII"
-        ))
-    })?;
-    Ok(Some(text.trim()))
+/// Cancel scheduled messages by message id or key.
+///
+/// One request cancels up to 1,000 messages.
+#[utoipa::path(
+    delete,
+    operation_id = "cancel_matching_scheduled",
+    path = "/v1/scheduled",
+    tag = "scheduled",
+    params(CancelQuery),
+    responses(
+        (status = 200, description = "The messages will not be published", body = CanceledScheduledBody),
+        (status = "default", description = "Error. With `UNKNOWN_SCHEDULED_MESSAGE`, no waiting message matches",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn cancel_matching(
+    Caller(caller): Caller,
+    InQuery(query): InQuery<CancelQuery>,
+) -> Result<Json<CanceledScheduledBody>, Problem> {
+    let filter = filter(Some(query.topic), query.message_id, query.key)?;
+    let canceled = caller
+        .client
+        .admin()
+        .cancel_matching_scheduled(&filter)
+        .await?;
+    Ok(Json(CanceledScheduledBody {
+        canceled: canceled.scheduled_ids,
+        has_more: canceled.has_more,
+    }))
+}
+
+/// List failed scheduled messages.
+///
+/// These are the messages that their topics have refused, and that were not redriven. The caller gets those of the topics
+/// that it may publish to or consume.
+#[utoipa::path(
+    get,
+    operation_id = "list_failed_scheduled",
+    path = "/v1/scheduled/failed",
+    tag = "scheduled",
+    params(ScheduledQuery),
+    responses(
+        (status = 200, description = "Failed messages, the oldest first", body = FailedScheduledListBody),
+        (status = "default", description = "Error",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn list_failed(
+    Caller(caller): Caller,
+    InQuery(query): InQuery<ScheduledQuery>,
+) -> Result<Json<FailedScheduledListBody>, Problem> {
+    let filter = filter(query.topic, query.message_id, query.key)?;
+    let (limit, page) = (
+        query.limit.unwrap_or(LIST_DEFAULT).max(1),
+        query.page.as_deref(),
+    );
+    let listed = caller
+        .client
+        .admin()
+        .list_failed_scheduled(&filter, limit, page)
+        .await?;
+    Ok(Json(FailedScheduledListBody::from(&listed)))
+}
+
+/// Publish failed scheduled messages.
+///
+/// Without a body, this publishes the failed messages of all topics that the caller may publish to.
+#[utoipa::path(
+    post,
+    operation_id = "redrive_scheduled",
+    path = "/v1/scheduled/redrive",
+    tag = "scheduled",
+    request_body = Option<RedriveScheduledBody>,
+    responses(
+        (status = 200, description = "How many messages were published, and how many were refused again",
+            body = RedrivenScheduledBody),
+        (status = "default", description = "Error",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn redrive(
+    Caller(caller): Caller,
+    _: InQuery<NoQuery>,
+    InBodyIfAny(body): InBodyIfAny<RedriveScheduledBody>,
+) -> Result<Json<RedrivenScheduledBody>, Problem> {
+    let filter = filter(body.topic, body.message_id, body.key)?;
+    let (id, page) = (body.scheduled_id.as_deref(), body.page.as_deref());
+    let redriven = caller
+        .client
+        .admin()
+        .redrive_scheduled(&filter, id, page)
+        .await?;
+    Ok(Json(RedrivenScheduledBody::from(&redriven)))
+}
+
+fn filter(
+    topic: Option<String>,
+    message_id: Option<String>,
+    key: Option<String>,
+) -> Result<ScheduledFilter, Problem> {
+    let mut filter = ScheduledFilter::of_topic(topic.as_deref().map(topic_name).transpose()?);
+    filter.message_id = message_id;
+    filter.key = key.map(Into::into);
+    Ok(filter)
 }

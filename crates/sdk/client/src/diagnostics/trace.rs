@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_protocol::{MESSAGE_ID_HEADER, OffsetSpec, scheduled_topic};
+use flotilla_protocol::{MESSAGE_ID_HEADER, OffsetSpec, SCHEDULED_ID_HEADER, scheduled_topic};
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName, WorkName};
 use futures::{StreamExt, stream};
 
@@ -18,7 +18,6 @@ use crate::{ClientError, ConsumerRecord, FetchOptions, PartitionName};
 
 /// Number of subscriptions that are asked concurrently.
 const CONCURRENT_MAX: usize = 16;
-const SCHEDULED_ID_HEADER: &str = "scheduled-id";
 
 /// A message, and what subscriptions have done with it.
 #[derive(Clone, Debug)]

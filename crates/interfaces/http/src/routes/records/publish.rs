@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 
 use super::record::new_message_id;
 use crate::body::{ReadBody, declared_length};
-use crate::extract::{Caller, InPath, admit, read_number, topic_name};
+use crate::extract::{Caller, InPath, NoDelay, admit, read_number, topic_name};
 use crate::problem::{Problem, ProblemBody, ProblemCode};
 use crate::state::HttpState;
 
@@ -107,6 +107,7 @@ pub(crate) async fn publish(
     State(state): State<HttpState>,
     Caller(caller): Caller,
     InPath(topic): InPath<String>,
+    _: NoDelay,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<PublishedBody>, Problem> {

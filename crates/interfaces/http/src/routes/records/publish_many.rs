@@ -14,7 +14,7 @@ use utoipa::ToSchema;
 
 use super::publish::PublishedBody;
 use super::record::NewRecord;
-use crate::extract::{AtMost, Caller, InPath, admit, media_type, read_object, topic_name};
+use crate::extract::{AtMost, Caller, InPath, NoDelay, admit, media_type, read_object, topic_name};
 use crate::problem::{Problem, ProblemBody, ProblemCode};
 use crate::state::HttpState;
 
@@ -73,6 +73,7 @@ pub(crate) async fn publish_many(
     State(state): State<HttpState>,
     Caller(caller): Caller,
     InPath(topic): InPath<String>,
+    _: NoDelay,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {

@@ -15,7 +15,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::service_type;
 use crate::body::ReadBody;
-use crate::extract::{Caller, InPath, InQuery};
+use crate::extract::{Caller, InPath, InQuery, NoDelay};
 use crate::problem::{Problem, ProblemBody};
 use crate::routes::records::publish::Payload;
 use crate::routes::records::record::new_message_id;
@@ -93,6 +93,7 @@ pub(crate) async fn send(
     Caller(caller): Caller,
     InPath((service, message_type)): InPath<(String, String)>,
     InQuery(query): InQuery<MessageQuery>,
+    _: NoDelay,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<SentBody>, Problem> {
@@ -135,6 +136,7 @@ pub(crate) async fn call(
     Caller(caller): Caller,
     InPath((service, message_type)): InPath<(String, String)>,
     InQuery(query): InQuery<MessageQuery>,
+    _: NoDelay,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {

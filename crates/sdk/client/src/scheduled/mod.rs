@@ -1,5 +1,8 @@
 //! Scheduled messages.
 
+mod failed;
+mod search;
+
 use std::time::Duration;
 
 use flotilla_protocol::v1;
@@ -10,6 +13,9 @@ use flotilla_types::{Timestamp, TopicName};
 use crate::core::{Core, Repeat, within};
 use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::{Admin, ApiError, ClientError, NodeChannel, Publication};
+
+pub use failed::{FailedMessage, FailedPage, RedrivenMessages};
+pub use search::{CanceledMessages, ScheduledFilter, WaitingMessage, WaitingPage};
 
 /// A message that is published later.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +36,15 @@ pub struct Scheduled {
     pub duplicate: bool,
 }
 
+/// The result of [`Client::schedule`](crate::Client::schedule).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ScheduleOutcome {
+    pub scheduled: Scheduled,
+    /// Whether the message is a duplicate of one that has another value.
+    pub has_other_value: bool,
+}
+
 /// The next scheduled messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScheduledList {
@@ -40,29 +55,19 @@ pub struct ScheduledList {
 }
 
 impl Admin {
-    /// Lists waiting messages of one topic or of all, at most `limit`, up to 1,000.
+    /// Lists waiting messages of one topic or of all, at most `limit`, up to 1,000. [`Admin::find_scheduled`] also searches
+    /// and has pages.
     pub async fn list_scheduled(
         &self,
         topic: Option<&TopicName>,
         limit: u32,
     ) -> Result<ScheduledList, ClientError> {
-        let request = v1::ListScheduledMessagesRequest {
-            topic: topic.map(TopicName::to_string).unwrap_or_default(),
-            limit,
-        };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                scheduled_client(channel)
-                    .list_scheduled_messages(request)
-                    .await
-            }
-        };
-        let listed = self.core().call(Repeat::Always, send).await?;
-        let messages = listed.messages.into_iter().map(read);
+        let filter = ScheduledFilter::of_topic(topic.cloned());
+        let page = self.find_scheduled(&filter, limit, None).await?;
+        let messages = page.messages.into_iter().map(|waiting| waiting.message);
         Ok(ScheduledList {
-            messages: messages.collect::<Result<_, _>>()?,
-            waiting: listed.waiting,
+            messages: messages.collect(),
+            waiting: page.waiting,
         })
     }
 
@@ -87,7 +92,7 @@ pub(crate) async fn schedule(
     core: &Core,
     publication: Publication,
     due: When,
-) -> Result<Scheduled, ClientError> {
+) -> Result<ScheduleOutcome, ClientError> {
     core.config.check_credentials()?;
     let topic = publication.record.topic.clone();
     // A node recognises a retry by the message id.
@@ -123,15 +128,19 @@ pub(crate) async fn schedule(
         topic,
         due: Timestamp::from_millis(scheduled.due_ms),
     };
-    Ok(Scheduled {
-        message,
-        duplicate: scheduled.duplicate,
+    Ok(ScheduleOutcome {
+        scheduled: Scheduled {
+            message,
+            duplicate: scheduled.duplicate,
+        },
+        has_other_value: scheduled.has_other_value,
     })
 }
 
 /// When a message is published.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum When {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum When {
     At(Timestamp),
     After(Duration),
 }

@@ -1,0 +1,71 @@
+//! The headers that say when a message is published.
+
+use std::time::Duration;
+
+use axum::extract::FromRequestParts;
+use axum::http::HeaderMap;
+use axum::http::request::Parts;
+use flotilla_client::When;
+
+use super::values::{read_number, read_time};
+use crate::problem::Problem;
+use crate::state::HttpState;
+
+const MINUTES: &str = "X-KB-ScheduledMinutes";
+const AT: &str = "Flotilla-Scheduled-At";
+
+/// Refuses a request that asks for a delay, on a route that would send the message immediately.
+pub(crate) struct NoDelay;
+
+impl FromRequestParts<HttpState> for NoDelay {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &HttpState) -> Result<Self, Problem> {
+        let is_given = |name: &&str| parts.headers.contains_key(*name);
+        match [MINUTES, AT].into_iter().find(is_given) {
+            None => Ok(Self),
+            Some(name) => Err(Problem::invalid(format!(
+                "this path sends messages immediately, but the request has the header {name}: remove it, or use \
+                 /scheduled/{{topic}} to publish a message later"
+            ))),
+        }
+    }
+}
+
+pub(crate) fn read_due(headers: &HeaderMap) -> Result<When, Problem> {
+    match (text(headers, MINUTES)?, text(headers, AT)?) {
+        (Some(minutes), None) => {
+            let minutes: u32 = read_number(minutes).ok_or_else(|| {
+                Problem::invalid(format!(
+                    "{MINUTES} must be a whole number of minutes, such as 10"
+                ))
+            })?;
+            Ok(When::After(Duration::from_secs(u64::from(minutes) * 60)))
+        }
+        (None, Some(at)) => read_time(at).map(When::At),
+        (Some(_), Some(_)) => Err(Problem::invalid(format!(
+            "the request has {MINUTES} and {AT}: send one of them"
+        ))),
+        (None, None) => Err(Problem::invalid(format!(
+            "the request does not say when to publish the message: add the header {MINUTES}, such as 10, or use \
+             /publish/{{topic}} to publish it now"
+        ))),
+    }
+}
+
+fn text<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Problem> {
+    let Some(value) = headers.get(name) else {
+        return Ok(None);
+    };
+    if headers.get_all(name).iter().any(|other| other != value) {
+        return Err(Problem::invalid(format!(
+            "the header {name} has several values: send one"
+        )));
+    }
+    let text = value.to_str().map_err(|_| {
+        Problem::invalid(format!(
+            "the header {name} contains characters that are not ASCII"
+        ))
+    })?;
+    Ok(Some(text.trim()))
+}
