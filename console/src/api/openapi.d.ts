@@ -634,11 +634,16 @@ export interface components {
         };
         ScheduledBody: {
             due?: string | null;
+            key?: string | null;
+            key_base64?: string | null;
+            key_truncated?: boolean | null;
+            message_id?: string | null;
             scheduled_id: string;
             topic: string;
         };
         ScheduledListBody: {
             messages: components["schemas"]["ScheduledBody"][];
+            next_page?: string | null;
             /** Format: int64 */
             waiting: number;
         };

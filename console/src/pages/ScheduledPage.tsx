@@ -3,6 +3,7 @@ import { cancelScheduled, type Scheduled, scheduledQuery } from '../api/schedule
 import type { Change } from '../changes/change';
 import { ChangeButton } from '../changes/ChangeButton';
 import { count } from '../format/numbers';
+import { oneLine } from '../format/text';
 import { links } from '../routing/links';
 import { type Column, linkColumn, secondary, timeColumn } from '../table/column';
 import { Table } from '../table/Table';
@@ -14,6 +15,8 @@ import { Time } from '../ui/Time';
 const COLUMNS: Column<Scheduled>[] = [
   timeColumn('Due', (message) => message.due),
   linkColumn('Topic', (message) => message.topic, links.topic),
+  labelColumn('Message id', (message) => message.message_id),
+  secondary(labelColumn('Key', (message) => message.key ?? message.key_base64)),
   secondary({
     title: 'Id',
     value: (message) => message.scheduled_id,
@@ -25,6 +28,13 @@ const COLUMNS: Column<Scheduled>[] = [
     layout: 'number',
   },
 ];
+
+function labelColumn(
+  title: string,
+  label: (message: Scheduled) => string | null | undefined,
+): Column<Scheduled> {
+  return { title, value: label, cell: (message) => oneLine(label(message) ?? '', 80), layout: 'wrap' };
+}
 
 export function ScheduledPage() {
   const query = useQuery(scheduledQuery);
