@@ -53,7 +53,7 @@ async fn searches_and_cancellations_survive_a_restart() {
     let again = client.publish_after(keyed(&topic, "other", 0), HOUR).await;
     assert!(!again.unwrap().duplicate);
     let (admin, filter) = (client.admin(), ScheduledFilter::default().key("many"));
-    let (mut found, mut next) = (Vec::new(), None);
+    let (mut found, mut next) = (Vec::new(), None::<String>);
     loop {
         let page = admin
             .find_scheduled(&filter, 5, next.as_deref())

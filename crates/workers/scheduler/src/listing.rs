@@ -32,7 +32,7 @@ pub(crate) fn list(
     let from_due_ms = list.from_due_ms.unwrap_or(i64::MIN);
     let from = (from_due_ms, Offset::new(list.from_offset));
     let limit = list.limit as usize;
-    let mut counts = BTreeMap::new();
+    let mut counts: BTreeMap<&TopicName, usize> = BTreeMap::new();
     let mut next: Vec<(i64, Id)> = Vec::new();
     if is_search(list) {
         for id in labels.find(list.message_id.as_deref(), list.key.as_deref()) {

@@ -34,7 +34,7 @@ impl ScheduledSizes {
     pub(crate) async fn measure(&mut self, node: &Node, jobs: &JobService) -> HashMap<String, u64> {
         let partitions = (0..SCHEDULED_PARTITIONS).map(PartitionIndex::new);
         let replies = join_all(partitions.clone().map(|partition| read(jobs, partition))).await;
-        let (mut failure, mut unmeasured) = (None, 0);
+        let (mut failure, mut unmeasured) = (None, 0_u64);
         for (partition, reply) in partitions.zip(replies) {
             match reply {
                 Ok(sizes) => {
@@ -52,7 +52,7 @@ impl ScheduledSizes {
             )),
         };
         self.report(node, problem);
-        let mut sums = HashMap::new();
+        let mut sums: HashMap<String, u64> = HashMap::new();
         for (topic, bytes) in self.partitions.values().flatten() {
             *sums.entry(topic.clone()).or_default() += bytes;
         }

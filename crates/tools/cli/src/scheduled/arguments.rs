@@ -63,7 +63,7 @@ pub struct PublishArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub struct FilterArgs {
+pub(super) struct FilterArgs {
     /// Only messages of this topic
     #[arg(long, value_name = "TOPIC", value_parser = TopicName::parse)]
     topic: Option<TopicName>,
