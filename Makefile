@@ -259,8 +259,8 @@ bench-failover: dev $(NODE_TARGET) ## Make one of two instances of a service unh
 	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(INTEGRATION) --ignored --nocapture failover_under_load
 
 .PHONY: bench-outage
-bench-outage: dev $(NODE_TARGET) ## Measure push with 1 % poison messages, and with an endpoint that answers 500 for 10 minutes, in 20 minutes (SECONDS=)
-	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_OUTAGE_SECONDS=$(or $(SECONDS),600) $(INTEGRATION) --ignored --nocapture outage_and_poison_messages
+bench-outage: dev $(NODE_TARGET) ## Measure push with 1 % poison messages, and with an endpoint that answers 500 for 10 minutes, in 30 minutes (PART=outage or poison, SECONDS=)
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_OUTAGE_SECONDS=$(or $(SECONDS),600) $(INTEGRATION) --ignored --nocapture --test-threads 1 outage_figures::$(PART)
 
 .PHONY: test-clients
 test-clients: dev ## Build the examples in Go, Java, Node.js and Python, and run them with a node

@@ -19,6 +19,8 @@ const BATCH: usize = 10;
 const BATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// One of this many messages is poison.
 const POISON_EVERY: usize = 100;
+/// A single p99 varies too much.
+const ROUNDS: usize = 3;
 /// Longer than all pauses of the default policy together.
 const RETRIES_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -74,65 +76,74 @@ async fn latency(client: &Client, hook: &str, endpoint: &Endpoint) -> Duration {
     latencies[latencies.len() * 99 / 100]
 }
 
-/// Returns the number of dead letters.
-async fn outage(client: &Client, duration: Duration) -> usize {
+/// Goal: an endpoint that responds with 500 to everything causes at most 10 dead letters, and gets all other messages afterwards.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes 22 minutes: make bench-outage"]
+async fn outage_makes_few_dead_letters() {
+    let seconds =
+        std::env::var("FLOTILLA_OUTAGE_SECONDS").map_or(600, |text| text.parse().unwrap());
+    let duration = Duration::from_secs(seconds);
+    let cluster = start_cluster(1).await;
+    let client = cluster.client().await;
     let endpoint = Endpoint::start(|_| Reply::Status(500)).await;
-    let topic = subscribe(client, "outage", &endpoint).await;
+    let topic = subscribe(&client, "outage", &endpoint).await;
     // This is the outage.
-    tokio::join!(publish_steadily(client, &topic), sleep(duration));
-    let state = describe(client, "outage").await.state.unwrap();
+    tokio::join!(publish_steadily(&client, &topic), sleep(duration));
+    let state = describe(&client, "outage").await.state.unwrap();
     assert_eq!(state.phase, SubscriptionPhase::BreakerOpen, "{state:?}");
     let (requests, back_at) = (endpoint.received_count(), Instant::now());
     endpoint.decide(|_| Reply::Status(200));
     until("nothing waits", 3 * duration + TIMEOUT, async || {
-        (describe(client, "outage").await.state?.lag_messages == 0).then_some(())
+        (describe(&client, "outage").await.state?.lag_messages == 0).then_some(())
     })
     .await;
-    let letters = read(client, &name("outage_errors")).await.len();
+    let letters = read(&client, &name("outage_errors")).await.len();
     let delivered = endpoint.accepted().len();
     phase(format_args!(
         "500 for {duration:?}: {requests} requests, {letters} dead letters, {delivered} of {COUNT} delivered within {:.0?} afterwards",
         back_at.elapsed()
     ));
     assert_eq!(delivered + letters, COUNT);
-    letters
+    assert!(letters <= 10);
 }
 
-/// Goal: an endpoint that responds with 500 to everything causes at most 10 dead letters. Of messages with 1 % poison, only these
-/// become dead letters, and the p99 of the others is at most 1.5 times the usual one.
+/// Goal: of messages with 1 % poison, only these become dead letters, and the p99 of the others is at most 1.5 times the usual one.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes 20 minutes: make bench-outage"]
-async fn outage_and_poison_messages_cost_little() {
-    let seconds =
-        std::env::var("FLOTILLA_OUTAGE_SECONDS").map_or(600, |text| text.parse().unwrap());
+#[ignore = "takes 10 minutes: make bench-outage"]
+async fn poison_messages_delay_no_others() {
     let cluster = start_cluster(1).await;
     let client = cluster.client().await;
-
-    latency(&client, "warm", &Endpoint::accepting().await).await;
-    let usual = latency(&client, "clean", &Endpoint::accepting().await).await;
     let refuse = |request: &Received| match is_poison(number_of(request)) {
         true => Reply::Status(500),
         false => Reply::Status(200),
     };
-    let picky = Endpoint::start(refuse).await;
-    let poisoned = latency(&client, "poison", &picky).await;
-    let ratio = poisoned.as_secs_f64() / usual.as_secs_f64();
-    phase(format_args!(
-        "p99 of good messages: {usual:.1?} alone, {poisoned:.1?} with 1 % poison, {ratio:.2} times"
-    ));
 
-    let outage_letters = outage(&client, Duration::from_secs(seconds)).await;
+    latency(&client, "warm", &Endpoint::accepting().await).await;
+    let (mut ratios, mut endpoints) = (Vec::new(), Vec::new());
+    for round in 0..ROUNDS {
+        let (clean, picky) = (Endpoint::accepting().await, Endpoint::start(refuse).await);
+        let usual = latency(&client, &format!("clean{round}"), &clean).await;
+        let poisoned = latency(&client, &format!("poison{round}"), &picky).await;
+        phase(format_args!(
+            "p99 of good messages: {usual:.1?} alone, {poisoned:.1?} with 1 % poison"
+        ));
+        ratios.push(poisoned.as_secs_f64() / usual.as_secs_f64());
+        endpoints.push(picky);
+    }
+    ratios.sort_by(f64::total_cmp);
+    let ratio = ratios[ROUNDS / 2];
+    phase(format_args!("median of the ratios: {ratio:.2}"));
 
-    until("no poison message waits", RETRIES_TIMEOUT, async || {
-        (describe(&client, "poison").await.state?.lag_messages == 0).then_some(())
-    })
-    .await;
-    let letters = read(&client, &name("poison_errors")).await;
-    let letters = letters
-        .iter()
-        .map(|letter| text(letter).parse::<usize>().unwrap());
-    let letters: BTreeSet<_> = letters.collect();
-    phase(format_args!("1 % poison: {} dead letters", letters.len()));
-    assert!(letters.into_iter().eq((0..COUNT).step_by(POISON_EVERY)));
-    assert!(outage_letters <= 10 && ratio <= 1.5);
+    for hook in (0..endpoints.len()).map(|round| format!("poison{round}")) {
+        until("no poison message waits", RETRIES_TIMEOUT, async || {
+            (describe(&client, &hook).await.state?.lag_messages == 0).then_some(())
+        })
+        .await;
+        let letters = read(&client, &name(&format!("{hook}_errors"))).await;
+        let numbers = letters.iter().map(|letter| text(letter).parse::<usize>());
+        let numbers: BTreeSet<_> = numbers.map(Result::unwrap).collect();
+        phase(format_args!("1 % poison: {} dead letters", numbers.len()));
+        assert!(numbers.into_iter().eq((0..COUNT).step_by(POISON_EVERY)));
+    }
+    assert!(ratio <= 1.5);
 }
