@@ -235,6 +235,7 @@ async fn commands_report_their_effects() {
     let cluster = start_cluster(1).await;
     tokio::join!(
         Box::pin(rewind_skips_only_on_request(&cluster)),
+        Box::pin(skipping_all_refused_messages_ends_the_outage(&cluster)),
         Box::pin(redrive_reports_failures(&cluster)),
         Box::pin(waiting_redrive_blocks_nothing(&cluster)),
         Box::pin(mistakes_are_pointed_out(&cluster)),
@@ -259,6 +260,18 @@ async fn rewind_skips_only_on_request(cluster: &Cluster) {
     hook.run("subscription resume NAME", 0).await;
     hook.wait_for_accepted(2).await;
     assert!(hook.endpoint.accepted().keys().eq(["stale 18", "stale 19"]));
+}
+
+async fn skipping_all_refused_messages_ends_the_outage(cluster: &Cluster) {
+    let hook = Hook::start(cluster, "junk", &[], refuse_bad).await;
+    hook.publish("bad", 20).await;
+    hook.wait_for_phase(SubscriptionPhase::BreakerOpen, "refused")
+        .await;
+    hook.assert_prints("subscription resume NAME", 0, "was not paused")
+        .await;
+    hook.assert_prints("subscription rewind NAME --to 20 --skip", 0, "20 skipped")
+        .await;
+    hook.wait_for_phase(SubscriptionPhase::Delivering, "").await;
 }
 
 async fn redrive_reports_failures(cluster: &Cluster) {

@@ -180,10 +180,17 @@ async fn set_paused(
     } else {
         ("resume", "resumed")
     };
+    // A caller may be allowed to change a subscription, but not to describe it.
+    let before = admin.describe_subscription(name).await;
     let altered = admin.alter_subscription(name, set, Vec::new()).await;
     altered.map_err(CommandError::cluster(format!(
         "{operation} subscription {name}"
     )))?;
+    if !is_paused && before.is_ok_and(|before| !before.config.is_paused) {
+        output.note(format_args!(
+            "subscription {name} was not paused, so nothing has changed. To start waiting retries, pause it first"
+        ));
+    }
     render::requested(name, done, format, output)
 }
 

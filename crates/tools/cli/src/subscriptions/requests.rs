@@ -153,8 +153,9 @@ impl Requester<'_> {
             "redriven"
         };
         self.print(result, number, outcome, Some(redrive_counts(redrive)))?;
+        let undelivered = redrive.failed + redrive.held + redrive.remaining;
         Ok(match redrive.delivered {
-            _ if redrive.failed + redrive.remaining == 0 && !redrive.is_canceled => Exit::Done,
+            _ if undelivered == 0 && !redrive.is_canceled => Exit::Done,
             0 => Exit::Failed,
             _ => Exit::Partial,
         })
@@ -170,6 +171,9 @@ impl Requester<'_> {
                 let is_redrive = matches!(request, SubscriptionRequest::Redrive(_));
                 match &described.work.state {
                     Some(state) if is_redrive => self.show_redrive(state, &mut obstacle),
+                    Some(state) if state.phase == SubscriptionPhase::Failing => {
+                        self.show_obstacle("the rewind may wait", state, &mut obstacle);
+                    }
                     None if self.output.can_show_progress(false) => self
                         .output
                         .progress("waiting for a node to take over the subscription"),
@@ -186,7 +190,6 @@ impl Requester<'_> {
         }
     }
 
-    /// `obstacle` is the latest phase for which the user was told that the redrive waits.
     fn show_redrive(
         &mut self,
         state: &SubscriptionState,
@@ -196,19 +199,29 @@ impl Requester<'_> {
             state.phase,
             SubscriptionPhase::Starting | SubscriptionPhase::Delivering
         );
-        if is_stopped && obstacle.replace(state.phase) != Some(state.phase) {
-            let (name, phase) = (&self.name, state.phase.as_str());
-            let note = format!(
-                "the redrive waits, because subscription {name} is {phase}. {}",
-                one_line(&state.detail)
-            );
-            self.output.note(note.trim_end());
+        if is_stopped {
+            self.show_obstacle("the redrive waits", state, obstacle);
         }
         if let Some((done, total)) = state.redrive
             && self.output.can_show_progress(false)
         {
             self.output
                 .progress(format_args!("{done} of {total} messages"));
+        }
+    }
+
+    /// `obstacle` is the latest phase that the user was told about.
+    fn show_obstacle(
+        &mut self,
+        effect: &str,
+        state: &SubscriptionState,
+        obstacle: &mut Option<SubscriptionPhase>,
+    ) {
+        if obstacle.replace(state.phase) != Some(state.phase) {
+            let (name, phase) = (&self.name, state.phase.as_str());
+            let detail = one_line(&state.detail);
+            let note = format!("{effect}, because subscription {name} is {phase}. {detail}");
+            self.output.note(note.trim_end());
         }
     }
 

@@ -52,7 +52,10 @@ impl Delivery {
 
     pub(super) fn on_configured(&mut self) -> ControlFlow<Exit> {
         let ordering = self.settings.subscription().config.ordering;
-        let before = self.settings.entries();
+        let (version, before) = (
+            self.settings.subscription().version,
+            self.settings.entries(),
+        );
         match self.settings.update() {
             Update::Applied => {}
             Update::Recreated => return ControlFlow::Break(Exit::Recreated),
@@ -66,9 +69,11 @@ impl Delivery {
         self.throttle.set_max(config.max_in_flight);
         self.settle_pause();
         self.load_settings();
-        let mut entries = self.settings.entries().into_iter();
-        if entries.any(|entry| !KEYS_WITHOUT_REPAIR.contains(&entry.0) && !before.contains(&entry))
-        {
+        let entries = self.settings.entries();
+        // A pause and its end can arrive as one update.
+        let is_changed_back = self.settings.subscription().version != version && entries == before;
+        let mut changed = entries.iter().filter(|entry| !before.contains(entry));
+        if is_changed_back || changed.any(|(key, _)| !KEYS_WITHOUT_REPAIR.contains(key)) {
             self.on_corrected();
         }
         self.save_throttle();
@@ -174,6 +179,9 @@ impl Delivery {
         let arrived = self.lag.note(measured);
         if let Some(survey) = self.surveyor.latest() {
             expiry::mark(survey, measured, &self.lag, self.backlog.progress_mut());
+        }
+        if measured.lag.messages == 0 && !self.backlog.ledger().has_open(Origin::Topic) {
+            self.throttle.on_idle();
         }
         let recovery = self.throttle.recovery_mut();
         recovery.note_lag(measured.lag.messages, arrived, now);

@@ -1,5 +1,6 @@
 //! Determines the phase of a delivery, and explains it to operators.
 
+use flotilla_client::DeliveryOrder;
 use flotilla_client::admin::SubscriptionPhase;
 
 use super::Delivery;
@@ -39,10 +40,10 @@ impl Delivery {
             let reason = ledger.pause_detail(name).unwrap_or_default();
             return (SubscriptionPhase::Paused, reason);
         }
-        let cause = self.report.last_cause();
+        let (cause, ordering) = (self.report.last_cause(), self.settings.config().ordering);
         if let Some(outage) = restriction.filter(|restriction| restriction.is_outage()) {
             let cause = cause.map(|cause| format!(". Last failure: {cause}"));
-            let detail = explain(outage, name) + &cause.unwrap_or_default();
+            let detail = explain(outage, name, ordering) + &cause.unwrap_or_default();
             return (SubscriptionPhase::BreakerOpen, detail);
         }
         let failure = (self.dead_letters.failure())
@@ -55,7 +56,7 @@ impl Delivery {
             return (SubscriptionPhase::Starting, String::new());
         }
         let detail = match (restriction, cause) {
-            (Some(recovery), _) => explain(recovery, name),
+            (Some(recovery), _) => explain(recovery, name, ordering),
             (None, Some(cause)) if ledger.open_count() > 0 => {
                 format!("the last attempt has failed: {cause}")
             }
@@ -65,7 +66,7 @@ impl Delivery {
     }
 }
 
-fn explain(restriction: Restriction, name: &str) -> String {
+fn explain(restriction: Restriction, name: &str, ordering: DeliveryOrder) -> String {
     match restriction {
         Restriction::Quiet { until } => format!(
             "the endpoint has asked for no requests until {}: messages wait and keep their attempts",
@@ -74,11 +75,19 @@ fn explain(restriction: Restriction, name: &str) -> String {
         Restriction::Unavailable => {
             "the endpoint is down or overloaded: messages wait and keep their attempts".to_owned()
         }
-        Restriction::Refusing { since } => format!(
-            "the endpoint counts as down, because it has refused every message since {}: messages wait and keep their \
-             attempts until it accepts one. If the messages are the cause, set outage_after=off",
-            rfc_3339(since)
-        ),
+        Restriction::Refusing { since } => {
+            let exception = match ordering {
+                DeliveryOrder::None => "",
+                DeliveryOrder::Key | DeliveryOrder::Partition => {
+                    " After 15 minutes, messages that hold up others use up their attempts slowly."
+                }
+            };
+            format!(
+                "the endpoint counts as down, because it has refused every message since {}: messages wait and keep their \
+                 attempts until it accepts one.{exception} If the messages are the cause, set outage_after=off",
+                rfc_3339(since)
+            )
+        }
         Restriction::Recovering { rate, until } => format!(
             "after an outage, delivery is limited to {rate:.0} requests per second, until {} at the latest. To choose \
              another rate: flotilla subscription alter {name} --max-per-second RATE",

@@ -203,6 +203,11 @@ impl Ledger {
         sources.map(|progress| progress.open.len()).sum()
     }
 
+    pub(crate) fn has_open(&self, origin: Origin) -> bool {
+        let mut sources = self.sources.iter();
+        sources.any(|(source, progress)| source.origin == origin && !progress.open.is_empty())
+    }
+
     pub(crate) fn open_count_of(&self, source: Source) -> usize {
         self.progress(source)
             .map_or(0, |progress| progress.open.len())

@@ -179,6 +179,11 @@ impl Throttle {
         self.quiet_until = None;
     }
 
+    /// No message waits.
+    pub(crate) fn on_idle(&mut self) {
+        self.outage.on_idle();
+    }
+
     pub(crate) fn on_end(
         &mut self,
         sample: &Sample,

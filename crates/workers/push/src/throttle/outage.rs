@@ -143,6 +143,13 @@ impl Outage {
         self.unconfirmed = None;
     }
 
+    /// No message waits. If they were skipped, filtered or have expired, none is left that could end the outage.
+    pub(super) fn on_idle(&mut self) {
+        if matches!(self.state, State::Down { .. }) {
+            self.state = State::UP;
+        }
+    }
+
     pub(super) fn on_accepted(&mut self, sample: &Sample, now_ms: i64) -> Acceptance {
         let mut acceptance = Acceptance::default();
         self.accepted_ms = self.accepted_ms.max(Some(sample.started_ms));
@@ -157,6 +164,9 @@ impl Outage {
         self.state = State::UP;
         if sample.open.is_excused {
             self.is_confirmed = true;
+        }
+        // The endpoint has chosen the time of a deferred message, so others need not be slowed down for it.
+        if sample.open.is_excused && !sample.open.is_deferred {
             acceptance.confirms_since_ms = (self.unconfirmed.take())
                 .filter(|outage| now_ms - outage.end_ms <= CONFIRMATION_MS)
                 .map(|outage| outage.start_ms);

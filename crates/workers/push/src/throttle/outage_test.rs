@@ -57,15 +57,8 @@ impl Model {
     }
 
     fn attempt(&mut self, offset: u64) {
-        let source = Source {
-            origin: Origin::Topic,
-            partition: PartitionIndex::new(0),
-        };
         let sample = Sample {
-            place: MessagePlace {
-                source,
-                offset: Offset::new(offset),
-            },
+            place: place(offset),
             open: self.open.remove(&offset).unwrap(),
             started_ms: self.now_ms,
             is_unavailable: self.is_unavailable,
@@ -114,6 +107,17 @@ impl Model {
 
     fn is_down(&self) -> bool {
         self.outage.down_since_ms().is_some()
+    }
+}
+
+fn place(offset: u64) -> MessagePlace {
+    let source = Source {
+        origin: Origin::Topic,
+        partition: PartitionIndex::new(0),
+    };
+    MessagePlace {
+        source,
+        offset: Offset::new(offset),
     }
 }
 
@@ -229,6 +233,28 @@ fn ordered_poison_messages_do_not_block_for_ever() {
         assert!(model.now_ms < 30 * MINUTE_MS);
     }
     assert_eq!(model.dead, model.poison);
+}
+
+#[test]
+fn only_messages_that_were_not_deferred_confirm_an_outage() {
+    for is_deferred in [false, true] {
+        let mut outage = Outage::new(Some(THRESHOLD), None, Some(1));
+        let open = OpenMessage {
+            is_excused: true,
+            is_deferred,
+            ..OpenMessage::default()
+        };
+        let sample = Sample {
+            place: place(0),
+            open,
+            started_ms: MINUTE_MS,
+            holds_up_others: false,
+            is_unavailable: false,
+        };
+        let acceptance = outage.on_accepted(&sample, MINUTE_MS);
+        assert!(acceptance.ends_outage);
+        assert_eq!(acceptance.confirms_since_ms.is_none(), is_deferred);
+    }
 }
 
 #[test]
